@@ -1,0 +1,56 @@
+"""Kafka and varve answer an operator's changes of the cluster's defaults alike."""
+import pytest
+
+import references
+from operator_calls import BROKER, TOPIC
+from varve_harness import wait_for
+from wire_client import WireClient, error_codes
+
+SET, DELETE = range(2)
+BUILT_IN = 5
+
+
+@pytest.fixture
+def both(start_reference, cluster):
+    with WireClient(start_reference(references.kafka)[0]) as kafka, WireClient(cluster.bootstrap) as varve:
+        yield kafka, varve
+
+
+def change(client, operation, name, value=None, kind=BROKER, resource=""):
+    return error_codes(client.ask("IncrementalAlterConfigs", 1, resources=[{
+        "resource_type": kind, "resource_name": resource,
+        "configs": [{"name": name, "config_operation": operation, "value": value}]}]))
+
+
+def describe(client, kind, name):
+    configs = client.ask("DescribeConfigs", 4, include_synonyms=True,
+                         resources=[{"resource_type": kind, "resource_name": name}])["results"][0]["configs"]
+    return {each["name"]: each for each in configs}
+
+
+def dynamic(client, kind, name):
+    """The values that were set while running, and their synonyms of that kind. The built-in defaults differ."""
+    return {key: (each["value"], each["config_source"], each["read_only"],
+                  [(one["name"], one["value"], one["source"]) for one in each["synonyms"] if one["source"] <= 3])
+            for key, each in describe(client, kind, name).items() if each["config_source"] <= 3}
+
+
+def test_defaults_have_the_same_names_sources_and_errors(both):
+    kafka, varve = both
+    for client in both:
+        assert not error_codes(client.ask("CreateTopics", 5, timeout_ms=30_000, topics=[
+            {"name": "t", "num_partitions": 1, "replication_factor": 1,
+             "configs": [{"name": "retention.ms", "value": "5000"}]}]))
+    shown = describe(varve, TOPIC, "t")
+    defaults = {each["synonyms"][-1]["name"]: each["value"] for each in shown.values()
+                if each["synonyms"] and each["synonyms"][-1]["source"] == BUILT_IN}
+    defaults |= {"log.roll.ms": "9000", "log.retention.ms": "7000"}
+    assert len(defaults) == 28
+    cases = [*((SET, name, value) for name, value in defaults.items()),
+             (SET, "log.retention.ms", "soon"), (SET, "log.retention.hours", "1"), (SET, "log.cleanup.policy", "no"),
+             (DELETE, "log.preallocate"), (DELETE, "log.preallocate"), (SET, "message.max.bytes", "2000")]
+    for case in cases:
+        assert change(varve, *case) == change(kafka, *case), case
+    wait_for(lambda: describe(kafka, TOPIC, "t")["max.message.bytes"]["value"] == "2000", "Kafka to apply them")
+    for resource in [(TOPIC, "t"), (BROKER, ""), (BROKER, "1")]:
+        assert dynamic(varve, *resource) == dynamic(kafka, *resource), resource
