@@ -8,16 +8,70 @@ namespace varve {
 namespace client {
 namespace {
 
-Result<std::vector<QueuePolicy>> AwaitPolicies(ClientCore& core,
-                                               wire::ListPoliciesRequest request) {
+enum class PolicyKind { kPolicy, kOperatorPolicy };
+
+template <class Request>
+void SetPolicyKind(PolicyKind kind, Request* request) {
+  if (kind != PolicyKind::kOperatorPolicy) return;
+  request->set_operator_policy(true);
+  request->add_required_features("operator_policies");
+}
+
+Result<bool> AwaitSetPolicy(ClientCore& core, PolicyKind kind, const QueuePolicy& policy,
+                            bool validate_only) {
+  wire::SetPolicyRequest request;
+  wire::Policy& out = *request.mutable_policy();
+  for (const Status& status :
+       {CheckUtf8("the policy name", policy.name), CheckUtf8("the pattern", policy.pattern),
+        CheckUtf8("apply-to", policy.apply_to), CheckUtf8("the virtual host", policy.virtual_host),
+        QueueTableToWire(policy.definition, out.mutable_definition())}) {
+    if (!status.ok()) return status;
+  }
+  out.set_name(policy.name);
+  out.set_pattern(policy.pattern);
+  out.set_apply_to(policy.apply_to);
+  out.set_priority(policy.priority);
+  out.set_virtual_host(policy.virtual_host);
+  request.set_validate_only(validate_only);
+  SetPolicyKind(kind, &request);
+  const auto reply = AwaitAdmin<wire::SetPolicyReply>(core, "SetPolicy", std::move(request));
+  if (!reply.ok()) return reply.status();
+  return reply->created();
+}
+
+// Without a virtual host, it lists all of them.
+Result<std::vector<QueuePolicy>> AwaitPolicies(ClientCore& core, PolicyKind kind,
+                                               const std::string* virtual_host) {
+  wire::ListPoliciesRequest request;
+  request.set_all_virtual_hosts(virtual_host == nullptr);
+  if (virtual_host != nullptr) {
+    if (Status status = CheckUtf8("the virtual host", *virtual_host); !status.ok()) return status;
+    request.set_virtual_host(*virtual_host);
+  }
   const auto reply = AwaitAdmin<wire::ListPoliciesReply>(core, "ListPolicies", std::move(request));
   if (!reply.ok()) return reply.status();
   std::vector<QueuePolicy> policies;
-  for (const wire::Policy& each : reply->policies()) {
+  for (const wire::Policy& each :
+       kind == PolicyKind::kPolicy ? reply->policies() : reply->operator_policies()) {
     policies.push_back({each.name(), each.pattern(), QueueTableFromWire(each.definition()),
                         each.apply_to(), each.priority(), each.virtual_host()});
   }
   return policies;
+}
+
+Status AwaitDeletePolicy(ClientCore& core, PolicyKind kind, const std::string& name,
+                         const std::string& virtual_host) {
+  for (const Status& status :
+       {CheckUtf8("the policy name", name), CheckUtf8("the virtual host", virtual_host)}) {
+    if (!status.ok()) return status;
+  }
+  wire::DeletePolicyRequest request;
+  request.set_policy(name);
+  request.set_virtual_host(virtual_host);
+  SetPolicyKind(kind, &request);
+  return AwaitAdmin<wire::DeletePolicyReply>(core, "DeletePolicy", std::move(request),
+                                             Repeat::kNever)
+      .status();
 }
 
 }  // namespace
@@ -28,53 +82,34 @@ inline namespace v0 {
 PolicyClient::PolicyClient(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
 
 Result<bool> PolicyClient::Set(const QueuePolicy& policy, bool validate_only) {
-  client::wire::SetPolicyRequest request;
-  client::wire::Policy& out = *request.mutable_policy();
-  for (const Status& status :
-       {client::CheckUtf8("the policy name", policy.name),
-        client::CheckUtf8("the pattern", policy.pattern),
-        client::CheckUtf8("apply-to", policy.apply_to),
-        client::CheckUtf8("the virtual host", policy.virtual_host),
-        client::QueueTableToWire(policy.definition, out.mutable_definition())}) {
-    if (!status.ok()) return status;
-  }
-  out.set_name(policy.name);
-  out.set_pattern(policy.pattern);
-  out.set_apply_to(policy.apply_to);
-  out.set_priority(policy.priority);
-  out.set_virtual_host(policy.virtual_host);
-  request.set_validate_only(validate_only);
-  const auto reply =
-      client::AwaitAdmin<client::wire::SetPolicyReply>(*core_, "SetPolicy", std::move(request));
-  if (!reply.ok()) return reply.status();
-  return reply->created();
+  return client::AwaitSetPolicy(*core_, client::PolicyKind::kPolicy, policy, validate_only);
 }
 
 Result<std::vector<QueuePolicy>> PolicyClient::List(const std::string& virtual_host) {
-  if (Status status = client::CheckUtf8("the virtual host", virtual_host); !status.ok())
-    return status;
-  client::wire::ListPoliciesRequest request;
-  request.set_virtual_host(virtual_host);
-  return client::AwaitPolicies(*core_, std::move(request));
+  return client::AwaitPolicies(*core_, client::PolicyKind::kPolicy, &virtual_host);
 }
 
 Result<std::vector<QueuePolicy>> PolicyClient::ListInAllVirtualHosts() {
-  client::wire::ListPoliciesRequest request;
-  request.set_all_virtual_hosts(true);
-  return client::AwaitPolicies(*core_, std::move(request));
+  return client::AwaitPolicies(*core_, client::PolicyKind::kPolicy, nullptr);
 }
 
 Status PolicyClient::Delete(const std::string& name, const std::string& virtual_host) {
-  for (const Status& status : {client::CheckUtf8("the policy name", name),
-                               client::CheckUtf8("the virtual host", virtual_host)}) {
-    if (!status.ok()) return status;
-  }
-  client::wire::DeletePolicyRequest request;
-  request.set_policy(name);
-  request.set_virtual_host(virtual_host);
-  return client::AwaitAdmin<client::wire::DeletePolicyReply>(
-             *core_, "DeletePolicy", std::move(request), client::Repeat::kNever)
-      .status();
+  return client::AwaitDeletePolicy(*core_, client::PolicyKind::kPolicy, name, virtual_host);
+}
+
+Result<bool> PolicyClient::SetOperatorPolicy(const QueuePolicy& policy, bool validate_only) {
+  return client::AwaitSetPolicy(*core_, client::PolicyKind::kOperatorPolicy, policy, validate_only);
+}
+
+Result<std::vector<QueuePolicy>> PolicyClient::ListOperatorPolicies(
+    const std::string& virtual_host) {
+  return client::AwaitPolicies(*core_, client::PolicyKind::kOperatorPolicy,
+                               virtual_host == "*" ? nullptr : &virtual_host);
+}
+
+Status PolicyClient::DeleteOperatorPolicy(const std::string& name,
+                                          const std::string& virtual_host) {
+  return client::AwaitDeletePolicy(*core_, client::PolicyKind::kOperatorPolicy, name, virtual_host);
 }
 
 }  // namespace v0

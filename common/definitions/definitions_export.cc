@@ -29,7 +29,12 @@ std::vector<std::string> FitQueueType(const v1::Queue& queue, Json& arguments) {
   const bool can_be_quorum = queue.durable() && !queue.auto_delete() && !has("x-max-priority") &&
                              !has("x-queue-mode") && !has("x-queue-version");
   const bool declared_quorum = has("x-queue-type") && arguments["x-queue-type"] == "quorum";
-  const bool needs_quorum = !has("x-queue-type") && std::ranges::any_of(kOnlyQuorum, has);
+  const auto in_policy = [&](const char* name) {
+    return queue.effective_policy().contains(name + 2);
+  };
+  const bool needs_quorum =
+      !has("x-queue-type") && (queue.type() == "quorum" || std::ranges::any_of(kOnlyQuorum, has) ||
+                               std::ranges::any_of(kOnlyQuorum, in_policy));
   std::vector<std::string> removed;
   if (can_be_quorum && (declared_quorum || needs_quorum)) {
     arguments["x-queue-type"] = "quorum";
@@ -39,6 +44,22 @@ std::vector<std::string> FitQueueType(const v1::Queue& queue, Json& arguments) {
   for (const char* name : kOnlyQuorum)
     if (arguments.erase(name) > 0) removed.emplace_back(name);
   return removed;
+}
+
+// Whether RabbitMQ 4.2 takes the key of a policy without a plugin.
+bool IsRabbitMqPolicyKey(std::string_view key) {
+  constexpr std::string_view kWithoutEffect[] = {"initial-cluster-size",
+                                                 "max-age",
+                                                 "max-in-memory-bytes",
+                                                 "max-in-memory-length",
+                                                 "queue-leader-locator",
+                                                 "queue-master-locator",
+                                                 "queue-mode",
+                                                 "queue-version",
+                                                 "stream-filter-size-bytes",
+                                                 "stream-max-segment-size-bytes",
+                                                 "target-group-size"};
+  return IsSharedSetting(key) || std::ranges::count(kWithoutEffect, key) > 0;
 }
 
 // Whether the permission gives the user all that the ACLs do.
@@ -98,6 +119,8 @@ absl::StatusOr<bool> DefinitionsExport::WriteHead() {
   const auto add = [&](std::string_view key, const std::string& value) {
     text_ += StrCat(text_.empty() ? "{" : ",", "\n  \"", key, "\": ", Dump(value));
   };
+  for (const v1::VirtualHost& host : listed.virtual_hosts())
+    if (host.default_queue_type() == "quorum") quorum_hosts_.insert(host.name());
   add("rabbit_version", kRabbitMqVersion);
   add("rabbitmq_version", kRabbitMqVersion);
   add("product_name", "varve");
@@ -110,14 +133,13 @@ absl::StatusOr<bool> DefinitionsExport::WriteHead() {
                        " does not exist");
     add("original_vhost_name", virtual_host_);
     add("description", host->description());
+    text_ += StrCat(",\n  \"metadata\": ", Dump(ToJson(*host)["metadata"]));
     return false;
   }
   Open("vhosts");
   for (const v1::VirtualHost& host : listed.virtual_hosts()) {
     virtual_hosts_.push_back(host.name());
-    Write({{"name", host.name()},
-           {"description", host.description()},
-           {"metadata", {{"description", host.description()}, {"tags", Json::array()}}}});
+    Write(ToJson(host));
   }
   return false;
 }
@@ -171,23 +193,39 @@ absl::StatusOr<bool> DefinitionsExport::WritePolicies() {
   VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListPoliciesReply>(
                                                 ListingOf<v1::ListPoliciesRequest>(virtual_host_)));
   Open("parameters");
-  Open("policies");
-  for (const v1::Policy& policy : listed.policies()) {
-    Json entry = ToJson(policy);
-    const Json definition = entry["definition"];
-    for (const auto& setting : definition.items()) {
-      if (IsSharedSetting(setting.key())) continue;
-      entry["definition"].erase(setting.key());
-      Omit(
-          "policy", HostName(policy.virtual_host()), policy.name(),
-          StrCat("Its key ", QuoteText(setting.key()), " is left out, because RabbitMQ lacks it."));
-    }
-    // RabbitMQ refuses a policy without keys. This one changes nothing there, and the policy still
-    // keeps those of lower priority away.
-    if (entry["definition"].empty()) entry["definition"]["queue-version"] = 2;
+  for (const v1::Policy& policy : listed.operator_policies()) {
+    Json value = PolicyEntry("operator policy", policy);
+    Json entry = {
+        {"component", "operator_policy"}, {"name", value["name"]}, {"vhost", value["vhost"]}};
+    value.erase("name");
+    value.erase("vhost");
+    entry["value"] = std::move(value);
     Write(std::move(entry));
   }
+  Open("policies");
+  for (const v1::Policy& policy : listed.policies()) Write(PolicyEntry("policy", policy));
   return false;
+}
+
+Json DefinitionsExport::PolicyEntry(const std::string& kind, const v1::Policy& policy) {
+  Json entry = ToJson(policy);
+  const Json written = entry["definition"];
+  Json& definition = entry["definition"];
+  for (const auto& setting : written.items()) {
+    const std::string& key = setting.key();
+    if (IsRabbitMqPolicyKey(key)) continue;
+    definition.erase(key);
+    // Like these keys, the replacement keeps the policy from quorum queues.
+    if (key == "max-priority" || (key.starts_with("ha-") && key != "ha-sync-batch-size"))
+      definition.emplace("queue-master-locator", "client-local");
+    Omit(kind, HostName(policy.virtual_host()), policy.name(),
+         StrCat("Its key ", QuoteText(key),
+                " is left out, because RabbitMQ 4 lacks it or needs a plugin for it."));
+  }
+  // RabbitMQ refuses a policy without keys. This one changes nothing there, and the policy still
+  // keeps those of lower priority away.
+  if (definition.empty()) definition["queue-version"] = 2;
+  return entry;
 }
 
 absl::StatusOr<bool> DefinitionsExport::WriteExchanges() {
@@ -225,6 +263,7 @@ void DefinitionsExport::WriteQueue(const v1::Queue& queue) {
   for (const std::string& name : FitQueueType(queue, entry["arguments"]))
     Omit("queue", host, queue.name(),
          StrCat("Its argument ", name, " is left out, because RabbitMQ refuses it on this queue."));
+  if (quorum_hosts_.contains(host)) entry["arguments"].emplace("x-queue-type", "classic");
   for (const auto& argument : entry["arguments"].items())
     if (argument.key().starts_with("x-varve-"))
       Omit("queue", host, queue.name(),

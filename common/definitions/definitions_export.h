@@ -42,6 +42,7 @@ class DefinitionsExport {
 
   void WritePermission(const v1::User& user, const std::string& virtual_host,
                        const std::vector<v1::Acl>& acls);
+  Json PolicyEntry(const std::string& kind, const v1::Policy& policy);
   void WriteQueue(const v1::Queue& queue);
   void WriteBinding(const v1::Binding& binding);
   // Begins the array of that name, unless it is the current one.
@@ -57,6 +58,7 @@ class DefinitionsExport {
   std::string member_;  // the array that is open
   bool member_is_empty_ = true;
   std::vector<std::string> virtual_hosts_;
+  std::set<std::string> quorum_hosts_;  // by their default queue type
   v1::ListExchangesRequest exchanges_;
   v1::ListQueuesRequest queues_;
   v1::ListBindingsRequest bindings_;

@@ -33,7 +33,7 @@ bool ArgumentHasEffect(std::string_view name) {
 }
 
 bool PolicyKeyHasEffect(std::string_view key, std::string_view apply_to) {
-  return (IsSharedSetting(key) || key.starts_with("varve-")) &&
+  return (IsSharedSetting(key) || key.starts_with("varve-")) && apply_to != "streams" &&
          (apply_to == "all" || (key == "alternate-exchange") == (apply_to == "exchanges"));
 }
 
@@ -67,7 +67,8 @@ class DefinitionsReader {
   void ReadTopicPermission(Fields& fields);
   void ReadParameter(Fields& fields);
   void ReadGlobalParameter(Fields& fields);
-  void ReadPolicyEntry(Fields& fields);
+  void ReadPolicyEntry(Fields& fields) { AddPolicy(EntityIn(fields), fields, false); }
+  void AddPolicy(const EntityName& name, Fields& fields, bool operator_policy);
   void ReadQueueEntry(Fields& fields);
   void ReadExchangeEntry(Fields& fields);
   void ReadBindingEntry(Fields& fields);
@@ -142,8 +143,10 @@ absl::Status DefinitionsReader::ReadEntry(const std::string& member, const Json&
   kind_ = section->kind;
   entry_ = &entry;
   Fields fields(entry);
-  if (!target_.empty() && (section->scope == Scope::kBroker ||
-                           (whole_broker_ && fields.Text("vhost", target_) != target_))) {
+  const bool is_target = member == "vhosts" && fields.Text("name", "") == target_;
+  if (!target_.empty() && !is_target &&
+      (section->scope == Scope::kBroker ||
+       (whole_broker_ && fields.Text("vhost", target_) != target_))) {
     ++outside_target_;
   } else {
     (this->*section->read)(fields);
@@ -184,18 +187,19 @@ bool DefinitionsReader::IsFirst(const EntityName& name, Fields& fields) {
 }
 
 void DefinitionsReader::AddVirtualHost(const std::string& name, Fields& fields) {
-  if (!IsFirst({"", name}, fields)) return;
-  Fields metadata(fields.Object("metadata"));
-  v1::CreateVirtualHostRequest& request = out_.virtual_hosts.emplace_back();
-  request.set_virtual_host(name);
-  request.set_description(fields.Text("description", metadata.Text("description", "")));
-  const std::vector<std::string> tags = (fields.Has("tags") ? fields : metadata).Words("tags");
-  if (!tags.empty()) Omit({"", name}, StrCat("Its tags are left out: ", JoinedWords(tags), "."));
-  const std::string type =
-      fields.Text("default_queue_type", metadata.Text("default_queue_type", "classic"));
-  if (type == "quorum" || type == "stream")
-    Omit({"", name}, StrCat("Its default queue type, ", type,
-                            ", is left out. Every queue is replicated, whatever its type."));
+  if (target_.empty() && !IsFirst({"", name}, fields)) return;
+  v1::CreateVirtualHostRequest request = definitions::ReadVirtualHost(name, fields);
+  if (request.settings().default_queue_type() == "stream") {
+    request.mutable_settings()->clear_default_queue_type();
+    Omit({"", name}, "Its default queue type is left out, because varve has no streams.");
+  }
+  if (!target_.empty()) {
+    // The entry of a whole broker's export replaces the request that the outline has made.
+    out_.virtual_hosts.clear();
+    if (!fields.Has("description") && !fields.Has("metadata") && !fields.Has("name"))
+      request.clear_settings();
+  }
+  out_.virtual_hosts.push_back(std::move(request));
 }
 
 void DefinitionsReader::ReadUser(Fields& fields) {
@@ -242,6 +246,14 @@ void DefinitionsReader::ReadTopicPermission(Fields& fields) {
 
 void DefinitionsReader::ReadParameter(Fields& fields) {
   const EntityName name = EntityIn(fields);
+  if (fields.Text("component") == "operator_policy") {
+    kind_ = "operator policy";
+    Fields value(fields.Object("value"));
+    AddPolicy(name, value, /*operator_policy=*/true);
+    if (!value.status().ok())
+      fields.Refuse("value", StrCat("is not valid: ", MessageOf(value.status())));
+    return;
+  }
   // The value may hold a password.
   Omit(name, StrCat("It is left out, because varve has no ",
                     EscapeText(fields.Text("component"), 64), " parameters."));
@@ -254,20 +266,19 @@ void DefinitionsReader::ReadGlobalParameter(Fields& fields) {
     Omit({"", name}, "It is left out, because varve has no global parameters.");
 }
 
-void DefinitionsReader::ReadPolicyEntry(Fields& fields) {
-  const EntityName name = EntityIn(fields);
+// The keys decide which queue types the policy reaches, so none of them may be left out.
+void DefinitionsReader::AddPolicy(const EntityName& name, Fields& fields, bool operator_policy) {
   v1::SetPolicyRequest request = ReadPolicy(name, fields);
+  request.set_keep_unknown_keys(true);
+  if (operator_policy) SelectOperatorPolicy(request);
   if (!IsFirst(name, fields)) return;
-  if (request.policy().apply_to() == "streams")
-    return Omit(name, "It is left out, because it applies only to streams.");
-  std::vector<std::string> unknown;
+  std::vector<std::string> idle;
   for (const auto& setting : fields.Object("definition").items())
     if (!PolicyKeyHasEffect(setting.key(), request.policy().apply_to()))
-      unknown.push_back(setting.key());
-  for (const std::string& key : unknown) request.mutable_policy()->mutable_definition()->erase(key);
-  if (!unknown.empty())
-    Omit(name, StrCat("Keys that would have no effect are left out: ", JoinedWords(unknown), "."));
-  out_.policies.push_back(std::move(request));
+      idle.push_back(setting.key());
+  if (!idle.empty())
+    Omit(name, StrCat("These keys are stored, and have no effect: ", JoinedWords(idle), "."));
+  if (!request.policy().definition().empty()) out_.policies.push_back(std::move(request));
 }
 
 void DefinitionsReader::ReadQueueEntry(Fields& fields) {

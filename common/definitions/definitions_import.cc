@@ -41,6 +41,7 @@ v1::DeletePolicyRequest OppositeOf(const v1::SetPolicyRequest& creation) {
   v1::DeletePolicyRequest request;
   request.set_virtual_host(creation.policy().virtual_host());
   request.set_policy(creation.policy().name());
+  if (creation.operator_policy()) SelectOperatorPolicy(request);
   return request;
 }
 v1::DeleteUserRequest OppositeOf(const v1::CreateUserRequest& creation) {
@@ -60,6 +61,14 @@ class Installation {
       VARVE_RETURN_IF_ERROR(CreateBatch<Reply>(
           std::span(requests).subspan(first, std::min(kCallsAtOnce, requests.size() - first))));
     return absl::OkStatus();
+  }
+  // Changes an entity that exists. `former` brings its settings back.
+  template <class Request>
+  absl::Status Replace(const Request& request, const Request& former) {
+    const absl::Status status = calls_.Perform(request);
+    if (status.ok() || InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED)
+      undo_.emplace_back([this, former] { return calls_.Perform(former); });
+    return AddContext(status, Describe(request));
   }
   // `acls` must outlive this object.
   absl::Status Grant(std::span<const v1::Acl> acls) {
@@ -107,20 +116,63 @@ class Installation {
   bool in_doubt_ = false;
 };
 
+// The protection from deletion comes with the last step of the import, so that Undo can delete a
+// new virtual host.
+absl::Status InstallVirtualHosts(const ImportPlan& plan, Installation& installation) {
+  std::vector<v1::CreateVirtualHostRequest> created;
+  for (const v1::CreateVirtualHostRequest& request : plan.missing.virtual_hosts) {
+    const auto former = plan.former_hosts.find(request.virtual_host());
+    if (former != plan.former_hosts.end()) {
+      VARVE_RETURN_IF_ERROR(installation.Replace(request, former->second));
+    } else {
+      created.emplace_back(request).mutable_settings()->clear_protected_from_deletion();
+    }
+  }
+  return installation.Create<v1::CreateVirtualHostReply>(created);
+}
+
+absl::Status ProtectVirtualHosts(const ImportPlan& plan, Installation& installation) {
+  for (const v1::CreateVirtualHostRequest& request : plan.missing.virtual_hosts) {
+    if (!request.settings().protected_from_deletion()) continue;
+    v1::CreateVirtualHostRequest unprotected = request;
+    unprotected.mutable_settings()->set_protected_from_deletion(false);
+    VARVE_RETURN_IF_ERROR(installation.Replace(request, unprotected));
+  }
+  return absl::OkStatus();
+}
+
+// The policies are set in the order of their rank. Otherwise one with a low priority could drop
+// messages from the queues that a higher one is about to take.
+absl::Status InstallPolicies(const ImportPlan& plan, Installation& installation) {
+  std::vector<v1::SetPolicyRequest> policies = plan.missing.policies;
+  std::ranges::sort(policies, {}, [](const v1::SetPolicyRequest& request) {
+    return std::pair(-int64_t{request.policy().priority()}, request.policy().name());
+  });
+  for (const v1::SetPolicyRequest& request : policies) {
+    const auto former = plan.former_policies.find(KeyOf(request));
+    VARVE_RETURN_IF_ERROR(former != plan.former_policies.end()
+                              ? installation.Replace(request, former->second)
+                              : installation.Create<v1::SetPolicyReply>(std::vector{request}));
+  }
+  return absl::OkStatus();
+}
+
 // Policies come last, because one may drop messages of existing queues, which nothing can undo.
-absl::Status Install(const Definitions& missing, Installation& installation) {
-  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateVirtualHostReply>(missing.virtual_hosts));
+absl::Status Install(const ImportPlan& plan, Installation& installation) {
+  const Definitions& missing = plan.missing;
+  VARVE_RETURN_IF_ERROR(InstallVirtualHosts(plan, installation));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateUserReply>(missing.users));
   VARVE_RETURN_IF_ERROR(installation.Grant(missing.acls));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateExchangeReply>(missing.exchanges));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateQueueReply>(missing.queues));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateBindingReply>(missing.bindings));
-  return installation.Create<v1::SetPolicyReply>(missing.policies);
+  VARVE_RETURN_IF_ERROR(InstallPolicies(plan, installation));
+  return ProtectVirtualHosts(plan, installation);
 }
 
-absl::Status InstallOrUndo(ClusterCalls& calls, const Definitions& missing) {
+absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
   Installation installation(calls);
-  absl::Status status = Install(missing, installation);
+  absl::Status status = Install(plan, installation);
   if (status.ok()) return status;
   const absl::Status undone = installation.Undo();
   if (undone.ok() && !installation.in_doubt())
@@ -133,16 +185,16 @@ absl::Status InstallOrUndo(ClusterCalls& calls, const Definitions& missing) {
 ImportReport ReportOf(ImportPlan plan, bool dry_run) {
   const Definitions& missing = plan.missing;
   ImportReport report{.dry_run = dry_run, .omissions = std::move(plan.missing.omissions)};
-  const auto count = [&](const std::string& kind, size_t created) {
-    report.counts.push_back({kind, created, plan.existing[kind]});
+  const auto count = [&](const std::string& kind, size_t written, size_t changed = 0) {
+    report.counts.push_back({kind, written - changed, plan.existing[kind], changed});
   };
-  count("virtual_hosts", missing.virtual_hosts.size());
+  count("virtual_hosts", missing.virtual_hosts.size(), plan.former_hosts.size());
   count("users", missing.users.size());
   count("acls", missing.acls.size());
   count("exchanges", missing.exchanges.size());
   count("queues", missing.queues.size());
   count("bindings", missing.bindings.size());
-  count("policies", missing.policies.size());
+  count("policies", missing.policies.size(), plan.former_policies.size());
   return report;
 }
 
@@ -153,6 +205,7 @@ Json ToJson(const ImportReport& report) {
   for (const ImportReport::Count& count : report.counts) {
     json["created"][count.kind] = count.created;
     json["existing"][count.kind] = count.existing;
+    json["changed"][count.kind] = count.changed;
   }
   for (const Omission& omission : report.omissions)
     json["not_carried_over"].push_back(ToJson(omission));
@@ -166,7 +219,7 @@ absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string 
       definitions.ok() ? PlanImport(calls, *std::move(definitions)) : definitions.status();
   if (!plan.ok())
     return MakeError(ReasonOf(plan.status()), MessageOf(plan.status()), "; nothing was changed");
-  if (!options.dry_run) VARVE_RETURN_IF_ERROR(InstallOrUndo(calls, plan->missing));
+  if (!options.dry_run) VARVE_RETURN_IF_ERROR(InstallOrUndo(calls, *plan));
   return ReportOf(*std::move(plan), options.dry_run);
 }
 

@@ -21,6 +21,7 @@ struct ImportReport {
     std::string kind;    // such as "queues"
     size_t created = 0;  // or would be, in a dry run
     size_t existing = 0;
+    size_t changed = 0;  // of the existing ones
   };
   bool dry_run = false;
   std::vector<Count> counts = {};
@@ -28,8 +29,8 @@ struct ImportReport {
 };
 Json ToJson(const ImportReport& report);
 
-// It checks the whole file against the cluster first, and never changes an existing entity. If the
-// cluster refuses an entity later all the same, it deletes those that it has created. The error
+// It checks the whole file against the cluster first. If the cluster refuses an entity later all
+// the same, it deletes those that it has created and restores those that it has changed. The error
 // says whether that succeeded.
 absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string file,
                                                const ImportOptions& options);

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <limits>
+#include <vector>
 
+#include "common/base/error.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
 
@@ -25,6 +27,7 @@ v1::CreateQueueRequest ReadQueue(const EntityName& name, bool durable, Fields& f
   request.set_virtual_host(name.virtual_host);
   if (name.virtual_host != "/") request.add_required_features("virtual_hosts");
   request.set_queue(name.name);
+  request.set_classic_by_default(true);
   request.set_transient(!fields.Flag("durable", durable));
   request.set_auto_delete(fields.Flag("auto_delete", false));
   fields.Table("arguments", request.mutable_arguments());
@@ -61,6 +64,48 @@ v1::SetPolicyRequest ReadPolicy(const EntityName& name, Fields& fields) {
   fields.Require("definition");
   fields.Table("definition", policy.mutable_definition());
   return request;
+}
+
+v1::CreateVirtualHostRequest ReadVirtualHost(const std::string& name, Fields& fields) {
+  Fields metadata(fields.Object("metadata"));
+  const auto holder = [&](const std::string& key) -> Fields& {
+    return fields.Has(key) ? fields : metadata;
+  };
+  v1::CreateVirtualHostRequest request;
+  request.set_virtual_host(name);
+  request.add_required_features("virtual_host_settings");
+  v1::VirtualHostSettings& settings = *request.mutable_settings();
+  settings.set_description(holder("description").Text("description", ""));
+  v1::VirtualHostSettings::Tags& tags = *settings.mutable_tags();
+  for (const std::string& tag : holder("tags").Words("tags")) tags.add_names(tag);
+  // RabbitMQ 3.11 wrote the name without underscores, and some releases export "undefined".
+  const std::string type =
+      holder("default_queue_type").Text("default_queue_type", fields.Text("defaultqueuetype", ""));
+  if (!type.empty() && type != "undefined") settings.set_default_queue_type(type);
+  const std::string protection = "protected_from_deletion";
+  if (holder(protection).Has(protection))
+    settings.set_protected_from_deletion(holder(protection).Flag(protection, false));
+  if (!metadata.status().ok())
+    fields.Refuse("metadata", StrCat("is not valid: ", MessageOf(metadata.status())));
+  return request;
+}
+
+v1::CreateVirtualHostRequest RequestFor(const v1::VirtualHost& host) {
+  Json json = ToJson(host);
+  json["protected_from_deletion"] = host.protected_from_deletion();
+  Fields fields(json);
+  return ReadVirtualHost(host.name(), fields);
+}
+
+Json ToJson(const v1::VirtualHost& host) {
+  Json json = Json::object();
+  json["description"] = host.description();
+  json["tags"] = std::vector<std::string>(host.tags().begin(), host.tags().end());
+  json["default_queue_type"] = host.default_queue_type() == "quorum" ? "quorum" : "classic";
+  if (host.protected_from_deletion()) json["protected_from_deletion"] = true;
+  json["metadata"] = Json(json);
+  json["name"] = host.name();
+  return json;
 }
 
 Json ToJson(const v1::Queue& queue) {

@@ -40,8 +40,20 @@ struct EntityName {
 v1::CreateQueueRequest ReadQueue(const EntityName& name, bool durable, Fields& fields);
 v1::CreateExchangeRequest ReadExchange(const EntityName& name, bool durable, Fields& fields);
 v1::SetPolicyRequest ReadPolicy(const EntityName& name, Fields& fields);
+// The settings are members of `fields` or of its "metadata". As in RabbitMQ, a missing description
+// or list of tags is empty, and a missing default queue type keeps its value.
+v1::CreateVirtualHostRequest ReadVirtualHost(const std::string& name, Fields& fields);
+// Makes a SetPolicyRequest or a DeletePolicyRequest concern an operator policy.
+template <class Request>
+void SelectOperatorPolicy(Request& request) {
+  request.set_operator_policy(true);
+  request.add_required_features("operator_policies");
+}
+// The request that gives a virtual host these settings.
+v1::CreateVirtualHostRequest RequestFor(const v1::VirtualHost& host);
 
 // The members that define the entity.
+Json ToJson(const v1::VirtualHost& host);
 Json ToJson(const v1::Queue& queue);
 Json ToJson(const v1::Exchange& exchange);
 Json ToJson(const v1::Binding& binding);

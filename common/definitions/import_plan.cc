@@ -32,10 +32,23 @@ void MoveToDefaultHost(v1::SetPolicyRequest& request) {
   request.mutable_policy()->clear_virtual_host();
 }
 
+bool IsMismatch(const absl::Status& trial) {
+  return MessageOf(trial).starts_with("inequivalent arg");
+}
+
+// Whether the request would change the virtual host.
+bool Changes(const v1::CreateVirtualHostRequest& request, const v1::VirtualHost& host) {
+  const v1::VirtualHostSettings current = RequestFor(host).settings();
+  v1::VirtualHostSettings wanted = current;
+  if (request.settings().has_tags()) wanted.clear_tags();
+  wanted.MergeFrom(request.settings());
+  return wanted.SerializeAsString() != current.SerializeAsString();
+}
+
 // Whether a trial in "/" has succeeded, or has failed only for what that virtual host contains.
 bool IsValidElsewhere(const absl::Status& trial) {
-  return trial.ok() || MessageOf(trial).starts_with("inequivalent arg") ||
-         ReasonOf(trial) == Reason::QUEUE_LOCKED || ReasonOf(trial) == Reason::PERMISSION_DENIED;
+  return trial.ok() || IsMismatch(trial) || ReasonOf(trial) == Reason::QUEUE_LOCKED ||
+         ReasonOf(trial) == Reason::PERMISSION_DENIED;
 }
 
 bool IsPredeclaredExchange(std::string_view name) {
@@ -65,8 +78,8 @@ class ImportPlanner {
   absl::Status Validate(std::span<Request> requests, const Use& use);
   absl::Status CheckHost(const std::string& virtual_host) const;
   absl::Status CheckEnds(const v1::Binding& binding);
-  absl::Status PlanPolicy(v1::SetPolicyRequest& request);
-  bool KeepAsShield(v1::SetPolicyRequest& request);
+  absl::Status KeepIfDifferent(const std::string& kind, const HostedName& name,
+                               const absl::Status& trial);
   absl::Status PlanAcls(const std::set<std::string>& users);
   void Omit(std::string kind, const HostedName& name, std::string reason) {
     plan_.missing.omissions.push_back(
@@ -118,19 +131,34 @@ absl::Status ImportPlanner::Validate(std::span<Request> requests, const Use& use
 absl::Status ImportPlanner::PlanVirtualHosts() {
   VARVE_ASSIGN_OR_RETURN(const auto listed,
                          calls_.Call<v1::ListVirtualHostsReply>(v1::ListVirtualHostsRequest()));
-  for (const v1::VirtualHost& host : listed.virtual_hosts()) old_hosts_.insert(host.name());
+  std::map<std::string, const v1::VirtualHost*> current;
+  for (const v1::VirtualHost& host : listed.virtual_hosts()) {
+    old_hosts_.insert(host.name());
+    current[host.name()] = &host;
+  }
   for (v1::CreateVirtualHostRequest& request : wanted_.virtual_hosts) {
-    if (old_hosts_.contains(request.virtual_host())) {
+    const auto found = current.find(request.virtual_host());
+    if (found != current.end()) {
       ++plan_.existing["virtual_hosts"];
-      continue;
+      if (!Changes(request, *found->second)) continue;
+      plan_.former_hosts[request.virtual_host()] = RequestFor(*found->second);
     }
     v1::CreateVirtualHostRequest trial = request;
     trial.set_validate_only(true);
     const auto reply = calls_.Call<v1::CreateVirtualHostReply>(trial);
     if (!reply.ok()) return AddContext(reply.status(), Describe(request));
     (reply->created() ? new_hosts_ : old_hosts_).insert(request.virtual_host());
-    if (reply->created()) plan_.missing.virtual_hosts.push_back(std::move(request));
+    if (reply->created() || found != current.end())
+      plan_.missing.virtual_hosts.push_back(std::move(request));
   }
+  return absl::OkStatus();
+}
+
+absl::Status ImportPlanner::KeepIfDifferent(const std::string& kind, const HostedName& name,
+                                            const absl::Status& trial) {
+  if (!IsMismatch(trial)) return trial;
+  Omit(kind, name,
+       StrCat("It exists with other settings, and keeps them: ", MessageOf(trial), "."));
   return absl::OkStatus();
 }
 
@@ -145,7 +173,7 @@ absl::Status ImportPlanner::PlanExchanges() {
   });
   const auto use = [&](v1::CreateExchangeRequest& request, const absl::Status& status,
                        bool creates) {
-    exchanges_[NameOf(request)] = status.ok();
+    exchanges_[NameOf(request)] = status.ok() || IsMismatch(status);
     const std::string& type = request.exchange().type();
     // The types of plugins begin with "x-". Any other unknown type is a mistake in the file.
     if (ReasonOf(status) == Reason::INVALID_EXCHANGE_TYPE && type.starts_with("x-")) {
@@ -155,7 +183,7 @@ absl::Status ImportPlanner::PlanExchanges() {
     }
     if (creates) plan_.missing.exchanges.push_back(std::move(request));
     if (!creates) ++plan_.existing["exchanges"];
-    return status;
+    return creates ? status : KeepIfDifferent("exchange", NameOf(request), status);
   };
   return Validate<v1::CreateExchangeReply>(std::span(wanted_.exchanges), use);
 }
@@ -175,7 +203,7 @@ absl::Status ImportPlanner::PlanQueues() {
   const auto use = [&](v1::CreateQueueRequest& request, const absl::Status& status, bool creates) {
     if (creates) plan_.missing.queues.push_back(std::move(request));
     if (!creates) ++plan_.existing["queues"];
-    return status;
+    return creates ? status : KeepIfDifferent("queue", NameOf(request), status);
   };
   return Validate<v1::CreateQueueReply>(std::span(wanted_.queues), use);
 }
@@ -241,70 +269,33 @@ absl::Status ImportPlanner::PlanBindings() {
   return absl::OkStatus();
 }
 
-absl::Status ImportPlanner::PlanPolicy(v1::SetPolicyRequest& request) {
-  absl::Status outcome;
-  const auto note = [&](const v1::SetPolicyRequest&, const absl::Status& status, bool) {
-    outcome = status;
-    return ReasonOf(status) == Reason::INVALID_POLICY ? absl::OkStatus() : status;
-  };
-  VARVE_RETURN_IF_ERROR(Validate<v1::SetPolicyReply>(std::span(&request, 1), note));
-  if (outcome.ok()) {
-    plan_.missing.policies.push_back(std::move(request));
-    return absl::OkStatus();
-  }
-  // RabbitMQ's regular expressions have features that varve's lack. Other faults are the file's.
-  const absl::Status refusal = outcome;
-  request.mutable_policy()->set_pattern(".*");
-  VARVE_RETURN_IF_ERROR(Validate<v1::SetPolicyReply>(std::span(&request, 1), note));
-  if (!outcome.ok()) return AddContext(outcome, Describe(request));
-  Omit("policy", NameOf(request),
-       StrCat("It is left out, so a policy of lower priority may apply instead: ",
-              EscapeText(MessageOf(refusal), 512), "."));
-  return absl::OkStatus();
-}
-
-// A policy that has lost all its keys still keeps those of lower priority away from its queues. It
-// needs a key, so it gets one that changes nothing.
-bool ImportPlanner::KeepAsShield(v1::SetPolicyRequest& request) {
-  if (request.policy().apply_to() == "exchanges") {
-    Omit("policy", NameOf(request), "It is left out, so one of lower priority may apply instead.");
-    return false;
-  }
-  (*request.mutable_policy()->mutable_definition())["varve-backoff-ms"].set_integer(0);
-  return true;
-}
-
 absl::Status ImportPlanner::PlanPolicies() {
   if (wanted_.policies.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListPoliciesReply>(
                                                 ListingOf<v1::ListPoliciesRequest>("")));
-  std::map<HostedName, const v1::Policy*> current;
-  for (const v1::Policy& policy : listed.policies())
-    current[{HostName(policy.virtual_host()), policy.name()}] = &policy;
-  std::map<std::string, int32_t> lowest_priority;  // of the policies that set something
-  for (const v1::SetPolicyRequest& request : wanted_.policies) {
-    const v1::Policy& policy = request.policy();
-    if (policy.definition().empty()) continue;
-    int32_t& lowest =
-        lowest_priority.emplace(policy.virtual_host(), policy.priority()).first->second;
-    lowest = std::min(lowest, policy.priority());
-  }
-  for (v1::SetPolicyRequest& request : wanted_.policies) {
-    const v1::Policy& policy = request.policy();
-    const auto lowest = lowest_priority.find(policy.virtual_host());
-    const bool shields = lowest != lowest_priority.end() && lowest->second < policy.priority();
-    if (policy.definition().empty() && !(shields && KeepAsShield(request))) continue;
-    const auto found = current.find(NameOf(request));
-    if (found == current.end()) {
-      VARVE_RETURN_IF_ERROR(PlanPolicy(request));
-    } else if (ToJson(*found->second) == ToJson(policy)) {
-      ++plan_.existing["policies"];
-    } else {
-      return MakeError(Reason::ALREADY_EXISTS, Describe(request),
-                       " exists with another pattern, priority or definition");
+  std::map<std::string, v1::SetPolicyRequest> current;
+  for (const bool is_operator : {false, true}) {
+    for (const v1::Policy& policy : is_operator ? listed.operator_policies() : listed.policies()) {
+      v1::SetPolicyRequest request;
+      *request.mutable_policy() = policy;
+      request.set_keep_unknown_keys(true);
+      if (is_operator) SelectOperatorPolicy(request);
+      current[KeyOf(request)] = request;
     }
   }
-  return absl::OkStatus();
+  std::erase_if(wanted_.policies, [&](const v1::SetPolicyRequest& request) {
+    const auto found = current.find(KeyOf(request));
+    if (found == current.end()) return false;
+    ++plan_.existing["policies"];
+    if (ToJson(found->second.policy()) == ToJson(request.policy())) return true;
+    plan_.former_policies.insert(*found);
+    return false;
+  });
+  const auto use = [&](v1::SetPolicyRequest& request, const absl::Status& status, bool) {
+    plan_.missing.policies.push_back(request);
+    return status;
+  };
+  return Validate<v1::SetPolicyReply>(std::span(wanted_.policies), use);
 }
 
 absl::Status ImportPlanner::PlanUsers() {
@@ -369,6 +360,11 @@ absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitio
   return planner.Take();
 }
 
+std::string KeyOf(const v1::SetPolicyRequest& request) {
+  return StrCat(request.operator_policy(), "\n", HostName(request.policy().virtual_host()), "\n",
+                request.policy().name());
+}
+
 std::string Describe(const v1::CreateVirtualHostRequest& request) {
   return Describe("virtual host", "", request.virtual_host());
 }
@@ -384,7 +380,8 @@ std::string Describe(const v1::CreateBindingRequest& request) {
                 Describe("to", binding.virtual_host(), binding.destination()));
 }
 std::string Describe(const v1::SetPolicyRequest& request) {
-  return Describe("policy", request.policy().virtual_host(), request.policy().name());
+  return Describe(request.operator_policy() ? "operator policy" : "policy",
+                  HostName(request.policy().virtual_host()), request.policy().name());
 }
 std::string Describe(const v1::CreateUserRequest& request) {
   return Describe("user", "", request.user());

@@ -14,13 +14,20 @@ namespace varve::definitions {
 struct ImportPlan {
   // What the cluster lacks, and everything that cannot be carried over.
   Definitions missing;
+  // The virtual hosts and policies of `missing` that exist with other settings: the requests that
+  // would bring those back, by name and by KeyOf.
+  std::map<std::string, v1::CreateVirtualHostRequest> former_hosts;
+  std::map<std::string, v1::SetPolicyRequest> former_policies;
   // How many entities the cluster has already, by the name of their member of Definitions.
   std::map<std::string, size_t> existing;
 };
 
-// Fails for the first entity that is invalid, that the caller may not create, or that differs from
-// an existing one of its name. The error names the entity.
+// Fails for the first entity that is invalid or that the caller may not create. The error names the
+// entity. As in RabbitMQ, a queue or an exchange that exists keeps its settings.
 absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitions);
+
+// Tells policies apart.
+std::string KeyOf(const v1::SetPolicyRequest& request);
 
 // The entity that a request creates, in words.
 std::string Describe(const v1::CreateVirtualHostRequest& request);

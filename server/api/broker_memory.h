@@ -19,6 +19,7 @@ struct BrokerMemory {
   InputPool input;
   std::atomic<size_t> publishes{0};    // Of queue messages that have no outcome yet.
   std::atomic<size_t> throttled{0};    // The part of `publishes` that waits for a quota.
+  std::atomic<size_t> queues{0};       // Of the queues that this broker leads.
   std::atomic<uint64_t> evictions{0};  // Connections that were closed to free memory.
 };
 

@@ -27,6 +27,9 @@ struct MemoryPlan {
   size_t publishes = 0;      // Beyond it, the queue service pauses publishers.
   size_t max_publishes = 0;  // Beyond it, the queue service refuses them.
   size_t http = 0;
+  // The queues that this broker leads. With a limit, each partition of @queues gets an equal part,
+  // because a failover may bring all of them here.
+  size_t queues = 0;
   size_t grpc_transport = 0;  // The library's own quota. It overlaps with `input`.
   // With an object store. Half is the cache of remote reads; the rest is four packs of the backup
   // and four parts of archived segments.

@@ -32,6 +32,7 @@ struct ListExchangesRequest {
 struct ListedExchange {
   std::string virtual_host;
   DeclareExchangeRequest definition;
+  std::string policy = {};
 };
 struct ListExchangesReply {
   std::vector<ListedExchange> exchanges;

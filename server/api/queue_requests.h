@@ -36,6 +36,8 @@ struct ChannelOptions {
 struct DeclareQueueRequest {
   state::v1::QueueDefinition definition;  // Without a name, the service generates one.
   bool passive = false;                   // Only checks that the queue exists.
+  // If neither x-queue-type nor the virtual host makes it a quorum queue; otherwise it has no type.
+  bool classic_by_default = false;
 };
 struct DeclareQueueReply {
   std::string name;
@@ -112,6 +114,7 @@ struct DeleteExchangeRequest {
 struct SetPolicyRequest {
   state::v1::QueuePolicy policy;  // with its plain name; the service fills in `set_by`
   bool validate_only = false;
+  bool keep_unknown_keys = false;
 };
 struct ListPoliciesRequest {
   bool all_virtual_hosts = false;

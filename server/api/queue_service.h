@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "server/api/delivery_lease.h"
 #include "server/api/queue_admin_requests.h"
@@ -168,7 +169,7 @@ class QueueService {
   virtual absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) = 0;
   // The queues that this broker leads, for metrics. They are surveyed every 0.5 to 10 seconds.
-  [[nodiscard]] virtual std::vector<state::v1::QueueInfo> LedQueues() const = 0;
+  virtual void VisitLedQueues(absl::FunctionRef<void(const state::v1::QueueInfo&)> visit) const = 0;
   // The messages that this broker has dropped since it started.
   [[nodiscard]] virtual queues::DropCounts Drops() const = 0;
 };

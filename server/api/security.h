@@ -173,6 +173,8 @@ class Security {
   // The empty name is "/". UNKNOWN_VIRTUAL_HOST.
   [[nodiscard]] virtual absl::StatusOr<queues::VirtualHost> FindVirtualHost(
       std::string_view name) const = 0;
+  // Whether the virtual host's default queue type is quorum.
+  [[nodiscard]] virtual bool HasQuorumQueuesByDefault(std::string_view name) const = 0;
   // "/" first, then in order of name.
   [[nodiscard]] virtual std::vector<queues::VirtualHost> VirtualHosts() const = 0;
   // False for a virtual host whose creation has not reached this broker yet.

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +17,8 @@ namespace varve::server {
 
 inline constexpr size_t kMaxVirtualHosts = 10'000;
 inline constexpr size_t kMaxVirtualHostDescriptionBytes = 1'024;
+inline constexpr size_t kMaxVirtualHostTags = 32;
+inline constexpr size_t kMaxVirtualHostTagBytes = 64;
 
 // INVALID_REQUEST unless the name is 1 to 255 bytes of UTF-8 without control characters, and not
 // "*".
@@ -26,6 +29,17 @@ struct VirtualHostInfo {
   std::string name;
   std::string description = {};
   WallTime created = {};
+  std::vector<std::string> tags = {};
+  bool quorum_by_default = false;
+  bool protected_from_deletion = false;
+};
+
+// An absent member keeps its value.
+struct VirtualHostSettings {
+  std::optional<std::string> description = {};
+  std::optional<std::vector<std::string>> tags = {};
+  std::optional<std::string> default_queue_type = {};  // "classic" or "quorum"
+  std::optional<bool> protected_from_deletion = {};
 };
 
 struct CreateVirtualHostRequest {
@@ -33,6 +47,7 @@ struct CreateVirtualHostRequest {
   std::string description = {};
   bool validate_only = false;
   std::vector<std::string> required_features = {};
+  VirtualHostSettings settings = {};  // They also change a virtual host that exists.
 };
 struct CreateVirtualHostReply {
   bool created = false;

@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
 
@@ -152,6 +153,13 @@ absl::StatusOr<queues::VirtualHost> BrokerSecurity::FindVirtualHost(std::string_
     const auto known = data.virtual_hosts.find(name);
     if (known == data.virtual_hosts.end()) return UnknownVirtualHost(name);
     return queues::VirtualHost(name, known->second.id());
+  });
+}
+
+bool BrokerSecurity::HasQuorumQueuesByDefault(std::string_view name) const {
+  return store_.Read([name](const SecurityData& data) {
+    const VirtualHostValue* const host = FindVirtualHostValue(data, name);
+    return host != nullptr && host->quorum_by_default();
   });
 }
 

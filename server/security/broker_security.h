@@ -57,6 +57,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
       std::string_view name) const override;
   [[nodiscard]] std::vector<queues::VirtualHost> VirtualHosts() const override;
   [[nodiscard]] bool WasDeleted(const queues::VirtualHost& host) const override;
+  [[nodiscard]] bool HasQuorumQueuesByDefault(std::string_view name) const override;
   [[nodiscard]] bool HasDeletedVirtualHosts() const override;
 
   [[nodiscard]] uint64_t revision() const override { return store_.revision(); }

@@ -1,6 +1,7 @@
 #include "server/security/virtual_host_plan.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -9,19 +10,74 @@
 #include "server/security/crypto.h"
 
 namespace varve::server {
+namespace {
 
-absl::StatusOr<SecurityChange> ChangeOf(const CreateVirtualHostRequest& request, WallTime now) {
-  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(request.name));
-  if (request.description.size() > kMaxVirtualHostDescriptionBytes || !IsUtf8(request.description))
+absl::Status SetVirtualHostSettings(const VirtualHostSettings& settings,
+                                    state::v1::VirtualHostCreation* create) {
+  VirtualHostValue& value = *create->mutable_value();
+  if (settings.description) value.set_description(*settings.description);
+  if (value.description().size() > kMaxVirtualHostDescriptionBytes || !IsUtf8(value.description()))
     return MakeError(Reason::INVALID_REQUEST,
                      "the description of a virtual host must be UTF-8 of at most ",
                      kMaxVirtualHostDescriptionBytes, " bytes");
+  for (const std::string& tag : settings.tags.value_or(std::vector<std::string>())) {
+    if (settings.tags->size() > kMaxVirtualHostTags || tag.empty() ||
+        tag.size() > kMaxVirtualHostTagBytes || !IsUtf8(tag))
+      return MakeError(Reason::INVALID_REQUEST, "a virtual host may have ", kMaxVirtualHostTags,
+                       " tags, each of 1 to ", kMaxVirtualHostTagBytes, " bytes of UTF-8");
+    value.add_tags(tag);
+  }
+  const std::string type = settings.default_queue_type.value_or("classic");
+  if (type != "classic" && type != "quorum")
+    return MakeError(Reason::INVALID_REQUEST, "the default queue type is ", QuoteText(type),
+                     " but must be classic or quorum");
+  value.set_quorum_by_default(type == "quorum");
+  value.set_protected_from_deletion(settings.protected_from_deletion.value_or(false));
+  create->set_update_description(settings.description.has_value());
+  create->set_update_tags(settings.tags.has_value());
+  create->set_update_default_type(settings.default_queue_type.has_value());
+  create->set_update_protection(settings.protected_from_deletion.has_value());
+  return absl::OkStatus();
+}
+
+// Empty if the virtual host stays as it is.
+std::vector<SecurityRecord> RecordsOfUpdate(const SecurityData& data, const VirtualHostValue& known,
+                                            const state::v1::VirtualHostCreation& create) {
+  const VirtualHostValue& given = create.value();
+  VirtualHostValue value = known;
+  if (create.update_description()) value.set_description(given.description());
+  if (create.update_tags()) *value.mutable_tags() = given.tags();
+  if (create.update_default_type()) value.set_quorum_by_default(given.quorum_by_default());
+  if (create.update_protection())
+    value.set_protected_from_deletion(given.protected_from_deletion());
+  if (value.SerializeAsString() == known.SerializeAsString()) return {};
+  if (!IsDefaultVirtualHost(create.name()))
+    return {{VirtualHostRecordKey(create.name()), value.SerializeAsString()}};
+  VirtualHostHistory history = data.virtual_host_history;
+  *history.mutable_default_host() = std::move(value);
+  return {{VirtualHostHistoryKey(), history.SerializeAsString()}};
+}
+
+VirtualHostInfo DescribeVirtualHost(std::string_view name, const VirtualHostValue& value) {
+  return {std::string(name),
+          value.description(),
+          WallTime(value.created_ms()),
+          std::vector<std::string>(value.tags().begin(), value.tags().end()),
+          value.quorum_by_default(),
+          value.protected_from_deletion()};
+}
+
+}  // namespace
+
+absl::StatusOr<SecurityChange> ChangeOf(const CreateVirtualHostRequest& request, WallTime now) {
+  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(request.name));
   SecurityChange change;
   auto* create = change.mutable_create_virtual_host();
   create->set_name(request.name);
   create->set_validate_only(request.validate_only);
   create->mutable_value()->set_created_ms(now.value());
   create->mutable_value()->set_description(request.description);
+  VARVE_RETURN_IF_ERROR(SetVirtualHostSettings(request.settings, create));
   create->mutable_value()->set_nonce(LoadBig<uint32_t>(SecretRandomBytes(4).data()));
   return change;
 }
@@ -35,11 +91,32 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteVirtualHostRequest& request)
   return change;
 }
 
+bool ReduceToCreation(const SecurityData& data, SecurityChange* change) {
+  auto& create = *change->mutable_create_virtual_host();
+  const VirtualHostValue& value = create.value();
+  const VirtualHostValue* const known = FindVirtualHostValue(data, create.name());
+  if (!value.tags().empty() || value.quorum_by_default() || value.protected_from_deletion() ||
+      (known != nullptr && !RecordsOfUpdate(data, *known, create).empty()))
+    return true;
+  create.clear_update_description();
+  create.clear_update_tags();
+  create.clear_update_default_type();
+  create.clear_update_protection();
+  return false;
+}
+
+const VirtualHostValue* FindVirtualHostValue(const SecurityData& data, std::string_view name) {
+  if (IsDefaultVirtualHost(name)) return &data.virtual_host_history.default_host();
+  const auto known = data.virtual_hosts.find(name);
+  return known == data.virtual_hosts.end() ? nullptr : &known->second;
+}
+
 ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data) {
   ListVirtualHostsReply out;
-  out.virtual_hosts.push_back({std::string(queues::kDefaultVirtualHost)});
+  out.virtual_hosts.push_back(
+      DescribeVirtualHost(queues::kDefaultVirtualHost, data.virtual_host_history.default_host()));
   for (const auto& [name, value] : data.virtual_hosts)
-    out.virtual_hosts.push_back({name, value.description(), WallTime(value.created_ms())});
+    out.virtual_hosts.push_back(DescribeVirtualHost(name, value));
   return out;
 }
 
@@ -47,11 +124,10 @@ absl::StatusOr<SecurityPlan> PlanCreateVirtualHost(const SecurityData& data,
                                                    const SecurityChange& change) {
   const auto& create = change.create_virtual_host();
   SecurityPlan plan;
-  if (IsDefaultVirtualHost(create.name())) return plan;
-  if (const auto known = data.virtual_hosts.find(create.name());
-      known != data.virtual_hosts.end()) {
+  if (const VirtualHostValue* const known = FindVirtualHostValue(data, create.name())) {
     // A broker sends a change again when it has not heard the answer.
-    plan.result.set_created(known->second.nonce() == create.value().nonce());
+    plan.result.set_created(known->id() != 0 && known->nonce() == create.value().nonce());
+    if (!create.validate_only()) plan.records = RecordsOfUpdate(data, *known, create);
     return plan;
   }
   if (data.virtual_hosts.size() + 1 >= kMaxVirtualHosts)
@@ -75,6 +151,9 @@ absl::StatusOr<SecurityPlan> PlanDeleteVirtualHost(const SecurityData& data,
   const std::string& name = change.delete_virtual_host();
   const auto known = data.virtual_hosts.find(name);
   if (known == data.virtual_hosts.end()) return UnknownVirtualHost(name);
+  if (known->second.protected_from_deletion())
+    return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "virtual host ", QuoteText(name),
+                     " is protected from deletion; see 'varve vhost alter'");
   const std::vector<Acl> acls = data.acls.Find({.virtual_host = name});
   if (acls.size() > kMaxAclsDeletedAtOnce) return TooManyDeletedAcls();
   SecurityPlan plan;

@@ -79,6 +79,23 @@ std::string AuditedQuota(const AlterQuotaRequest& request) {
   return text;
 }
 
+std::string AuditedVirtualHost(const CreateVirtualHostRequest& request) {
+  const VirtualHostSettings& settings = request.settings;
+  std::string text = "virtual host " + QuoteText(request.name);
+  if (settings.default_queue_type)
+    text += ", default queue type " + QuoteText(*settings.default_queue_type);
+  if (settings.protected_from_deletion)
+    text += StrCat(", protected_from_deletion=", *settings.protected_from_deletion);
+  return text;
+}
+
+size_t BytesOf(const VirtualHostSettings& settings) {
+  size_t bytes = settings.description ? settings.description->size() : 0;
+  if (settings.tags)
+    for (const std::string& tag : *settings.tags) bytes += sizeof(std::string) + tag.size();
+  return bytes;
+}
+
 // A certificate does not qualify: its holder could otherwise keep access after it has expired.
 bool ChangesOwnPassword(const Identity& caller, const AlterUserRequest& request) {
   const bool by_password = caller.method == LoginMethod::kPassword ||
@@ -111,7 +128,8 @@ size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() *
 size_t ReplyBytesOf(const ListVirtualHostsReply& reply) {
   size_t bytes = 0;
   for (const VirtualHostInfo& host : reply.virtual_hosts)
-    bytes += sizeof host + host.name.size() + host.description.size();
+    bytes += sizeof host + host.name.size() + host.description.size() +
+             host.tags.size() * kMaxVirtualHostTagBytes;
   return bytes;
 }
 size_t ReplyBytesOf(const WhoAmIReply& /*reply*/) { return 0; }
@@ -307,14 +325,21 @@ void LocalSecurityService::CreateVirtualHost(RequestContext context,
   Call call{Rpc::kCreateVirtualHost,
             request.required_features,
             {},
-            request.name.size() + request.description.size()};
-  if (!request.validate_only) call.audited = {"virtual host " + QuoteText(request.name)};
+            request.name.size() + request.description.size() + BytesOf(request.settings)};
+  if (!request.validate_only) call.audited = {AuditedVirtualHost(request)};
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         VARVE_RETURN_IF_ERROR(
             parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
-        return ChangeOf(request, parts_.clock.Wall());
+        VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
+        const absl::Status level =
+            parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting of a virtual host");
+        const auto reduce = [&](const SecurityData& data) {
+          return ReduceToCreation(data, &change);
+        };
+        if (!level.ok() && parts_.security.store().Read(reduce)) return level;
+        return change;
       },
       [](const SecurityResult& result) { return CreateVirtualHostReply{result.created()}; });
 }

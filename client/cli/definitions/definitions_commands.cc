@@ -92,11 +92,12 @@ std::string RenderImport(const definitions::ImportReport& report, OutputFormat f
            "\n";
   Table table({{"KIND"},
                {report.dry_run ? "TO CREATE" : "CREATED", Align::kRight},
-               {"EXISTING", Align::kRight}});
+               {"EXISTING", Align::kRight},
+               {report.dry_run ? "TO CHANGE" : "CHANGED", Align::kRight}});
   for (const definitions::ImportReport::Count& count : report.counts) {
     std::string kind = count.kind == "acls" ? "ACLs" : count.kind;
     std::ranges::replace(kind, '_', ' ');
-    table.AddRow({kind, StrCat(count.created), StrCat(count.existing)});
+    table.AddRow({kind, StrCat(count.created), StrCat(count.existing), StrCat(count.changed)});
   }
   std::string text = table.Render(UseColour(STDOUT_FILENO));
   if (!report.omissions.empty()) text += "\nNot carried over:\n";

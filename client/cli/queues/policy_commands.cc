@@ -72,12 +72,19 @@ struct PolicyOptions {
   std::string json = "{}";
   std::deque<PolicyKeyValue> keys;
   bool all_virtual_hosts = false;
+  bool operator_policy = false;
   bool if_exists = false;
   bool dry_run = false;
 };
 
 // No key takes another type, so the broker refuses a null value and says what the key needs.
 QueueValue PolicyValueOf(const Json& value) {
+  if (value.is_array()) {
+    QueueArray names;
+    for (const Json& name : value)
+      names.push_back(name.is_string() ? QueueValue(name.get<std::string>()) : QueueValue());
+    return names;
+  }
   if (value.is_string()) return value.get<std::string>();
   if (value.is_number_unsigned() && value.get<uint64_t>() > uint64_t{INT64_MAX}) return {};
   return value.is_number_integer() ? QueueValue(value.get<int64_t>()) : QueueValue();
@@ -101,14 +108,31 @@ Result<QueueTable> PolicyDefinitionOf(const PolicyOptions& options) {
   return definition;
 }
 
+void NoteSurprisingKeys(const GlobalOptions& global, const QueuePolicy& policy) {
+  for (const QueueField& key : policy.definition) {
+    const auto is_key = [&key](const PolicyKeyOption& each) { return key.name == each.key; };
+    const bool fits = policy.apply_to == "all" ||
+                      (key.name == "alternate-exchange") == (policy.apply_to == "exchanges");
+    if (!fits || policy.apply_to == "streams" || std::ranges::none_of(kPolicyKeyOptions, is_key))
+      Note(global, "the key " + QuoteText(key.name) + " is stored, and has no effect");
+    else if ((key.name == "delivery-limit" || key.name == "dead-letter-strategy") &&
+             policy.apply_to != "quorum_queues")
+      Note(global, "because of " + key.name +
+                       ", the policy does not apply to classic queues, as in RabbitMQ");
+  }
+}
+
 CommandEnd RunPolicySet(const GlobalOptions& global, PolicyClient& policies,
                         const PolicyOptions& options) {
   const Result<QueueTable> definition = PolicyDefinitionOf(options);
   if (!definition.ok()) return definition.status();
   QueuePolicy policy = options.policy;
   policy.definition = *definition;
-  const Result<bool> created = policies.Set(policy, options.dry_run);
+  const Result<bool> created = options.operator_policy
+                                   ? policies.SetOperatorPolicy(policy, options.dry_run)
+                                   : policies.Set(policy, options.dry_run);
   if (!created.ok()) return created.status();
+  NoteSurprisingKeys(global, policy);
   Note(global, "policy " + QuoteText(policy.name) + (options.dry_run ? " would be" : "") +
                    (*created ? " created" : " replaced"));
   if (options.dry_run) return Status();
@@ -117,9 +141,12 @@ CommandEnd RunPolicySet(const GlobalOptions& global, PolicyClient& policies,
 
 CommandEnd RunPolicyList(const GlobalOptions& global, PolicyClient& policies,
                          const PolicyOptions& options) {
-  const Result<std::vector<QueuePolicy>> all = options.all_virtual_hosts
-                                                   ? policies.ListInAllVirtualHosts()
-                                                   : policies.List(options.policy.virtual_host);
+  const std::string& host = options.policy.virtual_host;
+  const Result<std::vector<QueuePolicy>> all = [&] {
+    if (options.operator_policy)
+      return policies.ListOperatorPolicies(options.all_virtual_hosts ? "*" : host);
+    return options.all_virtual_hosts ? policies.ListInAllVirtualHosts() : policies.List(host);
+  }();
   if (!all.ok()) return all.status();
   if (all->empty() && global.output == OutputFormat::kTable) {
     Note(global, "no policies; set one: varve policy set NAME PATTERN --max-length N");
@@ -131,7 +158,9 @@ CommandEnd RunPolicyList(const GlobalOptions& global, PolicyClient& policies,
 CommandEnd RunPolicyDelete(const GlobalOptions& global, PolicyClient& policies,
                            const PolicyOptions& options) {
   const std::string& name = options.policy.name;
-  const Status status = policies.Delete(name, options.policy.virtual_host);
+  const std::string& host = options.policy.virtual_host;
+  const Status status = options.operator_policy ? policies.DeleteOperatorPolicy(name, host)
+                                                : policies.Delete(name, host);
   if (!status.ok() && !(options.if_exists && status.reason() == "UNKNOWN_POLICY")) return status;
   Note(global, "policy " + QuoteText(name) + (status.ok() ? " deleted" : " does not exist"));
   if (global.output == OutputFormat::kTable) return Status();
@@ -144,6 +173,8 @@ using PolicyAction = CommandEnd (*)(const GlobalOptions&, PolicyClient&, const P
 PolicyOptions& SetPolicyAction(CLI::App& command, CommandContext& context, PolicyAction action) {
   auto options = std::make_shared<PolicyOptions>();
   AddVirtualHostOption(command, options->policy.virtual_host);
+  command.add_flag("--operator", options->operator_policy,
+                   "Act on operator policies, which limit queues in addition to policies");
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
   command.callback([&context, options, action] {
     context.action = [&context, options, action]() -> CommandEnd {

@@ -68,11 +68,11 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
                           const QueueOptions& options) {
   std::vector<DescribedQueue> described;
   for (const std::string& name : options.names) {
-    Result<QueueDescription> queue = queues.Describe(name);
+    Result<QueueDetails> queue = queues.Details(name);
     if (!queue.ok()) return queue.status();
     described.push_back({std::move(*queue), QueueConsumerList()});
     // An idle queue needs no answer from the other brokers, one of which may be down.
-    const QueueStatistics& now = described.back().queue.statistics;
+    const QueueStatistics& now = described.back().queue.description.statistics;
     if (now.consumers == 0 && now.unacknowledged == 0) continue;
     Result<QueueConsumerList> consumers = queues.Consumers(name);
     if (consumers.ok()) {
@@ -90,8 +90,9 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
 // The number of messages that a purge or a deletion would remove, or why it would fail.
 Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
                                 const DeleteQueueOptions& conditions) {
-  const Result<QueueDescription> queue = queues.Describe(name);
-  if (!queue.ok()) return queue.status();
+  const Result<QueueDetails> details = queues.Details(name);
+  if (!details.ok()) return details.status();
+  const QueueDescription* const queue = &details->description;
   const auto refused = [&](const char* reason, const char* what) {
     return Status({.reason = reason,
                    .message = "queue " + QuoteText(name) + " has " + what,
@@ -102,7 +103,9 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
   const uint64_t messages = queue->statistics.ready + queue->statistics.delayed;
   if (conditions.if_unused && queue->statistics.consumers > 0)
     return refused("QUEUE_IN_USE", "consumers");
-  if (conditions.if_empty && messages > 0) return refused("QUEUE_NOT_EMPTY", "messages");
+  if (conditions.if_empty &&
+      messages + queue->statistics.unacknowledged + details->dead_letters > 0)
+    return refused("QUEUE_NOT_EMPTY", "messages");
   if (const uint64_t held = queue->statistics.unacknowledged; held > 0)
     WriteErrLine("note: the count leaves out " + MessageCountText(held) + " that consumers of " +
                  QuoteText(name) + " hold");

@@ -199,6 +199,15 @@ void AddQueueCreate(CLI::App& queue, CommandContext& context) {
   command->add_option("NAME", options->names, "Names of the queues")->required();
   command->add_flag("--transient", options->queue.transient,
                     "Match AMQP clients that declare the queue with durable=false");
+  command
+      ->add_option_function<std::string>(
+          "--type",
+          [&queue = options->queue](const std::string& type) {
+            queue.arguments.push_back({"x-queue-type", type});
+          },
+          "RabbitMQ's queue type, which decides the policies that apply")
+      ->type_name("TYPE")
+      ->check(CLI::IsMember(std::vector<std::string>{"classic", "quorum"}));
   command->add_flag("--dry-run", options->queue.validate_only,
                     "Validate the request; create nothing");
   AddRetrySettings(*command, *options);

@@ -128,22 +128,29 @@ std::string OldestText(const QueueStatistics& now) {
   return now.ready == 0 ? "-" : AgeText(now.oldest_age_ms);
 }
 
-std::string QueueText(const QueueDescription& queue, bool colour) {
+std::string QueueText(const QueueDetails& details, bool colour) {
+  const QueueDescription& queue = details.description;
   const QueueStatistics& now = queue.statistics;
   Table facts({{"QUEUE"}, {queue.name}});
   if (queue.virtual_host != "/") facts.AddRow({"virtual host", queue.virtual_host});
   facts.AddRow({"created", FormatTime(queue.created_ms)});
+  if (!details.type.empty()) facts.AddRow({"type", details.type});
   facts.AddRow({"flags", QueueFlagsText(queue)});
   facts.AddRow({"leader", "node " + std::to_string(queue.leader_node) + " (@queues/" +
                               std::to_string(queue.partition) + ")"});
   for (const QueueField& argument : queue.arguments)
     facts.AddRow({argument.name, QueueValueJson(argument.value).dump()});
-  if (!queue.policy.empty())
-    facts.AddRow({"policy", queue.policy + " " + QueueTableJson(queue.effective_policy).dump()});
+  const std::string effective = " " + QueueTableJson(queue.effective_policy).dump();
+  if (!queue.policy.empty()) facts.AddRow({"policy", queue.policy + effective});
+  if (!details.operator_policy.empty())
+    facts.AddRow(
+        {"operator policy", details.operator_policy + (queue.policy.empty() ? effective : "")});
   facts.AddRow({"ready", std::to_string(now.ready) + " (" + HumanSize(now.ready_bytes) + ")"});
   facts.AddRow({"oldest", OldestText(now)});
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
+  if (details.dead_letters > 0)
+    facts.AddRow({"waiting dead letters", std::to_string(details.dead_letters)});
   facts.AddRow({"consumers", std::to_string(now.consumers)});
   facts.AddRow({"idle", AgeText(now.idle_ms)});
   if (now.topic_lag > 0)
@@ -227,6 +234,11 @@ std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputF
                                         {"IN/S", Align::kRight},
                                         {"ACKS/S", Align::kRight},
                                         {"FLAGS"}};
+  const bool with_letters = std::ranges::any_of(queues, [](const QueueDescription& queue) {
+    return queue.statistics.refused_dead_letters > 0;
+  });
+  if (with_letters)
+    columns.insert(columns.begin() + 4, Table::Column{"DEAD LETTERS", Align::kRight});
   if (with_hosts) columns.insert(columns.begin() + 1, Table::Column{"VHOST"});
   Table table(std::move(columns));
   for (const QueueDescription& queue : queues) {
@@ -240,6 +252,7 @@ std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputF
                                     QueueRateText(now.rates.published),
                                     QueueRateText(now.rates.acknowledged),
                                     QueueFlagsText(queue)};
+    if (with_letters) row.insert(row.begin() + 4, std::to_string(now.refused_dead_letters));
     if (with_hosts) row.insert(row.begin() + 1, queue.virtual_host);
     table.AddRow(std::move(row));
   }
@@ -257,7 +270,10 @@ std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, O
         text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
       continue;
     }
-    Json& json = objects.emplace_back(QueueJson(queue, true));
+    Json& json = objects.emplace_back(QueueJson(queue.description, true));
+    json["type"] = queue.type.empty() ? Json() : Json(queue.type);
+    json["operator_policy"] = queue.operator_policy.empty() ? Json() : Json(queue.operator_policy);
+    json["waiting_dead_letters"] = queue.dead_letters;
     json["consumer_details"] = consumers ? Json(ConsumersJson(consumers->consumers)) : Json();
     json["unreachable_nodes"] = consumers ? consumers->unreachable_nodes : std::vector<uint32_t>();
   }

@@ -15,7 +15,7 @@
 namespace varve::cli {
 
 struct DescribedQueue {
-  QueueDescription queue;
+  QueueDetails queue;
   std::optional<QueueConsumerList> consumers;  // absent if they could not be listed
 };
 

@@ -1,9 +1,11 @@
-// varve vhost create | list | delete
+// varve vhost create | alter | list | delete
 #include <unistd.h>
 
 #include <algorithm>
 #include <memory>
 
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/quantity.h"
@@ -21,30 +23,74 @@ namespace {
 
 struct VirtualHostOptions {
   NewVirtualHost host;
+  VirtualHostSettings settings;
   bool if_exists = false;
   bool dry_run = false;
   bool yes = false;
 };
 
-Status ShowVirtualHosts(const GlobalOptions& global,
-                        const std::vector<VirtualHostDescription>& hosts) {
+Status ShowVirtualHosts(const GlobalOptions& global, const std::vector<VirtualHostDetails>& hosts) {
   std::vector<Json> objects;
-  Table table({{"VHOST"}, {"CREATED"}, {"DESCRIPTION"}});
-  for (const VirtualHostDescription& host : hosts) {
+  Table table({{"VHOST"}, {"CREATED"}, {"DESCRIPTION"}, {"QUEUE TYPE"}, {"TAGS"}, {"PROTECTED"}});
+  for (const auto& [host, settings] : hosts) {
     const std::string created = host.created_ms == 0 ? "-" : FormatTime(host.created_ms);
-    table.AddRow({host.name, created, host.description.empty() ? "-" : host.description});
-    objects.push_back(Json::object({{"name", host.name},
-                                    {"created", host.created_ms == 0 ? Json() : Json(created)},
-                                    {"description", host.description}}));
+    table.AddRow({host.name, created, host.description.empty() ? "-" : host.description,
+                  *settings.default_queue_type,
+                  settings.tags->empty() ? "-" : absl::StrJoin(*settings.tags, ","),
+                  *settings.protected_from_deletion ? "yes" : "no"});
+    objects.push_back(
+        Json::object({{"name", host.name},
+                      {"created", host.created_ms == 0 ? Json() : Json(created)},
+                      {"description", host.description},
+                      {"default_queue_type", *settings.default_queue_type},
+                      {"tags", *settings.tags},
+                      {"protected_from_deletion", *settings.protected_from_deletion}}));
   }
   return WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
                                                         : DumpJson(objects, global.output));
 }
 
+bool HasSettings(const VirtualHostSettings& settings) {
+  return settings.description || settings.tags || settings.default_queue_type ||
+         settings.protected_from_deletion;
+}
+
+// A virtual host that exists stays as it is.
+Result<bool> CreateWithSettings(const Client& client, const VirtualHostOptions& options) {
+  VirtualHostClient hosts(client);
+  if (!HasSettings(options.settings)) return hosts.Create(options.host);
+  VirtualHostSettings settings = options.settings;
+  settings.description = options.host.description;
+  Result<bool> missing = hosts.Configure(options.host.name, settings, /*validate_only=*/true);
+  if (!missing.ok() || !*missing || options.host.validate_only) return missing;
+  return hosts.Configure(options.host.name, settings);
+}
+
+CommandEnd RunVirtualHostAlter(const GlobalOptions& global, const Client& client,
+                               const VirtualHostOptions& options) {
+  const std::string& name = options.host.name;
+  if (!HasSettings(options.settings))
+    return UsageError("no option says what to change", "See 'varve vhost alter --help'.");
+  VirtualHostClient hosts(client);
+  Result<bool> missing = hosts.Configure(name, options.settings, /*validate_only=*/true);
+  if (missing.ok() && *missing)
+    return Status({.reason = "UNKNOWN_VIRTUAL_HOST",
+                   .message = "virtual host " + QuoteText(name) + " does not exist",
+                   .advice = "Create it with 'varve vhost create'.",
+                   .outcome = RequestOutcome::kNotApplied,
+                   .details = {}});
+  if (missing.ok() && !options.dry_run) missing = hosts.Configure(name, options.settings);
+  if (!missing.ok()) return missing.status();
+  Note(global,
+       "virtual host " + QuoteText(name) + (options.dry_run ? " would be" : "") + " changed");
+  if (global.output == OutputFormat::kTable) return Status();
+  return WriteOut(DumpJson(Json::object({{"name", name}, {"dry_run", options.dry_run}}), -1));
+}
+
 CommandEnd RunVirtualHostCreate(const GlobalOptions& global, const Client& client,
                                 const VirtualHostOptions& options) {
   const NewVirtualHost& host = options.host;
-  const Result<bool> created = VirtualHostClient(client).Create(host);
+  const Result<bool> created = CreateWithSettings(client, options);
   if (!created.ok()) return created.status();
   const char* outcome = host.validate_only ? " would be created" : " created";
   Note(global, "virtual host " + QuoteText(host.name) +
@@ -57,12 +103,21 @@ CommandEnd RunVirtualHostCreate(const GlobalOptions& global, const Client& clien
 
 CommandEnd RunVirtualHostList(const GlobalOptions& global, const Client& client,
                               const VirtualHostOptions& /*options*/) {
-  const auto hosts = VirtualHostClient(client).List();
+  const auto hosts = VirtualHostClient(client).ListDetails();
   return hosts.ok() ? ShowVirtualHosts(global, *hosts) : hosts.status();
 }
 
 Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
                                                       const std::string& name) {
+  const auto hosts = VirtualHostClient(client).ListDetails();
+  if (!hosts.ok()) return hosts.status();
+  for (const auto& [host, settings] : *hosts)
+    if (host.name == name && *settings.protected_from_deletion)
+      return Status({.reason = "QUEUE_PRECONDITION_FAILED",
+                     .message = "virtual host " + QuoteText(name) + " is protected from deletion",
+                     .advice = "Lift that with 'varve vhost alter --no-protect'.",
+                     .outcome = RequestOutcome::kNotApplied,
+                     .details = {}});
   const auto queues = QueueClient(client, name).List();
   if (!queues.ok()) return queues.status();
   DeletedVirtualHost deleted{.queues = queues->size()};
@@ -126,6 +181,46 @@ VirtualHostOptions& SetVirtualHostAction(CLI::App& command, CommandContext& cont
   return *options;
 }
 
+void AddVirtualHostSettings(CLI::App& command, VirtualHostSettings& settings) {
+  command
+      .add_option_function<std::string>(
+          "--default-queue-type",
+          [&settings](const std::string& type) { settings.default_queue_type = type; },
+          "Type of the queues that are created without one")
+      ->type_name("TYPE")
+      ->check(CLI::IsMember(std::vector<std::string>{"classic", "quorum"}));
+  command
+      .add_option_function<std::string>(
+          "--tags",
+          [&settings](const std::string& text) {
+            settings.tags.emplace();
+            for (const auto tag : absl::StrSplit(text, ',', absl::SkipEmpty()))
+              settings.tags->emplace_back(tag);
+          },
+          "Labels, separated by commas")
+      ->type_name("TAGS");
+  command.add_flag_function(
+      "--protect,!--no-protect",
+      [&settings](int64_t count) { settings.protected_from_deletion = count > 0; },
+      "Refuse the deletion of the virtual host");
+}
+
+void AddVirtualHostAlter(CLI::App& group, CommandContext& context) {
+  CLI::App* command = AddCommand(group, "alter", "Change the settings of a virtual host",
+                                 {"varve vhost alter shop --default-queue-type quorum",
+                                  "varve vhost alter shop --tags production --protect"});
+  VirtualHostOptions& options = SetVirtualHostAction(*command, context, RunVirtualHostAlter);
+  command->add_option("NAME", options.host.name, "Name of the virtual host")->required();
+  command
+      ->add_option_function<std::string>(
+          "--description",
+          [&options](const std::string& text) { options.settings.description = text; },
+          "A text for 'varve vhost list'")
+      ->type_name("TEXT");
+  AddVirtualHostSettings(*command, options.settings);
+  command->add_flag("--dry-run", options.dry_run, "Check the request; change nothing");
+}
+
 }  // namespace
 
 // An empty value is most likely an unset variable, and must not select "/".
@@ -147,7 +242,9 @@ void AddVirtualHostCommands(CLI::App& root, CommandContext& context) {
   create->add_option("NAME", created.host.name, "Name of the virtual host")->required();
   create->add_option("--description", created.host.description, "A text for 'varve vhost list'")
       ->type_name("TEXT");
+  AddVirtualHostSettings(*create, created.settings);
   create->add_flag("--dry-run", created.host.validate_only, "Check the request; create nothing");
+  AddVirtualHostAlter(*group, context);
 
   SetVirtualHostAction(*AddCommand(*group, "list", "List the virtual hosts",
                                    {"varve vhost list", "varve vhost list -o jsonl | jq .name"}),

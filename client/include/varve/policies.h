@@ -41,6 +41,13 @@ class VARVE_API PolicyClient {
   // UNKNOWN_POLICY if there is none of that name.
   Status Delete(const std::string& name, const std::string& virtual_host = "/");
 
+  // Operator policies have names of their own. A queue gets the stricter values of its policy and
+  // its operator policy. Changes also require kAlter on the cluster.
+  Result<bool> SetOperatorPolicy(const QueuePolicy& policy, bool validate_only = false);
+  // "*" stands for all virtual hosts.
+  Result<std::vector<QueuePolicy>> ListOperatorPolicies(const std::string& virtual_host = "/");
+  Status DeleteOperatorPolicy(const std::string& name, const std::string& virtual_host = "/");
+
  private:
   std::shared_ptr<client::ClientCore> core_;
 };

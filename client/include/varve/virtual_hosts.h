@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,20 @@ struct VirtualHostDescription {
   int64_t created_ms = 0;  // 0 for "/"
 };
 
+// In a change, an absent member keeps its value. A listing sets all of them.
+struct VirtualHostSettings {
+  std::optional<std::string> description = {};
+  std::optional<std::vector<std::string>> tags = {};
+  // "classic" or "quorum", for the queues that are created afterwards without x-queue-type
+  std::optional<std::string> default_queue_type = {};
+  std::optional<bool> protected_from_deletion = {};
+};
+
+struct VirtualHostDetails {
+  VirtualHostDescription host;
+  VirtualHostSettings settings;
+};
+
 // What was deleted with a virtual host.
 struct DeletedVirtualHost {
   uint64_t queues = 0;
@@ -43,6 +58,10 @@ class VARVE_API VirtualHostClient {
   // "/" first, then in order of name. Without kDescribe on the cluster, the list has only "/" and
   // those in which the user has a right.
   Result<std::vector<VirtualHostDescription>> List();
+  Result<std::vector<VirtualHostDetails>> ListDetails();
+  // Creates the virtual host with these settings, or changes it. False if it existed.
+  Result<bool> Configure(const std::string& name, const VirtualHostSettings& settings,
+                         bool validate_only = false);
   // Also deletes its queues, exchanges, bindings, policies and ACLs, and closes its connections.
   // UNKNOWN_VIRTUAL_HOST.
   Result<DeletedVirtualHost> Delete(const std::string& name);

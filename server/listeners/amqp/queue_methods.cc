@@ -70,6 +70,7 @@ MaybeFailure QueueMethods::On(const QueueUnbind& method) {
 MaybeFailure QueueMethods::On(const QueueDeclare& method) {
   DeclareQueueRequest request;
   request.passive = method.passive;
+  request.classic_by_default = true;
   pb::QueueDefinition& definition = request.definition;
   definition.mutable_name()->assign(method.queue);
   if (method.passive) {

@@ -37,11 +37,8 @@ HttpResult GetVirtualHosts(ApiCall& call) {
         }));
   std::vector<Json> items;
   for (const v1::VirtualHost& host : hosts) {
-    Json item = {{"default_queue_type", "classic"},
-                 {"description", host.description()},
-                 {"tags", Json::array()}};
-    item["metadata"] = Json(item);
-    item["name"] = host.name();
+    Json item = ToJson(host);
+    item["protected_from_deletion"] = host.protected_from_deletion();
     item["tracing"] = false;
     if (with_statistics) {
       AddMessageCounts(totals[host.name()], item);
@@ -56,31 +53,28 @@ HttpResult GetVirtualHosts(ApiCall& call) {
 HttpResult PutVirtualHost(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const Json body, call.TakeJson());
   Fields fields(body);
+  const auto request = definitions::ReadVirtualHost(call.names[0], fields);
+  if (fields.Flag("tracing", false)) fields.Refuse("tracing", "is not available in varve");
+  VARVE_RETURN_IF_ERROR(fields.status());
+  return CreateAndAnswer<v1::CreateVirtualHostReply>(call, request);
+}
+
+template <bool Protect>
+HttpResult SetDeletionProtection(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const auto hosts, FindHosts(*call.cluster, call.names[0]));
+  if (hosts.empty()) return NotFoundAnswer();
   v1::CreateVirtualHostRequest request;
   request.set_virtual_host(call.names[0]);
-  request.set_description(fields.Text("description", ""));
-  if (!fields.Words("tags").empty()) fields.Refuse("tags", "must be empty, because varve has none");
-  for (const char* feature : {"tracing", "protected_from_deletion"})
-    if (fields.Flag(feature, false)) fields.Refuse(feature, "is not available in varve");
-  const std::string type = fields.Text("default_queue_type", "");
-  if (type == "stream") fields.Refuse("default_queue_type", "must be classic or quorum");
-  VARVE_RETURN_IF_ERROR(fields.status());
-  VARVE_ASSIGN_OR_RETURN(const auto reply, call.cluster->Call<v1::CreateVirtualHostReply>(request));
-  std::vector<std::string> warnings;
-  if (type == "quorum")
-    warnings.emplace_back("The default queue type is not stored. Every queue is replicated.");
-  if (!reply.created() && fields.Has("description")) {
-    VARVE_ASSIGN_OR_RETURN(const auto hosts, FindHosts(*call.cluster, call.names[0]));
-    if (!hosts.empty() && hosts.front().description() != request.description())
-      warnings.emplace_back("The description of a virtual host cannot be changed.");
-  }
-  return WithWarnings(DoneAnswer(reply.created()), warnings);
+  request.mutable_settings()->set_protected_from_deletion(Protect);
+  return PerformAndAnswer(call, request);
 }
 
 HttpResult RemoveVirtualHost(ApiCall& call) {
   v1::DeleteVirtualHostRequest request;
   request.set_virtual_host(call.names[0]);
-  return PerformAndAnswer(call, request);
+  HttpResult answer = PerformAndAnswer(call, request);
+  if (ReasonOf(answer.status()) != Reason::QUEUE_PRECONDITION_FAILED) return answer;
+  return RefusalAnswer(412, "precondition_failed", MessageOf(answer.status()));
 }
 
 Json UserJson(const std::string& name, bool super_user) {
@@ -275,21 +269,24 @@ HttpResult RemovePermission(ApiCall& call) {
   return WithWarnings(DoneAnswer(), warnings);
 }
 
-constexpr Route kAccessRoutes[] = {{"GET", "vhosts", GetVirtualHosts},
-                                   {"GET", "vhosts/*", GetVirtualHosts},
-                                   {"PUT", "vhosts/*", PutVirtualHost},
-                                   {"DELETE", "vhosts/*", RemoveVirtualHost},
-                                   {"GET", "vhosts/*/permissions", GetHostPermissions},
-                                   {"GET", "whoami", GetWhoAmI},
-                                   {"GET", "users", GetUsers},
-                                   {"GET", "users/*", GetUser},
-                                   {"PUT", "users/*", PutUser},
-                                   {"DELETE", "users/*", RemoveUser},
-                                   {"GET", "users/*/permissions", GetUserPermissions},
-                                   {"GET", "permissions", GetPermissions},
-                                   {"GET", "permissions/*/*", GetPermission},
-                                   {"PUT", "permissions/*/*", PutPermission},
-                                   {"DELETE", "permissions/*/*", RemovePermission}};
+constexpr Route kAccessRoutes[] = {
+    {"GET", "vhosts", GetVirtualHosts},
+    {"GET", "vhosts/*", GetVirtualHosts},
+    {"PUT", "vhosts/*", PutVirtualHost},
+    {"DELETE", "vhosts/*", RemoveVirtualHost},
+    {"POST", "vhosts/*/deletion/protection", SetDeletionProtection<true>},
+    {"DELETE", "vhosts/*/deletion/protection", SetDeletionProtection<false>},
+    {"GET", "vhosts/*/permissions", GetHostPermissions},
+    {"GET", "whoami", GetWhoAmI},
+    {"GET", "users", GetUsers},
+    {"GET", "users/*", GetUser},
+    {"PUT", "users/*", PutUser},
+    {"DELETE", "users/*", RemoveUser},
+    {"GET", "users/*/permissions", GetUserPermissions},
+    {"GET", "permissions", GetPermissions},
+    {"GET", "permissions/*/*", GetPermission},
+    {"PUT", "permissions/*/*", PutPermission},
+    {"DELETE", "permissions/*/*", RemovePermission}};
 
 }  // namespace
 

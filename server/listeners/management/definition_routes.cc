@@ -1,4 +1,4 @@
-// /api/policies and /api/definitions
+// /api/policies, /api/operator-policies and /api/definitions
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -11,31 +11,41 @@
 namespace varve::server::management {
 namespace {
 
+template <bool Operator>
 HttpResult GetPolicies(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto listed,
                          call.cluster->Call<v1::ListPoliciesReply>(
                              ListingOf<v1::ListPoliciesRequest>(call.virtual_host())));
+  const auto& policies = Operator ? listed.operator_policies() : listed.policies();
   if (call.names.size() == 2) {
-    const auto found = std::ranges::find(listed.policies(), call.names[1], &v1::Policy::name);
-    return found == listed.policies().end() ? NotFoundAnswer() : ObjectAnswer(call, ToJson(*found));
+    const auto found = std::ranges::find(policies, call.names[1], &v1::Policy::name);
+    return found == policies.end() ? NotFoundAnswer() : ObjectAnswer(call, ToJson(*found));
   }
   std::vector<Json> items;
-  for (const v1::Policy& policy : listed.policies()) items.push_back(ToJson(policy));
+  for (const v1::Policy& policy : policies) items.push_back(ToJson(policy));
   return ListAnswer(call, std::move(items));
 }
 
+template <bool Operator>
 HttpResult PutPolicy(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const Json body, call.TakeJson());
   Fields fields(body);
-  const auto request = definitions::ReadPolicy({call.names[0], call.names[1]}, fields);
+  auto request = definitions::ReadPolicy({call.names[0], call.names[1]}, fields);
   VARVE_RETURN_IF_ERROR(fields.status());
-  return CreateAndAnswer<v1::SetPolicyReply>(call, request);
+  if (Operator) definitions::SelectOperatorPolicy(request);
+  VARVE_ASSIGN_OR_RETURN(const auto reply, call.cluster->Call<v1::SetPolicyReply>(request));
+  std::vector<std::string> warnings;
+  for (const std::string& key : reply.keys_without_effect())
+    warnings.push_back(StrCat("The key ", key, " is stored, and has no effect."));
+  return WithWarnings(DoneAnswer(reply.created()), warnings);
 }
 
+template <bool Operator>
 HttpResult RemovePolicy(ApiCall& call) {
   v1::DeletePolicyRequest request;
   request.set_virtual_host(call.names[0]);
   request.set_policy(call.names[1]);
+  if (Operator) definitions::SelectOperatorPolicy(request);
   return PerformAndAnswer(call, request);
 }
 
@@ -82,11 +92,16 @@ HttpResult PostDefinitions(ApiCall& call) {
   return JsonAnswer(ToJson(report));
 }
 
-constexpr Route kDefinitionRoutes[] = {{"GET", "policies", GetPolicies},
-                                       {"GET", "policies/*", GetPolicies},
-                                       {"GET", "policies/*/*", GetPolicies},
-                                       {"PUT", "policies/*/*", PutPolicy},
-                                       {"DELETE", "policies/*/*", RemovePolicy},
+constexpr Route kDefinitionRoutes[] = {{"GET", "policies", GetPolicies<false>},
+                                       {"GET", "policies/*", GetPolicies<false>},
+                                       {"GET", "policies/*/*", GetPolicies<false>},
+                                       {"PUT", "policies/*/*", PutPolicy<false>},
+                                       {"DELETE", "policies/*/*", RemovePolicy<false>},
+                                       {"GET", "operator-policies", GetPolicies<true>},
+                                       {"GET", "operator-policies/*", GetPolicies<true>},
+                                       {"GET", "operator-policies/*/*", GetPolicies<true>},
+                                       {"PUT", "operator-policies/*/*", PutPolicy<true>},
+                                       {"DELETE", "operator-policies/*/*", RemovePolicy<true>},
                                        {"GET", "definitions", GetDefinitions},
                                        {"GET", "definitions/*", GetDefinitions},
                                        {"POST", "definitions", PostDefinitions, kMaxUploadBytes},

@@ -4,10 +4,16 @@
 namespace varve::server::management {
 namespace {
 
+Json ExchangeJson(const v1::Exchange& exchange) {
+  Json json = ToJson(exchange);
+  if (!exchange.policy().empty()) json["policy"] = exchange.policy();
+  return json;
+}
+
 HttpResult GetExchanges(ApiCall& call) {
   const auto visit_page = [](const v1::ListExchangesReply& page, ItemVisitor visit) {
     for (const v1::Exchange& exchange : page.exchanges())
-      visit(exchange.name(), [&] { return ToJson(exchange); });
+      visit(exchange.name(), [&] { return ExchangeJson(exchange); });
   };
   return ListAnswer(call,
                     PagedSource<v1::ListExchangesReply>(
@@ -22,7 +28,7 @@ HttpResult GetExchange(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto page, call.cluster->Call<v1::ListExchangesReply>(request));
   if (page.exchanges().empty() || page.exchanges(0).name() != request.prefix())
     return NotFoundAnswer();
-  return ObjectAnswer(call, ToJson(page.exchanges(0)));
+  return ObjectAnswer(call, ExchangeJson(page.exchanges(0)));
 }
 
 HttpResult PutExchange(ApiCall& call) {

@@ -14,12 +14,12 @@ constexpr int64_t kIdleQueueMs = 1000;
 
 Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   Json json = ToJson(queue);
-  const auto type = queue.arguments().find("x-queue-type");
-  const bool quorum = type != queue.arguments().end() && type->second.text() == "quorum";
-  json["type"] = quorum ? "quorum" : "classic";
+  json["type"] = queue.type().empty() ? "classic" : queue.type();
   json["exclusive"] = queue.exclusive();
   json["state"] = "running";
   json["policy"] = queue.policy().empty() ? Json() : Json(queue.policy());
+  json["operator_policy"] =
+      queue.operator_policy().empty() ? Json() : Json(queue.operator_policy());
   json["effective_policy_definition"] = definitions::TableToJson(queue.effective_policy());
   const v1::QueueStatistics& statistics = queue.statistics();
   AddMessageCounts(statistics, json);
@@ -27,6 +27,7 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   json["consumers"] = statistics.consumers();
   json["message_bytes_ready"] = statistics.ready_bytes();
   json["messages_delayed"] = statistics.delayed();
+  json["messages_dlx"] = statistics.dead_letters();
   json["message_stats"] = MessageStatsJson(statistics);
   if (statistics.idle_ms() >= kIdleQueueMs && statistics.rates().published() == 0)
     json["idle_since"] = absl::FormatTime("%Y-%m-%dT%H:%M:%E3S+00:00",

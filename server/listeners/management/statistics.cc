@@ -7,7 +7,8 @@
 namespace varve::server::management {
 
 void AddMessageCounts(const v1::QueueStatistics& statistics, Json& object) {
-  object["messages"] = statistics.ready() + statistics.unacknowledged();
+  object["messages"] = statistics.ready() + statistics.unacknowledged() + statistics.delayed() +
+                       statistics.dead_letters();
   object["messages_ready"] = statistics.ready();
   object["messages_unacknowledged"] = statistics.unacknowledged();
 }
@@ -29,6 +30,8 @@ Json MessageStatsJson(const v1::QueueStatistics& statistics) {
 void AddToTotal(const v1::QueueStatistics& statistics, v1::QueueStatistics& total) {
   total.set_ready(total.ready() + statistics.ready());
   total.set_unacknowledged(total.unacknowledged() + statistics.unacknowledged());
+  total.set_delayed(total.delayed() + statistics.delayed());
+  total.set_dead_letters(total.dead_letters() + statistics.dead_letters());
   total.set_consumers(total.consumers() + statistics.consumers());
   total.set_published(total.published() + statistics.published());
   total.set_delivered(total.delivered() + statistics.delivered());

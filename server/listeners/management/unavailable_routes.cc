@@ -11,7 +11,6 @@ struct MissingFeature {
   std::string_view refusal;
 };
 constexpr MissingFeature kMissingFeatures[] = {
-    {"operator-policies/**", "varve has no operator policies; use a policy"},
     {"vhost-limits/**", "varve has no limits for each virtual host"},
     {"user-limits/**", "varve has no user limits; use 'varve quota set'"},
     {"topic-permissions/**", "varve has no topic permissions, because ACLs know no routing keys"},
@@ -19,9 +18,7 @@ constexpr MissingFeature kMissingFeatures[] = {
     {"global-parameters/**", "varve has no global parameters"}};
 
 // The paths of single objects match none of these.
-constexpr std::string_view kEmptyLists[] = {"operator-policies",
-                                            "operator-policies/*",
-                                            "vhost-limits",
+constexpr std::string_view kEmptyLists[] = {"vhost-limits",
                                             "vhost-limits/*",
                                             "user-limits",
                                             "user-limits/*",

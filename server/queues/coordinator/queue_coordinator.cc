@@ -44,7 +44,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   void Stop() override;
   void Receive(state::v1::QueueSessionRequest request) override;
   void NoteLowDisk(NodeId node) override { headroom_.NoteLow(node, parts_.clock.Now()); }
-  [[nodiscard]] std::vector<state::v1::QueueInfo> ListQueues() const override;
+  size_t VisitQueues(absl::FunctionRef<void(state::v1::QueueInfo)> visit) const override;
 
  private:
   absl::Status Load() override;
@@ -138,9 +138,10 @@ void QueueLeader::RenewLease(const state::v1::QueueSessionRequest& request) {
   });
 }
 
-std::vector<state::v1::QueueInfo> QueueLeader::ListQueues() const {
-  if (core_ == nullptr || !CheckCore().ok()) return {};
-  return core_->ListQueues(parts_.clock.Now());
+size_t QueueLeader::VisitQueues(absl::FunctionRef<void(state::v1::QueueInfo)> visit) const {
+  if (core_ == nullptr || !CheckCore().ok()) return 0;
+  core_->VisitQueues(parts_.clock.Now(), visit);
+  return core_->memory_bytes();
 }
 
 absl::Status QueueLeader::CheckCore() const {
@@ -255,7 +256,9 @@ void QueueLeader::Decide() {
   if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
   if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
   if (parts_.feature_level() >= kFeatureLevel7) core_->UseLevel7();
+  if (parts_.feature_level() >= kFeatureLevel9) core_->UseLevel9();
   core_->SetMemory(parts_.memory_bytes());
+  if (parts_.memory_budget) core_->SetMemoryBudget(parts_.memory_budget());
   absl::StatusOr<queues::QueueCore::Decision> decision =
       core_->Decide(times, headroom_.CheckAll(times.now, partition_.self().node,
                                               partition_.core().log().configuration().voters));

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "common/env/file_system.h"
@@ -35,7 +36,8 @@ struct QueueCoordinatorParts {
   std::function<WallTime()> wall;                          // the best estimate of the true time
   std::function<int64_t(WallTime)> unproven_ms = nullptr;  // see QueueTimes
   std::function<uint32_t()> feature_level;
-  std::function<size_t()> memory_bytes;  // MemoryPlan::total
+  std::function<size_t()> memory_bytes;             // MemoryPlan::total
+  std::function<size_t()> memory_budget = nullptr;  // for the partition's queues; null: no limit
 };
 
 // Confined to the partition's shard. Every replica applies the log to the state store, and the
@@ -46,8 +48,9 @@ class QueueCoordinator : public Coordinator {
   virtual void Receive(state::v1::QueueSessionRequest request) = 0;
   // Another broker has reported a nearly full disk. If it has a replica, publishes are refused.
   virtual void NoteLowDisk(NodeId node) = 0;
-  // The partition's queues if this replica leads it, for metrics and conditions.
-  [[nodiscard]] virtual std::vector<state::v1::QueueInfo> ListQueues() const = 0;
+  // Visits the partition's queues if this replica leads it, for metrics and conditions. Returns the
+  // memory that they take.
+  virtual size_t VisitQueues(absl::FunctionRef<void(state::v1::QueueInfo)> visit) const = 0;
 };
 
 // Returns a started coordinator. The partition and the parts must outlive it.

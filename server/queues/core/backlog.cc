@@ -25,6 +25,20 @@ void Backlog::Restore(const pb::QueueProgressValue& progress) {
   turns_ = {progress.lane_turn(), progress.passes()};
 }
 
+Lanes Backlog::TakeReadLanes() {
+  Lanes read = std::exchange(lanes_, {});
+  std::erase_if(read, [](const auto& lane) { return lane.second.window().empty(); });
+  return read;
+}
+
+void Backlog::AdoptLanes(Lanes lanes) {
+  for (const auto& [priority, lane] : lanes) {
+    lanes_.erase(priority);
+    restored_lanes_.erase(priority);
+  }
+  lanes_.merge(lanes);
+}
+
 // The former leader may have left messages that are gone in the chunk.
 absl::Status Backlog::RestoreTaken(const Row& row) {
   if (absl::Status status = taken_.Restore(row); !status.ok()) return status;
@@ -281,7 +295,7 @@ uint64_t Backlog::ready() const {
 }
 
 uint64_t Backlog::ready_bytes() const {
-  uint64_t sum = taken_.ready_bytes();
+  uint64_t sum = taken_.bytes(TakenState::kReady);
   for (const auto& [priority, lane] : lanes_) sum += lane.progress().body_bytes();
   return sum;
 }

@@ -23,6 +23,10 @@ class Backlog {
       : context_(context), queue_(queue), weighted_(weighted), taken_(context, queue) {}
   void Restore(const pb::QueueProgressValue& progress);
   absl::Status RestoreTaken(const Row& row);
+  // Gives up the lanes whose first messages are in memory. The backlog cannot be used afterwards.
+  Lanes TakeReadLanes();
+  // After Restore, replaces lanes by those that TakeReadLanes has returned.
+  void AdoptLanes(Lanes lanes);
 
   // The message can be found only after Seal. `consumed` is as in Lane.
   void Append(const NewMessage& message, bool consumed);

@@ -326,9 +326,8 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
   VARVE_RETURN_IF_ERROR(CheckNewQueue(definition));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;
-  const pb::FieldValue* const type = FindField(definition.arguments(), "x-queue-type");
-  stored.mutable_definition()->set_quorum_rules(context_.level_7 && type != nullptr &&
-                                                type->text() == "quorum");
+  stored.mutable_definition()->set_quorum_rules(context_.level_7 &&
+                                                TypeOf(definition) == pb::QUEUE_TYPE_QUORUM);
   stored.set_created_ms(context_.step.clock().times().wall.value());
   if (definition.exclusive()) {
     stored.set_owner_session(session.id);
@@ -347,8 +346,9 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Delete(const Session& session,
   const uint64_t messages = queue->ready() + queue->delayed();
   if (command.remove().if_unused() && queue->consumers().size() > 0)
     return MakeError(Reason::QUEUE_IN_USE, "queue ", NameInMessage(queue->name()), " in use");
-  if (command.remove().if_empty() && messages > 0)
-    return MakeError(Reason::QUEUE_NOT_EMPTY, "queue ", NameInMessage(queue->name()), " not empty");
+  if (command.remove().if_empty() && messages + queue->taken() > 0)
+    return MakeError(Reason::QUEUE_NOT_EMPTY, "queue ", NameInMessage(queue->name()), " not empty",
+                     messages > 0 ? "" : ": it has unacknowledged messages or unsent dead letters");
   pb::QueueReply reply = CountsOf(*queue);
   reply.set_messages(messages);
   lifecycle_.DeleteQueue(*queue);
@@ -385,18 +385,14 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Describe(const pb::QueueCommand& c
 pb::QueueReply CommandRunner::List(const pb::QueueList& list) {
   pb::QueueReply reply;
   size_t bytes = 0;
-  const auto& queues = queues_.by_name();
-  for (auto at = queues.upper_bound(list.after()); at != queues.end(); ++at) {
-    if (list.only_with_topic() && at->second->settings().topic.empty()) continue;
-    if (bytes >= kListReplyBytes ||
-        (list.limit() != 0 && std::cmp_equal(reply.queues_size(), list.limit()))) {
-      reply.set_more(true);
-      break;
-    }
-    pb::QueueInfo* const info = reply.add_queues();
-    *info = at->second->Describe(context_.step.clock_ms(), /*with_cursors=*/false);
-    bytes += info->ByteSizeLong();
-  }
+  queues_.Visit(list, context_.step.clock_ms(), [&](pb::QueueInfo info) {
+    reply.set_more(bytes >= kListReplyBytes ||
+                   (list.limit() != 0 && std::cmp_equal(reply.queues_size(), list.limit())));
+    if (reply.more()) return false;
+    bytes += info.ByteSizeLong();
+    *reply.add_queues() = std::move(info);
+    return true;
+  });
   return reply;
 }
 

@@ -122,6 +122,13 @@ bool IsDeadLetterCycle(const pb::QueueMessage& message, std::string_view target)
   return false;
 }
 
+bool HasDiedIn(const pb::QueueMessage& message, std::string_view queue) {
+  const pb::FieldArray& history = HistoryOf(message);
+  for (int i = 0; i < history.values_size(); ++i)
+    if (TextIn(history.values(i), "queue") == queue) return true;
+  return false;
+}
+
 std::optional<std::string> PrepareRedrive(pb::QueueMessage* message) {
   const pb::FieldArray& history = HistoryOf(*message);
   if (history.values().empty()) return std::nullopt;

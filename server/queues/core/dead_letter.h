@@ -35,6 +35,8 @@ void RecordDeath(const Death& death, pb::QueueMessage* message);
 // Whether the dead letter has died in `target` before, with no rejection and no client's
 // publish since. It would circle forever, so it is not published to that queue.
 bool IsDeadLetterCycle(const pb::QueueMessage& message, std::string_view target);
+// Whether x-death names the queue, for whatever reason.
+bool HasDiedIn(const pb::QueueMessage& message, std::string_view queue);
 
 // Prepares a dead letter for a redrive, and returns the queue in which it died last. The message
 // gets back the exchange and routing key that it had there, and loses its history. Returns nullopt

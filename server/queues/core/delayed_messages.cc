@@ -25,6 +25,7 @@ void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
   progress_.set_next_due_ms(size() == 0 ? due_ms : std::min(progress_.next_due_ms(), due_ms));
   progress_.set_count(size() + 1);
   progress_.set_stored_bytes(stored_bytes() + message.bytes.size() + kMessageOverheadBytes);
+  if (context_.level_9) progress_.set_body_bytes(body_bytes() + message.body_bytes);
   progress_.set_last_number(progress_.last_number() + 1);
   ChunkBuilder builder;
   builder.Add(message, context_.step.clock_ms());
@@ -67,6 +68,7 @@ bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue
     enqueue(message);
     context_.shared.Release(index.shared());
     progress_.set_count(size() - 1);
+    progress_.set_body_bytes(body_bytes() - std::min<uint64_t>(body_bytes(), message.body_bytes));
     progress_.set_stored_bytes(stored_bytes() - bytes->size() - kMessageOverheadBytes);
     context_.chunks.Drop(key);
     step.Delete(key);
@@ -79,6 +81,7 @@ void DelayedMessages::Clear() {
   context_.sweeper.Add(Prefix(progress_.generation()), Prefix(progress_.generation() + 1));
   progress_.set_generation(progress_.generation() + 1);
   progress_.clear_count();
+  progress_.clear_body_bytes();
   progress_.clear_stored_bytes();
   due_.clear();
   unreadable_.clear();

@@ -31,6 +31,7 @@ class DelayedMessages {
   void Save(pb::QueueDelayProgress* progress) const;
 
   [[nodiscard]] uint64_t size() const { return progress_.count(); }
+  [[nodiscard]] uint64_t body_bytes() const { return progress_.body_bytes(); }
   [[nodiscard]] bool has_due() const { return !due_.empty(); }
   // The due messages whose chunks are damaged. Release tries them again from time to time.
   [[nodiscard]] size_t unreadable() const { return unreadable_.size(); }

@@ -52,6 +52,8 @@ class Dispatcher {
   void AddGet(const PendingGet& get) { gets_.push_back(get); }
   // The session has lost its link and will ask again. Returns whether it had any.
   bool DropGets(uint64_t session);
+  // Whether a get, or a delivery that must be requeued, waits for Advance.
+  [[nodiscard]] bool has_requests() const { return !gets_.empty() || !orphans_.empty(); }
   // Tells consumers and waiting gets that the queue is gone.
   void AnnounceDeletion(const absl::Status& why);
 

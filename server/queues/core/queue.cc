@@ -22,7 +22,7 @@ Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored
       backlog_(context, id, settings_.weighted_priorities),
       delayed_(context, id),
       window_(context.step, id),
-      dispatcher_({context, id, name(), stored_, settings_, policy_, backlog_, counters_}),
+      dispatcher_({context, id, name(), stored_, settings_, policies_.policy, backlog_, counters_}),
       used_at_(context.step.now()) {
   dispatcher_.set_active_ms(context.step.clock_ms());
 }
@@ -49,14 +49,52 @@ absl::Status Queue::Restore(const Row& row) {
 }
 
 // As in RabbitMQ, the wait for x-expires begins again.
-bool Queue::SetPolicy(PolicyRef policy) {
-  if (policy == policy_) return false;
-  policy_ = std::move(policy);
-  settings_ = policy_ == nullptr
-                  ? ReadQueueSettings(definition())
-                  : SettingsUnderPolicy(definition(), policy_->stored().definition());
+bool Queue::SetPolicies(QueuePolicies policies) {
+  if (policies == policies_) return false;
+  policies_ = std::move(policies);
+  settings_ = SettingsUnderPolicy(definition(), policies_.Definition());
   NoteUse();
   return true;
+}
+
+// --- Dormancy
+
+bool Queue::may_be_dormant() const {
+  return !deleted() && !definition().exclusive() && settings_.topic.empty();
+}
+
+bool Queue::IsIdle() const {
+  return dispatcher_.consumers().size() == 0 && taken() == 0 && may_be_dormant() &&
+         cursors_.empty() && !dispatcher_.has_requests() && !wants_read() && !delayed_.has_due() &&
+         delayed_.unreadable() == 0;
+}
+
+std::unique_ptr<DormantQueue> Queue::TakeDormant() {
+  return std::make_unique<DormantQueue>(DormantQueue{
+      stored_.SerializeAsString(), std::move(saved_progress_), backlog_.TakeReadLanes(),
+      std::move(policies_), PolicySubject::OfQueue(definition()).kind, rates_, used_at_});
+}
+
+// TakeDormant has written both records, so they are well-formed.
+std::unique_ptr<Queue> Queue::Wake(QueueContext& context, uint64_t id, DormantQueue dormant) {
+  pb::QueueDefinitionValue stored;
+  stored.ParseFromString(dormant.definition);
+  QueueSettings settings = SettingsUnderPolicy(stored.definition(), dormant.policies.Definition());
+  auto queue = std::make_unique<Queue>(context, id, std::move(stored), std::move(settings));
+  if (!dormant.progress.empty())
+    queue->Restore({Key(KeyKind::kProgress, id), std::move(dormant.progress)}).IgnoreError();
+  queue->backlog_.AdoptLanes(std::move(dormant.lanes));
+  queue->policies_ = std::move(dormant.policies);
+  queue->rates_ = dormant.rates;
+  queue->used_at_ = dormant.used_at;
+  return queue;
+}
+
+size_t Queue::memory_bytes() const {
+  constexpr size_t kContainersBytes = 3'500;  // empty deques, a lane, and the entries of the table
+  constexpr size_t kArgumentBytes = 200;
+  return sizeof(Queue) + kContainersBytes + 3 * stored_.ByteSizeLong() +
+         kArgumentBytes * static_cast<size_t>(definition().arguments().entries_size());
 }
 
 // --- Publishing
@@ -97,12 +135,32 @@ bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
   return true;
 }
 
-bool Queue::HasRoomFor(uint64_t messages, uint64_t bytes) {
-  if (!dispatcher_.Exceeds(messages, bytes)) return true;
+// Letters that are on their way leave within milliseconds, and RabbitMQ does not count those.
+// With reject-publish-dlx, a refusal would only add another letter.
+bool Queue::DeadLettersWait() const {
+  if (settings_.overflow != Overflow::kRejectPublish) return false;
+  return settings_.dead_letters_need_target || !dispatcher_.refused().empty() ||
+         backlog_.taken().count(TakenState::kDeadWaiting) > 0;
+}
+
+// As in RabbitMQ, the messages that clients hold do not count.
+bool Queue::IsOverLimit(uint64_t messages, uint64_t bytes, bool with_letters) const {
+  const TakenMessages& taken = backlog_.taken();
+  return dispatcher_.Exceeds(messages + delayed() + (with_letters ? taken.outbound() : 0),
+                             bytes + delayed_.body_bytes() + taken.bytes(TakenState::kWaiting) +
+                                 (with_letters ? taken.outbound_bytes() : 0));
+}
+
+bool Queue::HasRoomFor(const pb::QueuePublish& publish, uint64_t messages, uint64_t bytes) {
+  if (!IsOverLimit(messages, bytes, DeadLettersWait())) return true;
   // Consumers may have credit for the messages that this step has published.
   backlog_.Seal();
   dispatcher_.Advance();
-  return !dispatcher_.Exceeds(messages, bytes);
+  if (!IsOverLimit(messages, bytes, DeadLettersWait())) return true;
+  // In a retry loop, the letters of full queues would otherwise refuse each other for ever.
+  pb::QueueMessage letter;
+  return publish.kept_if_refused() && !IsOverLimit(messages, bytes, /*with_letters=*/false) &&
+         letter.ParseFromString(publish.message()) && HasDiedIn(letter, PlainName(name()));
 }
 
 absl::Status Queue::RefuseAtLimit(const Arrival& arrival) {
@@ -144,12 +202,11 @@ absl::Status Queue::Admit(std::span<const Arrival> arrivals) {
     if (WindowFor(*publish) != nullptr && (window_.Contains(id) || !ids.insert(id).second))
       continue;
     VARVE_RETURN_IF_ERROR(CheckStorable(*publish));
-    if (limited && !HasRoomFor(messages + 1, bytes + publish->body_bytes())) {
+    if (limited && !HasRoomFor(*publish, messages + 1, bytes + publish->body_bytes())) {
       refusal = RefuseAtLimit(arrival);
       continue;
     }
-    if (publish->delay_ms() > 0) continue;
-    if (credit > 0) {
+    if (credit > 0 && publish->delay_ms() <= 0) {
       --credit;
     } else {
       ++messages;
@@ -229,12 +286,14 @@ void Queue::DeleteRecords() {
 // --- Steps
 
 QueueWaits Queue::Advance() {
+  if (had_pending_messages_ || has_pending_messages()) NoteUse();
   const bool consumed = consumers().size() > 0;
   const bool released =
       delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); });
   backlog_.Seal();
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();
+  had_pending_messages_ = has_pending_messages();
   waits.chunks = waits.chunks || !released;
   waits.retry =
       waits.retry || (delayed_.has_due() && !context_.room.ok()) || delayed_.unreadable() > 0;
@@ -268,10 +327,11 @@ void Queue::Save() {
   context_.step.Put(Key(KeyKind::kProgress, id_), std::move(value));
 }
 
-// A queue does not expire while it has dead letters to publish.
+// A queue does not expire while it has dead letters to publish, or messages that a client holds or
+// that no client can have yet.
 std::optional<MonoTime> Queue::ExpiryTime() const {
   if (!settings_.expires_ms || dispatcher_.consumers().size() > 0 ||
-      backlog_.taken().outbound() > 0)
+      backlog_.taken().outbound() > 0 || had_pending_messages_ || has_pending_messages())
     return std::nullopt;
   return used_at_ + *settings_.expires_ms * kMillisecond;
 }
@@ -309,10 +369,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   info.set_id(id_);
   info.set_created_ms(stored_.created_ms());
   *info.mutable_definition() = definition();
-  if (policy_ != nullptr) {
-    info.mutable_policy()->set_name(policy_->name());
-    *info.mutable_policy()->mutable_definition() = policy_->stored().definition();
-  }
+  policies_.Describe(&info);
   pb::QueueStatistics* const statistics = info.mutable_statistics();
   statistics->set_ready(ready());
   statistics->set_ready_bytes(backlog_.ready_bytes());

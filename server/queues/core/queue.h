@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,6 +14,7 @@
 #include "server/queues/core/deduplication_window.h"
 #include "server/queues/core/delayed_messages.h"
 #include "server/queues/core/dispatcher.h"
+#include "server/queues/core/dormant_queue.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/core/rate_meter.h"
 
@@ -26,12 +28,21 @@ class Queue {
   // Takes a progress, cursor or taken record of this queue.
   absl::Status Restore(const Row& row);
 
+  // Whether a queue with this definition can be dormant at all, and whether it can be now.
+  [[nodiscard]] bool may_be_dormant() const;
+  [[nodiscard]] bool IsIdle() const;
+  // The queue must be saved and idle, or just restored. It cannot be used afterwards.
+  std::unique_ptr<DormantQueue> TakeDormant();
+  static std::unique_ptr<Queue> Wake(QueueContext& context, uint64_t id, DormantQueue dormant);
+  // An estimate without its consumers and messages, which have limits of their own.
+  [[nodiscard]] size_t memory_bytes() const;
+
   [[nodiscard]] uint64_t id() const { return id_; }
   [[nodiscard]] const pb::QueueDefinitionValue& stored() const { return stored_; }
   [[nodiscard]] const pb::QueueDefinition& definition() const { return stored_.definition(); }
   [[nodiscard]] const std::string& name() const { return definition().name(); }
   [[nodiscard]] const QueueSettings& settings() const { return settings_; }
-  [[nodiscard]] const PolicyRef& policy() const { return policy_; }
+  [[nodiscard]] const QueuePolicies& policies() const { return policies_; }
   [[nodiscard]] uint64_t ready() const { return backlog_.ready(); }
   [[nodiscard]] uint64_t delayed() const;
   [[nodiscard]] size_t unacknowledged() const { return backlog_.taken().count(TakenState::kHeld); }
@@ -42,9 +53,9 @@ class Queue {
   [[nodiscard]] Dispatcher& dispatcher() { return dispatcher_; }
   [[nodiscard]] Consumers& consumers() { return dispatcher_.consumers(); }
 
-  // Returns whether the policy, which may be null, is another one. The queue must then advance.
+  // Returns whether the policies are other ones. The queue must then advance.
   // Stored messages keep the TTL and the back-off that they have.
-  bool SetPolicy(PolicyRef policy);
+  bool SetPolicies(QueuePolicies policies);
 
   // The window if this publish has to be checked against it, else null.
   [[nodiscard]] DeduplicationWindow* WindowFor(const pb::QueuePublish& publish);
@@ -85,17 +96,20 @@ class Queue {
   [[nodiscard]] NewMessage MessageOf(const pb::QueuePublish& publish) const;
   // The result must be stored in this step.
   NewMessage Take(const Arrival& arrival);
-  bool HasRoomFor(uint64_t messages, uint64_t bytes);
+  [[nodiscard]] bool DeadLettersWait() const;
+  [[nodiscard]] bool IsOverLimit(uint64_t messages, uint64_t bytes, bool with_letters) const;
+  bool HasRoomFor(const pb::QueuePublish& publish, uint64_t messages, uint64_t bytes);
   absl::Status RefuseAtLimit(const Arrival& arrival);
   bool CountIfDuplicate(const pb::QueuePublish& publish);
   void Store(const Arrival& arrival);
+  [[nodiscard]] bool has_pending_messages() const { return unacknowledged() + delayed() > 0; }
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
 
   QueueContext& context_;
   const uint64_t id_;
   pb::QueueDefinitionValue stored_;
-  PolicyRef policy_;
-  QueueSettings settings_;  // of the arguments and the policy
+  QueuePolicies policies_;
+  QueueSettings settings_;  // of the arguments and the policies
   pb::QueueCounters counters_;
   RateMeter rates_;
   Backlog backlog_;
@@ -106,6 +120,7 @@ class Queue {
   pb::QueueFeedStatus feed_status_;
   std::string saved_progress_;
   MonoTime used_at_;
+  bool had_pending_messages_ = false;  // at the end of the last Advance
 };
 
 }  // namespace varve::server::queues

@@ -29,6 +29,7 @@ struct QueueContext {
   absl::Status room;                       // NO_SPACE while no message may be written
   bool keeps_letters_of_deleted = false;   // from feature level 6
   bool level_7 = false;
+  bool level_9 = false;
 };
 
 }  // namespace varve::server::queues

@@ -53,7 +53,7 @@ bool QueueCore::MayWait(const pb::QueueSessionRequest& request) const {
     if (command.has_credit() && !command.credit().drain())
       queue = lifecycle_.QueueOf({request.session(), command.credit().consumer()});
     if (command.settle().may_wait() && command.settle().outcome() == pb::QueueSettle::ACKNOWLEDGE)
-      queue = queues_.Find(command.queue_id());
+      queue = queues_.FindAwake(command.queue_id());
     return queue != nullptr && queue->ready() == 0;
   });
 }
@@ -137,12 +137,11 @@ std::optional<MonoTime> QueueCore::NextDeadline() const {
   return next;
 }
 
-std::vector<pb::QueueInfo> QueueCore::ListQueues(MonoTime now) const {
-  std::vector<pb::QueueInfo> list;
-  list.reserve(queues_.by_name().size());
-  for (const auto& [name, queue] : queues_.by_name())
-    list.push_back(queue->Describe(context_.step.clock().At(now), /*with_cursors=*/false));
-  return list;
+void QueueCore::VisitQueues(MonoTime now, absl::FunctionRef<void(pb::QueueInfo)> visit) const {
+  queues_.Visit(pb::QueueList(), context_.step.clock().At(now), [&](pb::QueueInfo info) {
+    visit(std::move(info));
+    return true;
+  });
 }
 
 }  // namespace varve::server::queues

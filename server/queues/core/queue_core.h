@@ -44,6 +44,12 @@ class QueueCore {
   void KeepLettersOfDeletedQueues() { context_.keeps_letters_of_deleted = true; }
   // From feature level 7. Until then, a message that keeps coming back stays at its place.
   void UseLevel7() { context_.level_7 = true; }
+  // From feature level 9. Until then, delayed messages do not count against x-max-length-bytes.
+  void UseLevel9() { context_.level_9 = true; }
+  // As in QueueTable.
+  void SetMemoryBudget(size_t bytes) { queues_.SetMemoryBudget(bytes); }
+  void SetMaxIdleAwake(size_t queues) { queues_.SetMaxIdleAwake(queues); }
+  [[nodiscard]] size_t memory_bytes() const { return queues_.memory_bytes(); }
   // Sets the limit on taken messages for a broker with so much memory.
   void SetMemory(size_t bytes) {
     context_.taken_limit = std::clamp(bytes / limits::kKiB, kLowestTakenLimit, kHighestTakenLimit);
@@ -78,7 +84,7 @@ class QueueCore {
   [[nodiscard]] bool has_work() const;
   [[nodiscard]] std::optional<MonoTime> NextDeadline() const;
 
-  [[nodiscard]] std::vector<pb::QueueInfo> ListQueues(MonoTime now) const;
+  void VisitQueues(MonoTime now, absl::FunctionRef<void(pb::QueueInfo)> visit) const;
   // The events for when this core is discarded.
   [[nodiscard]] std::vector<AddressedEvents> BreakLinks(const absl::Status& why) const {
     return sessions_.BreakLinks(why);

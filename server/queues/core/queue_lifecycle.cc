@@ -32,7 +32,7 @@ void QueueLifecycle::FindOrphans() {
   const auto ended = [&](uint64_t session) { return sessions_.Find(session) == nullptr; };
   for (const auto& [id, queue] : consumers_)
     if (ended(id.session) || queues_.Find(queue) == nullptr) orphaned_consumers_.insert(id);
-  for (const auto& [name, queue] : queues_.by_name()) {
+  for (const Queue* const queue : queues_.Awake()) {
     if (queue->definition().exclusive() && ended(queue->stored().owner_session()))
       orphaned_queues_.insert(queue->id());
   }
@@ -134,7 +134,7 @@ void QueueLifecycle::DeleteQueue(Queue& queue) {
 
 bool QueueLifecycle::DeleteQueuesOf(uint64_t session, uint64_t connection) {
   std::vector<Queue*> owned;
-  for (const auto& [name, queue] : queues_.by_name())
+  for (Queue* const queue : queues_.Awake())
     if (queue->stored().owner_session() == session &&
         queue->stored().owner_connection() == connection)
       owned.push_back(queue);
@@ -168,7 +168,7 @@ void QueueLifecycle::ReportDeleted() {
 void QueueLifecycle::Unlink(uint64_t session) {
   ResetCredit(session, /*attached=*/false);
   context_.forwarders.Remove({session, 0});
-  for (const auto& [name, queue] : queues_.by_name())
+  for (Queue* const queue : queues_.Awake())
     if (queue->dispatcher().DropGets(session)) queues_.Activate(queue->id());
   for (const auto& [queue, deleted] : deleted_)
     if (deleted.reported_to == session) unreported_.insert(queue);

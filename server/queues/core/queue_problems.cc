@@ -35,6 +35,14 @@ pb::QueueProblem MakeProblem(ConditionCode code, std::string cause, int64_t age_
   return problem;
 }
 
+void DescribePartitionProblems(const QueueContext& context, int64_t now_ms,
+                               pb::QueueStatistics* statistics) {
+  if (context.room.ok()) return;
+  *statistics->add_problems() =
+      MakeProblem(ConditionCode::kQueuePublishersBlocked, std::string(MessageOf(context.room)),
+                  now_ms - context.blocked_since_ms);
+}
+
 void DescribeProblems(const ExaminedQueue& queue, int64_t now_ms, pb::QueueStatistics* statistics) {
   const auto add = [statistics](ConditionCode code, std::string cause, int64_t age_ms) {
     *statistics->add_problems() = MakeProblem(code, std::move(cause), age_ms);
@@ -42,9 +50,7 @@ void DescribeProblems(const ExaminedQueue& queue, int64_t now_ms, pb::QueueStati
   statistics->set_topic_lag(queue.feed.lag());
   statistics->set_topic_lag_ms(queue.feed.lag_ms());
   if (queue.feed.has_problem()) *statistics->add_problems() = queue.feed.problem();
-  if (!queue.context.room.ok())
-    add(ConditionCode::kQueuePublishersBlocked, std::string(MessageOf(queue.context.room)),
-        now_ms - queue.context.blocked_since_ms);
+  DescribePartitionProblems(queue.context, now_ms, statistics);
 
   const TakenMessages& taken = queue.backlog.taken();
   if (!queue.backlog.MayTakeMore() && queue.backlog.ready() > 0 &&

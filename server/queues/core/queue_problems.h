@@ -24,6 +24,9 @@ struct ExaminedQueue {
 // Adds the problems and the topic lag to statistics that have `idle_ms` already. Its cost does not
 // grow with the number of messages.
 void DescribeProblems(const ExaminedQueue& queue, int64_t now_ms, pb::QueueStatistics* statistics);
+// Only the problems that all queues of a partition share.
+void DescribePartitionProblems(const QueueContext& context, int64_t now_ms,
+                               pb::QueueStatistics* statistics);
 
 }  // namespace varve::server::queues
 

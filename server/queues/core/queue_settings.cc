@@ -184,6 +184,23 @@ uint32_t QueueSettings::LaneOf(uint32_t priority) const {
   return std::min(priority, max_priority);
 }
 
+pb::QueueType DeclaredTypeOf(const pb::QueueDefinition& definition) {
+  const pb::FieldValue* const argument = FindField(definition.arguments(), "x-queue-type");
+  for (const pb::QueueType type : {pb::QUEUE_TYPE_CLASSIC, pb::QUEUE_TYPE_QUORUM})
+    if (argument != nullptr && argument->text() == QueueTypeName(type)) return type;
+  return pb::QUEUE_TYPE_NONE;
+}
+
+pb::QueueType TypeOf(const pb::QueueDefinition& definition) {
+  const pb::QueueType declared = DeclaredTypeOf(definition);
+  return declared != pb::QUEUE_TYPE_NONE ? declared : definition.default_type();
+}
+
+std::string_view QueueTypeName(pb::QueueType type) {
+  if (type == pb::QUEUE_TYPE_NONE) return "";
+  return type == pb::QUEUE_TYPE_QUORUM ? "quorum" : "classic";
+}
+
 std::optional<int64_t> ParseConsumerTimeout(const pb::FieldValue& value) {
   if (value.kind_case() == pb::FieldValue::KIND_NOT_SET) return 0;
   int64_t ms = value.has_integer() ? value.integer() : -1;
@@ -220,7 +237,12 @@ absl::Status CheckEquivalent(const pb::QueueDefinition& current,
   for (const std::string_view name : kEffectiveArguments)
     VARVE_RETURN_IF_ERROR(compare(name, ShowArgument(ArgumentReader(current).Find(name)),
                                   ShowArgument(ArgumentReader(received).Find(name))));
-  return absl::OkStatus();
+  // Before feature level 9 a redeclaration could name any type, and its queues still allow that.
+  if (current.default_type() == pb::QUEUE_TYPE_NONE ||
+      DeclaredTypeOf(received) == pb::QUEUE_TYPE_NONE)
+    return absl::OkStatus();
+  return compare("x-queue-type", QuoteText(QueueTypeName(TypeOf(current))),
+                 QuoteText(QueueTypeName(DeclaredTypeOf(received))));
 }
 
 }  // namespace varve::server::queues

@@ -44,6 +44,13 @@ struct QueueSettings {
   [[nodiscard]] uint32_t LaneOf(uint32_t priority) const;
 };
 
+// The type that x-queue-type names, if any.
+pb::QueueType DeclaredTypeOf(const pb::QueueDefinition& definition);
+// That type, or else the default that the queue got when it was created.
+pb::QueueType TypeOf(const pb::QueueDefinition& definition);
+// "classic", "quorum", or empty.
+std::string_view QueueTypeName(pb::QueueType type);
+
 // The milliseconds of an x-consumer-timeout, which may be a number or decimal text. A void value
 // and 0 mean no timeout. Nullopt if the value is no duration.
 std::optional<int64_t> ParseConsumerTimeout(const pb::FieldValue& value);

@@ -14,6 +14,9 @@ constexpr int kPartitionBits = 8;
 constexpr Nanos kRetryPause = 250 * kMillisecond;
 // Bounds the time for which reads hold up a step.
 constexpr size_t kQueueReadsPerStep = 64;
+// Bound the memory of the queues that a new leader or a policy wakes.
+constexpr size_t kMinWakesPerStep = 32;
+constexpr size_t kMaxWakesPerStep = 256;
 // The stored estimate of the live bytes may be off by this much.
 constexpr uint64_t kLiveBytesTolerance = 256 * limits::kKiB;
 
@@ -35,39 +38,64 @@ absl::Status QueueTable::Restore(const Row& row) {
     pb::QueueDefinitionValue stored;
     if (!stored.ParseFromString(row.value) || !Insert(id, std::move(stored)).ok())
       return BadRecord(row.key);
+    Slot& inserted = slots_.at(id);
+    if (inserted.queue->may_be_dormant()) MakeDormant(inserted);
+    Activate(id);
     return absl::OkStatus();
   }
   const auto slot = slots_.find(id);
   if (slot == slots_.end()) return absl::OkStatus();
-  VARVE_RETURN_IF_ERROR(slot->second.queue->Restore(row));
+  const bool stays_dormant = slot->second.dormant != nullptr && kind == KeyKind::kProgress;
+  VARVE_RETURN_IF_ERROR(Wake(slot->second).Restore(row));
   SetLiveBytes(slot->second, slot->second.queue->live_bytes());
+  if (stays_dormant) MakeDormant(slot->second);
   return absl::OkStatus();
 }
 
 void QueueTable::MatchPolicies() {
   if (policies_.set().by_name().empty()) return;
-  for (const auto& [id, slot] : slots_)
-    slot.queue->SetPolicy(policies_.set().Match(PolicySubject::OfQueue(slot.queue->definition())));
+  ChangePolicies([this](const PolicySubject& queue, const QueuePolicies&) {
+    return policies_.set().MatchQueue(queue);
+  });
 }
 
 absl::Status QueueTable::SetPolicies(const pb::QueueSetPolicies& update) {
   const uint64_t before = policies_.version();
   VARVE_ASSIGN_OR_RETURN(const std::vector<PolicyRef> added, policies_.Apply(update));
   if (policies_.version() == before) return absl::OkStatus();
-  for (const auto& [id, slot] : slots_) {
-    Queue& queue = *slot.queue;
-    const PolicySubject subject = PolicySubject::OfQueue(queue.definition());
-    if (queue.SetPolicy(policies_.set().MatchAgain(subject, queue.policy(), added))) Activate(id);
-  }
+  ChangePolicies([&](const PolicySubject& queue, const QueuePolicies& former) {
+    return policies_.set().MatchQueueAgain(queue, former, added);
+  });
   return absl::OkStatus();
+}
+
+void QueueTable::ChangePolicies(
+    absl::FunctionRef<QueuePolicies(const PolicySubject&, const QueuePolicies&)> match) {
+  for (const auto& [id, slot] : slots_) {
+    Queue* const queue = slot.queue.get();
+    if (queue != nullptr &&
+        queue->SetPolicies(match(PolicySubject::OfQueue(queue->definition()), queue->policies())))
+      Activate(id);
+  }
+  for (const auto& [name, slot] : by_name_) {
+    DormantQueue* const queue = slot->dormant.get();
+    if (queue == nullptr) continue;
+    QueuePolicies now =
+        match({queue->kind, VirtualHost::Of(name), PlainName(name)}, queue->policies);
+    if (now == queue->policies) continue;
+    queue->policies = std::move(now);
+    queue->used_at = context_.step.now();
+    Activate(slot->id);
+  }
 }
 
 absl::StatusOr<Queue*> QueueTable::Insert(uint64_t id, pb::QueueDefinitionValue stored) {
   VARVE_ASSIGN_OR_RETURN(QueueSettings settings, ParseQueueSettings(stored.definition()));
   Slot& slot = slots_[id];
+  slot.id = id;
   slot.queue = std::make_unique<Queue>(context_, id, std::move(stored), std::move(settings));
-  if (!slot.queue->deleted()) by_name_[slot.queue->name()] = slot.queue.get();
-  Activate(id);
+  SetMemoryBytes(slot, slot.queue->memory_bytes());
+  if (!slot.queue->deleted()) by_name_[slot.queue->name()] = &slot;
   return slot.queue.get();
 }
 
@@ -75,9 +103,13 @@ absl::StatusOr<Queue*> QueueTable::Create(pb::QueueDefinitionValue stored) {
   if (slots_.size() >= kMaxQueuesPerPartition)
     return MakeError(Reason::QUEUE_LIMIT, "partition ", partition_, " of @queues has ",
                      slots_.size(), " queues, which is the limit");
+  if (memory_bytes_ >= memory_budget_)
+    return MakeError(Reason::QUEUE_LIMIT, "the ", slots_.size(), " queues in partition ",
+                     partition_, " of @queues use up its ", memory_budget_ / limits::kKiB,
+                     " KiB of the leader's memory; delete queues or raise memory.limit");
   const uint64_t id = (queues_created_ + 1) << kPartitionBits | partition_.value();
   VARVE_ASSIGN_OR_RETURN(Queue* const queue, Insert(id, std::move(stored)));
-  queue->SetPolicy(policies_.set().Match(PolicySubject::OfQueue(queue->definition())));
+  queue->SetPolicies(policies_.set().MatchQueue(PolicySubject::OfQueue(queue->definition())));
   ++queues_created_;
   context_.step.Put(Key(KeyKind::kDefinition, id), queue->stored());
   Use(*queue);
@@ -104,6 +136,7 @@ void QueueTable::Erase(Queue& queue) {
   queue.DeleteRecords();
   SetDeadline(slot->second, std::nullopt);
   SetLiveBytes(slot->second, 0);
+  SetMemoryBytes(slot->second, 0);
   awaiting_forwarder_.queues.erase(queue.id());
   slots_.erase(slot);
 }
@@ -111,23 +144,96 @@ void QueueTable::Erase(Queue& queue) {
 std::vector<Queue*> QueueTable::WithTakenMessages() const {
   std::vector<Queue*> queues;
   for (const auto& [id, slot] : slots_)
-    if (slot.queue->taken() > 0) queues.push_back(slot.queue.get());
+    if (slot.queue != nullptr && slot.queue->taken() > 0) queues.push_back(slot.queue.get());
   return queues;
 }
 
-Queue* QueueTable::Find(uint64_t id) const {
+std::vector<Queue*> QueueTable::Awake() const {
+  std::vector<Queue*> queues;
+  for (const auto& [name, slot] : by_name_)
+    if (slot->queue != nullptr) queues.push_back(slot->queue.get());
+  return queues;
+}
+
+// A queue that works off a topic is never dormant.
+void QueueTable::Visit(const pb::QueueList& list, int64_t now_ms,
+                       absl::FunctionRef<bool(pb::QueueInfo)> visit) const {
+  for (auto at = by_name_.upper_bound(list.after()); at != by_name_.end(); ++at) {
+    const Slot& slot = *at->second;
+    if (list.only_with_topic() && (slot.queue == nullptr || slot.queue->settings().topic.empty()))
+      continue;
+    if (!visit(slot.queue != nullptr ? slot.queue->Describe(now_ms, /*with_cursors=*/false)
+                                     : slot.dormant->Describe(context_, slot.id, now_ms)))
+      return;
+  }
+}
+
+Queue* QueueTable::Find(uint64_t id) {
   Queue* const queue = FindEvenIfDeleted(id);
   return queue == nullptr || queue->deleted() ? nullptr : queue;
 }
 
-Queue* QueueTable::FindEvenIfDeleted(uint64_t id) const {
+Queue* QueueTable::FindEvenIfDeleted(uint64_t id) {
   const auto found = slots_.find(id);
-  return found == slots_.end() ? nullptr : found->second.queue.get();
+  return found == slots_.end() ? nullptr : &Wake(found->second);
 }
 
-Queue* QueueTable::Find(const std::string& name) const {
+Queue* QueueTable::Find(const std::string& name) {
   const auto found = by_name_.find(name);
-  return found == by_name_.end() ? nullptr : found->second;
+  return found == by_name_.end() ? nullptr : &Wake(*found->second);
+}
+
+const Queue* QueueTable::FindAwake(uint64_t id) const {
+  const auto found = slots_.find(id);
+  const Queue* const queue = found == slots_.end() ? nullptr : found->second.queue.get();
+  return queue == nullptr || queue->deleted() ? nullptr : queue;
+}
+
+Queue& QueueTable::Wake(Slot& slot) {
+  if (slot.queue != nullptr) return *slot.queue;
+  slot.queue = Queue::Wake(context_, slot.id, std::move(*slot.dormant));
+  slot.dormant.reset();
+  SetMemoryBytes(slot, slot.queue->memory_bytes());
+  NoteIdle(slot);
+  return *slot.queue;
+}
+
+void QueueTable::WakeActivated() {
+  const size_t busy = std::min(active_.size() + reading_.size(), kMaxWakesPerStep);
+  for (size_t left = std::max(kMaxWakesPerStep - busy, kMinWakesPerStep);
+       left > 0 && !waking_.empty(); --left, waking_.pop_front()) {
+    const auto found = slots_.find(waking_.front());
+    if (found == slots_.end()) continue;
+    found->second.waking = false;
+    Wake(found->second);
+    Activate(found->first);
+  }
+}
+
+void QueueTable::NoteIdle(Slot& slot) {
+  if (!std::exchange(slot.idle, true)) idle_.push_back(slot.id);
+}
+
+void QueueTable::MakeDormant(Slot& slot) {
+  slot.dormant = slot.queue->TakeDormant();
+  slot.queue.reset();
+  SetMemoryBytes(slot, slot.dormant->memory_bytes());
+}
+
+// A queue that is busy again returns to the list when it is saved.
+void QueueTable::MakeIdleQueuesDormant() {
+  for (; idle_.size() > max_idle_awake_; idle_.pop_front()) {
+    const auto found = slots_.find(idle_.front());
+    if (found == slots_.end()) continue;
+    Slot& slot = found->second;
+    slot.idle = false;
+    if (slot.queue != nullptr && !slot.active && !slot.retries && slot.queue->IsIdle())
+      MakeDormant(slot);
+  }
+}
+
+void QueueTable::SetMemoryBytes(Slot& slot, size_t bytes) {
+  memory_bytes_ += bytes - std::exchange(slot.memory_bytes, bytes);
 }
 
 void QueueTable::MarkUsed(Slot& slot) {
@@ -144,7 +250,12 @@ void QueueTable::Use(Queue& queue) {
 
 void QueueTable::Activate(uint64_t id) {
   const auto slot = slots_.find(id);
-  if (slot != slots_.end() && !std::exchange(slot->second.active, true)) active_.push_back(id);
+  if (slot == slots_.end()) return;
+  if (slot->second.queue == nullptr) {
+    if (!std::exchange(slot->second.waking, true)) waking_.push_back(id);
+  } else if (!std::exchange(slot->second.active, true)) {
+    active_.push_back(id);
+  }
 }
 
 // The first queue may take all that the others wait for, so each is first in its turn.
@@ -165,8 +276,8 @@ void QueueTable::OnForwarderCredit() { ActivateInTurn(awaiting_forwarder_); }
 void QueueTable::PlanReads(std::vector<StoreRead>* reads) {
   for (size_t i = 0; i < kQueueReadsPerStep && !reading_.empty(); ++i, reading_.pop_front()) {
     in_reading_.erase(reading_.front());
-    Activate(reading_.front());
     if (Queue* const queue = FindEvenIfDeleted(reading_.front())) queue->PlanReads(reads);
+    Activate(reading_.front());
   }
 }
 
@@ -177,6 +288,7 @@ void QueueTable::Advance(absl::FunctionRef<void(Queue&)> expire) {
     SetDeadline(slots_.at(id), std::nullopt);
     Activate(id);
   }
+  WakeActivated();
   for (size_t turns = active_.size(); turns > 0 && step.has_room() && !step.crowded(); --turns) {
     const uint64_t id = active_.front();
     active_.pop_front();
@@ -213,7 +325,9 @@ void QueueTable::Save() {
     const MonoTime retry = context_.step.now() + kRetryPause;
     SetDeadline(slot, slot.retries ? std::min(deadline.value_or(retry), retry) : deadline);
     if (queue.wants_read() && in_reading_.insert(id).second) reading_.push_back(id);
+    if (queue.IsIdle()) NoteIdle(slot);
   }
+  MakeIdleQueuesDormant();
   context_.shared.Save();
   SaveTotals();
 }
@@ -234,9 +348,9 @@ void QueueTable::SaveTotals() {
 }
 
 void QueueTable::SetDeadline(Slot& slot, std::optional<MonoTime> deadline) {
-  if (slot.deadline) deadlines_.erase({*slot.deadline, slot.queue->id()});
+  if (slot.deadline) deadlines_.erase({*slot.deadline, slot.id});
   slot.deadline = deadline;
-  if (deadline) deadlines_.emplace(*deadline, slot.queue->id());
+  if (deadline) deadlines_.emplace(*deadline, slot.id);
 }
 
 void QueueTable::SetLiveBytes(Slot& slot, uint64_t bytes) {

@@ -24,6 +24,7 @@ class RefusedLetters {
   int64_t OnRefused(uint64_t id, const std::string& refusal, int64_t now_ms);
   void OnPublished(uint64_t id, int64_t now_ms);
   [[nodiscard]] bool contains(uint64_t id) const { return ids_.contains(id); }
+  [[nodiscard]] bool empty() const { return ids_.empty(); }
   void Describe(int64_t now_ms, pb::QueueStatistics* statistics) const;
 
  private:

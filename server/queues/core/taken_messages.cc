@@ -64,6 +64,7 @@ void TakenMessages::Erase(const MessageRef& message) {
 
 void TakenMessages::Index(const Taken& taken) {
   ++counts_[static_cast<int>(taken.state)];
+  bytes_[static_cast<int>(taken.state)] += taken.message.body_bytes;
   if (taken.unreadable) ++unreadable_;
   if (taken.deliveries >= kLoopingDeliveries && taken.reason == DeathReason::kNone)
     looping_.insert(taken.message.id);
@@ -73,7 +74,6 @@ void TakenMessages::Index(const Taken& taken) {
     } else {
       ready_.insert(taken.message.id);
     }
-    ready_bytes_ += taken.message.body_bytes;
   } else if (taken.state == TakenState::kDead) {
     dead_.insert(taken.message.id);
   } else if (!taken.held()) {
@@ -83,12 +83,12 @@ void TakenMessages::Index(const Taken& taken) {
 
 void TakenMessages::Unindex(const Taken& taken) {
   --counts_[static_cast<int>(taken.state)];
+  bytes_[static_cast<int>(taken.state)] -= taken.message.body_bytes;
   if (taken.unreadable) --unreadable_;
   if (taken.deliveries >= kLoopingDeliveries) looping_.erase(taken.message.id);
   if (taken.state == TakenState::kReady) {
     ready_.erase(taken.message.id);
     yielding_.erase({taken.due_ms, taken.message.id});
-    ready_bytes_ -= taken.message.body_bytes;
   } else if (taken.state == TakenState::kDead) {
     dead_.erase(taken.message.id);
   } else if (!taken.held()) {

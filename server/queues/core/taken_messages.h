@@ -88,7 +88,12 @@ class TakenMessages {
     return count(TakenState::kDead) + count(TakenState::kDeadHeld) +
            count(TakenState::kDeadWaiting);
   }
-  [[nodiscard]] uint64_t ready_bytes() const { return ready_bytes_; }
+  // Of bodies.
+  [[nodiscard]] uint64_t bytes(TakenState state) const { return bytes_[static_cast<int>(state)]; }
+  [[nodiscard]] uint64_t outbound_bytes() const {
+    return bytes(TakenState::kDead) + bytes(TakenState::kDeadHeld) +
+           bytes(TakenState::kDeadWaiting);
+  }
   [[nodiscard]] uint64_t pinned_bytes() const { return pinned_bytes_; }
 
  private:
@@ -114,7 +119,7 @@ class TakenMessages {
   std::set<uint64_t> looping_;
   size_t unreadable_ = 0;
   size_t counts_[static_cast<int>(TakenState::kDeadWaiting) + 1] = {};
-  uint64_t ready_bytes_ = 0;
+  uint64_t bytes_[static_cast<int>(TakenState::kDeadWaiting) + 1] = {};
   uint64_t pinned_bytes_ = 0;
 };
 

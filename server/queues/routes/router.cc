@@ -58,6 +58,13 @@ bool MatchesHeaders(const pb::FieldTable& arguments, const HeaderIndex& headers)
   return !any;
 }
 
+bool HasFallback(const RouteTable::Exchange& exchange) {
+  return exchange.definition.has_alternate() ||
+         exchange.definition.type() == pb::RouteExchange::CONSISTENT_HASH ||
+         (exchange.policy != nullptr && queues::FindField(exchange.policy->stored().definition(),
+                                                          "alternate-exchange") != nullptr);
+}
+
 // The walk of one message through the exchanges.
 class RouteWalk {
  public:
@@ -102,7 +109,8 @@ class RouteWalk {
     } else if (const RouteTable::Exchange* exchange = table_.Find(name)) {
       matched_ = false;
       FollowBindings(*exchange);
-      if (!matched_) VisitAlternate(name, *exchange);
+      if (!matched_) return VisitAlternate(name, *exchange);
+      targets_.has_fallback = targets_.has_fallback || HasFallback(*exchange);
     }
   }
 

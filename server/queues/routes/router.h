@@ -27,6 +27,9 @@ struct QueueTarget {
 struct Targets {
   std::vector<QueueTarget> queues;
   std::vector<std::string> topics;
+  // Whether the message may go elsewhere if one of the bound queues is gone: to an alternate
+  // exchange, or to another queue of a consistent-hash exchange.
+  bool has_fallback = false;
 };
 
 // A binding or an alternate exchange whose creator is known.

@@ -1,6 +1,8 @@
 #include "server/queues/service/dispatcher.h"
 
+#include <algorithm>
 #include <bitset>
+#include <iterator>
 
 #include "common/base/error.h"
 #include "common/env/xoshiro.h"
@@ -47,10 +49,51 @@ size_t Dispatcher::FanOutCostOf(const RoutedMessage& message) const {
   return (copies - 1) * message.publish.message().size() + (targets - 1) * kTargetCostBytes;
 }
 
-void Dispatcher::Dispatch::Finish(const absl::Status& status, bool has_stored) {
-  error.Update(status);
-  stored = stored || has_stored;
-  if (--left == 0) std::exchange(done, nullptr)(error, stored);
+void Dispatcher::Finish(const DispatchRef& dispatch, const absl::Status& status, bool has_stored) {
+  dispatch->error.Update(status);
+  dispatch->stored = dispatch->stored || has_stored;
+  if (--dispatch->left > 0) return;
+  if (!dispatch->gone.empty() && dispatch->error.ok()) {
+    if (dispatch->message.reroute) return AwaitRoutesWithoutGone(dispatch);
+    dispatch->error = MakeError(Reason::UNAVAILABLE, "a bound queue has just been deleted");
+  }
+  std::exchange(dispatch->done, nullptr)(dispatch->error, dispatch->stored);
+}
+
+// The removal of the bindings may also delete exchanges, so only the new table knows the routes.
+void Dispatcher::AwaitRoutesWithoutGone(const DispatchRef& dispatch) {
+  const Join join([this, dispatch](const absl::Status& dropped) {
+    if (!dropped.ok()) return std::exchange(dispatch->done, nullptr)(dropped, dispatch->stored);
+    routes_.WhenCurrent([this, dispatch](const absl::Status& current) {
+      if (!current.ok()) return std::exchange(dispatch->done, nullptr)(current, dispatch->stored);
+      SendToFallbacks(dispatch);
+    });
+  });
+  for (const uint64_t queue_id : dispatch->gone) routes_.NoteMissingQueue(queue_id, join.Add());
+  join.Seal();
+}
+
+void Dispatcher::SendToFallbacks(const DispatchRef& dispatch) {
+  Done done = std::exchange(dispatch->done, nullptr);
+  RoutedMessage next = dispatch->message;
+  absl::StatusOr<routes::Targets> targets = next.reroute(next.publish);
+  if (!targets.ok()) return done(targets.status(), dispatch->stored);
+  routes::Targets& earlier = next.earlier;
+  for (const routes::QueueTarget& queue : next.targets.queues)
+    if (std::ranges::count(dispatch->gone, queue.id) == 0) earlier.queues.push_back(queue);
+  std::ranges::copy(next.targets.topics, std::back_inserter(earlier.topics));
+  std::ranges::sort(earlier.queues);
+  std::erase_if(targets->queues, [&earlier](const routes::QueueTarget& queue) {
+    return std::ranges::binary_search(earlier.queues, queue.name, {}, &routes::QueueTarget::name);
+  });
+  std::erase_if(targets->topics, [&earlier](const std::string& topic) {
+    return std::ranges::count(earlier.topics, topic) > 0;
+  });
+  next.targets = *std::move(targets);
+  next.joined = false;
+  Send(std::move(next), dispatch->publisher,
+       [before = dispatch->stored, done = std::move(done)](
+           const absl::Status& error, bool stored) mutable { done(error, before || stored); });
 }
 
 void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> publisher,
@@ -76,13 +119,13 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
     if (!topic) continue;
     ++dispatch->left;
     topics_.Append(topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
-                   publisher, [dispatch, &name](const absl::Status& status) {
+                   publisher, [this, dispatch, &name](const absl::Status& status) {
                      if (status.ok() && dispatch->message.stored_in)
                        dispatch->message.stored_in->topics.push_back(name);
-                     dispatch->Finish(status, status.ok());
+                     Finish(dispatch, status, status.ok());
                    });
   }
-  dispatch->Finish(absl::OkStatus(), false);
+  Finish(dispatch, absl::OkStatus(), false);
 }
 
 void Dispatcher::Submit(uint32_t partition, const DispatchRef& dispatch, size_t target) {
@@ -104,14 +147,15 @@ void Dispatcher::OnOutcome(const DispatchRef& dispatch, size_t target, const abs
   const routes::QueueTarget& queue = dispatch->message.targets.queues[target];
   if (status.ok()) {
     if (dispatch->message.stored_in) dispatch->message.stored_in->queues.push_back(queue);
-    return dispatch->Finish(status, true);
+    return Finish(dispatch, status, true);
   }
   const Reason reason = ReasonOf(status);
   if (reason == Reason::NO_SPACE && dispatch->publisher && !dispatch->publisher->gives_up())
     return Wait(PartitionOfQueue(queue.name), dispatch, target);
-  if (reason != Reason::UNKNOWN_QUEUE) return dispatch->Finish(status, false);
+  if (reason != Reason::UNKNOWN_QUEUE) return Finish(dispatch, status, false);
   if (queue.id != 0) routes_.NoteMissingQueue(queue.id);
-  dispatch->Finish(absl::OkStatus(), false);
+  if (queue.id != 0 && dispatch->message.targets.has_fallback) dispatch->gone.push_back(queue.id);
+  Finish(dispatch, absl::OkStatus(), false);
 }
 
 void Dispatcher::Wait(uint32_t partition, const DispatchRef& dispatch, size_t target) {

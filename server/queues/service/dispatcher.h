@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -35,6 +36,10 @@ struct RoutedMessage {
   std::shared_ptr<routes::Targets> stored_in = nullptr;  // if set, gets each target that stores it
   bool joined =
       false;  // Its queue commands are part of a group, so they cannot wait for disk space.
+  // Routes the message again with the current table. It is used if `targets.has_fallback` is set
+  // and a bound queue is gone. Without it, the message is then refused with UNAVAILABLE.
+  std::function<absl::StatusOr<routes::Targets>(const pb::QueuePublish&)> reroute = nullptr;
+  routes::Targets earlier = {};  // the targets of earlier routings that have not been found missing
 };
 
 // Confined to the service's shard. Messages reach each queue in the order of the calls.
@@ -67,11 +72,14 @@ class Dispatcher {
     size_t left = 1;
     bool stored = false;
     absl::Status error;
-    void Finish(const absl::Status& status, bool has_stored);
+    std::vector<uint64_t> gone;  // bound queues, if the message has a fallback
   };
   using DispatchRef = std::shared_ptr<Dispatch>;
   using Waiting = std::map<std::pair<uint64_t, size_t>, DispatchRef>;  // by number and target
 
+  void Finish(const DispatchRef& dispatch, const absl::Status& status, bool has_stored);
+  void AwaitRoutesWithoutGone(const DispatchRef& dispatch);
+  void SendToFallbacks(const DispatchRef& dispatch);
   void Submit(uint32_t partition, const DispatchRef& dispatch, size_t target);
   void OnOutcome(const DispatchRef& dispatch, size_t target, const absl::Status& status);
   void Wait(uint32_t partition, const DispatchRef& dispatch, size_t target);

@@ -35,7 +35,7 @@ absl::Status AuthorizeEveryMatch(const ChannelScope& scope, Operation operation,
 // Any policy can drop or divert messages, if only by taking the place of another one, and so can
 // its removal. Read is the right to consume and purge them.
 absl::Status AuthorizeCoverage(const ChannelScope& scope, const pb::QueuePolicy& policy) {
-  const queues::PolicyPattern pattern(policy.pattern());
+  const queues::PolicyPattern pattern(policy);
   const pb::QueuePolicy::Target target = policy.apply_to();
   if (target != pb::QueuePolicy::EXCHANGES)
     VARVE_RETURN_IF_ERROR(
@@ -55,7 +55,7 @@ absl::Status AuthorizeNewPolicy(const ChannelScope& scope, const pb::QueuePolicy
   };
   if (text("expires"))
     VARVE_RETURN_IF_ERROR(AuthorizeEveryMatch(scope, Operation::kDelete, Resource::Kind::kQueue,
-                                              queues::PolicyPattern(policy.pattern())));
+                                              queues::PolicyPattern(policy)));
   const auto exchange = text("dead-letter-exchange");
   const auto key = text("dead-letter-routing-key");
   if (exchange || key)
@@ -65,7 +65,11 @@ absl::Status AuthorizeNewPolicy(const ChannelScope& scope, const pb::QueuePolicy
                    : absl::OkStatus();
 }
 
-absl::Status AuthorizePolicyChange(const ChannelScope& scope) {
+// An operator policy limits what the users who set policies can allow.
+absl::Status AuthorizePolicyChange(const ChannelScope& scope, std::string_view name) {
+  if (queues::IsOperatorPolicy(name))
+    VARVE_RETURN_IF_ERROR(scope.backend.parts().gate.Authorize(
+        scope.connection->context(), Operation::kAlter, kClusterResource));
   return scope.backend.parts().gate.Authorize(scope.connection->context(), Operation::kAlterConfigs,
                                               kClusterResource);
 }
@@ -92,11 +96,13 @@ void SubmitPolicyChange(const ScopeRef& scope, pb::RouteRequest request, bool re
   scope->backend.routes().Change(std::move(request), std::move(audited));
 }
 
-absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy) {
+absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy,
+                         bool keep_unknown_keys) {
   const Catalogue& catalogue = scope.backend.parts().catalogue;
-  VARVE_RETURN_IF_ERROR(AuthorizePolicyChange(scope));
+  VARVE_RETURN_IF_ERROR(AuthorizePolicyChange(scope, policy->name()));
   policy->set_name(scope.virtual_host().Qualify(policy->name()));
-  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(*policy));
+  policy->set_rabbitmq_rules(catalogue.feature_level() >= kFeatureLevel9);
+  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(*policy, keep_unknown_keys));
   VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(kFeatureLevel7, "a policy"));
   pb::QueueUser& user = *policy->mutable_set_by();
   user.set_name(DelegatingUser(catalogue, scope.connection->identity()));
@@ -107,7 +113,8 @@ absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy) {
 }  // namespace
 
 void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply) {
-  if (absl::Status admitted = AdmitPolicy(*scope, &request.policy); !admitted.ok())
+  if (absl::Status admitted = AdmitPolicy(*scope, &request.policy, request.keep_unknown_keys);
+      !admitted.ok())
     return reply(admitted);
   auto set = [scope, request = std::move(request)](const queues::PolicySet& policies,
                                                    QueueReply<bool> end) {
@@ -126,12 +133,15 @@ void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool>
 }
 
 void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> reply) {
-  if (absl::Status right = AuthorizePolicyChange(*scope); !right.ok()) return reply(right);
+  if (absl::Status right = AuthorizePolicyChange(*scope, name); !right.ok()) return reply(right);
   auto remove = [scope, name = scope->virtual_host().Qualify(name)](
                     const queues::PolicySet& policies, QueueReply<bool> end) {
     const queues::PolicyRef policy = policies.Find(name);
     if (policy == nullptr)
-      return end(MakeError(Reason::UNKNOWN_POLICY, "no policy ", queues::NameInMessage(name)));
+      return end(MakeError(
+          Reason::UNKNOWN_POLICY,
+          queues::IsOperatorPolicy(name) ? "no operator policy " : "no policy ",
+          queues::NameInMessage(scope->virtual_host().Qualify(queues::PolicyNameIn(name)))));
     if (absl::Status right = AuthorizeCoverage(*scope, policy->stored()); !right.ok())
       return end(right);
     pb::RouteRequest change;

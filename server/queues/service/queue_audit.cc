@@ -45,11 +45,15 @@ std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
                 AuditedArguments(others));
 }
 
+std::string AuditedPolicyName(std::string_view stored) {
+  return StrCat(queues::IsOperatorPolicy(stored) ? "operator policy " : "policy ",
+                QuoteText(queues::PolicyNameIn(stored)));
+}
+
 std::string AuditedPolicy(const state::v1::QueuePolicy& policy) {
-  return StrCat("policy ", QuotePlain(policy.name()), ", pattern ",
-                QuoteText(policy.pattern(), 512), ", for ",
-                queues::PolicyTargetName(policy.apply_to()), ", priority ", policy.priority(),
-                AuditedArguments(policy.definition()));
+  return StrCat(AuditedPolicyName(policy.name()), ", pattern ", QuoteText(policy.pattern(), 512),
+                ", for ", queues::PolicyTargetName(policy.apply_to()), ", priority ",
+                policy.priority(), AuditedArguments(policy.definition()));
 }
 
 }  // namespace
@@ -66,7 +70,7 @@ AuditedChange AuditedRouteRequest(const state::v1::RouteRequest& request) {
   if (request.has_declare()) return {"DeclareExchange", AuditedExchange(request.declare())};
   if (request.has_set_policy()) return {"SetPolicy", AuditedPolicy(request.set_policy())};
   if (request.has_delete_policy())
-    return {"DeletePolicy", "policy " + QuotePlain(request.delete_policy())};
+    return {"DeletePolicy", AuditedPolicyName(request.delete_policy())};
   if (request.has_bind()) return {"Bind", AuditedBinding(request.bind())};
   if (request.has_unbind()) return {"Unbind", AuditedBinding(request.unbind())};
   return {"DeleteExchange", "exchange " + QuotePlain(request.delete_exchange())};

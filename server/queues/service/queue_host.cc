@@ -33,6 +33,13 @@ constexpr Nanos kSurveyPausePerQueue = kMillisecond;
 constexpr Nanos kStopStep = 5 * kMillisecond;
 constexpr Nanos kStopPhase = kSecond;
 
+// The queues of one partition at one moment. They are serialized, which takes a tenth of the
+// memory.
+struct QueueSurvey {
+  std::vector<std::string> queues;
+  size_t memory_bytes = 0;  // of the queues at their leader
+};
+
 class LocalQueueHost final : public QueueHost, private QueueService {
  public:
   explicit LocalQueueHost(const QueueHostParts& host);
@@ -49,7 +56,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
  private:
   absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) override;
-  [[nodiscard]] std::vector<pb::QueueInfo> LedQueues() const override;
+  void VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> visit) const override;
   [[nodiscard]] queues::DropCounts Drops() const override;
 
   // On any thread.
@@ -84,7 +91,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   std::array<MonoTime, kQueuesPartitions> survey_at_{};
 
   mutable std::mutex led_mutex_;
-  std::array<std::vector<pb::QueueInfo>, kQueuesPartitions> led_;
+  std::array<std::shared_ptr<const QueueSurvey>, kQueuesPartitions> led_;
 };
 
 LocalQueueHost::LocalQueueHost(const QueueHostParts& host)
@@ -133,11 +140,16 @@ void LocalQueueHost::RemoveVirtualHost(queues::VirtualHost host, Removed done) {
   });
 }
 
-std::vector<pb::QueueInfo> LocalQueueHost::LedQueues() const {
-  std::vector<pb::QueueInfo> all;
-  std::lock_guard lock(led_mutex_);
-  for (const auto& queues : led_) all.insert(all.end(), queues.begin(), queues.end());
-  return all;
+void LocalQueueHost::VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> visit) const {
+  std::unique_lock lock(led_mutex_);
+  const auto surveys = led_;
+  lock.unlock();
+  pb::QueueInfo queue;
+  for (const auto& survey : surveys) {
+    if (survey == nullptr) continue;
+    for (const std::string& bytes : survey->queues)
+      if (queue.ParseFromString(bytes)) visit(queue);
+  }
 }
 
 queues::DropCounts LocalQueueHost::Drops() const {
@@ -199,7 +211,12 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
        .unproven_ms =
            [this](WallTime since) { return host_.partitions.clock_watch().UnprovenMs(since); },
        .feature_level = [this] { return host_.catalogue.feature_level(); },
-       .memory_bytes = [this] { return host_.gate.memory().plan.total; }});
+       .memory_bytes = [this] { return host_.gate.memory().plan.total; },
+       .memory_budget =
+           [this] {
+             const MemoryPlan& plan = host_.gate.memory().plan;
+             return plan.limit == 0 ? SIZE_MAX : plan.queues / kQueuesPartitions;
+           }});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {
@@ -305,16 +322,29 @@ void LocalQueueHost::Survey(uint32_t partition) {
   survey_at_[partition] = MonoTime(INT64_MAX);
   host_.partitions.ShardOf(group).Post([this, home = parts_.home, partition, group] {
     if (!home.running()) return;
-    std::vector<pb::QueueInfo> led;
+    auto survey = std::make_shared<QueueSurvey>();
+    // The queues that work off a topic, and the first one of each virtual host.
+    std::vector<pb::QueueInfo> notable;
+    queues::VirtualHost last;
+    const auto add = [&](pb::QueueInfo queue) {
+      survey->queues.push_back(queue.SerializeAsString());
+      const pb::QueueDefinition& definition = queue.definition();
+      if (last.Owns(definition.name()) &&
+          queues::FindField(definition.arguments(), "x-varve-topic") == nullptr)
+        return;
+      last = queues::VirtualHost::Of(definition.name());
+      notable.push_back(std::move(queue));
+    };
     if (const Coordinator* coordinator = host_.partitions.FindCoordinator(group))
-      led = static_cast<const QueueCoordinator*>(coordinator)->ListQueues();
-    home.Post([this, partition, led = std::move(led)]() mutable {
-      survey_at_[partition] =
-          host_.clock.Now() + std::max(kSurveyInterval, kSurveyPausePerQueue * std::ssize(led));
-      backend_.UpdateFeeds(partition, led);
-      cleaner_.Inspect(led);
+      survey->memory_bytes = static_cast<const QueueCoordinator*>(coordinator)->VisitQueues(add);
+    home.Post([this, partition, survey, notable = std::move(notable)] {
+      const Nanos pause = kSurveyPausePerQueue * std::ssize(survey->queues);
+      survey_at_[partition] = host_.clock.Now() + std::max(kSurveyInterval, pause);
+      backend_.UpdateFeeds(partition, notable);
+      cleaner_.Inspect(notable);
       std::lock_guard lock(led_mutex_);
-      led_[partition].swap(led);
+      const auto former = std::exchange(led_[partition], survey);
+      host_.gate.memory().queues += survey->memory_bytes - (former ? former->memory_bytes : 0);
     });
   });
 }

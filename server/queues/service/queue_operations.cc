@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/service/feed_start.h"
@@ -42,6 +43,19 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
     definition->set_creator_address(scope.connection->origin().address);
 }
 
+// As in RabbitMQ, a queue that a quorum queue could not be is classic in any virtual host.
+pb::QueueType DefaultTypeOf(const ChannelScope& scope, const DeclareQueueRequest& request) {
+  const ServiceParts& parts = scope.backend.parts();
+  if (parts.catalogue.feature_level() < kFeatureLevel9) return pb::QUEUE_TYPE_NONE;
+  const pb::QueueDefinition& queue = request.definition;
+  if (queues::DeclaredTypeOf(queue) != pb::QUEUE_TYPE_NONE) return queues::DeclaredTypeOf(queue);
+  const Security* const security = parts.gate.security();
+  if (queue.durable() && !queue.exclusive() && !queue.auto_delete() && security != nullptr &&
+      security->HasQuorumQueuesByDefault(scope.virtual_host().name()))
+    return pb::QUEUE_TYPE_QUORUM;
+  return request.classic_by_default ? pb::QUEUE_TYPE_CLASSIC : pb::QUEUE_TYPE_NONE;
+}
+
 }  // namespace
 
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
@@ -62,6 +76,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           : AuthorizeDefinition(*scope, definition);
   if (!right.ok()) return reply(right);
   RecordCreator(*scope, &definition);
+  definition.set_default_type(DefaultTypeOf(*scope, request));
   pb::QueueCommand command = scope->CommandFor(name);
   if (asks_for_replies) command.set_connection(0);
   command.mutable_declare()->set_passive(request.passive || reserved);

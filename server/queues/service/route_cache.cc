@@ -74,9 +74,14 @@ void RouteCache::DropQueue(uint64_t queue_id, StatusDone done) {
   Change(std::move(request), std::move(done));
 }
 
-void RouteCache::NoteMissingQueue(uint64_t queue_id) {
-  if (!dropping_.insert(queue_id).second) return;
-  DropQueue(queue_id, [this, queue_id](const absl::Status&) { dropping_.erase(queue_id); });
+void RouteCache::NoteMissingQueue(uint64_t queue_id, StatusDone done) {
+  const auto [waiting, first] = dropping_.try_emplace(queue_id);
+  if (done) waiting->second.push_back(std::move(done));
+  if (!first) return;
+  DropQueue(queue_id, [this, queue_id](const absl::Status& status) {
+    const auto dropped = dropping_.extract(queue_id);
+    for (StatusDone& each : dropped.mapped()) each(status);
+  });
 }
 
 }  // namespace varve::server::queueing

@@ -3,7 +3,7 @@
 #define VARVE_SERVER_QUEUES_SERVICE_ROUTE_CACHE_H_
 
 #include <cstdint>
-#include <set>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -27,8 +27,9 @@ class RouteCache {
   void Change(pb::RouteRequest request, StatusDone done);
   // Removes the bindings of a deleted queue.
   void DropQueue(uint64_t queue_id, StatusDone done);
-  // The same in the background, for a queue that a publish did not find.
-  void NoteMissingQueue(uint64_t queue_id);
+  // The same for a queue that a publish did not find. Calls for one queue share a request, and
+  // `done` may be null.
+  void NoteMissingQueue(uint64_t queue_id, StatusDone done = nullptr);
   void OnRevoked();
 
  private:
@@ -43,7 +44,7 @@ class RouteCache {
   bool syncing_ = false;
   bool revoked_ = false;  // during this sync, whose lease is therefore void
   std::vector<std::pair<MonoTime, StatusDone>> waiting_;
-  std::set<uint64_t> dropping_;
+  std::map<uint64_t, std::vector<StatusDone>> dropping_;  // by queue
 };
 
 }  // namespace varve::server::queueing

@@ -52,14 +52,18 @@ class ExchangePager {
     exchange.set_durable(true);
     return exchange;
   }
-  static ListedExchange Listed(const std::string& stored, const pb::RouteExchange& exchange) {
+  [[nodiscard]] ListedExchange Listed(const std::string& stored,
+                                      const pb::RouteExchange& exchange) const {
+    const queues::PolicyRef policy =
+        queues::PlainName(stored).empty() ? nullptr : table_.PolicyOf(stored);
     return {std::string(queues::VirtualHostNameOf(stored)),
             {.name = std::string(queues::PlainName(stored)),
              .type = std::string(routes::ExchangeTypeName(exchange)),
              .durable = exchange.durable(),
              .auto_delete = exchange.auto_delete(),
              .internal = exchange.internal(),
-             .arguments = routes::ArgumentsOf(exchange)}};
+             .arguments = routes::ArgumentsOf(exchange)},
+            policy == nullptr ? "" : std::string(queues::PlainName(policy->name()))};
   }
   [[nodiscard]] std::vector<queues::VirtualHost> Hosts() const {
     const Security* security = scope_.backend.parts().gate.security();

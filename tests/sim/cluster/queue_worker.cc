@@ -190,12 +190,14 @@ void QueueWorker::Act(bool working) {
 
 std::string QueueWorker::Outstanding() const {
   if (!world_.Serves(node_)) return "";
-  for (const auto& queue : world_.cluster.node(node_).broker().services().queues->LedQueues()) {
+  std::string stuck;
+  const auto& service = *world_.cluster.node(node_).broker().services().queues;
+  service.VisitLedQueues([&stuck](const state::v1::QueueInfo& queue) {
     const auto& left = queue.statistics();
     if (left.ready() + left.unacknowledged() + left.delayed() + left.outbound() > 0)
-      return StrCat("queue ", queue.definition().name(), " is stuck: ", left.ShortDebugString());
-  }
-  return "";
+      stuck = StrCat("queue ", queue.definition().name(), " is stuck: ", left.ShortDebugString());
+  });
+  return stuck;
 }
 
 }  // namespace varve::clustersim

@@ -25,7 +25,7 @@ class ScriptedQueues final : public QueueService {
     connection = std::move(events);
     return std::make_unique<Connection>(*this);
   }
-  std::vector<pb::QueueInfo> LedQueues() const override { return {}; }
+  void VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> /*visit*/) const override {}
   queues::DropCounts Drops() const override { return {}; }
 
   void Answer() {

@@ -96,7 +96,7 @@ v1::Binding BindingToProto(const BindingSpec& binding) {
 }
 
 void ExchangesToProto(const ListExchangesReply& page, v1::ListExchangesReply* reply) {
-  for (const auto& [virtual_host, exchange] : page.exchanges) {
+  for (const auto& [virtual_host, exchange, policy] : page.exchanges) {
     v1::Exchange& out = *reply->add_exchanges();
     out.set_name(ToValidUtf8(exchange.name));
     out.set_virtual_host(virtual_host);
@@ -104,6 +104,7 @@ void ExchangesToProto(const ListExchangesReply& page, v1::ListExchangesReply* re
     out.set_durable(exchange.durable);
     out.set_auto_delete(exchange.auto_delete);
     out.set_internal(exchange.internal);
+    out.set_policy(policy);
     ArgumentsToProto(exchange.arguments, out.mutable_arguments());
   }
   reply->set_next_page_token(page.next_token);

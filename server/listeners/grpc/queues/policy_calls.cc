@@ -3,8 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/error.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"
+#include "server/queues/core/policies/policy_keys.h"
 #include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
@@ -12,11 +14,14 @@ namespace {
 
 absl::StatusOr<QueueWork> SetPolicyWork(const varve::v1::SetPolicyRequest& request) {
   SetPolicyRequest set;
-  VARVE_ASSIGN_OR_RETURN(set.policy, PolicyFromProto(request.policy()));
+  VARVE_ASSIGN_OR_RETURN(set.policy, PolicyFromProto(request));
   set.validate_only = request.validate_only();
+  set.keep_unknown_keys = request.keep_unknown_keys();
   return QueueWork([set = std::move(set)](const QueueCallRef& call) {
-    const auto encode = [](bool created, varve::v1::SetPolicyReply* reply) {
+    const auto encode = [keys = queues::KeysWithoutEffect(set.policy)](
+                            bool created, varve::v1::SetPolicyReply* reply) {
       reply->set_created(created);
+      for (const std::string& key : keys) reply->add_keys_without_effect(key);
     };
     call->channel().SetPolicy(set, call->AnswerWith<varve::v1::SetPolicyReply>(encode));
   });
@@ -27,14 +32,17 @@ absl::StatusOr<QueueWork> ListPoliciesWork(const varve::v1::ListPoliciesRequest&
     const auto encode = [](const std::vector<state::v1::QueuePolicy>& policies,
                            varve::v1::ListPoliciesReply* reply) {
       for (const state::v1::QueuePolicy& each : policies)
-        PolicyToProto(each, reply->add_policies());
+        PolicyToProto(each, queues::IsOperatorPolicy(each.name()) ? reply->add_operator_policies()
+                                                                  : reply->add_policies());
     };
     call->channel().ListPolicies({all}, call->AnswerWith<varve::v1::ListPoliciesReply>(encode));
   });
 }
 
 absl::StatusOr<QueueWork> DeletePolicyWork(const varve::v1::DeletePolicyRequest& request) {
-  return QueueWork([name = request.policy()](const QueueCallRef& call) {
+  const auto named = queues::MakePolicyName(request.policy(), request.operator_policy());
+  if (!named.ok()) return MakeError(Reason::UNKNOWN_POLICY, MessageOf(named.status()));
+  return QueueWork([name = *named](const QueueCallRef& call) {
     const auto encode = [](bool, varve::v1::DeletePolicyReply*) {};
     call->channel().DeletePolicy(name, call->AnswerWith<varve::v1::DeletePolicyReply>(encode));
   });

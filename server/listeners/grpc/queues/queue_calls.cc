@@ -142,12 +142,13 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckNewQueueName(request.queue()));
   VARVE_ASSIGN_OR_RETURN(state::v1::QueueDefinition definition, DefinitionFromProto(request));
   VARVE_RETURN_IF_ERROR(CheckQueueArguments(definition, request.virtual_host()));
-  return QueueWork([definition, validate = request.validate_only()](const QueueCallRef& call) {
+  return QueueWork([definition, validate = request.validate_only(),
+                    classic = request.classic_by_default()](const QueueCallRef& call) {
     if (validate) return ValidateQueue(call, definition);
     const auto encode = [](const DeclareQueueReply& declared, varve::v1::CreateQueueReply* reply) {
       reply->set_created(declared.created);
     };
-    call->channel().DeclareQueue({.definition = definition},
+    call->channel().DeclareQueue({.definition = definition, .classic_by_default = classic},
                                  call->AnswerWith<varve::v1::CreateQueueReply>(encode));
   });
 }

@@ -167,6 +167,7 @@ void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueS
   out->set_ready_bytes(from.ready_bytes());
   out->set_unacknowledged(from.unacknowledged());
   out->set_delayed(from.delayed());
+  out->set_dead_letters(from.outbound());
   out->set_consumers(from.consumers());
   out->set_oldest_age_ms(from.oldest_age_ms());
   out->set_topic_lag(from.topic_lag());
@@ -238,21 +239,24 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
   return publishes;
 }
 
-absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::Policy& policy) {
+absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::SetPolicyRequest& request) {
+  const varve::v1::Policy& policy = request.policy();
   state::v1::QueuePolicy out;
-  out.set_name(policy.name());
+  VARVE_ASSIGN_OR_RETURN(*out.mutable_name(),
+                         queues::MakePolicyName(policy.name(), request.operator_policy()));
+  out.set_rabbitmq_rules(true);  // The service checks the policy again for the feature level.
   out.set_pattern(policy.pattern());
   out.set_priority(policy.priority());
   VARVE_ASSIGN_OR_RETURN(const auto target, queues::ParsePolicyTarget(policy.apply_to()));
   out.set_apply_to(target);
   VARVE_RETURN_IF_ERROR(
       FieldTableReader(Reason::INVALID_POLICY).Read(policy.definition(), out.mutable_definition()));
-  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(out));
+  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(out, request.keep_unknown_keys()));
   return out;
 }
 
 void PolicyToProto(const state::v1::QueuePolicy& policy, varve::v1::Policy* out) {
-  out->set_name(std::string(queues::PlainName(policy.name())));
+  out->set_name(std::string(queues::PolicyNameIn(policy.name())));
   out->set_virtual_host(std::string(queues::VirtualHostNameOf(policy.name())));
   out->set_pattern(policy.pattern());
   out->set_apply_to(std::string(queues::PolicyTargetName(policy.apply_to())));
@@ -270,6 +274,8 @@ void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   out->set_auto_delete(definition.auto_delete());
   FieldTableToProto(definition.arguments(), out->mutable_arguments());
   out->set_policy(std::string(queues::PlainName(info.policy().name())));
+  out->set_operator_policy(std::string(queues::PolicyNameIn(info.operator_policy())));
+  out->set_type(std::string(queues::QueueTypeName(queues::TypeOf(definition))));
   FieldTableToProto(info.policy().definition(), out->mutable_effective_policy());
   StatisticsToProto(info.statistics(), out->mutable_statistics());
   out->mutable_statistics()->set_stalled_ms(queues::StalledMs(info));

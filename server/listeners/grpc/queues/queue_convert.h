@@ -27,7 +27,7 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
     const varve::v1::SendMessagesRequest& request);
 
 // INVALID_POLICY for anything that makes the policy invalid.
-absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::Policy& policy);
+absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::SetPolicyRequest& request);
 void PolicyToProto(const state::v1::QueuePolicy& policy, varve::v1::Policy* out);
 
 void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out);

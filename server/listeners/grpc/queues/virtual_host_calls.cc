@@ -18,6 +18,15 @@ std::string NameOrDefault(const std::string& name) {
   return name.empty() ? std::string(queues::kDefaultVirtualHost) : name;
 }
 
+VirtualHostSettings SettingsFromProto(const varve::v1::VirtualHostSettings& in) {
+  VirtualHostSettings out;
+  if (in.has_description()) out.description = in.description();
+  if (in.has_tags()) out.tags.emplace(in.tags().names().begin(), in.tags().names().end());
+  if (in.has_default_queue_type()) out.default_queue_type = in.default_queue_type();
+  if (in.has_protected_from_deletion()) out.protected_from_deletion = in.protected_from_deletion();
+  return out;
+}
+
 }  // namespace
 
 void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
@@ -26,7 +35,8 @@ void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
       Rpc::kCreateVirtualHost, service, &SecurityService::CreateVirtualHost,
       [](const wire::CreateVirtualHostRequest& in) {
         return CreateVirtualHostRequest{NameOrDefault(in.virtual_host()), in.description(),
-                                        in.validate_only(), RequiredFeaturesOf(in)};
+                                        in.validate_only(), RequiredFeaturesOf(in),
+                                        SettingsFromProto(in.settings())};
       },
       [](const CreateVirtualHostReply& in, wire::CreateVirtualHostReply* out) {
         out->set_created(in.created);
@@ -42,6 +52,9 @@ void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
           added->set_name(host.name);
           added->set_description(host.description);
           added->set_created_ms(host.created.value());
+          for (const std::string& tag : host.tags) added->add_tags(tag);
+          added->set_default_queue_type(host.quorum_by_default ? "quorum" : "classic");
+          added->set_protected_from_deletion(host.protected_from_deletion);
         }
       });
   api.Bind<wire::DeleteVirtualHostRequest, wire::DeleteVirtualHostReply>(

@@ -312,7 +312,8 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddRebalance(page, input.broker->metrics->rebalance);
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
-  if (input.queues != nullptr) AddQueues(page, input.queues->LedQueues());
+  if (input.queues != nullptr)
+    AddQueues(page, [&input](QueueVisitor visit) { input.queues->VisitLedQueues(visit); });
   if (input.queues != nullptr) AddQueueDrops(page, input.queues->Drops());
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   if (input.amqp != nullptr) AddAmqp(page, *input.amqp);

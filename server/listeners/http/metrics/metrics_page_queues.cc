@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -18,8 +19,8 @@ constexpr char kTemporarySeries[] = "_temporary";
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
   double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
-  double topic_lag = 0, topic_lag_seconds = 0, problems = 0;
-  const state::v1::QueueCounters* counters = nullptr;  // null if queues share the series
+  double topic_lag = 0, topic_lag_seconds = 0, problems = 0, dead_letters = 0;
+  std::optional<state::v1::QueueCounters> counters;  // absent if queues share the series
 
   void Add(const state::v1::QueueInfo& queue) {
     const state::v1::QueueStatistics& now = queue.statistics();
@@ -27,6 +28,7 @@ struct QueueSeries {
     ready_bytes += static_cast<double>(now.ready_bytes());
     unacknowledged += static_cast<double>(now.unacknowledged());
     delayed += static_cast<double>(now.delayed());
+    dead_letters += static_cast<double>(now.outbound());
     consumers += now.consumers();
     problems += now.problems_size();
     topic_lag += static_cast<double>(now.topic_lag());
@@ -54,26 +56,24 @@ bool CanBeQueueLabel(std::string_view name) {
 }
 
 // The oldest queues get series of their own, so that a new queue never displaces one.
-QueueSeriesByLabel GroupQueues(const std::vector<state::v1::QueueInfo>& led) {
-  std::vector<const state::v1::QueueInfo*> by_age;
-  by_age.reserve(led.size());
-  for (const state::v1::QueueInfo& queue : led) by_age.push_back(&queue);
-  std::ranges::sort(by_age, {}, [](const state::v1::QueueInfo* queue) {
-    return std::pair(queue->created_ms(), queue->id());
-  });
+QueueSeriesByLabel GroupQueues(absl::FunctionRef<void(QueueVisitor)> led, size_t* count) {
   QueueSeriesByLabel series;
-  size_t named = 0;
-  for (const state::v1::QueueInfo* queue : by_age) {
-    const std::string& name = queue->definition().name();
-    if (queues::IsTemporaryQueue(queue->definition())) {
-      series[kTemporarySeries].Add(*queue);
-    } else if (named < kMaxQueueSeries && CanBeQueueLabel(queues::PlainName(name))) {
-      ++named;
-      series[name].Add(*queue);
-      series[name].counters = &queue->statistics().counters();
-    } else {
-      series[kOtherSeries].Add(*queue);
-    }
+  std::multimap<std::pair<int64_t, uint64_t>, state::v1::QueueInfo> oldest;
+  led([&](const state::v1::QueueInfo& queue) {
+    ++*count;
+    if (queues::IsTemporaryQueue(queue.definition())) return series[kTemporarySeries].Add(queue);
+    const std::pair<int64_t, uint64_t> age(queue.created_ms(), queue.id());
+    const bool full = oldest.size() == kMaxQueueSeries;
+    if ((full && age >= oldest.rbegin()->first) ||
+        !CanBeQueueLabel(queues::PlainName(queue.definition().name())))
+      return series[kOtherSeries].Add(queue);
+    if (full) series[kOtherSeries].Add(oldest.extract(std::prev(oldest.end())).mapped());
+    oldest.emplace(age, queue);
+  });
+  for (const auto& [age, queue] : oldest) {
+    QueueSeries& own = series[queue.definition().name()];
+    own.Add(queue);
+    own.counters = queue.statistics().counters();
   }
   return series;
 }
@@ -91,6 +91,8 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
       &QueueSeries::unacknowledged);
   add("varve_queue_delayed_messages", "Messages that wait for a delay or a back-off.",
       &QueueSeries::delayed);
+  add("varve_queue_waiting_dead_letters", "Dead letters that no target has stored yet.",
+      &QueueSeries::dead_letters);
   add("varve_queue_consumers", "Consumers of the queue.", &QueueSeries::consumers);
   add("varve_queue_oldest_age_seconds", "Age of the oldest ready message.",
       &QueueSeries::oldest_age_seconds);
@@ -114,8 +116,8 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
   const auto add = [&](const char* name, const char* help, uint64_t (Counts::*count)() const) {
     prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Counter, help);
     for (const auto& [label, one] : series) {
-      if (one.counters == nullptr) continue;
-      MetricFamilies::AddCounter(family, static_cast<double>((one.counters->*count)()),
+      if (!one.counters) continue;
+      MetricFamilies::AddCounter(family, static_cast<double>(((*one.counters).*count)()),
                                  LabelsOf(label));
     }
   };
@@ -138,9 +140,10 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
 
 }  // namespace
 
-void AddQueues(MetricFamilies& page, const std::vector<state::v1::QueueInfo>& led) {
-  page.Gauge("varve_queues", "Queues led here.", static_cast<double>(led.size()));
-  const QueueSeriesByLabel series = GroupQueues(led);
+void AddQueues(MetricFamilies& page, absl::FunctionRef<void(QueueVisitor)> led) {
+  size_t count = 0;
+  const QueueSeriesByLabel series = GroupQueues(led, &count);
+  page.Gauge("varve_queues", "Queues led here.", static_cast<double>(count));
   AddQueueGauges(page, series);
   AddQueueCounters(page, series);
 }

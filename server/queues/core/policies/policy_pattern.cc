@@ -1,6 +1,7 @@
 #include "server/queues/core/policies/policy_pattern.h"
 
 #include <algorithm>
+#include <array>
 
 #include "absl/strings/ascii.h"
 #include "common/base/error.h"
@@ -64,14 +65,28 @@ bool BeginsWithLookahead(std::string_view text) {
 
 // Whether `rest` may make the character before it optional.
 bool MayBeginWithRepetition(std::string_view rest) {
-  return rest.find_first_of("?*+{") == 0 || rest.starts_with("\\Q") ||
+  return rest.find_first_of("?*+{") == 0 || rest.starts_with("\\Q") || rest.starts_with("\\E") ||
          (rest.starts_with("(?") && !rest.starts_with("(?:") && !BeginsWithLookahead(rest));
+}
+
+// Whether the pattern may have a comment, a verb, a callout or a control escape. PCRE2 allows any
+// character in these, so FindOutsideGroups could miss an alternative.
+bool MayHideOperators(std::string_view pattern) {
+  return std::ranges::any_of(std::array{"#", "(*", "(?C", "\\c"}, [pattern](const char* each) {
+    return pattern.find(each) != kNowhere;
+  });
 }
 
 }  // namespace
 
-// A lookahead becomes a condition of its own on the whole name.
-PolicyPattern::PolicyPattern(std::string_view pattern) {
+PolicyPattern::PolicyPattern(const pb::QueuePolicy& policy)
+    : text_(policy.pattern()), uses_pcre_(policy.rabbitmq_rules()) {
+  Split(text_);
+  if (uses_pcre_ && !exact_ && MayHideOperators(text_)) prefix_.clear();
+}
+
+// For RE2, a lookahead becomes a condition of its own on the whole name.
+void PolicyPattern::Split(std::string_view pattern) {
   if (!pattern.starts_with('^') || FindOutsideGroups(pattern, '|') != kNowhere ||
       FindOutsideGroups(pattern, ')') != kNowhere) {
     conditions_.push_back({std::string(pattern), true, nullptr});
@@ -107,7 +122,19 @@ const RE2& PolicyPattern::Compile(const Condition& condition) {
   return *condition.compiled;
 }
 
+const absl::StatusOr<Pattern>& PolicyPattern::Pcre() const {
+  if (!pcre_) pcre_.emplace(Pattern::Compile(text_));
+  return *pcre_;
+}
+
 absl::Status PolicyPattern::Check() const {
+  if (!uses_pcre_) return CheckRe2();
+  if (Pcre().ok() || CheckRe2().ok()) return absl::OkStatus();
+  return MakeError(Reason::INVALID_POLICY,
+                   "the pattern is not valid: ", MessageOf(Pcre().status()));
+}
+
+absl::Status PolicyPattern::CheckRe2() const {
   constexpr size_t kMaxLookaheads = 8;
   if (conditions_.size() > kMaxLookaheads + 1)
     return MakeError(Reason::INVALID_POLICY, "the pattern may have at most ", kMaxLookaheads,
@@ -119,19 +146,30 @@ absl::Status PolicyPattern::Check() const {
                      "the pattern is not valid: ", EscapeText(compiled.error()),
                      compiled.error().find("(?") == std::string::npos
                          ? ""
-                         : "; a lookahead may only follow the leading ^ and literal text, and "
-                           "there is no lookbehind");
+                         : "; below feature level 9, a lookahead may only follow the leading ^ "
+                           "and literal text, and there is no lookbehind");
   }
   return absl::OkStatus();
 }
 
+bool PolicyPattern::MatchesRe2(std::string_view name) const {
+  return std::ranges::all_of(conditions_, [name](const Condition& condition) {
+    const RE2& compiled = Compile(condition);
+    return compiled.ok() &&
+           RE2::PartialMatch({name.data(), name.size()}, compiled) == condition.must_match;
+  });
+}
+
+// A pattern such as ^(\w+\.?)*$ takes PCRE2 to its limit for each name that does not match, which
+// would stop a partition for minutes. After the first such name, RE2 rules them out in linear time.
 bool PolicyPattern::Matches(std::string_view name) const {
-  return name.starts_with(prefix_) &&
-         std::ranges::all_of(conditions_, [name](const Condition& condition) {
-           const RE2& compiled = Compile(condition);
-           return compiled.ok() &&
-                  RE2::PartialMatch({name.data(), name.size()}, compiled) == condition.must_match;
-         });
+  if (!name.starts_with(prefix_)) return false;
+  if (exact_) return name == prefix_;
+  if (!uses_pcre_ || !Pcre().ok()) return MatchesRe2(name);
+  if (filters_with_re2_ && !MatchesRe2(name)) return false;
+  const Pattern::Result result = Pcre()->Search(name);
+  if (result == Pattern::Result::kLimitExceeded) filters_with_re2_ = CheckRe2().ok();
+  return result == Pattern::Result::kMatch;
 }
 
 }  // namespace varve::server::queues

@@ -3,14 +3,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/queues/core/policies/policy_keys.h"
+
 namespace varve::server::queues {
 
 PolicySubject PolicySubject::OfQueue(const pb::QueueDefinition& queue) {
   PolicySubject subject{Kind::kQueue, VirtualHost::Of(queue.name()), PlainName(queue.name())};
-  if (const pb::FieldValue* const type = FindField(queue.arguments(), "x-queue-type")) {
-    if (type->text() == "classic") subject.kind = Kind::kClassicQueue;
-    if (type->text() == "quorum") subject.kind = Kind::kQuorumQueue;
-  }
+  const pb::QueueType type = TypeOf(queue);
+  if (type == pb::QUEUE_TYPE_QUORUM) subject.kind = Kind::kQuorumQueue;
+  if (type == pb::QUEUE_TYPE_CLASSIC)
+    subject.kind = DeclaredTypeOf(queue) == type ? Kind::kClassicQueue : Kind::kClassicByDefault;
   if (subject.name.starts_with("amq.rabbitmq.reply-to")) subject.kind = Kind::kReplyQueue;
   return subject;
 }
@@ -22,14 +24,22 @@ PolicySubject PolicySubject::OfExchange(std::string_view stored_name) {
 Policy::Policy(pb::QueuePolicy stored)
     : stored_(std::move(stored)),
       host_(VirtualHost::Of(stored_.name())),
-      pattern_(stored_.pattern()),
-      has_quorum_keys_(FindField(stored_.definition(), "delivery-limit") != nullptr ||
-                       FindField(stored_.definition(), "dead-letter-strategy") != nullptr) {}
+      pattern_(stored_),
+      is_operator_policy_(IsOperatorPolicy(stored_.name())),
+      reaches_untyped_(!HasKeyUnsupportedBy(pb::QUEUE_TYPE_NONE, stored_.definition())),
+      reaches_classic_(!HasKeyUnsupportedBy(pb::QUEUE_TYPE_CLASSIC, stored_.definition())),
+      reaches_quorum_(!HasKeyUnsupportedBy(pb::QUEUE_TYPE_QUORUM, stored_.definition())) {}
 
-// RabbitMQ passes over a policy for a classic queue if it has a key of quorum queues.
+// A policy from before feature level 9 goes on reaching the queues that are declared without
+// x-queue-type.
 bool Policy::Targets(PolicySubject::Kind kind) const {
   using Kind = PolicySubject::Kind;
-  if (kind == Kind::kReplyQueue || (kind == Kind::kClassicQueue && has_quorum_keys_)) return false;
+  if (kind == Kind::kClassicByDefault)
+    kind = stored_.rabbitmq_rules() ? Kind::kClassicQueue : Kind::kQueue;
+  if (kind == Kind::kReplyQueue || (kind == Kind::kQueue && !reaches_untyped_) ||
+      (kind == Kind::kClassicQueue && !reaches_classic_) ||
+      (kind == Kind::kQuorumQueue && !reaches_quorum_))
+    return false;
   switch (stored_.apply_to()) {
     case pb::QueuePolicy::ALL:
       return true;
@@ -47,13 +57,27 @@ bool Policy::Targets(PolicySubject::Kind kind) const {
 }
 
 bool Policy::AppliesTo(const PolicySubject& subject) const {
-  return Targets(subject.kind) && host_ == subject.host && pattern_.Matches(subject.name);
+  return is_operator_policy_ == subject.for_operator_policies && Targets(subject.kind) &&
+         host_ == subject.host && pattern_.Matches(subject.name);
 }
 
 bool Policy::Outranks(const Policy& other) const {
   if (stored_.priority() != other.stored_.priority())
     return stored_.priority() > other.stored_.priority();
   return name() < other.name();
+}
+
+pb::FieldTable QueuePolicies::Definition() const {
+  pb::FieldTable definition = policy == nullptr ? pb::FieldTable() : policy->stored().definition();
+  if (operator_policy == nullptr) return definition;
+  return MergeOperatorPolicy(std::move(definition), operator_policy->stored().definition());
+}
+
+void QueuePolicies::Describe(pb::QueueInfo* info) const {
+  if (policy == nullptr && operator_policy == nullptr) return;
+  *info->mutable_policy()->mutable_definition() = Definition();
+  if (policy != nullptr) info->mutable_policy()->set_name(policy->name());
+  if (operator_policy != nullptr) info->set_operator_policy(operator_policy->name());
 }
 
 PolicyRef PolicySet::Put(pb::QueuePolicy stored) {
@@ -102,6 +126,19 @@ PolicyRef PolicySet::MatchAgain(const PolicySubject& subject, const PolicyRef& f
   for (const PolicyRef& policy : added)
     if ((best == nullptr || policy->Outranks(*best)) && policy->AppliesTo(subject)) best = policy;
   return best;
+}
+
+QueuePolicies PolicySet::MatchQueue(PolicySubject queue) const {
+  PolicyRef policy = Match(queue);
+  queue.for_operator_policies = true;
+  return {std::move(policy), Match(queue)};
+}
+
+QueuePolicies PolicySet::MatchQueueAgain(PolicySubject queue, const QueuePolicies& former,
+                                         std::span<const PolicyRef> added) const {
+  PolicyRef policy = MatchAgain(queue, former.policy, added);
+  queue.for_operator_policies = true;
+  return {std::move(policy), MatchAgain(queue, former.operator_policy, added)};
 }
 
 }  // namespace varve::server::queues

@@ -20,14 +20,23 @@ namespace varve::server::queues {
 
 // A queue or an exchange. It points into the stored name from which it was made.
 struct PolicySubject {
-  // A kQueue was declared without x-queue-type. No policy applies to a kReplyQueue.
-  enum class Kind : uint8_t { kExchange, kQueue, kClassicQueue, kQuorumQueue, kReplyQueue };
+  // A kQueue has no type, and a kClassicByDefault has no x-queue-type. No policy applies to a
+  // kReplyQueue.
+  enum class Kind : uint8_t {
+    kExchange,
+    kQueue,
+    kClassicByDefault,
+    kClassicQueue,
+    kQuorumQueue,
+    kReplyQueue
+  };
   static PolicySubject OfQueue(const pb::QueueDefinition& queue);
   static PolicySubject OfExchange(std::string_view stored_name);
 
   Kind kind;
   VirtualHost host;
   std::string_view name;
+  bool for_operator_policies = false;  // They are matched apart from the others.
 };
 
 // One version of a policy. Like its pattern, it is confined to one thread.
@@ -48,9 +57,22 @@ class Policy {
   const pb::QueuePolicy stored_;
   const VirtualHost host_;
   const PolicyPattern pattern_;
-  const bool has_quorum_keys_;
+  const bool is_operator_policy_;
+  const bool reaches_untyped_;
+  const bool reaches_classic_;
+  const bool reaches_quorum_;
 };
 using PolicyRef = std::shared_ptr<const Policy>;
+
+// What applies to one queue. Either may be null.
+struct QueuePolicies {
+  PolicyRef policy;
+  PolicyRef operator_policy;
+
+  [[nodiscard]] pb::FieldTable Definition() const;
+  void Describe(pb::QueueInfo* info) const;
+  bool operator==(const QueuePolicies&) const = default;
+};
 
 // Confined to one thread, together with every copy of its references.
 class PolicySet {
@@ -70,6 +92,10 @@ class PolicySet {
   // `former` is gone, it looks only at `added`.
   [[nodiscard]] PolicyRef MatchAgain(const PolicySubject& subject, const PolicyRef& former,
                                      std::span<const PolicyRef> added) const;
+  // The same two for both policies of a queue.
+  [[nodiscard]] QueuePolicies MatchQueue(PolicySubject queue) const;
+  [[nodiscard]] QueuePolicies MatchQueueAgain(PolicySubject queue, const QueuePolicies& former,
+                                              std::span<const PolicyRef> added) const;
 
   [[nodiscard]] const ByName& by_name() const { return by_name_; }
   [[nodiscard]] size_t bytes() const { return bytes_; }  // serialized

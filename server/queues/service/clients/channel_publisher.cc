@@ -1,5 +1,6 @@
 #include "server/queues/service/clients/channel_publisher.h"
 
+#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
@@ -24,16 +25,15 @@ queues::DropPlace PlaceOfPublish(const queues::VirtualHost& host, const pb::Queu
 }
 
 // The topic would refuse the message too, but a publisher without confirms would never know.
-absl::Status CheckTopicTargets(const Catalogue& catalogue, const RoutedMessage& message,
-                               std::string_view body) {
-  for (const std::string& name : message.targets.topics) {
+absl::Status CheckTopicTargets(const Catalogue& catalogue, const routes::Targets& targets,
+                               const pb::QueuePublish& publish, std::string_view body) {
+  for (const std::string& name : targets.topics) {
     const TopicRef topic = catalogue.Find(name);
     if (!topic) continue;
     const size_t own = topic->config.max_batch_bytes;
     const size_t limit = own == 0 ? limits::kDefaultBatchBytes : own;
-    if (message.publish.message().size() > limit)
-      return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ",
-                       message.publish.message().size(),
+    if (publish.message().size() > limit)
+      return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ", publish.message().size(),
                        " bytes, and the max.batch.bytes of topic ", QuoteText(name), " is ", limit);
     if (!ChecksValues(*topic)) continue;
     if (const absl::Status why = CheckValueFor(*topic, body); !why.ok())
@@ -159,6 +159,35 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
   return absl::OkStatus();
 }
 
+absl::StatusOr<routes::Targets> ChannelPublisher::FindTargets(
+    const pb::QueueMessage& message) const {
+  VARVE_ASSIGN_OR_RETURN(
+      routes::Targets targets,
+      RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
+                   scope_->connection->origin(), scope_->backend.routes().table(),
+                   scope_->virtual_host(), message));
+  VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, targets));
+  return targets;
+}
+
+void ChannelPublisher::AllowRerouting(const pb::QueueMessage& message,
+                                      RoutedMessage& routed) const {
+  std::optional<pb::FieldValue> hidden_keys;
+  if (const pb::FieldValue* const header = queues::FindField(message.headers(), "BCC"))
+    hidden_keys = *header;
+  routed.routing_key = message.routing_key();
+  routed.reroute = [self = shared_from_this(), hidden_keys = std::move(hidden_keys)](
+                       const pb::QueuePublish& publish) -> absl::StatusOr<routes::Targets> {
+    pb::QueueMessage again;
+    again.ParseFromString(publish.message());  // Prepare has serialized it.
+    if (hidden_keys) *queues::SetField(again.mutable_headers(), "BCC") = *hidden_keys;
+    VARVE_ASSIGN_OR_RETURN(routes::Targets targets, self->FindTargets(again));
+    VARVE_RETURN_IF_ERROR(
+        CheckTopicTargets(self->scope_->backend.parts().catalogue, targets, publish, again.body()));
+    return targets;
+  };
+}
+
 absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
     PublishRequest& request) const {
   pb::QueueMessage& message = request.message;
@@ -167,18 +196,15 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
     VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(message.exchange(), std::nullopt));
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
-  VARVE_ASSIGN_OR_RETURN(
-      routed.targets, RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
-                                   scope_->connection->origin(), scope_->backend.routes().table(),
-                                   scope_->virtual_host(), message));
-  VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
+  VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message));
+  if (routed.targets.has_fallback) AllowRerouting(message, routed);
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
   MarkAsDelayed(*scope_, message, routed);
   VARVE_RETURN_IF_ERROR(
       CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
-  VARVE_RETURN_IF_ERROR(
-      CheckTopicTargets(scope_->backend.parts().catalogue, routed, message.body()));
+  VARVE_RETURN_IF_ERROR(CheckTopicTargets(scope_->backend.parts().catalogue, routed.targets,
+                                          routed.publish, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
   if (!routed.targets.queues.empty())
     RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),

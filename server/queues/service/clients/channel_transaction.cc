@@ -111,7 +111,8 @@ absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
                           limit.command_bytes + queue.name.size();
       plan.partitions.insert(partition);
     }
-    plan.reaches_topic = plan.reaches_topic || !routed.targets.topics.empty();
+    plan.may_leave_partitions =
+        plan.may_leave_partitions || !routed.targets.topics.empty() || routed.targets.has_fallback;
     commands += routed.targets.queues.size();
     if (commands > queues::kMaxJoinedCommands || std::ranges::max(bytes) > limit.bytes)
       return TransactionTooLarge(limit);
@@ -150,7 +151,7 @@ void ChannelTransaction::AwaitDiskSpace(Plan plan, StatusDone done) {
 // Only a leader that gets every message can tie settlements to their outcome, and leaders of older
 // releases do not.
 std::vector<SettledDelivery> ChannelTransaction::TakeJoinedSettlements(const Plan& plan) {
-  if (plan.partitions.size() != 1 || plan.reaches_topic ||
+  if (plan.partitions.size() != 1 || plan.may_leave_partitions ||
       scope_->backend.parts().catalogue.feature_level() < kFeatureLevel6)
     return {};
   std::vector<SettledDelivery> joined;

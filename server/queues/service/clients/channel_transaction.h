@@ -31,9 +31,9 @@ class ChannelTransaction {
  private:
   struct Plan {
     std::vector<ChannelPublisher::Prepared> messages;
-    std::set<uint32_t> partitions;  // that get a message
-    bool reaches_topic = false;
-    bool waits = false;  // The connection was told that it is blocked.
+    std::set<uint32_t> partitions;      // that get a message
+    bool may_leave_partitions = false;  // for a topic, or for the fallback of a deleted queue
+    bool waits = false;                 // The connection was told that it is blocked.
   };
   void CheckLimits();
   absl::StatusOr<Plan> PrepareAll();

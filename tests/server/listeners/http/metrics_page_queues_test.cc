@@ -21,7 +21,9 @@ state::v1::QueueInfo QueueWithOneMessage(const std::string& name, int64_t create
 
 std::string QueueMetricsOf(const std::vector<state::v1::QueueInfo>& led) {
   MetricFamilies page;
-  AddQueues(page, led);
+  AddQueues(page, [&led](QueueVisitor visit) {
+    for (const state::v1::QueueInfo& queue : led) visit(queue);
+  });
   return page.Text();
 }
 
