@@ -12,6 +12,8 @@
 namespace varve::definitions {
 namespace {
 
+// check-allow(vocabulary): RabbitMQ's name
+constexpr char kClassicLocatorKey[] = "queue-master-locator";
 constexpr char kLostTypes[] =
     "Timestamps and binary values in its arguments become numbers and text.";
 
@@ -53,7 +55,7 @@ bool IsRabbitMqPolicyKey(std::string_view key) {
                                                  "max-in-memory-bytes",
                                                  "max-in-memory-length",
                                                  "queue-leader-locator",
-                                                 "queue-master-locator",
+                                                 kClassicLocatorKey,
                                                  "queue-mode",
                                                  "queue-version",
                                                  "stream-filter-size-bytes",
@@ -217,7 +219,7 @@ Json DefinitionsExport::PolicyEntry(const std::string& kind, const v1::Policy& p
     definition.erase(key);
     // Like these keys, the replacement keeps the policy from quorum queues.
     if (key == "max-priority" || (key.starts_with("ha-") && key != "ha-sync-batch-size"))
-      definition.emplace("queue-master-locator", "client-local");
+      definition.emplace(kClassicLocatorKey, "client-local");
     Omit(kind, HostName(policy.virtual_host()), policy.name(),
          StrCat("Its key ", QuoteText(key),
                 " is left out, because RabbitMQ 4 lacks it or needs a plugin for it."));

@@ -73,7 +73,6 @@ v1::CreateVirtualHostRequest ReadVirtualHost(const std::string& name, Fields& fi
   };
   v1::CreateVirtualHostRequest request;
   request.set_virtual_host(name);
-  request.add_required_features("virtual_host_settings");
   v1::VirtualHostSettings& settings = *request.mutable_settings();
   settings.set_description(holder("description").Text("description", ""));
   v1::VirtualHostSettings::Tags& tags = *settings.mutable_tags();
@@ -85,6 +84,10 @@ v1::CreateVirtualHostRequest ReadVirtualHost(const std::string& name, Fields& fi
   const std::string protection = "protected_from_deletion";
   if (holder(protection).Has(protection))
     settings.set_protected_from_deletion(holder(protection).Flag(protection, false));
+  // An older broker ignores the settings, and can still create a virtual host that needs none.
+  request.set_description(settings.description());
+  if (tags.names_size() > 0 || type == "quorum" || settings.protected_from_deletion())
+    request.add_required_features("virtual_host_settings");
   if (!metadata.status().ok())
     fields.Refuse("metadata", StrCat("is not valid: ", MessageOf(metadata.status())));
   return request;

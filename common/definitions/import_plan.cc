@@ -141,6 +141,7 @@ absl::Status ImportPlanner::PlanVirtualHosts() {
     if (found != current.end()) {
       ++plan_.existing["virtual_hosts"];
       if (!Changes(request, *found->second)) continue;
+      request.add_required_features("virtual_host_settings");
       plan_.former_hosts[request.virtual_host()] = RequestFor(*found->second);
     }
     v1::CreateVirtualHostRequest trial = request;

@@ -87,10 +87,10 @@ class Raw:
         properties = {"capabilities": dict.fromkeys(capabilities, True)}
         return self.call(0, spec.Connection.StartOk(properties, mechanism, response, "en_US"))
 
-    def open(self, heartbeat=0, frame_max=131072, **login):
+    def open(self, heartbeat=0, frame_max=131072, virtual_host="/", **login):
         assert isinstance(self.login(**login), spec.Connection.Tune)
-        self.send(method(0, spec.Connection.TuneOk(2047, frame_max, heartbeat)), method(0, spec.Connection.Open("/")),
-                  method(1, spec.Channel.Open()))
+        self.send(method(0, spec.Connection.TuneOk(2047, frame_max, heartbeat)),
+                  method(0, spec.Connection.Open(virtual_host)), method(1, spec.Channel.Open()))
         self.expect(spec.Connection.OpenOk)
         self.expect(spec.Channel.OpenOk)
         return self

@@ -24,15 +24,16 @@ class Message:
 
 
 class AmqpClient:
-    def __init__(self, address: str) -> None:
-        self._address = address
+    def __init__(self, address: str, virtual_host: str = "/") -> None:
+        self._address, self._virtual_host = address, virtual_host
         self.received: list[Message] = []  # Deliveries and results of basic.get, since the owner last cleared it.
         self.returned: list[int] = []
         self.cancellations = 0
         self.connect()
 
     def connect(self) -> None:
-        self._raw = raw_amqp.Raw(self._address).open(capabilities=("consumer_cancel_notify", "basic.nack"))
+        self._raw = raw_amqp.Raw(self._address).open(virtual_host=self._virtual_host,
+                                                     capabilities=("consumer_cancel_notify", "basic.nack"))
         self._raw.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._reset_channel()
 

@@ -17,9 +17,9 @@ EXPIRES_MS = 2000  # Watching a queue renews it, so it expires only during the o
 class AmqpDriver:
     """Each operation takes the argument `client`, 0 or 1, which `apply` turns into the connection."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, virtual_host: str = "/") -> None:
         self._prefix = uuid.uuid4().hex + "-"
-        self._clients, self._watcher = [AmqpClient(address), AmqpClient(address)], AmqpClient(address)
+        *self._clients, self._watcher = (AmqpClient(address, virtual_host) for _ in range(3))
         self._declared: dict[str, dict[str, Any]] = {}  # The arguments of each queue.
         self._published = 0
         self._timers_end = 0.0
@@ -84,14 +84,15 @@ class AmqpDriver:
         return value.removeprefix(self._prefix) if isinstance(value, str) else value
 
     def declare(self, client: AmqpClient, queue: str = "a", exclusive: bool = False, auto_delete: bool = False,
-                expires: bool = False, quorum: bool = False, dead_to: str | None = None, **options: Any) -> View:
+                expires: bool = False, quorum: bool = False, classic: bool = False, dead_to: str | None = None,
+                **options: Any) -> View:
         names = {"ttl": "x-message-ttl", "max_length": "x-max-length", "max_bytes": "x-max-length-bytes",
                  "overflow": "x-overflow", "priorities": "x-max-priority", "limit": "x-delivery-limit"}
         arguments = {names[option]: value for option, value in options.items()}
         if expires:
             arguments["x-expires"] = EXPIRES_MS
-        if quorum:
-            arguments["x-queue-type"] = "quorum"
+        if quorum or classic:
+            arguments["x-queue-type"] = "quorum" if quorum else "classic"
         if dead_to:
             arguments |= {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": self._prefix + dead_to}
         reply = client.call(spec.Queue.Declare(queue=self._prefix + queue, durable=True, exclusive=exclusive,

@@ -75,6 +75,25 @@ INTENDED = {
             and m.after("republish"),
             [Op("declare", queue="b"), Op("declare", dead_to="b"), Op("publish"), Op("get"), Op("nack"),
              Op("get", queue="b"), Op("republish"), Op("get"), Op("nack", index=1), Op("get", queue="b")]),
+        "redeclared_without_type": Difference(
+            "A declare without `x-queue-type` accepts an existing queue of either type.",
+            lambda m: m.signature == ("declare", "error", None, 406) and not (m.op["quorum"] or m.op["classic"])
+            and any(op["quorum"] for op in m.ops),
+            [Op("declare", quorum=True), Op("declare")], diverges=True),
+        "temporary_quorum_queue": Difference(
+            "They may also be transient, exclusive or auto-delete",
+            lambda m: m.signature == ("declare", "error", None, 406) and m.op["quorum"] and m.op["auto_delete"],
+            [Op("declare", quorum=True, auto_delete=True)], diverges=True),
+        "held_is_not_empty": Difference(
+            "`if-empty` also refuses a queue with unacknowledged messages",
+            lambda m: m.signature == ("delete", "error", 406, None) and m.op["if_empty"]
+            and (m.after("get") or m.after("consume")),
+            [Op("declare"), Op("publish"), Op("get"), Op("delete", if_empty=True)], diverges=True),
+        "held_prevents_expiry": Difference(
+            "The timer waits while a client holds a message",
+            lambda m: m.op.name == "idle" and (m.kind, m.varve, m.reference) == ("refusal", None, 404)
+            and (m.after("get") or m.after("cancel")),
+            [Op("declare", expires=True), Op("publish"), Op("get"), Op("idle")], diverges=True),
         "refused_dead_letter": Difference(
             "A target at its length limit that refuses one is offered it again",
             lambda m: m.after("declare", queue="b", dead_to="a") and m.after("get", queue="b") and m.after("nack")

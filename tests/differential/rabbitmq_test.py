@@ -6,24 +6,38 @@ from amqp_driver import AmqpDriver
 from comparison import Comparison
 from intended import INTENDED
 from known_faults import KNOWN_FAULTS
+from policy_driver import PolicyDriver
 from search import search, show
-from sequences import AMQP_AREAS
+from sequences import AMQP_AREAS, POLICY_AREAS
+from varve_harness import reserved_address
+from varve_harness.management import Management
+
+LISTED = [*INTENDED["rabbitmq"].values(), *KNOWN_FAULTS["rabbitmq"].values()]
 
 
 @pytest.fixture(scope="module")
 def reference(start_reference):
-    return start_reference(references.rabbitmq)
+    """The AMQP address, and the management API."""
+    management = reserved_address()
+    address, _ = start_reference(lambda directory: references.rabbitmq(directory, management))
+    return address, Management(management)
 
 
 @pytest.fixture
 def comparison(reference, shared_cluster):
-    return Comparison(lambda: AmqpDriver(shared_cluster[1].amqp), lambda: AmqpDriver(reference[0]),
-                      [*INTENDED["rabbitmq"].values(), *KNOWN_FAULTS["rabbitmq"].values()])
+    return Comparison(lambda: AmqpDriver(shared_cluster[1].amqp), lambda: AmqpDriver(reference[0]), LISTED)
 
 
 @pytest.mark.parametrize("area", AMQP_AREAS)
 def test_clients_see_the_same(comparison, area, say):
     say(*search(comparison, AMQP_AREAS[area]))
+
+
+@pytest.mark.parametrize("area", POLICY_AREAS)
+def test_policies_reach_the_same_queues(reference, shared_cluster, area, say):
+    broker = shared_cluster[1]
+    say(*search(Comparison(lambda: PolicyDriver(broker.amqp, Management.of(broker)), lambda: PolicyDriver(*reference),
+                           LISTED), POLICY_AREAS[area]))
 
 
 @pytest.mark.parametrize("name", INTENDED["rabbitmq"])

@@ -133,4 +133,35 @@ def _sharing_areas() -> dict[str, Area]:
             op("publish", queue=queue): 8, op("ack", client=(_, 1, 1), index=(_, 1), multiple=RARE): 8, reject: 1})}
 
 
-KAFKA_AREAS, AMQP_AREAS = _kafka_areas(), _amqp_areas() | _sharing_areas()
+def _policy_areas() -> dict[str, Area]:
+    rank, default_type = range(3), op("default_type", quorum=FLAG)
+    typed = {"quorum": RARE, "classic": RARE, "auto_delete": (*[_] * 7, True)}
+    # These keys have no effect in varve, but each decides which queue types the policy reaches.
+    selectors = ({"queue-mode": "lazy"}, {"queue-version": 2}, {"max-age": "7D"}, {"max-in-memory-length": 5},
+                 {"target-group-size": 1}, {"queue-leader-locator": "balanced"}, {"initial-cluster-size": 1},
+                 # check-allow(vocabulary): RabbitMQ's name
+                 {"queue-master-locator": "client-local"}, {"stream-filter-size-bytes": 16},
+                 {"stream-max-segment-size-bytes": 1000}, {"max-in-memory-bytes": 9}, {"alternate-exchange": "x"})
+    settings = ({"max-length": 7}, {"max-length": 9}, {"message-ttl": LONG_MS}, {"expires": LONG_MS},
+                {"delivery-limit": -1}, {"delivery-limit": 2}, {"dead-letter-strategy": "at-most-once"},
+                {"overflow": "drop-head"}, {"overflow": "reject-publish"}, {"consumer-timeout": LONG_MS},
+                {"max-length": -1}, {"max-size": 1})
+    targets = (_, _, _, "all", "classic_queues", "quorum_queues", "streams", "exchanges")
+    dead_to_b = {"dead-letter-exchange": "", "dead-letter-routing-key": "b"}
+    lengths = [{"max-length": length} for length in (1, 3)]
+    return {
+        "reach": area([default_type, op("declare", **typed)], {
+            op("policy", rank=rank, operator=FLAG, target=targets, selector=(*[_] * 9, *selectors), setting=settings,
+               more=(*[_] * 12, *settings), pattern=(_, "", "^(?!a)", "(?<!^a)$", "(?i)^B$", "^(.)\\1*$", "(")): 10,
+            op("unset", rank=rank, operator=FLAG): 2, default_type: 1, op("declare", queue="ab", **typed): 3,
+            op("delete", queue="ab"): 1}),
+        "effects": area([default_type, op("declare", queue="b", classic=[True]), op("declare", **typed)], {
+            op("policy", rank=rank, target=targets[:6], letters=(_, dead_to_b, dead_to_b), length=(_, *lengths),
+               other=(_, _, {"delivery-limit": 1}, {"queue-mode": "lazy", "overflow": "reject-publish"},
+                      {"max-age": "7D"})): 4,
+            op("policy", operator=[True], length=lengths): 1, op("unset", rank=rank, operator=RARE): 1,
+            op("publish"): 8, op("get"): 3, op("nack"): 3, op("bounce", times=[3]): 2},
+            [op("ack", index=[-1], multiple=[True]), op("drain"), op("drain", queue="b")])}
+
+
+KAFKA_AREAS, AMQP_AREAS, POLICY_AREAS = _kafka_areas(), _amqp_areas() | _sharing_areas(), _policy_areas()

@@ -38,20 +38,20 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
     report = cluster.cli.json("definitions", "import", BROKER)
     assert report == planned | {"dry_run": False}
     assert report["created"] | {"acls": 0} == {"virtual_hosts": 2, "users": 4, "acls": 0, "exchanges": 4, "queues": 6,
-                                               "bindings": 5, "policies": 2}
+                                               "bindings": 5, "policies": 3}
     assert left_out(report) == {
-        ("user", "alice"), ("user", "bob"), ("user", "c"), ("user", "guest"), ("virtual host", "q"),
-        ("queue", "stream"), ("policy", "mixed"), ("parameter", "cap"), ("parameter", "limits"), ("parameter", "up"),
+        ("user", "alice"), ("user", "bob"), ("user", "c"), ("user", "guest"),
+        ("queue", "stream"), ("policy", "mixed"), ("parameter", "limits"), ("parameter", "up"),
         ("permission of", "alice"), ("permission of", "bob")}
     jobs = api.get("queues/shop/jobs")
     assert (jobs["arguments"]["x-message-ttl"], jobs["policy"]) == (600000, "ttl")
-    assert api.get("policies/shop/mixed")["definition"] == {"message-ttl": 5000}
+    assert api.get("vhosts/q")["default_queue_type"] == "quorum"
     assert [user["name"] for user in api.get("users") if user["tags"]] == ["admin"]
     assert not any(cluster.cli.json("definitions", "import", BROKER)["created"].values())
 
     exported, original = json.loads(cluster.varve("definitions", "export")), json.loads(BROKER.read_text())
     assert api.get("definitions") == exported
-    for kind in ("exchanges", "queues", "bindings"):
+    for kind in ("exchanges", "queues", "bindings", "policies"):
         kept = [each for each in original[kind] if each.get("name") != "stream"]
         assert len(exported[kind]) == len(kept) and all(each in kept for each in exported[kind])
 
@@ -143,25 +143,24 @@ def test_the_forms_of_rabbitmq_3_are_read(shared_cluster, api, name):
     assert left_out(report) == {("exchange", "dice"), ("binding from", "dice"), ("binding from", "amq.rabbitmq.log"),
                                 ("binding from", "amq.topic"), ("policy", "ha"), ("queue argument", "x-queue-mode")}
     assert report["created"]["bindings"] == 1
-    # The policy that has lost its keys still keeps the TTL away from its queue.
+    # The policy without an effect still keeps the TTL away from its queue.
     assert {queue["name"]: queue["effective_policy_definition"] for queue in api.get(f"queues/{name}")} == {
-        "lazy": {"message-ttl": 1000}, "q": {"varve-backoff-ms": 0}}
+        "lazy": {"message-ttl": 1000}, "q": {"ha-mode": "all"}}
 
 
-def test_a_bad_or_conflicting_file_changes_nothing(shared_cluster, api):
-    api.call("PUT", "queues/%2F/taken", {"durable": True})
-    api.call("PUT", "exchanges/%2F/taken", {"type": "fanout", "durable": True})
+def test_a_bad_file_changes_nothing(shared_cluster, api):
+    api.call("PUT", "vhosts/taken", {"description": "old"})
     policy = {"name": "taken", "vhost": "/", "pattern": "^x$", "definition": {"max-length": 1}}
     api.call("PUT", "policies/%2F/taken", policy)
     before = api.get("definitions")
     binding = {"vhost": "new", "source": "amq.headers", "destination": "q", "destination_type": "queue"}
-    good = {"vhosts": [{"name": "new"}], "users": [{"name": "new", "tags": []}],
+    good = {"vhosts": [{"name": "new", "metadata": {"protected_from_deletion": True}},
+                       {"name": "taken", "description": "new", "tags": ["a"], "default_queue_type": "quorum"}],
+            "users": [{"name": "new", "tags": []}],
             "permissions": [{"user": "new", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
             "queues": [{"name": "q", "vhost": "new"}, {"name": "q", "vhost": "/"}], "bindings": [binding]}
     for kind, entry, cause in (
-            ("queues", {"name": "taken", "vhost": "/", "durable": False}, "inequivalent arg 'durable'"),
-            ("exchanges", {"name": "taken", "vhost": "/", "type": "topic"}, "inequivalent arg 'type'"),
-            ("policies", policy | {"priority": 3}, "exists with another"),
+            ("policies", policy | {"pattern": "("}, "the pattern is not valid"),
             ("policies", policy | {"vhost": "new", "definition": {"max-length": "x"}}, "max-length"),
             ("queues", {"name": "bad", "vhost": "new", "arguments": {"x-message-ttl": -1}}, "x-message-ttl"),
             ("queues", {"name": "q", "vhost": "new", "durable": False}, "defined twice"),

@@ -135,7 +135,7 @@ def test_guest_stands_for_no_login_while_logins_are_optional(make_cluster):
 def test_missing_features_have_empty_lists_and_refuse_writes(api):
     for path in ("shovels", "federation-links", "parameters", "operator-policies", "vhost-limits", "topic-permissions"):
         assert api.get(path) == []
-    for path, word in (("parameters/shovel/%2F/x", "shovels"), ("operator-policies/%2F/x", "operator policies"),
+    for path, word in (("parameters/shovel/%2F/x", "shovels"),
                        ("vhost-limits/%2F/max-queues", "limits"), ("topic-permissions/%2F/x", "topic permissions")):
         answer = api.send("PUT", path, {"value": 1})
         assert answer.status == 400 and word in answer.json["reason"]

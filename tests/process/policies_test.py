@@ -42,8 +42,8 @@ def test_the_command_line_sets_lists_and_deletes(secured: Cluster, name: str) ->
 
 
 @pytest.mark.parametrize(("pattern", "definition", "named"), [
-    ("x", '{"ha-mode": "all"}', "ha-mode"), ("x", '{"max-length": 1.5}', "max-length"), ("x", "[", "JSON"),
-    ("x", "{}", "at least one key"), ("(?<!a)b", '{"expires": 1}', "lookbehind")])
+    ("x", '{"max-len": 1}', "max-len"), ("x", '{"max-length": 1.5}', "max-length"), ("x", "[", "JSON"),
+    ("x", "{}", "at least one key"), ("(?<!a", '{"expires": 1}', "parenthesis")])
 def test_a_bad_policy_is_refused_with_its_cause(secured: Cluster, pattern: str, definition: str, named: str) -> None:
     result = secured.cli.attempt("policy", "set", "bad", pattern, definition)
     assert result.returncode == 2 and named in result.stderr

@@ -201,13 +201,6 @@ struct QueueDescription {
   bool auto_delete = false;
   QueueTable arguments = {};  // the settings, under their AMQP names
   QueueStatistics statistics = {};
-
-  struct QueueDetails {
-    QueueDescription description;
-    std::string type = {};  // "classic", "quorum", or empty if the queue has none
-    std::string operator_policy = {};
-    uint64_t dead_letters = 0;  // that no target has stored yet, the refused ones included
-  };
   // The rest is set only by Describe.
   std::vector<QueueBinding> bindings = {};  // the first 1,000
   uint64_t binding_count = 0;
@@ -219,6 +212,13 @@ struct QueueDescription {
   QueueTable effective_policy = {};
 
   std::string virtual_host = "/";
+};
+
+struct QueueDetails {
+  QueueDescription description;
+  std::string type = {};  // "classic", "quorum", or empty if the queue has none
+  std::string operator_policy = {};
+  uint64_t dead_letters = 0;  // that no target has stored yet, the refused ones included
 };
 
 }  // namespace v0

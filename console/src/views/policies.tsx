@@ -10,7 +10,8 @@ import { Column, numberColumn, Table } from '../ui/table';
 import { MessagingPage, TableField, TableText } from './messaging';
 
 const TARGETS: [string, string][] = [
-  ['queues', 'Queues'], ['classic_queues', 'Classic queues'], ['quorum_queues', 'Quorum queues'], ['exchanges', 'Exchanges'], ['all', 'Queues and exchanges'],
+  ['queues', 'Queues'], ['classic_queues', 'Classic queues'], ['quorum_queues', 'Quorum queues'], ['streams', 'Streams (none here)'],
+  ['exchanges', 'Exchanges'], ['all', 'Queues and exchanges'],
 ];
 const targetOf = (policy: Policy) => policy.applyTo || 'all';
 

@@ -65,9 +65,14 @@ function Details({ queue, leader }: { queue: Queue; leader: number }) {
     ['Acknowledged', count(statistics?.acknowledged ?? 0)],
     ['Redelivered', count(statistics?.redelivered ?? 0)],
     ['Dead-lettered', <>{count(statistics?.deadLettered ?? 0)} {deadLetterQueue && <>to <NameLink section="queues" name={deadLetterQueue} /></>}</>],
+    ['Waiting dead letters', count(statistics?.deadLetters ?? 0)],
     ['Dropped', count(statistics?.dropped ?? 0)],
     ...tableFacts(settings),
   ];
+  if (queue.type) facts.unshift(['Type', queue.type]);
+  if (queue.operatorPolicy) {
+    facts.push(['Operator policy', <><span className="name">{visible(queue.operatorPolicy)}</span> {!queue.policy && <TableText fields={policy} />}</>]);
+  }
   if (queue.policy) {
     facts.push(['Policy', <><a className="name" href={href(['policies'], { q: queue.policy })}>{visible(queue.policy)}</a> <TableText fields={policy} /></>]);
   }

@@ -41,6 +41,7 @@ export function VirtualHostsPage({ host }: { host: string }) {
   const columns: Column<VirtualHost>[] = [
     { title: 'Name', sort: ({ name }) => name, cell: ({ name }) => <a className="name" href={href(['queues'], into(name))}>{visible(name)}</a> },
     { title: 'Description', cell: ({ description }) => <div className="name">{description ? visible(description) : <span className="muted">–</span>}</div> },
+    { title: 'Default queue type', cell: ({ defaultQueueType }) => defaultQueueType },
     { title: 'Created', sort: ({ createdMs }) => Number(createdMs), cell: ({ createdMs }) => (createdMs === '0' ? <span className="muted">–</span> : time(createdMs)) },
     { title: 'Actions', kind: 'actions', cell: ({ name }) => name !== '/' && <DeleteVirtualHost name={name} chosen={name === host} /> },
   ];

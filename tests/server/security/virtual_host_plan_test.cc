@@ -84,6 +84,36 @@ TEST_F(VirtualHostPlanTest, ReadsStoredRecords) {
     EXPECT_EQ(ReasonOf(data_.Apply({key, "\x08\x07"})), Reason::DATA_LOSS);
 }
 
+TEST_F(VirtualHostPlanTest, ReadsStoredSettings) {
+  ASSERT_TRUE(data_.Apply({"vshop", "\x08\x07\xd2\x05\x01t\xd8\x05\x01\xe0\x05\x01"s}).ok());
+  ASSERT_TRUE(data_.Apply({"h", "\x08\x09\xd2\x05\x03\xd8\x05\x01"s}).ok());
+  const std::vector<VirtualHostInfo> hosts = DescribeVirtualHosts(data_).virtual_hosts;
+  EXPECT_TRUE(hosts.at(0).quorum_by_default);
+  EXPECT_TRUE(hosts.at(1).quorum_by_default && hosts.at(1).protected_from_deletion);
+  EXPECT_EQ(hosts.at(1).tags, std::vector<std::string>{"t"});
+}
+
+TEST_F(VirtualHostPlanTest, AnUpdateChangesOnlyWhatItNamesAndNeedsLevel9) {
+  const auto change = [](const std::string& name, const VirtualHostSettings& settings) {
+    return ChangeOf(CreateVirtualHostRequest{.name = name, .settings = settings}, WallTime(1))
+        .value();
+  };
+  SecurityChange plain = change("shop", {.description = "old", .default_queue_type = "classic"});
+  EXPECT_FALSE(ReduceToCreation(data_, &plain));
+  EXPECT_TRUE(Do(plain)->created());
+  const uint64_t id = data_.virtual_hosts.at("shop").id();
+  for (const char* name : {"shop", "/"}) {
+    SecurityChange update = change(name, {.description = "new"});
+    EXPECT_TRUE(ReduceToCreation(data_, &update));
+    EXPECT_FALSE(Do(update)->created());
+    EXPECT_FALSE(Do(change(name, {.default_queue_type = "quorum"}))->created());
+    ASSERT_TRUE(Do(Creation("other")).ok());
+    EXPECT_EQ(FindVirtualHostValue(data_, name)->description(), "new");
+    EXPECT_TRUE(FindVirtualHostValue(data_, name)->quorum_by_default());
+  }
+  EXPECT_EQ(data_.virtual_hosts.at("shop").id(), id);
+}
+
 TEST_F(VirtualHostPlanTest, ALaterVirtualHostInheritsNothing) {
   const SecurityChange creation = Creation("shop");
   EXPECT_TRUE(Do(creation)->created());

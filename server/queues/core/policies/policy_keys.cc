@@ -63,6 +63,7 @@ constexpr PolicyKey kPolicyKeys[] = {
     {kAlternateExchangeKey, Winner::kArgument},
     {"queue-mode", Winner::kNoEffect, kNotQuorum, 0, 0, "default, lazy"},
     {"queue-version", Winner::kNoEffect, kOperator, 1, 2},
+    // check-allow(vocabulary): RabbitMQ's name
     {"queue-master-locator", Winner::kNoEffect, kNotQuorum | kOperator},
     {"queue-leader-locator", Winner::kNoEffect, 0, 0, 0,
      "client-local, balanced, random, least-leaders"},

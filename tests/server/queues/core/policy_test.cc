@@ -2,10 +2,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <array>
+
 #include "absl/strings/escaping.h"
 #include "common/env/xoshiro.h"
 #include "server/queues/core/policies/policy_keys.h"
 #include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/stored_keys.h"
 #include "tests/server/queues/core/queue_host.h"
 
 namespace varve::server::queues::policy_test {
@@ -20,6 +23,13 @@ pb::QueuePolicy PolicyWith(const TestArguments& keys, const std::string& fields 
 }
 pb::QueueDefinition QueueWith(const TestArguments& arguments, const std::string& name = "q") {
   return DeclareOf(name, arguments).declare().definition();
+}
+
+PolicyPattern PatternOf(const std::string& text, bool rabbitmq_rules = false) {
+  pb::QueuePolicy policy;
+  policy.set_pattern(text);
+  policy.set_rabbitmq_rules(rabbitmq_rules);
+  return PolicyPattern(policy);
 }
 
 TEST(PolicyPatternTest, MatchesAsRabbitMqDoes) {
@@ -43,37 +53,127 @@ TEST(PolicyPatternTest, MatchesAsRabbitMqDoes) {
            {R"(^(?!amq\.)(?!.*(dlq|[)])$).+)", "jobs", "jobs.dlq", ""},
            {R"(^shop\.(?!dead)(?=.*1))", "shop.a1", "shop.dead1", "shop."}}) {
     SCOPED_TRACE(each.pattern);
-    const PolicyPattern pattern(each.pattern);
-    EXPECT_EQ(pattern.Check(), absl::OkStatus());
-    EXPECT_TRUE(pattern.Matches(each.accepted));
-    EXPECT_FALSE(pattern.Matches(each.refused));
-    EXPECT_EQ(pattern.prefix(), each.prefix);
+    for (const bool rabbitmq_rules : {false, true}) {
+      const PolicyPattern pattern = PatternOf(each.pattern, rabbitmq_rules);
+      EXPECT_EQ(pattern.Check(), absl::OkStatus());
+      EXPECT_TRUE(pattern.Matches(each.accepted));
+      EXPECT_FALSE(pattern.Matches(each.refused));
+      EXPECT_EQ(pattern.prefix(), each.prefix);
+    }
   }
-  EXPECT_TRUE(PolicyPattern("").Matches("\xff"));
-  EXPECT_TRUE(PolicyPattern("^a$").is_exact());
-  EXPECT_FALSE(PolicyPattern("^a$").Matches("a\n"));
+  EXPECT_TRUE(PatternOf("").Matches("\xff"));
+  EXPECT_TRUE(PatternOf("^a$").is_exact());
+  EXPECT_FALSE(PatternOf("^a$").Matches("a\n"));
   for (const char* bad : {"(", "^[", "^a\\", "^(?!a", "^(?!a)b|c", "^(?!a))(", "(?<!a)b", "(a)\\1"})
-    EXPECT_EQ(ReasonOf(PolicyPattern(bad).Check()), Reason::INVALID_POLICY) << bad;
+    EXPECT_EQ(ReasonOf(PatternOf(bad).Check()), Reason::INVALID_POLICY) << bad;
 }
 
-TEST(PolicyKeysTest, RefusesByNameWhatWouldHaveNoEffect) {
-  for (const auto& [key, value] : TestArguments{{"ha-mode", "text: 'all'"},
-                                                {"x-max-length", "integer: 1"},
+TEST(PolicyPatternTest, TakesTheWholeSyntaxOfRabbitMqFromLevel9) {
+  const std::array<const char*, 3> cases[] = {{R"((?<!\.dead)$)", "jobs", "jobs.dead"},
+                                              {R"(^(.)\1)", "aab", "abb"},
+                                              {"^a(?#()|b", "xb", "xa"},
+                                              {R"(^ab\E*c)", "ac", "bc"},
+                                              {R"(^[\w-.]+$)", "a-b.c", "a b"}};
+  for (const auto& [text, accepted, refused] : cases) {
+    const PolicyPattern pattern = PatternOf(text, true);
+    EXPECT_EQ(pattern.Check(), absl::OkStatus()) << text;
+    EXPECT_TRUE(pattern.Matches(accepted)) << text;
+    EXPECT_FALSE(pattern.Matches(refused)) << text;
+  }
+  EXPECT_EQ(ReasonOf(PatternOf("(", true).Check()), Reason::INVALID_POLICY);
+}
+
+// With PCRE2 alone, this would exceed the test's time limit.
+TEST(PolicyPatternTest, APatternThatBacktracksCostsItsLimitOnce) {
+  const PolicyPattern pattern = PatternOf(R"(^(\w+\.?)*$)", true);
+  for (int i = 0; i < 100'000; ++i)
+    ASSERT_FALSE(pattern.Matches(StrCat(std::string(40, 'a'), "-")));
+  EXPECT_TRUE(pattern.Matches("orders.new"));
+}
+
+TEST(PolicyKeysTest, RefusesByNameWhatRabbitMqRefuses) {
+  const std::string fields = "name: 'p' apply_to: QUEUES rabbitmq_rules: true";
+  for (const auto& [key, value] : TestArguments{{"x-max-length", "integer: 1"},
                                                 {"max-length", "text: '1'"},
                                                 {"expires", "integer: 0"},
                                                 {"overflow", "text: ''"},
-                                                {"dead-letter-exchange", ""},
-                                                {"alternate-exchange", "text: 'x'"}}) {
-    const absl::Status status =
-        CheckPolicy(PolicyWith({{key, value}}, "name: 'p' apply_to: QUEUES"));
+                                                {"queue-mode", "text: 'fast'"},
+                                                {"dead-letter-exchange", ""}}) {
+    const absl::Status status = CheckPolicy(PolicyWith({{key, value}}, fields));
     EXPECT_EQ(ReasonOf(status), Reason::INVALID_POLICY) << key;
     EXPECT_THAT(std::string(MessageOf(status)), HasSubstr(key));
   }
   EXPECT_FALSE(CheckPolicy(PolicyWith({{"expires", "integer: 1"}}, "name: 'a\\n'")).ok());
-  EXPECT_TRUE(
-      CheckPolicy(PolicyWith({{"expires", "integer: 1"}, {"alternate-exchange", "text: ''"}}))
-          .ok());
-  EXPECT_FALSE(ParsePolicyTarget("streams").ok());
+  EXPECT_EQ(CheckPolicy(PolicyWith({{"of-a-plugin", "integer: 1"}}, fields), true),
+            absl::OkStatus());
+  EXPECT_EQ(ReasonOf(CheckPolicy(PolicyWith({{"dead-letter-exchange", "text: ''"}},
+                                            "name: '\\001p' rabbitmq_rules: true"))),
+            Reason::INVALID_POLICY);
+}
+
+TEST(PolicyKeysTest, KeysWithoutAnEffectNeedLevel9) {
+  pb::QueuePolicy policy = PolicyWith({{"ha-mode", "text: 'all'"},
+                                       {"alternate-exchange", "text: 'x'"},
+                                       {"delivery-limit", "integer: -7"},
+                                       {"message-ttl", "integer: 999999999999999"}},
+                                      "name: 'p' apply_to: QUEUES");
+  EXPECT_EQ(ReasonOf(CheckPolicy(policy)), Reason::UNSUPPORTED_FEATURE);
+  policy.set_rabbitmq_rules(true);
+  EXPECT_EQ(CheckPolicy(policy), absl::OkStatus());
+  EXPECT_THAT(KeysWithoutEffect(policy), ElementsAre("ha-mode", "alternate-exchange"));
+  const QueueSettings settings = SettingsUnderPolicy(QueueWith({}), policy.definition());
+  EXPECT_EQ(settings.delivery_limit, std::nullopt);
+  EXPECT_EQ(settings.message_ttl_ms, kMaxQueueDurationMs);
+}
+
+// The result names the queues that the policy reaches: without a type, classic by default, declared
+// as classic, and quorum by default.
+std::string ReachOf(const std::string& key, const std::string& fields = "rabbitmq_rules: true") {
+  const Policy policy(PolicyWith({{"expires", "integer: 1"}, {key, "integer: 1"}}, fields));
+  pb::QueueDefinition queues[] = {QueueWith({}), QueueWith({}),
+                                  QueueWith({{"x-queue-type", "text: 'classic'"}}), QueueWith({})};
+  queues[1].set_default_type(pb::QUEUE_TYPE_CLASSIC);
+  queues[3].set_default_type(pb::QUEUE_TYPE_QUORUM);
+  std::string reach;
+  for (size_t i = 0; i < std::size(queues); ++i)
+    if (policy.AppliesTo(PolicySubject::OfQueue(queues[i]))) reach += "ndcq"[i];
+  return reach;
+}
+
+TEST(PolicySetTest, APolicyReachesTheTypesThatSupportAllItsKeys) {
+  EXPECT_EQ(ReachOf("federation-upstream"), "ndcq");
+  EXPECT_EQ(ReachOf("queue-mode"), "ndc");
+  EXPECT_EQ(ReachOf("ha-mode"), "ndc");
+  EXPECT_EQ(ReachOf("target-group-size"), "q");
+  EXPECT_EQ(ReachOf("max-age"), "");
+  EXPECT_EQ(ReachOf("delivery-limit"), "nq");
+  EXPECT_EQ(ReachOf("max-length", "rabbitmq_rules: true apply_to: STREAMS"), "");
+  EXPECT_EQ(ReachOf("max-length", "rabbitmq_rules: true apply_to: QUORUM_QUEUES"), "q");
+}
+
+TEST(PolicySetTest, AnOlderPolicyStillReachesQueuesThatAreDeclaredWithoutAType) {
+  EXPECT_EQ(ReachOf("delivery-limit", ""), "ndq");
+}
+
+TEST(PolicySetTest, AnOperatorPolicyAppliesBesideThePolicyAndTheStricterValueHolds) {
+  PolicySet set;
+  set.Put(PolicyWith({{"max-length", "integer: 5"},
+                      {"expires", "integer: 9"},
+                      {"delivery-limit", "integer: -1"},
+                      {"overflow", "text: 'drop-head'"}}));
+  set.Put(PolicyWith({{"max-length", "integer: 7"},
+                      {"expires", "integer: 3"},
+                      {"delivery-limit", "integer: 4"},
+                      {"overflow", "text: 'reject-publish'"}},
+                     "name: '\\001p' priority: 9 rabbitmq_rules: true"));
+  const pb::QueueDefinition queue = QueueWith({});
+  const QueueSettings settings =
+      SettingsUnderPolicy(queue, set.MatchQueue(PolicySubject::OfQueue(queue)).Definition());
+  EXPECT_EQ(settings.max_length, 5);
+  EXPECT_EQ(settings.expires_ms, 3);
+  EXPECT_EQ(settings.delivery_limit, 4);
+  EXPECT_EQ(settings.overflow, Overflow::kRejectPublish);
+  EXPECT_EQ(set.Match(PolicySubject::OfExchange("x"))->name(), "p");
 }
 
 TEST(PolicyKeysTest, TheLowerLimitAndTheDeclaredTargetWin) {
@@ -258,6 +358,32 @@ TEST_F(QueuePolicyTest, ReadsTheStoredSample) {
   session_.Call(PolicyOf(7, {}));
   EXPECT_EQ(PolicyName(), "p");
   EXPECT_THAT(host_.drops, ElementsAre(Pair("maxlen", 1)));
+}
+
+TEST_F(QueuePolicyTest, ReadsTheStoredSampleOfLevel9) {
+  // The queue "r", which is quorum by default, and an operator policy with max-length 1 for it.
+  host_.Apply(Key(KeyKind::kDefinition, 0x903), absl::HexStringToBytes("0a090a0172c00c01d00502"));
+  host_.Apply("k\x01o",
+              absl::HexStringToBytes("0a02016f120728"
+                                     "3f3c3d5e2972"
+                                     "18032a120a100a0a6d61782d6c656e67746812021002d00501"));
+  FailOver();
+  for (const char* body : {"old", "new"}) session_.Call(PublishOf("r", body));
+  const pb::QueueInfo info = session_.Call(CommandFrom("queue: 'r' describe {}")).queues(0);
+  EXPECT_EQ(PolicyNameIn(info.operator_policy()), "o");
+  EXPECT_EQ(info.statistics().ready(), 1U);
+}
+
+TEST_F(QueuePolicyTest, ARedeclarationMustNotNameAnotherType) {
+  pb::QueueCommand declare = DeclareOf("typed");
+  declare.mutable_declare()->mutable_definition()->set_default_type(pb::QUEUE_TYPE_QUORUM);
+  session_.Call(declare);
+  const TestArguments classic = {{"x-queue-type", "text: 'classic'"}};
+  EXPECT_EQ(ReasonIn(session_.Call(DeclareOf("typed", classic))), Reason::QUEUE_MISMATCH);
+  EXPECT_EQ(ReasonIn(session_.Call(DeclareOf("typed", {{"x-queue-type", "text: 'quorum'"}}))),
+            Reason::OK);
+  EXPECT_EQ(ReasonIn(session_.Call(DeclareOf("typed"))), Reason::OK);
+  EXPECT_EQ(ReasonIn(session_.Call(DeclareOf("q", classic))), Reason::OK);
 }
 
 }  // namespace

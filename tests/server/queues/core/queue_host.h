@@ -31,6 +31,7 @@ class QueueHost {
   void Apply(const std::string& key, const std::optional<std::string>& value);
   [[nodiscard]] size_t CountKeys(char kind) const;
   [[nodiscard]] uint64_t LiveBytes() const;
+  QueueCore& core() { return *core_; }
   // The bodies in each shared chunk.
   [[nodiscard]] std::vector<std::vector<std::string>> SharedBodies() const;
 

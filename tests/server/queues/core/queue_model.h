@@ -48,13 +48,14 @@ struct QueueModel {
   // Stores all of the messages or none.
   Reason Publish(const std::vector<Message>& messages) {
     std::set<std::string> ids;
-    size_t length = ready.size();
+    size_t length =
+        ready.size() + waiting.size() + (settings.overflow == "reject-publish" ? dead.size() : 0);
     Reason refusal = Reason::OK;
     for (const Message& each : messages) {
       if (!each.id.empty() && (seen[each.id] > now_ms || !ids.insert(each.id).second)) continue;
       if (low_disk) return Reason::NO_SPACE;
       if (settings.overflow == "drop-head" || length < settings.max_length) {
-        length += each.delay_ms == 0 ? 1 : 0;
+        ++length;
         continue;
       }
       refusal = Reason::QUEUE_FULL;

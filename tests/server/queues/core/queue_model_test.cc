@@ -135,6 +135,7 @@ class ModelRun {
     arguments.emplace_back(quorum ? "x-queue-type" : "x-max-priority",
                            quorum ? "text: 'quorum'" : "integer: 2");
     arguments.emplace_back("x-varve-dedup-ms", StrCat("integer: ", kWindowMs));
+    arguments.emplace_back("x-dead-letter-strategy", "text: 'at-least-once'");
     if (model_.declared.reads_topic) arguments.emplace_back("x-varve-topic", "text: 't'");
     pb::QueueCommand command = DeclareOf("q", arguments);
     command.set_connection(7);

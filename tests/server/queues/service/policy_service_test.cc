@@ -89,5 +89,22 @@ TEST(PolicyLevelTest, APolicyNeedsFeatureLevel7) {
             Reason::UNSUPPORTED_FEATURE);
 }
 
+TEST(PolicyLevelTest, NothingOfLevel9IsStoredAtLevel8) {
+  SimNodeOptions options;
+  options.max_feature_level = kFeatureLevel8;
+  SimCluster cluster(7, 1, options);
+  ASSERT_TRUE(cluster.AwaitReady());
+  SimQueueClient client(cluster, 0);
+  SetPolicyRequest request = LengthPolicy(1);
+  ASSERT_TRUE(client.Call(&QueueChannel::SetPolicy, request).ok());
+  EXPECT_FALSE(client.Call(&QueueChannel::ListPolicies, {}).value().at(0).rabbitmq_rules());
+  request.policy.set_name("\x01operator");
+  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
+            Reason::UNSUPPORTED_FEATURE);
+  client.Declare("q", {{"x-queue-type", "quorum"}});
+  EXPECT_EQ(client.Call(&QueueChannel::DescribeQueue, "q").value().info.definition().default_type(),
+            state::v1::QUEUE_TYPE_NONE);
+}
+
 }  // namespace
 }  // namespace varve::server::policy_service_test

@@ -1,0 +1,154 @@
+"""Queue types, the settings of virtual hosts, operator policies, and imports that are repeated with changes."""
+import json
+
+import pytest
+from pika.exceptions import ChannelClosedByBroker, ConnectionClosedByBroker
+from varve_harness import wait_for
+from varve_harness.management import Management
+
+
+@pytest.fixture
+def api(shared_cluster):
+    return Management.of(shared_cluster[1])
+
+
+def policy(name, definition, **more):
+    return {"name": name, "pattern": "^work", "apply-to": "queues", "priority": 0, "definition": definition} | more
+
+
+def load(cluster, definitions, *options):
+    return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options,
+                                    stdin=json.dumps(definitions)))
+
+
+def test_a_virtual_host_reads_back_as_written(shared_cluster, api, name):
+    written = {"description": "the shop", "tags": ["eu", "production"], "default_queue_type": "quorum"}
+    api.call("PUT", f"vhosts/{name}", written | {"tags": "eu,production"})
+    assert api.get(f"vhosts/{name}")["metadata"] == written
+    api.call("PUT", f"vhosts/{name}", {"description": "new"})
+    assert api.get(f"vhosts/{name}")["metadata"] == written | {"description": "new", "tags": []}
+    assert api.send("PUT", f"vhosts/{name}", {"default_queue_type": "stream"}).status == 400
+
+    shared_cluster.varve("vhost", "alter", name, "--tags", "a,b", "--protect")
+    (listed,) = [host for host in shared_cluster.cli.json("vhost", "list") if host["name"] == name]
+    assert (listed["description"], listed["tags"], listed["default_queue_type"]) == ("new", ["a", "b"], "quorum")
+    assert api.send("DELETE", f"vhosts/{name}").status == 412
+    api.call("DELETE", f"vhosts/{name}/deletion/protection")
+    api.call("DELETE", f"vhosts/{name}")
+    shared_cluster.varve("vhost", "alter", name, "--no-protect", code=3)
+
+
+def test_a_queue_keeps_the_type_that_it_got_at_its_creation(shared_cluster, api, name):
+    def types():
+        return {queue["name"]: queue["type"] for queue in api.get(f"queues/{name}")}
+
+    shared_cluster.varve("vhost", "create", name, "--default-queue-type", "quorum")
+    shared_cluster.varve("queue", "create", "native", "--vhost", name)
+    shared_cluster.varve("queue", "create", "named", "--type", "classic", "--vhost", name)
+    with shared_cluster.amqp(virtual_host=name) as connection:
+        channel = connection.channel()
+        channel.queue_declare("durable", durable=True)
+        channel.queue_declare("transient")
+        channel.queue_declare("temporary", durable=True, auto_delete=True)
+        shared_cluster.varve("vhost", "alter", name, "--default-queue-type", "classic")
+        channel.queue_declare("durable", durable=True)
+        channel.queue_declare("later", durable=True)
+        with pytest.raises(ChannelClosedByBroker, match="x-queue-type"):
+            channel.queue_declare("later", durable=True, arguments={"x-queue-type": "quorum"})
+    expected = {"native": "quorum", "named": "classic", "durable": "quorum", "transient": "classic",
+                "temporary": "classic", "later": "classic"}
+    assert types() == expected
+    assert api.get(f"queues/{name}/durable")["arguments"] == {}
+    shared_cluster.varve("vhost", "alter", name, "--default-queue-type", "quorum")
+    exported = api.get(f"definitions/{name}")
+    api.call("DELETE", f"vhosts/{name}")
+    load(shared_cluster, exported)
+    assert (types(), api.get(f"vhosts/{name}")["default_queue_type"]) == (expected, "quorum")
+
+
+def test_a_delivery_limit_reaches_quorum_queues_and_those_without_a_type(shared_cluster, api, name):
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"queues/{name}/work.classic", {"durable": True})
+    shared_cluster.varve("queue", "create", "work.native", "--vhost", name)
+    shared_cluster.varve("queue", "create", "work.quorum", "--type", "quorum", "--vhost", name)
+    done = shared_cluster.cli.attempt("policy", "set", "limit", "^work", "--delivery-limit", 3, "--vhost", name)
+    assert "does not apply to classic queues" in done.stderr
+    lazy = api.send("PUT", f"policies/{name}/lazy", policy("lazy", {"queue-mode": "lazy"}, priority=-1))
+    assert "queue-mode" in lazy.headers["Varve-Warning"]
+    assert [queue["policy"] for queue in api.get(f"queues/{name}")] == ["lazy", "limit", "limit"]
+
+
+def test_an_operator_policy_limits_what_a_policy_allows(shared_cluster, api, name):
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"queues/{name}/work", {"durable": True})
+    api.call("PUT", f"policies/{name}/cap", policy("cap", {"max-length": 100, "expires": 900_000}))
+    written = policy("cap", {"max-length": 2}, vhost=name)
+    api.call("PUT", f"operator-policies/{name}/cap", written)
+    assert api.get(f"operator-policies/{name}") == [written] and len(api.get(f"policies/{name}")) == 1
+    assert api.send("PUT", f"operator-policies/{name}/x", policy("x", {"dead-letter-exchange": "x"})).status == 400
+    shared_cluster.varve("queue", "send", "work", "a", "b", "c", "--vhost", name)
+    queue = api.get(f"queues/{name}/work")
+    assert (queue["messages"], queue["policy"], queue["operator_policy"], queue["effective_policy_definition"]) == (
+        2, "cap", "cap", {"max-length": 2, "expires": 900_000})
+
+    exported = api.get(f"definitions/{name}")
+    shared_cluster.varve("policy", "delete", "cap", "--operator", "--vhost", name)
+    assert api.get(f"queues/{name}/work")["effective_policy_definition"]["max-length"] == 100
+    load(shared_cluster, exported)
+    (listed,) = shared_cluster.cli.json("policy", "list", "--operator", "--vhost", name)
+    assert listed["definition"] == {"max-length": 2}
+
+
+def test_only_who_may_alter_the_cluster_changes_operator_policies(make_cluster):
+    cluster = make_cluster(1, login=True)
+    cluster.api.call("CreateUser", user="maker", password="secret")
+    cluster.varve("acl", "allow", "maker", "--cluster", "--alter-configs")
+    cluster.varve("acl", "allow", "maker", "--queue", "*", "--read")
+    maker, cap = cluster.command_line(("maker", "secret")), ("cap", "^a", "--apply-to", "queues", "--max-length", 1)
+    cluster.varve("policy", "set", *cap, "--operator")
+    maker.run("policy", "set", *cap)
+    maker.run("policy", "set", *cap, "--operator", code=5)
+    maker.run("policy", "delete", "cap", "--operator", code=5)
+    maker.run("policy", "delete", "\x01cap", code=3)
+
+
+def test_a_second_import_changes_policies_and_virtual_hosts_and_keeps_queues(shared_cluster, api, name):
+    def file(description, policies, **arguments):
+        return {"vhosts": [{"name": name, "metadata": {"description": description}}],
+                "queues": [{"name": "work", "vhost": name, "arguments": arguments}],
+                "policies": [each | {"vhost": name} for each in policies]}
+
+    load(shared_cluster, file("old", [policy("z", {"max-length": 5}, pattern="^other")]))
+    shared_cluster.varve("queue", "send", "work", "a", "b", "c", "--vhost", name)
+    # If the first of these were set first, it would drop two messages.
+    changed = file("new", [policy("a", {"max-length": 1}), policy("z", {"max-length": 9, "of-a-plugin": True},
+                                                                  priority=1)], **{"x-max-length": 1})
+    report = load(shared_cluster, changed)
+    assert report["changed"]["virtual_hosts"] == report["changed"]["policies"] == report["created"]["policies"] == 1
+    assert {(each["kind"], each["name"]) for each in report["not_carried_over"]} == {("queue", "work"), ("policy", "z")}
+    queue = api.get(f"queues/{name}/work")
+    assert (queue["messages"], queue["effective_policy_definition"]) == (3, {"max-length": 9, "of-a-plugin": True})
+    assert api.get(f"vhosts/{name}")["description"] == "new"
+    assert not any(load(shared_cluster, changed)["changed"].values())
+
+
+def test_the_tools_count_delayed_messages_and_waiting_dead_letters(shared_cluster, api, name):
+    api.call("PUT", f"queues/%2F/{name}", {"durable": True, "arguments": {
+        "x-message-ttl": 0, "x-dead-letter-exchange": "missing", "x-dead-letter-strategy": "at-least-once"}})
+    shared_cluster.varve("queue", "send", name, "letter")
+    shared_cluster.varve("queue", "delete", name, "--if-empty", "--dry-run", code=4)
+    shared_cluster.varve("queue", "send", name, "later", "--delay", "1h")
+    queue = api.get(f"queues/%2F/{name}")
+    assert [queue[key] for key in ("messages", "messages_ready", "messages_delayed", "messages_dlx")] == [2, 0, 1, 1]
+    assert shared_cluster.cli.json("queue", "describe", name)[0]["waiting_dead_letters"] == 1
+    wait_for(lambda: shared_cluster[1].metric("varve_queue_waiting_dead_letters", queue=name) == 1, "the metric")
+
+
+def test_queues_are_refused_when_their_share_of_the_memory_is_used_up(make_cluster):
+    cluster = make_cluster(1, {"memory.limit": "256MiB"})
+    with pytest.raises(ConnectionClosedByBroker, match=r"506.*memory\.limit"):
+        channel = cluster.amqp().channel()
+        for number in range(10_000):
+            channel.queue_declare(f"q{number}", arguments={"padding": "x" * 4000})
+    share = cluster[1].metric("varve_memory_share_bytes", share="queues")
+    wait_for(lambda: share / 2 < cluster[1].metric("varve_memory_used_bytes", share="queues") <= share, "the metric")

@@ -1,0 +1,109 @@
+// Which messages count for a queue's length limits, its expiry and a deletion with if-empty.
+#include <gtest/gtest.h>
+
+#include "tests/server/queues/core/queue_host.h"
+
+namespace varve::server::queues::counted_messages_test {
+namespace {
+
+class CountedMessagesTest : public ::testing::Test {
+ protected:
+  void Declare(const TestArguments& arguments) {
+    queue_ = session_.Call(DeclareOf("q", arguments)).queue_id();
+  }
+  void DeclareLimited(TestArguments arguments) {
+    arguments.emplace_back("x-overflow", "text: 'reject-publish'");
+    arguments.emplace_back("x-dead-letter-exchange", "text: 'dead'");
+    Declare(arguments);
+  }
+  Reason Publish(int64_t delay_ms = 0) {
+    return ReasonIn(session_.Call(PublishOf("q", "12345", "", delay_ms)));
+  }
+  uint64_t Get() { return session_.Call(CommandFrom("queue: 'q' get {}")).deliveries(0).id(); }
+  void Settle(uint64_t id, pb::QueueSettle::Outcome outcome) {
+    session_.Call(SettleOf(queue_, id, outcome));
+  }
+  Reason Try(const std::string& command) {
+    return ReasonIn(session_.Call(CommandFrom("queue: 'q' " + command)));
+  }
+
+  QueueHost host_;
+  TestSession session_{host_, 1};
+  uint64_t queue_ = 0;
+};
+
+TEST_F(CountedMessagesTest, DelayedMessagesAndRetriesCountForTheBytesAcrossAFailover) {
+  DeclareLimited({{"x-max-length-bytes", "integer: 10"}, {"x-varve-backoff-ms", "integer: 500"}});
+  ASSERT_EQ(Publish(500), Reason::OK);
+  ASSERT_EQ(Publish(), Reason::OK);
+  Settle(Get(), pb::QueueSettle::REQUEUE);
+  host_.Restart();
+  session_.Reattach();
+  EXPECT_EQ(Publish(), Reason::QUEUE_FULL);
+  host_.Tick(500);
+  Get();
+  EXPECT_EQ(Publish(), Reason::OK) << "an unacknowledged message does not count";
+  EXPECT_EQ(Publish(), Reason::QUEUE_FULL);
+}
+
+TEST_F(CountedMessagesTest, ADeadLetterCountsOnceItsTargetHasRefusedIt) {
+  DeclareLimited({{"x-max-length", "integer: 1"}});
+  ASSERT_EQ(Publish(), Reason::OK);
+  const uint64_t id = Get();
+  Settle(id, pb::QueueSettle::REJECT);
+  ASSERT_EQ(Publish(), Reason::OK);
+  Settle(Get(), pb::QueueSettle::ACKNOWLEDGE);
+  session_.Call(CreditOf(0, 9));
+  pb::QueueCommand refusal = SettleOf(queue_, id, pb::QueueSettle::REQUEUE);
+  refusal.mutable_settle()->set_refusal("the target is full");
+  session_.Call(refusal);
+  EXPECT_EQ(Publish(), Reason::QUEUE_FULL);
+  host_.Tick(1'000);
+  EXPECT_EQ(Publish(), Reason::QUEUE_FULL);
+  Settle(id, pb::QueueSettle::ACKNOWLEDGE);
+  EXPECT_EQ(Publish(), Reason::OK);
+}
+
+TEST_F(CountedMessagesTest, TheLettersOfAFullQueueDoNotKeepThemselvesFromComingBack) {
+  DeclareLimited(
+      {{"x-max-length", "integer: 1"}, {"x-dead-letter-strategy", "text: 'at-least-once'"}});
+  ASSERT_EQ(Publish(), Reason::OK);
+  Settle(Get(), pb::QueueSettle::REJECT);
+  session_.Call(CreditOf(0, 1));
+  const auto publish_letter = [this](const pb::QueueMessage& letter) {
+    pb::QueueCommand command = CommandFrom("queue: 'q'");
+    *command.mutable_publish() = MakePublish(letter, PublishOrigin::kBroker).value();
+    return ReasonIn(session_.Call(command));
+  };
+  EXPECT_EQ(publish_letter(MessageFrom("body: 'from elsewhere'")), Reason::QUEUE_FULL);
+  EXPECT_EQ(publish_letter(session_.dead_letters.at(0).message()), Reason::OK);
+}
+
+TEST_F(CountedMessagesTest, AQueueWithAnyMessageIsNotEmpty) {
+  DeclareLimited({});
+  ASSERT_EQ(Publish(), Reason::OK);
+  const uint64_t id = Get();
+  EXPECT_EQ(Try("remove { if_empty: true }"), Reason::QUEUE_NOT_EMPTY);
+  Settle(id, pb::QueueSettle::REJECT);
+  EXPECT_EQ(Try("remove { if_empty: true }"), Reason::QUEUE_NOT_EMPTY);
+  session_.Call(CreditOf(0, 1));
+  Settle(id, pb::QueueSettle::ACKNOWLEDGE);
+  EXPECT_EQ(Try("remove { if_empty: true }"), Reason::OK);
+}
+
+TEST_F(CountedMessagesTest, TheWaitForExpiryBeginsWhenNoMessageIsDelayedOrHeld) {
+  Declare({{"x-expires", "integer: 500"}});
+  ASSERT_EQ(Publish(1'000), Reason::OK);
+  host_.Tick(1'000);
+  host_.Tick(400);
+  const uint64_t id = Get();
+  host_.Tick(2'000);
+  Settle(id, pb::QueueSettle::REQUEUE);
+  host_.Tick(400);
+  EXPECT_EQ(Try("describe {}"), Reason::OK);
+  host_.Tick(100);
+  EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
+}
+
+}  // namespace
+}  // namespace varve::server::queues::counted_messages_test
