@@ -173,6 +173,9 @@ class PartitionLog {
   [[nodiscard]] virtual Index consistent_from() const = 0;
   // Entries up to here were compacted.
   [[nodiscard]] virtual Index compacted_through() const = 0;
+  // Compaction has removed no expired tombstone behind this entry. The value is not stored, so it
+  // equals consistent_from() after a start, an install or a repair.
+  [[nodiscard]] virtual Index TombstonesRemovedThrough() const = 0;
   // Another number whenever files that hold entries up to `through` were replaced: what is read
   // under two of them is no copy of this log.
   [[nodiscard]] virtual uint64_t Edition(Index through) const = 0;

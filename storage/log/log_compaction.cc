@@ -203,7 +203,8 @@ void LogCompaction::FinishGroup() {
 void LogCompaction::Adopt(std::unique_ptr<StagedLog> staged) {
   const bool last = ++group_ == groups_.size();
   if (staged == nullptr && !last) return NextGroup();
-  const Progress progress{scan_.through(), last ? std::optional(scan_.through()) : std::nullopt};
+  const Progress progress{scan_.through(), last ? std::optional(scan_.through()) : std::nullopt,
+                          rewriter_->counts().last_tombstone};
   host_.adopt(std::move(staged), progress, [self = shared_from_this(), last](absl::Status status) {
     if (!self->done_) return;
     if (!status.ok()) return self->End(status);

@@ -49,6 +49,7 @@ class LogCompaction : public std::enable_shared_from_this<LogCompaction> {
   struct Progress {
     Index consistent_from;
     std::optional<Index> compacted_through;  // with the last file
+    Index last_tombstone = {};               // the last entry that lost an expired one
   };
   struct Host {
     std::function<std::unique_ptr<StagedLog>()> stage;

@@ -77,6 +77,7 @@ class SegmentLog final : public PartitionLog, public PlaceholderLookup {
   [[nodiscard]] Index compacted_through() const override {
     return files_->scalars.compacted_through;
   }
+  [[nodiscard]] Index TombstonesRemovedThrough() const override;
   [[nodiscard]] uint64_t Edition(Index through) const override;
 
   [[nodiscard]] std::unique_ptr<StagedLog> Stage() override;
@@ -131,6 +132,9 @@ class SegmentLog final : public PartitionLog, public PlaceholderLookup {
   Executor& shard_;
   Index trim_floor_{std::numeric_limits<uint64_t>::max()};
   std::shared_ptr<LogCompaction> compaction_;  // under way
+  // Valid while the files' count of copies equals the second value.
+  Index tombstones_removed_through_;
+  std::optional<uint64_t> tombstones_copies_;
   std::shared_ptr<SegmentLog*> self_;
 };
 

@@ -67,6 +67,12 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
   compaction_->Begin();
 }
 
+Index SegmentLog::TombstonesRemovedThrough() const {
+  std::lock_guard lock(files_->mutex);
+  return tombstones_copies_ == files_->copies ? tombstones_removed_through_
+                                              : files_->scalars.consistent_from;
+}
+
 // File numbers grow, and are never used again.
 uint64_t SegmentLog::Edition(Index through) const {
   std::lock_guard lock(files_->mutex);
@@ -98,6 +104,9 @@ void SegmentLog::AdoptCompacted(std::unique_ptr<StagedLog> staged,
         while (!cache.empty() && cache.front().header.last_index <= last) cache.pop_front();
       }
       ReplicaScalars& scalars = files_->scalars;
+      if (std::exchange(tombstones_copies_, copies) != copies)
+        tombstones_removed_through_ = scalars.consistent_from;
+      tombstones_removed_through_ = std::max(tombstones_removed_through_, progress.last_tombstone);
       scalars.consistent_from = std::max(scalars.consistent_from, progress.consistent_from);
       if (progress.compacted_through) scalars.compacted_through = *progress.compacted_through;
     }

@@ -69,7 +69,10 @@ absl::StatusOr<bool> SegmentRewriter::Thin(const Entry& entry, std::string* batc
   const bool tombstones_go = horizon && *horizon <= rules_.now;
   auto thin = ThinRecordBatch(*view, rules_.delete_horizon, [&](const RecordView& record) {
     if (!record.key) return true;
-    if (!record.value && tombstones_go) return false;
+    if (!record.value && tombstones_go) {
+      counts_.last_tombstone = entry.header.first_index;
+      return false;
+    }
     const std::optional<Offset> newest = rules_.newest->Find(*record.key);
     return !newest || *newest <= record.offset;
   });

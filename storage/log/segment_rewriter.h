@@ -53,6 +53,7 @@ struct RewriteRules {
 struct RewriteCounts {
   uint64_t records_removed = 0;
   uint64_t records_kept = 0;
+  Index last_tombstone = {};  // the last entry that lost an expired one
 };
 
 // Writes neighbouring segments anew as one. An entry without records gives its indices and offsets
