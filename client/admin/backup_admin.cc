@@ -102,6 +102,10 @@ Result<BackupReport> BackupAdmin::DescribeBackup(uint32_t limit) {
         BackupReport out{{reply.store_url(), reply.generation(), reply.failure(), {}},
                          {reply.damaged_times_ms().begin(), reply.damaged_times_ms().end()},
                          {}};
+        out.unchecked_times_ms.assign(reply.unchecked_times_ms().begin(),
+                                      reply.unchecked_times_ms().end());
+        out.unchecked_cause = reply.unchecked_cause();
+        out.lost_records.assign(reply.lost_records().begin(), reply.lost_records().end());
         for (const wire::RestorePoint& point : reply.points())
           out.backup.points.push_back(client::backup_wire::ReadPoint(point));
         for (const wire::BackupBranch& branch : reply.other_branches())

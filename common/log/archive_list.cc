@@ -8,6 +8,8 @@ namespace varve {
 namespace {
 
 constexpr uint8_t kMaxArchiveLevel = 12;
+// In the byte of the level. Only feature level 9 has placeholders, so only it has this bit.
+constexpr uint8_t kHasLossesBit = 0x80;
 // No sum of a list's rows can overflow.
 constexpr uint64_t kMaxArchiveRowBytes = uint64_t{1} << 53;
 
@@ -70,7 +72,7 @@ void PutArchiveRows(const std::vector<ArchiveRow>& rows, ByteWriter* out) {
   for (const ArchiveRow& row : rows) {
     PutArchiveSpan(row.span, out);
     PutArchiveId(row.id, out);
-    out->Put(row.level);
+    out->Put(static_cast<uint8_t>(row.level | (row.has_losses ? kHasLossesBit : 0)));
     out->Put(row.bytes);
     out->Put(row.object_bytes);
   }
@@ -83,8 +85,10 @@ absl::StatusOr<std::vector<ArchiveRow>> GetArchiveRows(ByteReader* in) {
   std::vector<ArchiveRow> rows;
   rows.reserve(count);
   for (uint32_t i = 0; i < count; ++i) {
-    const ArchiveRow row{GetArchiveSpan(in), GetArchiveId(in), in->Get<uint8_t>(),
-                         in->Get<uint64_t>(), in->Get<uint32_t>()};
+    ArchiveRow row{GetArchiveSpan(in), GetArchiveId(in), in->Get<uint8_t>(), in->Get<uint64_t>(),
+                   in->Get<uint32_t>()};
+    row.has_losses = (row.level & kHasLossesBit) != 0;
+    row.level = static_cast<uint8_t>(row.level & ~kHasLossesBit);
     if (!in->ok() || !IsArchiveRow(row, rows.empty() ? Offset{} : rows.back().span.next_offset))
       return MakeError(Reason::DATA_LOSS, "row ", i, " of the archived segments is not valid");
     rows.push_back(row);

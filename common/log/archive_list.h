@@ -48,6 +48,7 @@ struct ArchiveRow {
   uint8_t level = 0;
   uint64_t bytes = 0;         // of the entries
   uint32_t object_bytes = 0;  // of the index or page
+  bool has_losses = false;    // of a segment: it has placeholders, which its index lists
   bool operator==(const ArchiveRow&) const = default;
 };
 

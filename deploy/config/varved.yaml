@@ -189,6 +189,7 @@ object_store:
 # With an object store, the cluster backs itself up; without one, these are refused. See docs/operations/backup.md.
 # backup.interval: 1m
 # backup.retention: 7d
+# backup.verify_period: 7d
 # archive.collection_interval: 15m
 
 # Only for a new cluster that starts from a backup. Remove these again afterwards.

@@ -18,7 +18,7 @@ groups:
       - alert: VarveCondition  # doctor: any
         expr: >-
           sum by (code) (last_over_time(varve_conditions{level="warning",
-          code!~"under_replicated|clock_off|deletion_paused|backup_late|archive_behind|damaged|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|damaged|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -100,6 +100,20 @@ groups:
         annotations:
           summary: "the controller {{ $labels.instance }} has made no complete restore point for 15 minutes"
           runbook: "docs/operations/alerts.md#varvebackuplate"
+      - alert: VarveBackupDamaged  # doctor: backup_damaged
+        expr: varve_backup_damaged_objects > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the controller {{ $labels.instance }} has found damaged objects in the backup"
+          runbook: "docs/operations/alerts.md#varvebackupdamaged"
+      - alert: VarveBackupUnverified  # doctor: backup_unverified
+        expr: varve_backup_verification_age_seconds and on (instance) varve_conditions{code="backup_unverified"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the controller {{ $labels.instance }} has not verified the backup within its period"
+          runbook: "docs/operations/alerts.md#varvebackupunverified"
       - alert: VarveArchiveBehind  # doctor: archive_behind
         expr: varve_archive_lag_seconds > 300
         labels: {severity: warning}

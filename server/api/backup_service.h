@@ -42,6 +42,9 @@ struct ListRestorePointsReply {
   std::string failure;
   std::vector<WallTime> damaged = {};
   std::vector<BackupBranchInfo> other_branches = {};
+  std::vector<WallTime> unchecked = {};
+  std::string unchecked_cause = {};
+  std::vector<std::string> lost_records = {};
 };
 struct VerifyRestorePointRequest {
   WallTime time;

@@ -68,6 +68,9 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
     add(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
   if (!sight.backup_failing.empty()) add(ConditionCode::kBackupFailing, sight.backup_failing);
   if (!sight.backup_late.empty()) add(ConditionCode::kBackupLate, sight.backup_late);
+  if (!sight.backup_damaged.empty()) add(ConditionCode::kBackupDamaged, sight.backup_damaged);
+  if (!sight.backup_unverified.empty())
+    add(ConditionCode::kBackupUnverified, sight.backup_unverified);
   if (!sight.archive_failing.empty()) add(ConditionCode::kArchiveFailing, sight.archive_failing);
   for (const raft::PeerState& peer : sight.peers) {
     if (const auto relay = sight.relays.find(peer.node); peer.live && relay != sight.relays.end())

@@ -34,6 +34,8 @@ struct BrokerSight {
   std::string certificate_not_reloaded;
   std::string backup_failing;
   std::string backup_late;
+  std::string backup_damaged;
+  std::string backup_unverified;
   std::string archive_failing;
   std::map<NodeId, NodeId> relays;  // of the peers that are reached through one
 };

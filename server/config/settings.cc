@@ -492,6 +492,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 3650 * 24 * 3600 * kS,
      .description = "How far back the cluster can be restored. The newest complete restore point "
                     "is kept in any case. Give every broker the same value."},
+    {.key = "backup.verify_period",
+     .type = SettingType::kDuration,
+     .initial = "7d",
+     .min = 0,
+     .max = 365 * 24 * 3600 * kS,
+     .description = "The controller reads and checks every object of the backup at least once in "
+                    "this time. With 0s, it does not. Give every broker the same value."},
     {.key = "restore.url",
      .type = SettingType::kText,
      .description = "Object store from which a new cluster is restored; --restore=URL is short for "

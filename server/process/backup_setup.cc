@@ -113,7 +113,8 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& confi
     const BackgroundThreads background;
     return OpenObjectStore(ObjectStoreSettingsOf(config));
   }
-  for (const char* key : {"backup.interval", "backup.retention", "archive.collection_interval"})
+  for (const char* key : {"backup.interval", "backup.retention", "backup.verify_period",
+                          "archive.collection_interval"})
     if (!config.IsDefault(key))
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");
   return std::unique_ptr<ObjectStore>();
@@ -129,6 +130,7 @@ BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const Me
   return {.store = store,
           .interval = config.Number("backup.interval"),
           .retention = config.Number("backup.retention"),
+          .verify_period = config.Number("backup.verify_period"),
           .pack_bytes = object_bytes,
           .part_bytes = object_bytes,
           .cache_bytes = memory.object_store / 2,

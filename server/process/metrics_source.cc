@@ -166,6 +166,12 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
         static_cast<double>(broker.partitions().clock_watch().BestWall() - backup->safe_until) /
         1000;
     part.backup_failing = !backup->failure.empty();
+    if (backup->verified_since)
+      part.backup_verification_age_seconds =
+          static_cast<double>(std::max<int64_t>(
+              broker.partitions().clock_watch().BestWall() - *backup->verified_since, 0)) /
+          1000;
+    part.backup_damaged_objects = backup->damaged_objects;
   }
   part.archive = &broker.archive_metrics();
   AskThreads(broker, &part);

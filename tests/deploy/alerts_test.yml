@@ -228,6 +228,48 @@ tests:
       - eval_time: 17m
         alertname: VarveBackupLate
         exp_alerts: []
+  - name: VarveBackupDamaged fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_damaged_objects{job="varve", instance="b1:9644"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBackupDamaged
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the controller b1:9644 has found damaged objects in the backup'
+              runbook: docs/operations/alerts.md#varvebackupdamaged
+  - name: VarveBackupDamaged is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_damaged_objects{job="varve", instance="b1:9644"}', values: '0x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBackupDamaged
+        exp_alerts: []
+  - name: VarveBackupUnverified fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_verification_age_seconds{job="varve", instance="b1:9644"}', values: '700000x40'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="backup_unverified", level="warning"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBackupUnverified
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the controller b1:9644 has not verified the backup within its period'
+              runbook: docs/operations/alerts.md#varvebackupunverified
+  - name: VarveBackupUnverified is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_verification_age_seconds{job="varve", instance="b1:9644"}', values: '700000x40'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="backup_unverified", level="warning"}', values: '0x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBackupUnverified
+        exp_alerts: []
   - name: VarveArchiveBehind fires
     interval: 15s
     input_series:

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/base/check.h"
+#include "server/object_storage/backup/audit/object_verifier.h"
 #include "server/object_storage/backup/manifest.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -26,6 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
         entries.ok())
       VARVE_CHECK(entries->back().header.last_index == Index(extent.last_index()));
   }
+  if (VerifyPack(bytes).ok() && size > 0) VARVE_CHECK(!VerifyPack(bytes.substr(0, size - 1)).ok());
   if (const auto point = ParsePointKey(bytes)) VARVE_CHECK(PointKey(*point) == bytes);
   if (RoundOfPack(bytes)) VARVE_CHECK(GenerationOfKey(bytes).has_value());
   if (const auto time = ParsePointTime(bytes)) VARVE_CHECK(*time >= WallTime{});

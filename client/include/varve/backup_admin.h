@@ -16,7 +16,7 @@ inline namespace v0 {
 
 struct RestorePoint {
   int64_t time_ms = 0;   // also its name
-  bool complete = true;  // false: some partitions are as in an earlier point, or an object is lost
+  bool complete = true;  // false: it lacks records or an object, or has not been checked
   // A listing leaves the following out.
   uint64_t partitions = 0;
   uint64_t bytes = 0;
@@ -40,6 +40,11 @@ struct BackupReport {
   BackupDescription backup;
   std::vector<int64_t> damaged_times_ms;  // the points that need a missing or damaged object
   std::vector<BackupBranch> other_branches;
+  // The points whose check did not end within the request's timeout. They are not `complete`.
+  std::vector<int64_t> unchecked_times_ms = {};
+  std::string unchecked_cause = {};  // empty if the check only needs more time
+  // "orders/3: offsets 8 to 9 are lost (points from T1 to T2)"; at most 100.
+  std::vector<std::string> lost_records = {};
 };
 
 struct TopicToRestore {

@@ -44,6 +44,9 @@ void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
   out->set_generation(in.generation);
   out->set_failure(in.failure);
   for (const WallTime time : in.damaged) out->add_damaged_times_ms(time.value());
+  for (const WallTime time : in.unchecked) out->add_unchecked_times_ms(time.value());
+  out->set_unchecked_cause(in.unchecked_cause);
+  for (const std::string& loss : in.lost_records) out->add_lost_records(loss);
   for (const BackupBranchInfo& branch : in.other_branches) {
     v1::BackupBranch& added = *out->add_other_branches();
     added.set_id(branch.id);

@@ -59,6 +59,7 @@ void ArchiveAuditor::EndAudit(const absl::StatusOr<std::vector<SegmentFault>>& f
   timer_.Cancel();
   for (const std::string& key : audited_suspects_)
     if (faults.ok() && !audit_->damaged().contains(key)) suspects_.erase(key);
+  if (faults.ok()) losses_ = audit_->losses();
   pages_ = std::exchange(audit_, nullptr)->TakePages();
   if (faults.ok()) {
     faults_ = *faults;
@@ -80,7 +81,7 @@ void ArchiveAuditor::AnswerOverdue() {
 }
 
 ArchiveFindings ArchiveAuditor::TakeFindings() {
-  ArchiveFindings findings{faults_, {}};
+  ArchiveFindings findings{faults_, {}, losses_, overdue_};
   for (auto& [group, fault] : std::exchange(earlier_, {}))
     findings.earlier.push_back(std::move(fault));
   return findings;

@@ -20,6 +20,8 @@ struct ArchiveFindings {
   std::vector<SegmentFault> faults;
   // What the checks before evictions have found since the last audit. Older points may need these.
   std::vector<SegmentFault> earlier;
+  SegmentLosses losses = {};
+  bool overdue = false;  // these are the findings of an earlier audit, if there was one
 };
 
 // Confined to the archive's executor.
@@ -69,6 +71,7 @@ class ArchiveAuditor {
   bool overdue_ = false;
   ArchiveCheck::Pages pages_;
   std::vector<SegmentFault> faults_;  // of the latest audit that ended
+  SegmentLosses losses_;              // the same
   ShardTimer timer_;
 };
 

@@ -37,7 +37,10 @@ void ArchiveCheck::ReadBack(SegmentVerifier& verifier, std::optional<std::set<st
 
 void ArchiveCheck::Run(Reply<std::vector<SegmentFault>> reply) {
   reply_ = std::move(reply);
-  for (size_t i = ranges_.size(); i-- > 0;) Push(ranges_[i].list->rows, i, std::nullopt);
+  for (size_t i = ranges_.size(); i-- > 0;) {
+    NoteLosses(i, GapsOf(*ranges_[i].list));
+    Push(ranges_[i].list->rows, i, std::nullopt);
+  }
   Walk();
 }
 
@@ -54,31 +57,50 @@ void ArchiveCheck::Walk() {
     unvisited_.pop_back();
     const Upload upload{PlaceOf(node).group, node.row.id};
     node_of_[upload] = nodes_.size() - 1;
-    if (node.row.level == 0) continue;
+    if (node.row.level == 0 && !node.row.has_losses) continue;
     auto page = known_.extract(upload);
     if (page.empty())
       return parts_.store.Get(
           RowKey(PlaceOf(node), node.row), {0, node.row.object_bytes}, parts_.home,
-          lifetime_.Guard([this](const absl::StatusOr<ObjectPart>& object) { OnPage(object); }));
-    Push(pages_[upload] = std::move(page.mapped()), node.range, nodes_.size() - 1);
+          lifetime_.Guard([this](const absl::StatusOr<ObjectPart>& object) { OnObject(object); }));
+    AddPage(std::move(page.mapped()));
   }
   Verify();
 }
 
-void ArchiveCheck::OnPage(const absl::StatusOr<ObjectPart>& object) {
+void ArchiveCheck::OnObject(const absl::StatusOr<ObjectPart>& object) {
   Node& node = nodes_.back();
   const std::string key = RowKey(PlaceOf(node), node.row);
   const absl::StatusOr<SharedBytes> bytes = WholeRangeOf(key, {0, node.row.object_bytes}, object);
-  absl::StatusOr<std::vector<ArchiveRow>> rows =
-      bytes.ok() ? DecodeArchivePage(node.row, bytes->view()) : bytes.status();
-  if (!rows.ok() && !IsUnreadable(rows.status())) return Finish(rows.status());
-  if (rows.ok()) {
-    Push(pages_[{PlaceOf(node).group, node.row.id}] = *std::move(rows), node.range,
-         nodes_.size() - 1);
-  } else {
-    node.unusable = key;
-  }
+  const absl::Status status = bytes.ok() ? OpenLastNode(bytes->view()) : bytes.status();
+  if (!status.ok() && !IsUnreadable(status)) return Finish(status);
+  if (!status.ok()) node.unusable = key;
   Walk();
+}
+
+absl::Status ArchiveCheck::OpenLastNode(std::string_view bytes) {
+  const Node& node = nodes_.back();
+  if (node.row.level == 0) {
+    VARVE_ASSIGN_OR_RETURN(const SegmentIndex index, DecodeSegmentIndex(node.row, bytes));
+    NoteLosses(node.range, index.lost);
+  } else {
+    VARVE_ASSIGN_OR_RETURN(std::vector<ArchiveRow> rows, DecodeArchivePage(node.row, bytes));
+    AddPage(std::move(rows));
+  }
+  return absl::OkStatus();
+}
+
+void ArchiveCheck::AddPage(std::vector<ArchiveRow> rows) {
+  const Node& node = nodes_.back();
+  NoteLosses(node.range, GapsAmong(rows, {node.row.span.base_offset, node.row.span.next_offset}));
+  Push(pages_[{PlaceOf(node).group, node.row.id}] = std::move(rows), node.range, nodes_.size() - 1);
+}
+
+void ArchiveCheck::NoteLosses(size_t range, const std::vector<OffsetRange>& lost) {
+  const ArchivedRange& wanted = ranges_[range];
+  for (const OffsetRange& offsets : lost)
+    if (offsets.to > wanted.from)
+      losses_[wanted.group].push_back({std::max(offsets.from, wanted.from), offsets.to});
 }
 
 // Reading takes long, so the listing comes last.

@@ -21,9 +21,12 @@ namespace varve::server {
 // The cause of a fault ends with this text if a listing cannot show the fault.
 inline constexpr std::string_view kUnreadableObject = "cannot be read";
 
+// The offsets of each log that its segments lack, because they were lost before the upload.
+using SegmentLosses = std::map<GroupId, std::vector<OffsetRange>>;
+
 // Compares listings with the sizes in the rows, so it finds objects that are missing, cut off or in
-// an archive storage class. It reads pages, and what ReadBack asks for. Confined to the archive's
-// executor.
+// an archive storage class. It reads pages, the indexes that list lost batches, and what ReadBack
+// asks for. Confined to the archive's executor.
 class ArchiveCheck {
  public:
   using Upload = std::pair<GroupId, ArchiveId>;
@@ -42,6 +45,7 @@ class ArchiveCheck {
   void Run(Reply<std::vector<SegmentFault>> reply);
   // The pages that the ranges name.
   Pages TakePages() { return std::move(pages_); }
+  [[nodiscard]] const SegmentLosses& losses() const { return losses_; }
   // The keys that were read back, and are damaged.
   [[nodiscard]] const std::set<std::string>& damaged() const { return read_back_.damaged; }
 
@@ -60,7 +64,10 @@ class ArchiveCheck {
 
   void Push(const std::vector<ArchiveRow>& rows, size_t range, std::optional<size_t> page);
   void Walk();
-  void OnPage(const absl::StatusOr<ObjectPart>& object);
+  void OnObject(const absl::StatusOr<ObjectPart>& object);
+  absl::Status OpenLastNode(std::string_view bytes);
+  void AddPage(std::vector<ArchiveRow> rows);
+  void NoteLosses(size_t range, const std::vector<OffsetRange>& lost);
   void Verify();
   void List();
   void Scan(std::string root, std::vector<std::string> prefixes);
@@ -81,6 +88,7 @@ class ArchiveCheck {
   SegmentVerifier::Outcome read_back_;
   Pages known_;
   Pages pages_;
+  SegmentLosses losses_;
   Reply<std::vector<SegmentFault>> reply_;
   std::vector<Node> unvisited_;  // the next one last
   std::vector<Node> nodes_;      // by log and offset, and a page before its rows

@@ -214,6 +214,20 @@ const OffsetRange* FindRange(const std::vector<OffsetRange>& ranges, Offset offs
   return at != ranges.end() && at->from <= offset ? &*at : nullptr;
 }
 
+std::vector<OffsetRange> GapsAmong(const std::vector<ArchiveRow>& rows, OffsetRange span) {
+  std::vector<OffsetRange> gaps;
+  for (const ArchiveRow& row : rows) {
+    if (span.from < row.span.base_offset) gaps.push_back({span.from, row.span.base_offset});
+    span.from = std::max(span.from, row.span.next_offset);
+  }
+  if (span.from < span.to) gaps.push_back(span);
+  return gaps;
+}
+
+std::vector<OffsetRange> GapsOf(const ArchiveList& list) {
+  return GapsAmong(list.rows, {list.start, list.local_start});
+}
+
 std::string EncodeSegmentIndex(const ArchiveId& id, const SegmentIndex& index, ArchiveRow* row) {
   std::string body;
   ByteWriter out(&body);
@@ -227,9 +241,11 @@ std::string EncodeSegmentIndex(const ArchiveId& id, const SegmentIndex& index, A
   }
   PutRanges(index.aborted, &out);
   PutRanges(index.unknown, &out);
+  if (!index.lost.empty()) PutRanges(index.lost, &out);
   std::string bytes = SealObject(kSegmentIndexMagic, body);
   *row = SummaryRow(index.blocks, 0);
   row->id = id;
+  row->has_losses = !index.lost.empty();
   row->object_bytes = static_cast<uint32_t>(bytes.size());
   return bytes;
 }
@@ -238,8 +254,9 @@ absl::StatusOr<SegmentIndex> DecodeSegmentIndex(const ArchiveRow& row, std::stri
   VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kSegmentIndexMagic, bytes));
   SegmentIndex index;
   if (GetArchiveId(&in) != row.id || !GetBlocks(&in, &index.blocks) ||
-      !GetRanges(&in, &index.aborted) || !GetRanges(&in, &index.unknown) || !in.ok() ||
-      in.remaining() != 0 || !IsSummaryOf(row, index.blocks))
+      !GetRanges(&in, &index.aborted) || !GetRanges(&in, &index.unknown) ||
+      (row.has_losses && !GetRanges(&in, &index.lost)) || !in.ok() || in.remaining() != 0 ||
+      !IsSummaryOf(row, index.blocks))
     return NotTheNamedObject();
   return index;
 }

@@ -64,8 +64,9 @@ struct OffsetRange {
 // Every list ascends. The blocks have no gaps, neither in their offsets nor within a part.
 struct SegmentIndex {
   std::vector<ArchiveBlock> blocks;
-  std::vector<OffsetRange> aborted;  // batches of aborted transactions
-  std::vector<OffsetRange> unknown;  // the transactional batches here have no known outcome
+  std::vector<OffsetRange> aborted;    // batches of aborted transactions
+  std::vector<OffsetRange> unknown;    // the transactional batches here have no known outcome
+  std::vector<OffsetRange> lost = {};  // placeholders for lost batches
 
   // The block that holds `offset`; the number of blocks if the offset is beyond them.
   [[nodiscard]] size_t BlockOf(Offset offset) const;
@@ -73,6 +74,11 @@ struct SegmentIndex {
 
 // The range that holds `offset`, or null.
 const OffsetRange* FindRange(const std::vector<OffsetRange>& ranges, Offset offset);
+
+// The offsets of `span` that none of the rows has. The segments that held them were damaged.
+std::vector<OffsetRange> GapsAmong(const std::vector<ArchiveRow>& rows, OffsetRange span);
+// The same among the list's own rows, for the offsets that are not on the disks.
+std::vector<OffsetRange> GapsOf(const ArchiveList& list);
 
 // The encoders fill in the row that names the object.
 std::string EncodeSegmentIndex(const ArchiveId& id, const SegmentIndex& index, ArchiveRow* row);

@@ -2,6 +2,7 @@
 
 #include "common/base/error.h"
 #include "common/log/transaction_state.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 
@@ -27,6 +28,10 @@ absl::Status SegmentBuilder::Add(const Entry& entry) {
   }
   open_ += entry.frame.view();
   if (batch.is_transactional() && !batch.is_control()) NoteOutcome(header, batch);
+  if (storage::IsPlaceholder(entry)) {
+    if (index_.lost.empty() || index_.lost.back().to != next_) index_.lost.push_back({next_, {}});
+    index_.lost.back().to = header.next_offset();
+  }
   next_ = header.next_offset();
   return absl::OkStatus();
 }

@@ -23,6 +23,20 @@ void AddFinding(const SegmentFault& fault, bool earlier, stored::BackupAnswer* a
   finding.set_earlier(earlier);
 }
 
+void AddRemoteLoss(GroupId group, OffsetRange offsets, stored::BackupAnswer* answer) {
+  stored::RemoteLoss& loss = *answer->add_remote_losses();
+  loss.set_group_id(group.value());
+  loss.mutable_offsets()->set_first(offsets.from.value());
+  loss.mutable_offsets()->set_next(offsets.to.value());
+}
+
+void AddAuditAnswer(const stored::BackupAnswer& answer, SegmentFindings* all) {
+  all->faults.insert(all->faults.end(), answer.findings().begin(), answer.findings().end());
+  all->losses.insert(all->losses.end(), answer.remote_losses().begin(),
+                     answer.remote_losses().end());
+  all->overdue = all->overdue || answer.audit_overdue();
+}
+
 }  // namespace
 
 ArchivedRange WholeArchiveOf(const Partition& partition) {
@@ -39,6 +53,9 @@ void AuditArchives(const BackupParts& parts, const stored::BackupCall& call,
         stored::BackupAnswer answer;
         for (const SegmentFault& fault : findings->faults) AddFinding(fault, false, &answer);
         for (const SegmentFault& fault : findings->earlier) AddFinding(fault, true, &answer);
+        for (const auto& [group, lost] : findings->losses)
+          for (const OffsetRange& offsets : lost) AddRemoteLoss(group, offsets, &answer);
+        answer.set_audit_overdue(findings->overdue);
         reply(std::move(answer));
       });
 }
@@ -82,8 +99,7 @@ void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId
     call(node, audit, kAuditTimeout,
          [answers, node, round](const absl::StatusOr<stored::BackupAnswer>& answer) {
            if (answer.ok()) {
-             answers->findings.insert(answers->findings.end(), answer->findings().begin(),
-                                      answer->findings().end());
+             AddAuditAnswer(*answer, &answers->findings);
            } else if (round != RoundId{}) {
              answers->status.Update(AddContext(answer.status(), StrCat("node ", node)));
            }

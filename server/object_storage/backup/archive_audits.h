@@ -13,7 +13,12 @@ namespace varve::server {
 
 class Partition;
 
-using SegmentFindings = std::vector<stored::SegmentFinding>;
+// What the audits of several brokers have found.
+struct SegmentFindings {
+  std::vector<stored::SegmentFinding> faults;
+  std::vector<stored::RemoteLoss> losses;
+  bool overdue = false;  // an audit has not ended, so there may be more
+};
 
 // The whole list of a partition that has one.
 ArchivedRange WholeArchiveOf(const Partition& partition);

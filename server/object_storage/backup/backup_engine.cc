@@ -5,9 +5,11 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_key.h"
 #include "server/object_storage/archive/segment_verifier.h"
+#include "server/object_storage/backup/audit/point_reports.h"
 
 namespace varve::server {
 namespace {
@@ -17,19 +19,8 @@ using BackupReply = Reply<stored::BackupAnswer>;
 constexpr Nanos kLeadershipReview = 500 * kMillisecond;
 constexpr Nanos kControllerRetry = 100 * kMillisecond;
 constexpr size_t kMostListedPoints = 100'000;
-constexpr int kMostListedStale = 100;
-
-stored::BackupAnswer SummaryOf(const Manifest& point) {
-  stored::BackupAnswer answer;
-  answer.add_times_ms(point.time_ms());
-  answer.add_complete(point.stale().empty());
-  for (const stored::ManifestTopic& topic : point.topics())
-    answer.set_partitions(answer.partitions() + topic.group_ids().size());
-  answer.set_bytes(ManifestBytes(point));
-  for (int i = 0; i < std::min(point.stale_size(), kMostListedStale); ++i)
-    *answer.add_stale() = point.stale(i);
-  return answer;
-}
+// A listing leaves this time for its answer, or a fifth of its own.
+constexpr Nanos kListingReserve = 2 * kSecond;
 
 absl::StatusOr<stored::BackupAnswer> ReadBackupAnswer(const absl::StatusOr<ForwardReply>& reply) {
   VARVE_RETURN_IF_ERROR(reply.status());
@@ -53,33 +44,6 @@ WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest,
   return time;
 }
 
-stored::BackupAnswer ListingOf(const StoreInventory& inventory, size_t most) {
-  stored::BackupAnswer answer;
-  const std::vector<PointName>& points = inventory.points();
-  for (size_t i = 0; i < std::min(most, points.size()); ++i) {
-    const PointName& point = points[points.size() - 1 - i];
-    const bool damaged = point.complete && inventory.damaged().contains(point.round);
-    answer.add_times_ms(point.time.value());
-    answer.add_complete(point.complete && !damaged);
-    if (damaged) answer.add_damaged_ms(point.time.value());
-  }
-  for (const Branch& branch : inventory.other_branches()) {
-    stored::OtherBranch& added = *answer.add_other_branches();
-    added.set_id(branch.id);
-    for (auto at = branch.points.rbegin(); at != branch.points.rend(); ++at)
-      if (std::cmp_less(added.times_ms_size(), most) &&
-          !std::ranges::binary_search(points, at->round, {}, &PointName::round))
-        added.add_times_ms(at->time.value());
-  }
-  return answer;
-}
-
-// Whether a read would fail again until the operator acts, though the store answers.
-bool BarsRestore(const absl::Status& read) {
-  const StoreFault fault = StoreFaultOf(read);
-  return IsUnreadable(read) || fault == StoreFault::kAccess || fault == StoreFault::kRefused;
-}
-
 // The store's errors are UNAVAILABLE, which brokers and clients would repeat until their deadline.
 BackupReply WithoutVainRetries(BackupReply reply) {
   return [reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
@@ -99,13 +63,6 @@ absl::StatusOr<PointName> ChoosePoint(const StoreInventory& inventory, WallTime 
 }
 
 }  // namespace
-
-struct BackupEngine::Verification {
-  Verification(Manifest manifest, Executor& home)
-      : point(std::move(manifest)), jobs(home, PartitionNames(point)) {}
-  Manifest point;
-  PartitionJobs jobs;
-};
 
 BackupEngine::BackupEngine(BackupParts parts, BackupStatus& status)
     : parts_(std::move(parts)),
@@ -153,6 +110,7 @@ void BackupEngine::AskController(stored::BackupCall call, MonoTime deadline, Bac
   const Nanos left = deadline - parts_.clock.Now();
   if (left <= 0)
     return reply(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
+  if (call.kind() == stored::BackupCall::KIND_LIST) call.set_limit_ns(left);
   auto take = [this, call, deadline,
                reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
     const Reason why = ReasonOf(answer.status());
@@ -222,13 +180,12 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
     case stored::BackupCall::KIND_DROP_BRANCH:
       return leader_->CreatePoint(
           {call.kind() == stored::BackupCall::KIND_ADOPT_STORE, call.branch()},
-          [reply = std::move(reply)](const absl::StatusOr<const Manifest*>& point) mutable {
+          [this, reply = std::move(reply)](const absl::StatusOr<const Manifest*>& point) mutable {
             if (!point.ok()) return reply(point.status());
-            reply(SummaryOf(**point));
+            reply(SummaryOfNewPoint(**point, leader_->inventory()));
           });
     case stored::BackupCall::KIND_LIST:
-      return List(call.most_points() == 0 ? kMostListedPoints : call.most_points(),
-                  std::move(reply));
+      return List(call, std::move(reply));
     case stored::BackupCall::KIND_VERIFY:
     case stored::BackupCall::KIND_RESTORE_TOPIC:
       if (call.kind() == stored::BackupCall::KIND_VERIFY)
@@ -246,14 +203,31 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
 }
 
 // Clients ask for a single point to learn whether the cluster answers, which needs no survey.
-void BackupEngine::List(size_t most, BackupReply reply) {
-  leader_->AwaitInventory(most > 1, [this, most = std::min(most, kMostListedPoints),
-                                     reply = std::move(reply)](const absl::Status& status) mutable {
-    if (!status.ok()) return reply(status);
-    stored::BackupAnswer answer = ListingOf(leader_->inventory(), most);
-    answer.set_failure(leader_->failure());
-    reply(std::move(answer));
-  });
+void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
+  const size_t most = call.most_points() == 0
+                          ? kMostListedPoints
+                          : std::min<size_t>(call.most_points(), kMostListedPoints);
+  const Nanos limit = std::clamp<Nanos>(call.limit_ns(), 0, 24 * 3600 * kSecond);
+  const MonoTime until =
+      parts_.clock.Now() +
+      (limit == 0 ? kListingReserve : limit - std::min(limit / 5, kListingReserve));
+  leader_->AwaitInventory(
+      [this, most, until, reply = std::move(reply)](const absl::Status& status) mutable {
+        if (!status.ok()) return reply(status);
+        const std::vector<PointName>& points = leader_->inventory().points();
+        const RoundId newest = most == 1 || points.empty() ? RoundId{} : points.back().round;
+        auto answer = [this, most, newest,
+                       done = std::move(reply)](const absl::StatusOr<bool>& current) mutable {
+          if (!current.ok()) return done(current.status());
+          stored::BackupAnswer listing = ListingOf(leader_->inventory(), {most, *current, newest});
+          listing.set_failure(leader_->failure());
+          if (!listing.unchecked_ms().empty())
+            listing.set_unchecked_cause(ToValidUtf8(leader_->check_failure()));
+          done(std::move(listing));
+        };
+        if (most == 1) return answer(true);
+        leader_->CheckPoints(std::max<Nanos>(until - parts_.clock.Now(), 0), std::move(answer));
+      });
 }
 
 void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply) {
@@ -270,28 +244,29 @@ void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> rep
           [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
     });
   };
-  leader_->AwaitInventory(/*fresh=*/false, std::move(read));
+  leader_->AwaitInventory(std::move(read));
 }
 
 void BackupEngine::Verify(Manifest point, BackupReply reply) {
   if (verification_ != nullptr)
     return reply(MakeError(Reason::OVERLOADED, "another restore point is being verified"));
-  verification_ = std::make_shared<Verification>(std::move(point), parts_.home);
-  const DirectoryId generation = NameOf(verification_->point).generation;
-  for (const stored::LogImage& image : verification_->point.logs())
-    verification_->jobs.AddRead(*parts_.options.store, generation, image, nullptr);
-  verification_->jobs.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
-    const std::shared_ptr<Verification> done = std::exchange(verification_, nullptr);
-    std::map<GroupId, absl::Status> errors = done->jobs.damaged();
-    if (BarsRestore(status) && ReasonOf(status) != Reason::DATA_LOSS)
-      errors.insert_or_assign(GroupId{}, status);
-    if (!status.ok() && errors.empty()) return reply(status);
-    NoteVerification(
-        NameOf(done->point), std::move(errors),
-        [status, summary = SummaryOf(done->point), answer = std::move(reply)]() mutable {
-          status.ok() ? answer(std::move(summary)) : answer(status);
-        });
-  });
+  verification_ =
+      std::make_unique<PointVerifier>(*parts_.options.store, parts_.home, std::move(point));
+  auto take = [this, reply = std::move(reply)](
+                  const absl::StatusOr<std::vector<std::string>>& losses) mutable {
+    const std::unique_ptr<PointVerifier> done = std::move(verification_);
+    std::map<GroupId, absl::Status> errors = done->damaged();
+    if (BarsRestore(losses.status()) &&
+        (errors.empty() || ReasonOf(losses.status()) != Reason::DATA_LOSS))
+      errors.insert_or_assign(GroupId{}, losses.status());
+    if (!losses.ok() && errors.empty()) return reply(losses.status());
+    using Outcome = absl::StatusOr<stored::BackupAnswer>;
+    const Outcome outcome =
+        losses.ok() ? Outcome(SummaryOf(done->point(), *losses)) : Outcome(losses.status());
+    NoteVerification(NameOf(done->point()), std::move(errors),
+                     [outcome, answer = std::move(reply)]() mutable { answer(outcome); });
+  };
+  verification_->Run(lifetime_.GuardOn(parts_.home, std::move(take)));
 }
 
 // Every object is missing from a directory that is not mounted, and none of them is damaged.
@@ -299,7 +274,9 @@ void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, ab
                                     Task done) {
   auto note = [this, point, errors = std::move(errors),
                done = std::move(done)](const absl::StatusOr<ObjectPart>& identity) mutable {
-    if (!identity.ok() || leader_ == nullptr) return done();
+    const bool refused =
+        BarsRestore(identity.status()) && !errors.empty() && !IsUnreadable(errors.begin()->second);
+    if ((!identity.ok() && !refused) || leader_ == nullptr) return done();
     leader_->NoteVerification(point, errors, std::move(done));
   };
   parts_.options.store->Get(IdentityKey(point.generation, parts_.catalogue.store_token()), {0, 1},

@@ -5,9 +5,9 @@
 #include <map>
 #include <memory>
 
+#include "server/object_storage/backup/audit/point_verifier.h"
 #include "server/object_storage/backup/backup_leader.h"
 #include "server/object_storage/backup/cut_taker.h"
-#include "server/object_storage/backup/partition_jobs.h"
 #include "server/object_storage/backup/topic_restore.h"
 #include "server/object_storage/backup/uploader.h"
 
@@ -27,7 +27,6 @@ class BackupEngine {
   void AskController(stored::BackupCall call, MonoTime deadline, Reply<stored::BackupAnswer> reply);
 
  private:
-  struct Verification;
   // Begins or ends the leadership, as the metadata log has it.
   void Review();
   void Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
@@ -35,7 +34,7 @@ class BackupEngine {
   void Upload(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void Audit(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void ServeAsController(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  void List(size_t most, Reply<stored::BackupAnswer> reply);
+  void List(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   // Reads the manifest that the call names.
   void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
   void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
@@ -50,7 +49,7 @@ class BackupEngine {
   std::unique_ptr<Uploader> uploader_;
   Reply<stored::BackupAnswer> upload_reply_;
   std::unique_ptr<BackupLeader> leader_;
-  std::shared_ptr<Verification> verification_;
+  std::unique_ptr<PointVerifier> verification_;
   std::unique_ptr<TopicRestore> topic_restore_;
   ShardTimer timer_;
   Lifetime lifetime_;

@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/cluster/cluster_view.h"
 #include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
@@ -26,9 +25,8 @@ constexpr Nanos kLoadRetry = 50 * kMillisecond;
 // Without points there is no other traffic, and tiered topics wait for the store's identity.
 constexpr Nanos kStoreRetry = 2 * kSecond;
 constexpr Nanos kLongestPause = 60 * kSecond;
-constexpr Nanos kReadersPatience = 2 * kSecond;
+constexpr Nanos kVerificationPatience = 20 * kSecond;
 constexpr int kManifestsPerAttempt = 8;
-constexpr int kManifestsPerListing = 128;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
@@ -64,6 +62,7 @@ void BackupLeader::Resign(const absl::Status& why) {
   for (auto* waiting : {&served_, &asking_})
     for (Waiter& waiter : std::exchange(*waiting, {})) waiter.done(why);
   AnswerReaders(why);
+  for (auto& [number, done] : std::exchange(readers_, {})) done(why);
 }
 
 // --- Requests
@@ -78,54 +77,59 @@ bool BackupLeader::KnowsPoints() const {
   return inventory_.surveyed() && (chain_ || !memory_.MayUse(inventory_.identities()));
 }
 
-void BackupLeader::AwaitInventory(bool fresh, ObjectStore::Done done) {
-  if (KnowsPoints() && !fresh) return done(absl::OkStatus());
-  if (readers_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
-  if (!KnowsPoints()) {
-    readers_.emplace(++last_reader_, std::move(done));
-    return busy_ ? void() : Attempt();
-  }
-  const std::function<void()> answer = AddReader(std::move(done));
-  inventory_.Survey(kManifestsPerListing, [this, answer](const absl::Status& status) {
-    status.ok() && memory_.MayUse(inventory_.identities()) ? AuditAllArchives(answer) : answer();
-  });
+void BackupLeader::AwaitInventory(ObjectStore::Done done) {
+  if (KnowsPoints()) return done(absl::OkStatus());
+  if (awaiting_inventory_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
+  awaiting_inventory_.push_back(std::move(done));
+  if (!busy_) Attempt();
 }
 
-std::function<void()> BackupLeader::AddReader(ObjectStore::Done done) {
+// The check goes on after the answer, so a later request finds more points checked.
+void BackupLeader::CheckPoints(Nanos patience, Reply<bool> reply) {
+  if (readers_.size() >= kMostWaitingRequests) return reply(TooManyWaiting());
+  const auto current = std::make_shared<bool>(false);
+  const std::function<void()> answer =
+      AddReader(patience, [current, reply = std::move(reply)](const absl::Status& status) mutable {
+        status.ok() ? reply(*current) : reply(status);
+      });
+  checker_.Check({[current] { *current = true; }, answer});
+}
+
+std::function<void()> BackupLeader::AddReader(Nanos patience, ObjectStore::Done done) {
   readers_.emplace(++last_reader_, std::move(done));
   const auto answer = [this, reader = last_reader_] {
     if (auto node = readers_.extract(reader); !node.empty()) node.mapped()(absl::OkStatus());
   };
-  parts_.home.RunAt(parts_.clock.Now() + kReadersPatience, lifetime_.Guard(answer));
+  parts_.home.RunAt(parts_.clock.Now() + patience, lifetime_.Guard(answer));
   return answer;
 }
 
 void BackupLeader::AnswerReaders(const absl::Status& status) {
-  for (auto& [number, done] : std::exchange(readers_, {})) done(status);
+  for (ObjectStore::Done& done : std::exchange(awaiting_inventory_, {})) done(status);
 }
 
-// Later points would build on the damaged objects, and an eviction would rely on them.
+// Later points would build on the damaged objects, and an eviction would rely on them. A refusal
+// is reported until a verification passes, since the store may refuse new objects too.
 void BackupLeader::NoteVerification(const PointName& point,
                                     const std::map<GroupId, absl::Status>& errors, Task done) {
   if (!memory_.loaded() || !InLineage(memory_.lineage(), point.round)) return done();
-  if (errors.empty()) {
-    memory_.NoteVerified(point.time);
-    refused_read_.clear();
-  }
+  if (errors.empty()) memory_.SetRefusedRead("");
   for (const auto& [group, error] : errors) {
-    if (!IsUnreadable(error)) refused_read_ = std::string(MessageOf(error));
+    if (!IsUnreadable(error)) memory_.SetRefusedRead(MessageOf(error));
     const std::string key = KeyNamedIn(error, generation_);
-    const GroupId named = GroupOfArchiveKey(generation_, key).value_or(group);
-    const std::optional<ArchiveId> upload = IdOfArchiveKey({generation_, named}, key);
-    memory_.NoteDamage(key.empty() ? PointKey(point) : key,
-                       upload ? std::min(upload->created, point.time) : point.time, point.time,
-                       /*unreadable=*/true);
-    if (chain_ && !upload) chain_->Distrust(group);
+    *memory_.NoteDamage(key.empty() ? PointKey(point) : key).mutable_point() =
+        StoredRound(point.round);
+    if (chain_ && !GroupOfArchiveKey(generation_, key)) chain_->Distrust(group);
   }
   if (!errors.empty()) next_point_at_ = parts_.clock.Now();
-  AuditArchives([this, answer = AddReader(
-                           [done = std::move(done)](const absl::Status&) mutable { done(); })] {
-    answer();
+  inventory_.Judge();
+  ShowHealth();
+  const std::function<void()> answer = AddReader(
+      kVerificationPatience, [done = std::move(done)](const absl::Status&) mutable { done(); });
+  memory_.Save([this, answer, round = point.round, passed = errors.empty()](const absl::Status&) {
+    if (memory_.damage().empty()) return answer();
+    if (passed) return checker_.Recheck(round, answer);
+    checker_.Check({answer, answer});
     if (!busy_) EndAttempt(kLongestPause);
   });
 }
@@ -169,8 +173,8 @@ void BackupLeader::OnSurvey() {
     });
   for (Waiter& waiter : served_)
     if (!waiter.request.dropped_branch.empty()) return DropBranch(waiter);
-  memory_.ForgetDamage(std::bind_front(&StoreInventory::HasOutlived, &inventory_));
   if (cleaner_.IsDue(/*urgent=*/failures_ > 0)) cleaner_.CollectPoints(PlanCollection());
+  schedule_.Start();
   memory_.Adopt(inventory_.identities(), [this](const absl::Status& status) {
     if (!status.ok()) return Fail(status);
     for (Waiter& waiter : served_) waiter.request.adopts_store = false;
@@ -209,11 +213,21 @@ void BackupLeader::DropBranch(Waiter& waiter) {
   OnSurvey();
 }
 
+// The newest complete point must stay, so nothing expires until it is known which one that is.
 Collector::Plan BackupLeader::PlanCollection() const {
+  std::set<RoundId> unsound = inventory_.damaged();
+  bool knows_newest = true;
+  for (const PointName& point : inventory_.points()) {
+    const PointHealth health = inventory_.HealthOf(point);
+    if (health == PointHealth::kPartial && point.complete) unsound.insert(point.round);
+    if (health == PointHealth::kComplete) knows_newest = true;
+    if (health == PointHealth::kUnchecked && inventory_.unchecked().contains(point.round))
+      knows_newest = false;
+  }
   const Nanos retention = parts_.host.clock_watch().Extend(parts_.options.retention);
-  return {.horizon = parts_.clock.Wall() - retention / kMillisecond,
+  return {.horizon = knows_newest ? parts_.clock.Wall() - retention / kMillisecond : WallTime{},
           .points = inventory_.points(),
-          .damaged = inventory_.damaged(),
+          .damaged = std::move(unsound),
           .own = memory_.lineage(),
           .others = inventory_.other_branches(),
           .in_use = chain_ ? chain_->PacksInUse(generation_) : PackSizes(),
@@ -240,42 +254,7 @@ void BackupLeader::OnStore() {
   ShowHealth();
   if (!served_.empty() || in_point_ || IsPointDue()) return BeginRound();
   failures_ = 0;
-  AuditArchives([this] { EndAttempt(kLongestPause); });
-}
-
-void BackupLeader::AuditArchives(Task done) {
-  const NodeId self = parts_.directory.identity().node;
-  std::set<NodeId> nodes = {self};
-  for (const BrokerInfo& broker : parts_.view.brokers())
-    if (parts_.view.IsLive(broker.node)) nodes.insert(broker.node);
-  const WallTime newest =
-      inventory_.points().empty() ? WallTime{} : inventory_.points().back().time;
-  const auto show = [this] {
-    inventory_.Judge();
-    ShowHealth();
-  };
-  show();
-  auto take = [this, newest, show,
-               done = std::move(done)](const absl::StatusOr<SegmentFindings>& findings) mutable {
-    NoteFindings(findings.value_or(SegmentFindings()), newest, &memory_);
-    show();
-    memory_.Save([done = std::move(done)](const absl::Status& /*status*/) mutable { done(); });
-  };
-  AskForAudits(call_, nodes, {}, memory_.UnreadableKeys(), lifetime_.Guard(std::move(take)));
-}
-
-// The two run side by side, because the first audit of dropped segments may take long.
-void BackupLeader::AuditAllArchives(Task done) {
-  const auto end = [left = std::make_shared<int>(2),
-                    last = std::make_shared<Task>(std::move(done))] {
-    if (--*left == 0) std::move (*last)();
-  };
-  AuditArchives(end);
-  dropped_segments_.Run(head(), inventory_.points(), [this, end] {
-    inventory_.Judge();
-    ShowHealth();
-    memory_.Save([end](const absl::Status& /*status*/) { end(); });
-  });
+  checker_.AskLeaders([this] { EndAttempt(kLongestPause); });
 }
 
 // --- Points
@@ -351,7 +330,7 @@ void BackupLeader::Fail(const absl::Status& why) {
   store_full_ = StoreFaultOf(why) == StoreFault::kFull;
   ShowHealth();
   const Nanos delay = kFirstFailureRetry << std::min(failures_++, kMostFailureDoublings);
-  const bool awaited = !served_.empty() || (!readers_.empty() && !KnowsPoints());
+  const bool awaited = !served_.empty() || (!awaiting_inventory_.empty() && !KnowsPoints());
   if (awaited && !std::exchange(failed_once_, true)) return Retry(kFirstFailureRetry);
   const absl::Status told = FinalStoreError(why, "the backup fails");
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(told);
@@ -366,6 +345,7 @@ void BackupLeader::Fail(const absl::Status& why) {
 void BackupLeader::EndAttempt(Nanos longest_pause) {
   busy_ = in_point_ = failed_once_ = false;
   retries_ = repeats_ = 0;
+  if (failures_ == 0 && chain_) checker_.CheckIfDue();
   if (!asking_.empty()) return Attempt();
   if (parts_.options.interval == 0) return Retry(longest_pause);
   Retry(std::clamp<Nanos>(next_point_at_ - parts_.clock.Now(), 0, longest_pause));
@@ -396,8 +376,8 @@ std::string BackupLeader::FindFailure() const {
   if (inventory_.surveyed() && !memory_.MayUse(inventory_.identities()))
     return std::string(MessageOf(ForeignStore(*parts_.options.store)));
   if (!point_failure_.empty()) return point_failure_;
-  if (!refused_read_.empty())
-    return StrCat("the store has refused to read a restore point: ", refused_read_,
+  if (!memory_.refused_read().empty())
+    return StrCat("the store has refused to read a restore point: ", memory_.refused_read(),
                   "; remove the cause, and run 'varve backup verify'");
   const std::vector<PointName>& points = inventory_.points();
   if (!inventory_.newest_damage().empty())
@@ -419,6 +399,14 @@ void BackupLeader::ShowHealth() {
   const std::optional<WallTime> sound = inventory_.newest_sound();
   health_.has_point = sound.has_value();
   health_.safe_until = sound.value_or(health_.safe_until);
+  health_.verified_since = schedule_.verified_since();
+  health_.verification_failure = schedule_.failure();
+  health_.damaged_objects = 0;
+  for (const stored::StoreDamage& damage : memory_.damage()) {
+    if (!damage.scheduled() || !inventory_.FindObject(damage.key())) continue;
+    ++health_.damaged_objects;
+    health_.damaged_key = damage.key();
+  }
   health_.archive_failure = cleaner_.archive_failure();
   const std::string before = std::exchange(health_.failure, FindFailure());
   status_.Set(health_);

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/audit/dropped_segments.h"
+#include "server/object_storage/backup/audit/verification_schedule.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/point_publisher.h"
 #include "server/object_storage/backup/store_cleaner.h"
@@ -35,9 +35,12 @@ class BackupLeader {
   // Answers with the manifest of a point that was cut after this call, once that is stored.
   using PointDone = absl::AnyInvocable<void(absl::StatusOr<const Manifest*>)>;
   void CreatePoint(Request request, PointDone done);
-  // Calls `done` when the store's points are known. With `fresh`, it first looks at the store, and
-  // waits a moment for that.
-  void AwaitInventory(bool fresh, ObjectStore::Done done);
+  // Calls `done` when the store's points are known.
+  void AwaitInventory(ObjectStore::Done done);
+  // Checks the points against the store as it is now, for at most `patience`. The answer is false
+  // if not even the first pass has ended, so that the inventory may be outdated.
+  void CheckPoints(Nanos patience, Reply<bool> reply);
+  [[nodiscard]] const std::string& check_failure() const { return checker_.failure(); }
   [[nodiscard]] const StoreInventory& inventory() const { return inventory_; }
   // The manifest that the next one is derived from; empty if there is none.
   [[nodiscard]] const Manifest& head() const {
@@ -65,16 +68,14 @@ class BackupLeader {
   [[nodiscard]] Collector::Plan PlanCollection() const;
   [[nodiscard]] bool IsPointDue() const;
   void OnStore();
-  void AuditArchives(Task done);
-  void AuditAllArchives(Task done);
   void BeginRound();
   void OnRound(const absl::StatusOr<RoundResult>& result);
   void OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome);
   void Retry(Nanos delay);
   void Fail(const absl::Status& why);
   void EndAttempt(Nanos longest_pause);
-  // Returns the function that calls `done`. That also happens after a short time, and at Resign.
-  std::function<void()> AddReader(ObjectStore::Done done);
+  // Returns the function that calls `done`. That also happens after `patience`, and at Resign.
+  std::function<void()> AddReader(Nanos patience, ObjectStore::Done done);
   void AnswerReaders(const absl::Status& status);
   [[nodiscard]] std::optional<ArchiveCollector::Options> ArchiveOptions() const;
   [[nodiscard]] std::string FindFailure() const;
@@ -90,7 +91,8 @@ class BackupLeader {
   StoreCalls calls_;
   StoreMemory memory_;
   StoreInventory inventory_;
-  DroppedSegmentAudit dropped_segments_{parts_, call_, memory_};
+  PointChecker checker_{parts_, call_, memory_, inventory_, [this] { ShowHealth(); }};
+  VerificationSchedule schedule_{parts_, memory_, inventory_, checker_, [this] { ShowHealth(); }};
   StoreCleaner cleaner_;
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;
@@ -109,9 +111,9 @@ class BackupLeader {
   MonoTime next_point_at_;
   std::string store_failure_;   // of the latest attempt, before its round
   std::string point_failure_;   // of the latest point
-  std::string refused_read_;    // until a verification passes, since new objects may be refused too
   std::vector<Waiter> asking_;  // they wait for the next attempt
   std::vector<Waiter> served_;  // they asked before the current one
+  std::vector<ObjectStore::Done> awaiting_inventory_;
   std::map<uint64_t, ObjectStore::Done> readers_;
   uint64_t last_reader_ = 0;
   ShardTimer timer_;

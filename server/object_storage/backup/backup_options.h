@@ -21,6 +21,7 @@ struct BackupOptions {
   ObjectStore* store = nullptr;
   Nanos interval = 60 * kSecond;  // 0: only on request
   Nanos retention = 7 * 24 * 3600 * kSecond;
+  Nanos verify_period = 7 * 24 * 3600 * kSecond;  // 0: only on request
   size_t pack_bytes = size_t{8} << 20;
   // Of tiered topics: the parts of segments, the cache of remote reads, and the collector's passes.
   size_t part_bytes = size_t{8} << 20;

@@ -17,6 +17,11 @@ struct BackupHealth {
   bool has_point = false;
   std::string failure;          // of the latest attempt; empty if it made a complete point
   std::string archive_failure;  // of the collector of archived segments
+  // Of the scheduled verification. It has read every object that is older than `verified_since`.
+  std::optional<WallTime> verified_since = {};  // none if it is turned off
+  std::string verification_failure = {};        // why it makes no progress
+  size_t damaged_objects = 0;
+  std::string damaged_key = {};  // of one of them
 };
 
 // Thread-safe.

@@ -48,7 +48,23 @@ RestorePointInfo OnlyPointIn(const stored::BackupAnswer& answer) {
   point.losses.assign(answer.losses().begin(), answer.losses().end());
   for (const stored::StalePartition& stale : answer.stale())
     point.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
+  point.stale_partitions.insert(point.stale_partitions.end(), answer.lost_records().begin(),
+                                answer.lost_records().end());
   return point;
+}
+
+void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
+                          BrokerSight& sight) {
+  if (health.damaged_objects > 0)
+    sight.backup_damaged =
+        StrCat(health.damaged_objects, " object(s) cannot be read, such as ", health.damaged_key);
+  const Nanos allowed = std::max(parts.options.verify_period, kLeastLate);
+  if (!health.verified_since ||
+      parts.clock.Wall() - *health.verified_since <= allowed / kMillisecond)
+    return;
+  sight.backup_unverified =
+      StrCat("some objects have not been read since ", FormatPointTime(*health.verified_since),
+             health.verification_failure.empty() ? "" : ": ", health.verification_failure);
 }
 
 }  // namespace
@@ -108,6 +124,7 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
   if (!health) return;
   sight.backup_failing = health->failure;
   sight.archive_failing = health->archive_failure;
+  DescribeVerification(*health, parts_, sight);
   const Nanos allowed = std::max(kLateIntervals * parts_.options.interval, kLeastLate);
   if (parts_.options.interval == 0 ||
       parts_.clock.Wall() - health->safe_until <= allowed / kMillisecond)
@@ -163,6 +180,9 @@ void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRe
         ListRestorePointsReply out{PointsIn(answer), parts_.options.store->url(),
                                    parts_.catalogue.generation().ToString(), answer.failure()};
         for (const int64_t time : answer.damaged_ms()) out.damaged.emplace_back(time);
+        for (const int64_t time : answer.unchecked_ms()) out.unchecked.emplace_back(time);
+        out.unchecked_cause = answer.unchecked_cause();
+        out.lost_records.assign(answer.lost_records().begin(), answer.lost_records().end());
         for (const stored::OtherBranch& branch : answer.other_branches()) {
           out.other_branches.push_back({branch.id(), {}});
           for (const int64_t time : branch.times_ms())

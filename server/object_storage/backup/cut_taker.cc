@@ -5,8 +5,10 @@
 #include <mutex>
 #include <utility>
 
+#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/archive_audits.h"
 #include "server/partition/archive_edits.h"
 #include "server/partition/archiver.h"
@@ -52,7 +54,16 @@ void LeaveOutArchived(const Partition& partition, const ArchiveList& list, store
   }
 }
 
-void NoteReplica(const Partition& partition, MonoTime held_since, SharedCuts* cuts) {
+uint32_t ArchiveChecksumOf(const ArchiveList& list) {
+  std::string bytes;
+  ByteWriter out(&bytes);
+  out.Put(list.start.value());
+  PutArchiveRows(list.rows, &out);
+  return Crc32c(bytes);
+}
+
+void NoteReplica(const Partition& partition, MonoTime held_since, uint32_t feature_level,
+                 SharedCuts* cuts) {
   stored::NotedCuts* out = cuts->answer.mutable_cuts();
   if (!partition.suspicion().ok()) return;
   const raft::Core& core = partition.core();
@@ -65,6 +76,7 @@ void NoteReplica(const Partition& partition, MonoTime held_since, SharedCuts* cu
   stored::LedCut& led = *out->add_led();
   led.set_term(core.term().value());
   led.set_log_bytes(partition.size_bytes());
+  led.set_consistent_from(partition.log().consistent_from().value());
   NoteVoters(core.log().configuration().voters, led.mutable_voters());
   NoteVoters(core.log().configuration().outgoing, led.mutable_outgoing());
   const LogStart start = partition.log().start();
@@ -77,6 +89,8 @@ void NoteReplica(const Partition& partition, MonoTime held_since, SharedCuts* cu
   cut.set_last_term(core.log().TermAt(core.commit_index()).value_or(Term{}).value());
   if (partition.archived() == nullptr || !partition.state().current()) return;
   LeaveOutArchived(partition, *partition.archived(), &cut);
+  if (feature_level >= kFeatureLevel9)
+    cut.set_archive_crc(ArchiveChecksumOf(*partition.archived()));
   led.set_has_archive(true);
   cuts->archives.push_back(WholeArchiveOf(partition));
 }
@@ -122,9 +136,9 @@ void CutTaker::Release(RoundId round, Reply<stored::BackupAnswer> reply) {
     reply(std::move(cuts->answer));
   };
   parts_.host.ForEach(
-      [cuts, since = began_](const Partition& partition) {
+      [cuts, since = began_, level = parts_.catalogue.feature_level()](const Partition& partition) {
         const std::lock_guard lock(cuts->mutex);
-        NoteReplica(partition, since, cuts.get());
+        NoteReplica(partition, since, level, cuts.get());
       },
       lifetime_.GuardOn(parts_.home, std::move(finish)));
 }

@@ -18,6 +18,12 @@ inline uint32_t SaltOf(RoundId round) { return static_cast<uint32_t>(round.numbe
 // Whether one controller made both rounds.
 inline bool SameWriter(RoundId a, RoundId b) { return a.term == b.term && SaltOf(a) == SaltOf(b); }
 inline RoundId RoundOf(const stored::BackupRoundId& id) { return {id.term(), id.round()}; }
+inline stored::BackupRoundId StoredRound(RoundId round) {
+  stored::BackupRoundId id;
+  id.set_term(round.term);
+  id.set_round(round.number);
+  return id;
+}
 
 bool InLineage(const Lineage& lineage, RoundId round);
 // Adds the round, and the earlier ones of its controller.

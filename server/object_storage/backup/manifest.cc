@@ -63,6 +63,15 @@ absl::Status CheckManifest(const Manifest& manifest) {
   return absl::OkStatus();
 }
 
+// The fields that the entries behind the extent must continue.
+stored::LogExtent ExtentEndOf(const stored::LogExtent& extent) {
+  stored::LogExtent end;
+  end.set_last_index(extent.last_index());
+  if (extent.has_next_offset()) end.set_next_offset(extent.next_offset());
+  if (extent.has_end_time_ms()) end.set_end_time_ms(extent.end_time_ms());
+  return end;
+}
+
 void PlanMerge(const stored::LogImage& previous, stored::UploadTask* task) {
   if (previous.extents_size() < kMergedExtents) return;
   const auto first = previous.extents().end() - kMergedExtents;
@@ -74,6 +83,8 @@ void PlanMerge(const stored::LogImage& previous, stored::UploadTask* task) {
   if (bytes > kMostMergedBytes) return;
   task->set_merge_from(first->first_index());
   task->set_merges(first->merges() + 1);
+  if (first != previous.extents().begin())
+    *task->mutable_before_merge() = ExtentEndOf(*(first - 1));
 }
 
 }  // namespace
@@ -199,6 +210,12 @@ std::optional<stored::UploadTask> PlanUploadTask(const stored::LedCut& led,
   // Once compaction has removed most of what the image holds, the log is uploaded anew.
   if (previous == nullptr || ImageBytes(*previous) > 2 * led.log_bytes() + kToleratedImageGarbage)
     return task;
+  // The loss of a queue's messages ends when they are removed, which only a new image can show.
+  const auto has_losses = [](const stored::LogExtent& extent) { return !extent.lost().empty(); };
+  if (GroupId(led.cut().group_id()) < kFirstTopicGroup &&
+      led.consistent_from() > previous->consistent_from() &&
+      std::ranges::any_of(previous->extents(), has_losses))
+    return task;
   const stored::LogCut& had = previous->cut();
   if (had.last_index() == led.cut().last_index() && had.last_term() == led.cut().last_term() &&
       had.start_index() >= led.cut().start_index() &&
@@ -206,6 +223,11 @@ std::optional<stored::UploadTask> PlanUploadTask(const stored::LedCut& led,
     return std::nullopt;
   *task.mutable_previous() = *previous;
   task.mutable_previous()->clear_extents();
+  for (const stored::LogExtent& extent : previous->extents())
+    if (std::ranges::count(extent.segment_starts(), led.cut().start_index()) > 0)
+      task.set_has_cut_start(true);
+  if (!previous->extents().empty())
+    *task.mutable_last_extent() = ExtentEndOf(*previous->extents().rbegin());
   PlanMerge(*previous, &task);
   return task;
 }

@@ -5,25 +5,24 @@
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/archive/archive_check.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
+namespace {
 
-// One entry covers all findings, but a key that is remembered already keeps its own, and so does
-// one that a listing cannot show to be damaged.
-void NoteFindings(const SegmentFindings& findings, WallTime point, StoreMemory* memory) {
-  if (findings.empty()) return;
-  const std::vector<std::string> known = memory->UnreadableKeys();
-  const auto oldest = std::ranges::min_element(findings, {}, &stored::SegmentFinding::created_ms);
-  for (const stored::SegmentFinding& finding : findings) {
-    const WallTime created(finding.created_ms());
-    const bool remembered = std::ranges::find(known, finding.key()) != known.end();
-    const bool unreadable = finding.cause().ends_with(kUnreadableObject);
-    if (created <= point && (remembered || unreadable || &finding == &*oldest))
-      memory->NoteDamage(finding.key(), created, point, unreadable);
-  }
+PointLosses RemoteLossesOf(const Manifest& point, const SegmentFindings& findings) {
+  PointLosses losses;
+  if (findings.losses.empty()) return losses;
+  std::map<GroupId, std::string> names = PartitionNames(point);
+  const RoundId round = NameOf(point).round;
+  for (const stored::RemoteLoss& lost : findings.losses)
+    AddLoss({names[GroupId(lost.group_id())], Offset(lost.offsets().first()),
+             Offset(lost.offsets().next())},
+            {round, round}, &losses);
+  return losses;
 }
+
+}  // namespace
 
 void PointPublisher::Run(RoundResult result, bool may_repeat, Reply<Outcome> reply) {
   result_ = std::move(result);
@@ -36,13 +35,11 @@ void PointPublisher::Run(RoundResult result, bool may_repeat, Reply<Outcome> rep
 }
 
 void PointPublisher::OnAudited(const SegmentFindings& findings) {
-  if (!inventory_.points().empty()) {
-    NoteFindings(findings, inventory_.points().back().time, &memory_);
-    inventory_.Judge();
-  }
-  SegmentFindings named = findings;
-  std::erase_if(named, [](const stored::SegmentFinding& finding) { return finding.earlier(); });
-  for (const stored::SegmentFinding& finding : named) {
+  NoteFindings(findings, &memory_);
+  for (const stored::SegmentFinding& finding : findings.faults) inventory_.NoteFault(finding.key());
+  if (!findings.faults.empty()) inventory_.Judge();
+  for (const stored::SegmentFinding& finding : findings.faults) {
+    if (finding.earlier()) continue;
     if (finding.local() && may_repeat_) return Finish(Outcome::kRepeat);
     result_.lacking.emplace(GroupId(finding.group_id()),
                             finding.cause() + "; put it back, or trim the partition past it");
@@ -56,7 +53,7 @@ void PointPublisher::OnAudited(const SegmentFindings& findings) {
   if (SaltOf(round) != 0) *header.mutable_lineage() = memory_.lineage();
   chain_.Advance(std::move(header), result_,
                  result_.time - parts_.options.retention / kMillisecond);
-  NoteFindings(named, WallTime(chain_.head().time_ms()), &memory_);
+  if (!findings.overdue) remote_losses_ = RemoteLossesOf(chain_.head(), findings);
   PackSizes needed = PacksOf(chain_.head());
   needed[memory_.identity_key()] = 0;
   inventory_.FindUnusable(
@@ -101,7 +98,7 @@ void PointPublisher::Confirm(uint64_t bytes) {
     if (!unusable->empty())
       return Finish(MakeError(Reason::UNAVAILABLE, parts_.options.store->url(),
                               " has lost the new object ", PointKey(name)));
-    inventory_.NoteStored(name);
+    inventory_.NoteStored(name, remote_losses_);
     Finish(Outcome::kStored);
   };
   inventory_.FindUnusable({{memory_.identity_key(), 0}, {PointKey(name), bytes}},

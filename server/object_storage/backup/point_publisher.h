@@ -3,17 +3,15 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 
-#include "server/object_storage/backup/archive_audits.h"
+#include "server/object_storage/backup/audit/point_checker.h"
 #include "server/object_storage/backup/point_chain.h"
 #include "server/object_storage/backup/store_inventory.h"
 
 namespace varve::server {
-
-// Remembers the findings. The point of time `point`, and earlier ones, may name their segments.
-void NoteFindings(const SegmentFindings& findings, WallTime point, StoreMemory* memory);
 
 // One attempt, on the controller. Confined to the backup's executor. In this order, it
 //  1. has the leaders audit the archived segments that the round names,
@@ -50,6 +48,7 @@ class PointPublisher {
   PointChain& chain_;
   RoundResult result_;
   bool may_repeat_ = false;
+  std::optional<PointLosses> remote_losses_;  // none if an audit has not ended
   Reply<Outcome> reply_;
   Lifetime lifetime_;
 };

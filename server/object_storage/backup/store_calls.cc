@@ -114,6 +114,11 @@ void StoreCalls::ReadSlice(const DirectoryId& generation, const stored::PackSlic
                                            slice.bytes(), /*whole=*/false, std::move(reply)}));
 }
 
+void StoreCalls::ReadPrefix(std::string key, uint64_t bytes, Reply<SharedBytes> reply) {
+  ReadOn(std::make_unique<Reading>(
+      Reading{std::move(key), 0, bytes, /*whole=*/false, std::move(reply)}));
+}
+
 void StoreCalls::ReadOn(std::unique_ptr<Reading> reading) {
   const ObjectRange range{reading->position,
                           std::min<uint64_t>(reading->left, kMaxObjectReadBytes)};

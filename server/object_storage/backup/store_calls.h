@@ -28,6 +28,8 @@ class StoreCalls {
   void ReadManifest(const PointName& point, Reply<Manifest> reply);
   void ReadSlice(const DirectoryId& generation, const stored::PackSlice& slice,
                  Reply<SharedBytes> reply);
+  // The first `bytes` of the object.
+  void ReadPrefix(std::string key, uint64_t bytes, Reply<SharedBytes> reply);
   // Stops at the first error.
   void DeleteKeys(std::vector<std::string> keys, ObjectStore::Done done);
 

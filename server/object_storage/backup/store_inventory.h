@@ -10,15 +10,23 @@
 #include <vector>
 
 #include "server/object_storage/archive/object_scan.h"
+#include "server/object_storage/backup/audit/remote_needs.h"
 #include "server/object_storage/backup/store_memory.h"
 
 namespace varve::server {
+
+enum class PointHealth : uint8_t {
+  kComplete,
+  kPartial,    // it lacked records when it was made
+  kDamaged,    // it needs an object that is missing or damaged
+  kUnchecked,  // its manifest or one of its lists of remote segments has not been read
+};
 
 // Exists on the controller, confined to the backup's executor.
 //
 // A *survey* lists the generation's folder. It compares the listing with the objects that the
 // points need, which it learns from their manifests: from the new ones as they are made, and from a
-// few older ones each time. A point whose manifest it has not read yet counts as sound.
+// few older ones each time. PointChecker does the same for remote segments.
 class StoreInventory {
  public:
   // `memory` must be loaded before the first survey. `changed` is called after each survey.
@@ -40,26 +48,41 @@ class StoreInventory {
   // Names such an object of the newest point; empty if that is sound.
   [[nodiscard]] const std::string& newest_damage() const { return newest_damage_; }
   [[nodiscard]] std::optional<WallTime> newest_sound() const;
-  // Whether all the points that the damage concerns have expired.
+  [[nodiscard]] const std::set<RoundId>& unchecked() const { return unchecked_; }
+  // The records that the cluster had lost before it made the points.
+  [[nodiscard]] const PointLosses& losses() const { return losses_; }
+  // For the points after `published_after`, the check before their publication is enough.
+  [[nodiscard]] PointHealth HealthOf(const PointName& point, RoundId published_after = {}) const;
+  [[nodiscard]] size_t unread_manifests() const { return unread_manifests_; }
+  // Why the last survey could not read a manifest that may be sound.
+  [[nodiscard]] const absl::Status& manifest_failure() const { return manifest_failure_; }
+
+  [[nodiscard]] RemoteNeeds& remote() { return remote_; }
+  [[nodiscard]] std::vector<NeededObject> NeededObjects() const;
+  // None unless a point is known to need the object. A part yields its segment.
+  [[nodiscard]] std::optional<NeededObject> FindObject(const std::string& key) const;
+  // Whether no point needs the damaged object any more, and no later one will.
   [[nodiscard]] bool HasOutlived(const stored::StoreDamage& damage) const;
 
   // Answers with those of the objects that the store cannot serve now. One call at a time.
   void FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply);
 
   void NoteIdentity(const std::string& key) { identities_[key] = true; }
+  // A leader has found this object of a remote segment unusable. The next audit decides.
+  void NoteFault(const std::string& key);
   // Call the first before the manifest is sent, and the second when it is stored.
   void NotePublishing(const Manifest& point, uint64_t bytes);
-  void NoteStored(const PointName& point);
+  // `remote`: what the leaders' audit of the point's segments found; none if it has not ended.
+  void NoteStored(const PointName& point, std::optional<PointLosses> remote);
   void NoteExpired(const std::set<RoundId>& rounds);
-  // Call it when the memory's damage has changed.
+  // Call it when the memory's damage or the remote needs have changed.
   void Judge();
 
  private:
   // Each point is derived from the one before it, so consecutive points need an object.
   struct Need {
     uint64_t bytes = 0;
-    RoundId first;
-    RoundId last;
+    RoundSpan points;
     bool usable = true;
   };
 
@@ -68,7 +91,10 @@ class StoreInventory {
   void ReadManifests(std::vector<PointName> unread);
   void Note(const Manifest& point, uint64_t bytes);
   void Apply();
+  void Prune();
   void EndSurvey(const absl::Status& status);
+  void JudgeDamage();
+  void JudgeChecks();
 
   const BackupParts& parts_;
   const StoreMemory& memory_;
@@ -98,6 +124,14 @@ class StoreInventory {
   std::set<RoundId> unreadable_;  // manifests
   std::set<RoundId> damaged_;
   std::string newest_damage_;
+  RemoteNeeds remote_{generation_};
+  absl::Status manifest_failure_;
+  size_t unread_manifests_ = 0;
+  std::set<RoundId> unchecked_;
+  std::map<RoundId, PointLosses> published_;  // until they are checked like the other points
+  PointLosses pack_losses_;
+  PointLosses losses_;
+  std::set<RoundId> lacking_;  // the points with losses
 };
 
 }  // namespace varve::server

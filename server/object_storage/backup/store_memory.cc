@@ -5,6 +5,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/controller/controller.h"
 #include "server/object_storage/archive/archive_objects.h"
 
@@ -12,7 +13,8 @@ namespace varve::server {
 namespace {
 
 constexpr int kRememberedWriters = 32;
-constexpr int kMostRememberedDamage = 100;
+constexpr int kMostRememberedDamage = 500;
+constexpr size_t kMostErrorBytes = 2000;
 
 absl::Status ControllerStopped() {
   return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
@@ -132,37 +134,27 @@ void StoreMemory::NotePoint(RoundId round, bool forked) {
 
 std::vector<std::string> StoreMemory::UnreadableKeys() const {
   std::vector<std::string> keys;
-  for (const stored::StoreDamage& one : damage())
-    if (one.unreadable()) keys.push_back(one.key());
+  keys.reserve(static_cast<size_t>(damage().size()));
+  for (const stored::StoreDamage& one : damage()) keys.push_back(one.key());
   return keys;
 }
 
-void StoreMemory::NoteDamage(const std::string& key, WallTime from, WallTime named,
-                             bool unreadable) {
+stored::StoreDamage& StoreMemory::NoteDamage(const std::string& key) {
   auto& all = *value_.mutable_damage();
-  auto at = std::find_if(all.begin(), all.end(), [&](const auto& one) { return one.key() == key; });
-  if (at == all.end()) {
-    stored::StoreDamage added;
-    added.set_key(key);
-    added.set_from_ms(from.value());
-    added.set_named_ms(named.value());
-    *all.Add() = std::move(added);
-    at = all.end() - 1;
+  for (stored::StoreDamage& one : all)
+    if (one.key() == key) return one;
+  if (all.size() >= kMostRememberedDamage) {
+    all.erase(all.begin());
+    *value_.mutable_damage_forgotten_through() = StoredRound(last_round_);
   }
-  at->set_from_ms(std::min(at->from_ms(), from.value()));
-  at->set_named_ms(std::min(at->named_ms(), named.value()));
-  at->set_to_ms(std::max(at->to_ms(), named.value()));
-  at->set_unreadable(at->unreadable() || unreadable);
-  if (all.size() <= kMostRememberedDamage) return;
-  all[1].set_from_ms(std::min(all[0].from_ms(), all[1].from_ms()));
-  all[1].set_to_ms(std::max(all[0].to_ms(), all[1].to_ms()));
-  all.erase(all.begin());
+  stored::StoreDamage& added = *all.Add();
+  added.set_key(key);
+  *added.mutable_found_in() = StoredRound(last_round_);
+  return added;
 }
 
-void StoreMemory::NoteVerified(WallTime point) {
-  ForgetDamage([&](const stored::StoreDamage& one) {
-    return one.named_ms() <= point.value() && point.value() <= one.to_ms();
-  });
+void StoreMemory::SetRefusedRead(std::string_view error) {
+  value_.set_refused_read(ToValidUtf8(error, kMostErrorBytes));
 }
 
 void StoreMemory::ForgetDamage(const std::function<bool(const stored::StoreDamage&)>& is_past) {

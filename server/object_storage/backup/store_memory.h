@@ -16,7 +16,7 @@ namespace varve::server {
 using Identities = std::map<std::string, bool>;
 
 // The controller's copy of the ObjectStoreValue in the metadata log: which store is the cluster's
-// own, which restore points it made, and which objects it found damaged. Changes are durable after
+// own, which restore points it made, and what verifications have found. Changes are durable after
 // Save. Below feature level 9 they last only for the term. Confined to the backup's executor.
 class StoreMemory {
  public:
@@ -43,10 +43,22 @@ class StoreMemory {
 
   [[nodiscard]] const auto& damage() const { return value_.damage(); }
   [[nodiscard]] std::vector<std::string> UnreadableKeys() const;
-  // The point of time `named` needs the object, and so may the earlier ones back to `from`.
-  void NoteDamage(const std::string& key, WallTime from, WallTime named, bool unreadable);
-  void NoteVerified(WallTime point);
+  // For an object that could not be read. The result is valid until the damage changes again.
+  stored::StoreDamage& NoteDamage(const std::string& key);
   void ForgetDamage(const std::function<bool(const stored::StoreDamage&)>& is_past);
+  // The points up to this round may need damaged objects that the list had no room for.
+  [[nodiscard]] RoundId damage_forgotten_through() const {
+    return RoundOf(value_.damage_forgotten_through());
+  }
+
+  [[nodiscard]] const std::string& refused_read() const { return value_.refused_read(); }
+  void SetRefusedRead(std::string_view error);
+  [[nodiscard]] const stored::ScheduledVerification& verification() const {
+    return value_.verification();
+  }
+  [[nodiscard]] stored::ScheduledVerification& mutable_verification() {
+    return *value_.mutable_verification();
+  }
 
  private:
   [[nodiscard]] uint32_t Draw() const;

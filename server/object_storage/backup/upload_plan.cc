@@ -1,15 +1,27 @@
 #include "server/object_storage/backup/upload_plan.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/record/record_batch_thin.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
 
-// Entries up to consistent_from must all come from one version of one replica's files, or deleted
-// keys could come back. Later entries are the same on every replica.
+// Whether compacted entries may follow the extent. The image may hold values that the log has
+// removed, so the log must still have every tombstone behind the extent.
+bool MayFollowCompacted(const storage::PartitionLog& log, const stored::LogExtent& extent) {
+  return log.group() >= kFirstTopicGroup && extent.has_end_time_ms() &&
+         log.TombstonesRemovedThrough() <= Index(extent.last_index());
+}
+
+// Unless all tombstones are left, the entries up to consistent_from must come from one version of
+// one replica's files, or deleted keys could come back. Later entries are the same on every
+// replica.
 bool ContinuesImage(const storage::PartitionLog& log, const stored::UploadTask& task,
                     UploadSource source) {
   const stored::LogImage& image = task.previous();
@@ -22,7 +34,9 @@ bool ContinuesImage(const storage::PartitionLog& log, const stored::UploadTask& 
   // The image left out archived segments that the log has given up since.
   if (image.cut().start_offset() > task.cut().start_offset()) return false;
   // Compaction may have removed the segment start at which the log now begins.
-  if (start > Index(image.cut().start_index()) && start <= compacted) return false;
+  if (start > Index(image.cut().start_index()) && start <= compacted && !task.has_cut_start())
+    return false;
+  if (MayFollowCompacted(log, task.last_extent())) return true;
   if (end >= compacted) return log.consistent_from() <= end;
   return NodeId(image.source_node()) == source.node && image.source_process() == source.process &&
          log.consistent_from() == compacted && log.Edition(compacted) == image.source_edition();
@@ -44,12 +58,28 @@ void PlanContinuation(const storage::PartitionLog& log, const stored::UploadTask
     plan->image.clear_state_index();
   }
   plan->from = Index(previous.cut().last_index() + 1);
+  if (task.last_extent().has_next_offset()) plan->follows = task.last_extent();
   const Index merge(task.merge_from());
-  if (merge >= Index(cut.start_index()) && merge > log.consistent_from() &&
-      merge > Index(previous.consistent_from())) {
+  const bool uncompacted =
+      merge > log.consistent_from() && merge > Index(previous.consistent_from());
+  if (merge >= Index(cut.start_index()) &&
+      (uncompacted || MayFollowCompacted(log, task.before_merge()))) {
     plan->from = merge;
     plan->merges = task.merges();
+    plan->follows.reset();
+    if (task.before_merge().has_next_offset()) plan->follows = task.before_merge();
   }
+}
+
+void NoteCompactedSource(Index through, UploadSource source, UploadPlan* plan) {
+  plan->image.set_consistent_from(std::max(plan->image.consistent_from(), through.value()));
+  if (plan->image.state_index() < plan->image.consistent_from()) {
+    plan->image.clear_state();
+    plan->image.clear_state_index();
+  }
+  plan->image.set_source_node(source.node.value());
+  plan->image.set_source_process(source.process);
+  plan->image.set_source_edition(plan->edition);
 }
 
 absl::Status PlanState(const storage::PartitionLog& log, UploadPlan* plan) {
@@ -88,15 +118,34 @@ absl::StatusOr<UploadPlan> PlanUpload(const storage::PartitionLog& log,
     plan.replaces_all = true;
     plan.from = Index(cut.start_index());
     *plan.image.mutable_cut() = cut;
-    plan.image.set_consistent_from(beyond ? cut.last_index() : plan.consistent_from.value());
-    plan.image.set_source_node(source.node.value());
-    plan.image.set_source_process(source.process);
-    plan.image.set_source_edition(plan.edition);
   }
+  if (plan.replaces_all || plan.from <= plan.consistent_from)
+    NoteCompactedSource(std::min(plan.consistent_from, Index(cut.last_index())), source, &plan);
   if (log.start().index > Index(plan.image.cut().start_index()))
     return MakeError(Reason::OFFSET_NOT_AVAILABLE, "retention has removed the start of the cut");
   VARVE_RETURN_IF_ERROR(PlanState(log, &plan));
   return plan;
+}
+
+// Only the first index of a widened entry has records, so the rest of it is empty.
+bool JoinExtent(const stored::LogExtent& extent, Entry* entry) {
+  EntryHeader header = entry->header;
+  const Index index(extent.last_index() + 1);
+  const Offset offset(extent.next_offset());
+  if (header.first_index == index) return header.base_offset == offset;
+  if (header.first_index > index || offset < header.base_offset || offset > header.next_offset())
+    return false;
+  header.first_index = index;
+  header.base_offset = offset;
+  header.append_time = std::max(header.append_time, WallTime(extent.end_time_ms()));
+  header.flags = header.last_index > index ? kEntryFlagCompacted : 0;
+  if (header.zero_width() || storage::IsPlaceholder(*entry)) {
+    *entry = storage::MakePlaceholder(header, header.append_time);
+  } else {
+    const auto delta = static_cast<int32_t>(header.last_offset - offset);
+    *entry = FrameBuffer::Copy(EmptyRecordBatch(delta)).Seal(header);
+  }
+  return true;
 }
 
 bool IsSameEdition(const storage::PartitionLog& log, const UploadPlan& plan, Index from) {

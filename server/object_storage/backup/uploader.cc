@@ -5,10 +5,12 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/log/meta_entry.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/partition/log_pin.h"
 #include "server/partition/partition_host.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -28,6 +30,19 @@ stored::PackSlice FirstPackOf(const stored::BackupCall& call, NodeId node) {
   name.set_node(node.value());
   name.set_number(call.first_pack());
   return name;
+}
+
+void NoteInExtent(const Entry& entry, stored::LogExtent* extent) {
+  const EntryHeader& header = entry.header;
+  extent->set_next_offset(header.next_offset().value());
+  extent->set_end_time_ms(header.append_time.value());
+  if (header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload()))
+    extent->add_segment_starts(header.first_index.value());
+  if (!storage::IsPlaceholder(entry)) return;
+  auto& lost = *extent->mutable_lost();
+  if (lost.empty() || lost.rbegin()->next() != header.base_offset.value())
+    lost.Add()->set_first(header.base_offset.value());
+  lost.rbegin()->set_next(header.next_offset().value());
 }
 
 }  // namespace
@@ -131,23 +146,31 @@ void Uploader::ReadOn() {
   UploadPlan version;
   version.consistent_from = plan_.consistent_from;
   version.edition = plan_.edition;
+  if (plan_.follows) version.follows.emplace();
   AskLog<storage::ReadResult>(
       [version, from = plan_.from, last](const LogPin& pin, Reply<storage::ReadResult> answer) {
         storage::PartitionLog& log = pin.log();
         log.Read(from, last, kUploadReadBytes,
                  [&log, version, from, last,
                   answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
-                   if (read.ok() && (read->entries.empty() || !IsSameEdition(log, version, from) ||
-                                     read->entries.front().header.first_index != from ||
-                                     read->entries.back().header.last_index > last))
+                   if (read.ok() &&
+                       (read->entries.empty() || !IsSameEdition(log, version, from) ||
+                        (read->entries.front().header.first_index != from && !version.follows) ||
+                        read->entries.back().header.last_index > last))
                      read = MakeError(Reason::OFFSET_NOT_AVAILABLE, "it was compacted meanwhile");
                    answer(std::move(read));
                  });
       },
-      [this](const storage::ReadResult& read) { AddEntries(read.entries); });
+      [this](storage::ReadResult read) { AddEntries(std::move(read.entries)); });
 }
 
-void Uploader::AddEntries(const std::vector<Entry>& entries) {
+// Placeholders need not divide the offsets as the lost entries did, which the image may have.
+void Uploader::AddEntries(std::vector<Entry> entries) {
+  if (const auto follows = std::exchange(plan_.follows, std::nullopt);
+      follows && !JoinExtent(*follows, &entries.front())) {
+    call_.mutable_tasks(current_)->clear_previous();
+    return PlanLog();
+  }
   auto& extents = *plan_.image.mutable_extents();
   for (const Entry& entry : entries) {
     const stored::PackSlice slice = packs_.Add(entry.frame.view());
@@ -160,8 +183,7 @@ void Uploader::AddEntries(const std::vector<Entry>& entries) {
     stored::LogExtent& extent = *extents.rbegin();
     extent.mutable_slice()->set_bytes(slice.position() + slice.bytes() - extent.slice().position());
     extent.set_last_index(entry.header.last_index.value());
-    if (parts_.catalogue.feature_level() >= kFeatureLevel9)
-      extent.set_next_offset(entry.header.next_offset().value());
+    if (parts_.catalogue.feature_level() >= kFeatureLevel9) NoteInExtent(entry, &extent);
   }
   plan_.from = entries.back().header.last_index + 1;
   last_term_ = entries.back().header.term;

@@ -35,7 +35,7 @@ class Uploader {
   void PlanLog();
   void LoadState();
   void ReadOn();
-  void AddEntries(const std::vector<Entry>& entries);
+  void AddEntries(std::vector<Entry> entries);
   void AwaitRoomAndRead();
   void EndLog(Outcome outcome, const absl::Status& cause = {});
   void Unpin(int task);
@@ -45,7 +45,7 @@ class Uploader {
 
   const BackupParts& parts_;
   const DirectoryId generation_;
-  const stored::BackupCall call_;
+  stored::BackupCall call_;
   const MonoTime deadline_;
   PackWriter packs_;
   Reply<stored::BackupAnswer> reply_;

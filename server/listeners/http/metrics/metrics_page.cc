@@ -214,6 +214,14 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
              "1 while the latest attempt to make a complete restore point has failed; 0 except on "
              "the controller.",
              broker.backup_failing ? 1 : 0);
+  page.Gauge("varve_backup_verification_age_seconds",
+             "Time since the last finished scheduled verification of the backup began; 0 except on "
+             "the controller.",
+             broker.backup_verification_age_seconds);
+  page.Gauge("varve_backup_damaged_objects",
+             "Objects that restore points need and the scheduled verification found missing or "
+             "damaged; 0 except on the controller.",
+             static_cast<double>(broker.backup_damaged_objects));
 }
 
 void AddConditions(Page& page, const std::map<ConditionCode, uint64_t>& counts) {

@@ -96,6 +96,8 @@ struct MetricsInput {
     std::map<ConditionCode, uint64_t> conditions = {};
     double backup_age_seconds = 0;
     bool backup_failing = false;
+    double backup_verification_age_seconds = 0;
+    uint64_t backup_damaged_objects = 0;
     const ArchiveMetrics* archive = nullptr;
   };
   std::string version;

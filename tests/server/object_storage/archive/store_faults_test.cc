@@ -199,6 +199,9 @@ TEST_F(StoreFaultTest, ARefusedReadIsReportedUntilAVerificationPasses) {
   live_->bucket().faults() = {};
   ExpectSoundPoint();
   EXPECT_THAT(Failure(), HasSubstr("refused to read"));
+  Restart(0);
+  live_->RunFor(kSecond);
+  EXPECT_THAT(Failure(), HasSubstr("refused to read"));
   ASSERT_TRUE(live_->Verify().ok());
   EXPECT_EQ(Failure(), "");
 }
@@ -287,7 +290,7 @@ TEST_F(StoreFaultTest, ARestoreListsTheBatchesThatItsPointHadLost) {
   ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
   ASSERT_FALSE(live_->Read("plain").ok());
   live_->RunFor(200 * kSecond);
-  ASSERT_THAT(live_->Backup().value().stale_partitions, IsEmpty());
+  ASSERT_FALSE(live_->Backup().value().complete);
   const auto restore = [&](const RestoreTopicRequest& request) {
     return live_
         ->Await<RestorePointInfo>(

@@ -1,0 +1,85 @@
+#include "server/object_storage/backup/audit/object_verifier.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/log/derived_state.h"
+
+namespace varve::server {
+namespace {
+
+// The layout of a derived state (docs/internals/formats.md).
+constexpr size_t kStateBytesBeforeCount = 64;
+constexpr size_t kSectionBytesBeforeSize = 16;
+constexpr size_t kStateTrailerBytes = 8;
+
+// The size of the state that the bytes begin with; 0 if they are too short for it.
+size_t StateBytesAt(std::string_view bytes) {
+  ByteReader in(bytes);
+  in.GetBytes(kStateBytesBeforeCount);
+  const auto sections = in.Get<uint32_t>();
+  in.Get<uint32_t>();
+  for (uint32_t i = 0; i < sections && in.ok(); ++i) {
+    in.GetBytes(kSectionBytesBeforeSize);
+    in.GetBytes(in.Get<uint64_t>());
+  }
+  in.GetBytes(kStateTrailerBytes);
+  return in.ok() ? in.position() : 0;
+}
+
+absl::Status SegmentStatusOf(const absl::StatusOr<SegmentVerifier::Outcome>& outcome,
+                             const DirectoryId& generation) {
+  VARVE_RETURN_IF_ERROR(outcome.status());
+  if (!outcome->damaged.empty())
+    return MakeError(Reason::DATA_LOSS, "object ", *outcome->damaged.begin(), " is damaged");
+  if (outcome->missing.ok()) return absl::OkStatus();
+  return MakeError(Reason::DATA_LOSS, "object ", KeyNamedIn(outcome->missing, generation),
+                   " is missing");
+}
+
+}  // namespace
+
+absl::Status VerifyPack(std::string_view bytes) {
+  for (size_t at = 0; at < bytes.size();) {
+    const std::string_view rest = bytes.substr(at);
+    const absl::StatusOr<EntryHeader> header = DecodeEntryHeader(rest);
+    if (header.ok() && header->frame_bytes() <= rest.size() &&
+        VerifyEntryFrame(rest.substr(0, header->frame_bytes())).ok()) {
+      at += header->frame_bytes();
+      continue;
+    }
+    const size_t state_bytes = StateBytesAt(rest);
+    if (state_bytes == 0 || !DecodeState(rest.substr(0, state_bytes), nullptr).ok())
+      return MakeError(Reason::DATA_LOSS, "it is damaged behind byte ", at);
+    at += state_bytes;
+  }
+  return absl::OkStatus();
+}
+
+bool BarsRestore(const absl::Status& read) {
+  const StoreFault fault = StoreFaultOf(read);
+  return IsUnreadable(read) || fault == StoreFault::kAccess || fault == StoreFault::kRefused;
+}
+
+void ObjectVerifier::Verify(const NeededObject& object, ObjectStore::Done done) {
+  if (const std::optional<PointName> point = ParsePointKey(object.key))
+    return calls_.ReadManifest(
+        *point, [done = std::move(done)](const absl::StatusOr<Manifest>& manifest) mutable {
+          done(manifest.status());
+        });
+  if (object.row && object.row->level == 0)
+    return segments_.Verify({{object.place, *object.row}},
+                            [generation = object.place.generation, done = std::move(done)](
+                                const absl::StatusOr<SegmentVerifier::Outcome>& outcome) mutable {
+                              done(SegmentStatusOf(outcome, generation));
+                            });
+  auto check = [object, done = std::move(done)](const absl::StatusOr<SharedBytes>& bytes) mutable {
+    if (!bytes.ok()) return done(bytes.status());
+    const absl::Status status = object.row ? DecodeArchivePage(*object.row, bytes->view()).status()
+                                           : VerifyPack(bytes->view());
+    done(status.ok() ? status : AddContext(status, StrCat("object ", object.key)));
+  };
+  calls_.ReadPrefix(object.key, object.bytes, std::move(check));
+}
+
+}  // namespace varve::server

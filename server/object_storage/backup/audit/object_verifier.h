@@ -1,0 +1,35 @@
+// ObjectVerifier: reads one object of the backup, and checks every byte.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_
+
+#include <string_view>
+
+#include "server/object_storage/archive/segment_verifier.h"
+#include "server/object_storage/backup/audit/point_needs.h"
+#include "server/object_storage/backup/store_calls.h"
+
+namespace varve::server {
+
+// Checks that the untrusted bytes consist of whole entry frames and derived states. DATA_LOSS.
+absl::Status VerifyPack(std::string_view bytes);
+
+// Whether a read would fail again until the operator acts, though the store answers.
+bool BarsRestore(const absl::Status& read);
+
+// Confined to `home`. Destroying it abandons the work.
+class ObjectVerifier {
+ public:
+  ObjectVerifier(ObjectStore& store, Executor& home)
+      : calls_(store, home), segments_(store, home) {}
+
+  // DATA_LOSS names the key that is missing or damaged. `done` never runs within the call.
+  void Verify(const NeededObject& object, ObjectStore::Done done);
+
+ private:
+  StoreCalls calls_;
+  SegmentVerifier segments_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_

@@ -1,0 +1,84 @@
+// PointChecker: finds out whether the store still has what each restore point needs.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_POINT_CHECKER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_POINT_CHECKER_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/object_storage/backup/archive_audits.h"
+#include "server/object_storage/backup/audit/object_verifier.h"
+#include "server/object_storage/backup/audit/remote_audit.h"
+#include "server/object_storage/backup/store_inventory.h"
+
+namespace varve::server {
+
+// Remembers the findings that a listing of the store cannot show.
+void NoteFindings(const SegmentFindings& findings, StoreMemory* memory);
+
+// Exists on the controller, confined to the backup's executor.
+//
+// A *pass* surveys the store, has the leaders read the objects that consumers failed at, and audits
+// the remote segments. It reads a limited number of manifests and lists, so a new controller of a
+// large store needs several passes. The results are in the inventory.
+class PointChecker {
+ public:
+  struct Request {
+    // Runs after a pass that began after the request, unless that pass fails.
+    Task on_pass = {};
+    // Runs when the points of that pass are checked, or when no more of them can be.
+    Task done = {};
+  };
+
+  // The references must outlive the checker. `changed` is called when the inventory has changed.
+  PointChecker(const BackupParts& parts, CallBroker call, StoreMemory& memory,
+               StoreInventory& inventory, std::function<void()> changed);
+
+  // These three require a loaded memory.
+  void Check(Request request);
+  // Runs one pass in the background, unless the last one was recent.
+  void CheckIfDue();
+  // Reads the remembered damage again after `verified` has passed a verification, and forgets what
+  // is sound.
+  void Recheck(RoundId verified, Task done);
+  // Has the leaders audit their present lists, and waits a moment for them.
+  void AskLeaders(Task done);
+
+  // Why the last pass could not check more; empty if it was not hindered.
+  [[nodiscard]] const std::string& failure() const { return failure_; }
+
+ private:
+  struct Waiter {
+    Request request;
+    std::optional<RoundId> through = {};  // the newest point after its first pass
+  };
+
+  void BeginPass();
+  void OnSurvey(const absl::Status& status);
+  void AuditRemote();
+  void EndPass(const absl::Status& status, bool progressed);
+  void RecheckNext(std::vector<std::string> keys, Task done);
+  void Publish(Task done);
+
+  const BackupParts& parts_;
+  const CallBroker call_;
+  StoreMemory& memory_;
+  StoreInventory& inventory_;
+  const std::function<void()> changed_;
+  ObjectVerifier verifier_;
+  std::unique_ptr<RemoteAudit> audit_;
+  bool running_ = false;
+  size_t unread_manifests_ = 0;  // before the pass
+  MonoTime pass_begun_;
+  MonoTime due_at_;
+  std::string failure_;
+  std::vector<Waiter> waiting_;  // for the next pass
+  std::vector<Waiter> served_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_POINT_CHECKER_H_
