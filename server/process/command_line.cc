@@ -1,5 +1,6 @@
 #include "server/process/command_line.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <system_error>
@@ -58,7 +59,13 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     command.arguments.assign(arguments.begin() + 1, arguments.end());
     return command;
   }
-  for (size_t i = 0; i < arguments.size(); ++i) {
+  size_t first = 0;
+  if (!arguments.empty() && arguments[0] == "backup") {
+    command.action = Action::kBackup;
+    for (first = 1; first < std::min<size_t>(arguments.size(), 5); ++first)
+      command.arguments.push_back(arguments[first]);
+  }
+  for (size_t i = first; i < arguments.size(); ++i) {
     std::string argument = arguments[i];
     if (const Switch* found = FindSwitch(argument)) {
       command.action = found->action;

@@ -20,13 +20,14 @@ enum class Action : uint8_t {
   kVersion,
   kInspect,
   kRecover,
+  kBackup,
 };
 
 struct CommandLine {
   Action action = Action::kRun;
   std::string config_file;             // empty: none
   std::string ready_file;              // empty: none
-  std::vector<std::string> arguments;  // of inspect and recover
+  std::vector<std::string> arguments;  // of inspect, recover and backup
   std::vector<GivenValue> flags;
 };
 

@@ -18,6 +18,7 @@
 #include "common/env/file_system.h"
 #include "server/api/version.h"
 #include "server/process/backup_setup.h"
+#include "server/process/backup_tool.h"
 #include "server/process/command_line.h"
 #include "server/process/grpc_log.h"
 #include "server/process/logging.h"
@@ -126,6 +127,8 @@ int Main(const std::vector<std::string>& arguments) {
   }
   std::vector<std::string> notes;
   absl::StatusOr<Config> config = LoadConfig(*command, Environment(), &notes);
+  if (command->action == Action::kBackup)
+    return RunBackupTool(command->arguments, config, std::cout);
   if (!config.ok()) return Fail(config.status());
   ConfigureLogging(config->Text("log.format"), config->Text("log.level"));
   for (const std::string& note : notes) Log(LogLevel::kWarn, "config", note);

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -11,6 +12,7 @@
 
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/store_commands.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
 #include "varve/admin.h"
@@ -35,14 +37,21 @@ Result<Client> ConnectPatiently(GlobalOptions global) {
   return Connect(global);
 }
 
-// An unreachable cluster is reported within the usual time.
-template <class Call>
-Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::string& point,
-                                    Call call) {
+// 0 if the option is not given.
+Result<int64_t> ParsePoint(const std::string& point) {
   const Result<int64_t> time = point.empty() ? Result<int64_t>(0) : ParseTime(point);
   if (!time.ok()) return InContext("--point", time.status());
   if (!point.empty() && *time <= 0)
     return UsageError("--point must be after 1970", "See 'varve backup list'.");
+  return *time;
+}
+
+// An unreachable cluster is reported within the usual time.
+template <class Call>
+Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::string& point,
+                                    Call call) {
+  const Result<int64_t> time = ParsePoint(point);
+  if (!time.ok()) return time.status();
   const Result<Client> probe = Connect(global);
   if (!probe.ok()) return probe.status();
   if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
@@ -86,6 +95,17 @@ CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoi
   return {kExitPartial, Status()};
 }
 
+void NoteBackupState(const GlobalOptions& global, const BackupReport& report) {
+  const BackupDescription& backup = report.backup;
+  Note(global, EscapeText("generation " + backup.generation + " in " + backup.store_url));
+  if (!backup.failure.empty()) Note(global, "the backup fails: " + EscapeText(backup.failure));
+  for (const std::string& loss : report.lost_records) Note(global, EscapeText(loss));
+  if (report.unchecked_times_ms.empty()) return;
+  Note(global, report.unchecked_cause.empty()
+                   ? "some points are not checked yet; a longer --timeout waits for them"
+                   : "some points cannot be checked: " + EscapeText(report.unchecked_cause));
+}
+
 CommandEnd ListRestorePoints(const GlobalOptions& global) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
@@ -93,13 +113,18 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
   if (!report.ok()) return report.status();
   const BackupDescription* backup = &report->backup;
   const std::set<int64_t> damaged(report->damaged_times_ms.begin(), report->damaged_times_ms.end());
+  const std::set<int64_t> unchecked(report->unchecked_times_ms.begin(),
+                                    report->unchecked_times_ms.end());
   nlohmann::ordered_json points = nlohmann::ordered_json::array();
   Table table({{"POINT"}, {"STATE"}});
   for (const RestorePoint& point : backup->points) {
     points.push_back(RestorePointJson(point));
     points.back()["damaged"] = damaged.contains(point.time_ms);
-    const char* const flaw = damaged.contains(point.time_ms) ? "damaged" : "partial";
-    table.AddRow({FormatTime(point.time_ms), point.complete ? "complete" : flaw});
+    const char* state = point.complete ? "complete" : "partial";
+    if (unchecked.contains(point.time_ms)) state = "unchecked";
+    if (damaged.contains(point.time_ms)) state = "damaged";
+    points.back()["state"] = state;
+    table.AddRow({FormatTime(point.time_ms), state});
   }
   nlohmann::ordered_json branches = nlohmann::ordered_json::array();
   for (const BackupBranch& branch : report->other_branches) {
@@ -113,13 +138,13 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
                                     {"generation", backup->generation},
                                     {"failure", backup->failure},
                                     {"points", points},
-                                    {"other_branches", branches}}));
+                                    {"other_branches", branches},
+                                    {"lost_records", report->lost_records}}));
   if (backup->store_url.empty()) {
     Note(global, "there is no backup, because object_store.url is not set");
     return Status();
   }
-  Note(global, EscapeText("generation " + backup->generation + " in " + backup->store_url));
-  if (!backup->failure.empty()) Note(global, "the backup fails: " + EscapeText(backup->failure));
+  NoteBackupState(global, *report);
   return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
 }
 
@@ -214,6 +239,53 @@ void RunAboutPoint(CLI::App& command, CommandContext& context,
   });
 }
 
+// With --store, these need no cluster.
+void AddReadingCommands(CLI::App& backup, CommandContext& context) {
+  const auto options = std::make_shared<PointOptions>();
+  const auto store = std::make_shared<StoreOptions>();
+  using Action = std::function<CommandEnd(int64_t time)>;
+  const auto set_action = [&](CLI::App* command, const Action& action) {
+    command->callback([&context, options, store, action] {
+      context.uses_cluster = store->url.empty();
+      context.action = [options, action]() -> CommandEnd {
+        const Result<int64_t> time = ParsePoint(options->point);
+        return time.ok() ? action(*time) : CommandEnd(time.status());
+      };
+    });
+  };
+  const GlobalOptions& global = context.options;
+  CLI::App* list = AddCommand(backup, "list", "List the restore points, the newest first",
+                              {"varve backup list", "varve backup list --store s3://acme/varve"});
+  CLI::App* show =
+      AddCommand(backup, "show", "Show the topics and queues of a restore point in a store",
+                 {"varve backup show --store s3://acme/varve",
+                  "varve backup show --store file:///mnt/backup --point 2026-03-01T12:00:00Z"});
+  CLI::App* verify =
+      AddCommand(backup, "verify", "Read and check every byte of a restore point",
+                 {"varve backup verify", "varve backup verify --point 2026-03-01T12:00:00Z",
+                  "varve backup verify --store s3://acme/varve"});
+  for (CLI::App* command : {show, verify})
+    command->add_option("--point", options->point,
+                        "The newest point at or before this time (default: the newest)");
+  AddStoreOptions(*show, *store)->required();
+  AddOutputOptions(*show, context.options, {"table", "json"});
+  for (CLI::App* command : {list, verify}) {
+    CLI::Option* url = AddStoreOptions(*command, *store);
+    AddCommonOptions(*command, context.options, {"table", "json"});
+    url->excludes("--server")->excludes("--timeout");
+  }
+  set_action(list, [&global, store](int64_t /*time*/) {
+    return store->url.empty() ? ListRestorePoints(global) : ListStore(global, *store);
+  });
+  set_action(show,
+             [&global, store](int64_t time) { return ShowStoredPoint(global, *store, time); });
+  set_action(verify, [&global, options, store](int64_t time) {
+    if (!store->url.empty()) return VerifyStoredPoint(global, *store, time);
+    const auto call = [](BackupAdmin& admin, int64_t at) { return admin.VerifyRestorePoint(at); };
+    return ShowRestorePoint(global, CallAboutPoint(global, options->point, call), *options);
+  });
+}
+
 void AddStoreCommands(CLI::App& backup, CommandContext& context) {
   const auto options = std::make_shared<PointOptions>();
   RunAboutPoint(*AddCommand(backup, "adopt",
@@ -237,25 +309,14 @@ void AddStoreCommands(CLI::App& backup, CommandContext& context) {
 }  // namespace
 
 void AddBackupCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* backup = root.add_subcommand("backup", "Make, list and verify restore points");
+  CLI::App* backup = root.add_subcommand("backup", "Make, list, show and verify restore points");
   backup->require_subcommand(1);
   const auto options = std::make_shared<PointOptions>();
   RunAboutPoint(*AddCommand(*backup, "now", "Make a restore point, and wait until it is stored",
                             {"varve backup now", "varve backup now -o json"}),
                 context, options,
                 [](BackupAdmin& admin, int64_t /*time*/) { return admin.CreateRestorePoint(); });
-  CLI::App* list = AddCommand(*backup, "list", "List the restore points, the newest first",
-                              {"varve backup list", "varve backup list -o json"});
-  AddCommonOptions(*list, context.options, {"table", "json"});
-  list->callback(
-      [&context] { context.action = [&context] { return ListRestorePoints(context.options); }; });
-  CLI::App* verify =
-      AddCommand(*backup, "verify", "Read and check every byte of a restore point",
-                 {"varve backup verify", "varve backup verify --point 2026-03-01T12:00:00Z"});
-  verify->add_option("--point", options->point,
-                     "The newest point at or before this time (default: the newest)");
-  RunAboutPoint(*verify, context, options,
-                [](BackupAdmin& admin, int64_t time) { return admin.VerifyRestorePoint(time); });
+  AddReadingCommands(*backup, context);
   AddStoreCommands(*backup, context);
 }
 

@@ -1,0 +1,103 @@
+#include "server/process/point_queues.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <tuple>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/api/queue_types/virtual_host.h"
+#include "server/cluster/catalogue.h"
+#include "server/queues/core/stored_keys.h"
+#include "varve/state/v1/queue_store.pb.h"
+
+namespace varve::server {
+namespace {
+
+bool DescribesQueue(std::string_view key) {
+  const auto kind = static_cast<queues::KeyKind>(key.empty() ? '\0' : key.front());
+  return kind == queues::KeyKind::kDefinition || kind == queues::KeyKind::kProgress ||
+         kind == queues::KeyKind::kTaken;
+}
+
+bool CountStoredMessages(queues::KeyKind kind, const std::string& value, QueueInPoint* queue) {
+  if (kind == queues::KeyKind::kTaken) {
+    stored::QueueTakenValue taken;
+    if (!taken.ParseFromString(value)) return false;
+    queue->messages += static_cast<uint64_t>(taken.entries_size());
+    for (const auto& entry : taken.entries()) queue->bytes += entry.size();
+    return true;
+  }
+  stored::QueueProgressValue progress;
+  if (!progress.ParseFromString(value)) return false;
+  queue->messages += progress.delayed().count();
+  queue->bytes += progress.delayed().stored_bytes();
+  for (const stored::QueueLaneProgress& lane : progress.lanes()) {
+    queue->messages += lane.next() - lane.head();
+    queue->bytes += lane.stored_bytes();
+  }
+  return true;
+}
+
+}  // namespace
+
+PointQueues::PointQueues(ObjectStore& store, Executor& home, const Manifest& point)
+    : jobs_(home, PartitionNames(point)) {
+  for (uint32_t i = 0; i < kQueuesPartitions; ++i) {
+    const stored::LogImage* image = FindImage(point, kFirstQueuesPartition + i);
+    if (image == nullptr) continue;
+    bytes_ += ImageBytes(*image);
+    jobs_.Add(kFirstQueuesPartition + i,
+              [this, &store, &home, generation = NameOf(point).generation,
+               image](ObjectStore::Done done) -> std::shared_ptr<void> {
+                auto reader = std::make_shared<ImageReader>(store, home, generation, *image);
+                ReadOn(*reader, std::move(done));
+                return reader;
+              });
+  }
+}
+
+void PointQueues::Run(Reply<std::vector<QueueInPoint>> reply) {
+  jobs_.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
+    status.ok() ? reply(Queues()) : reply(status);
+  });
+}
+
+void PointQueues::ReadOn(ImageReader& reader, ObjectStore::Done done) {
+  reader.Next([this, &reader,
+               done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
+    if (!entries.ok() || entries->empty()) return done(entries.status());
+    const absl::Status status = ApplyKeyedEntries(*entries, &values_, DescribesQueue);
+    status.ok() ? ReadOn(reader, std::move(done)) : done(status);
+  });
+}
+
+// The definitions sort before the other records.
+absl::StatusOr<std::vector<QueueInPoint>> PointQueues::Queues() const {
+  const absl::Status unparsed = MakeError(Reason::DATA_LOSS, "a record of @queues does not parse");
+  std::map<uint64_t, QueueInPoint> by_id;
+  for (const auto& [key, value] : values_) {
+    const auto kind = static_cast<queues::KeyKind>(key.front());
+    const uint64_t id = queues::NumberAt(key, 1);
+    if (kind == queues::KeyKind::kDefinition) {
+      stored::QueueDefinitionValue defined;
+      if (!defined.ParseFromString(value)) return unparsed;
+      const std::string& name = defined.definition().name();
+      if (!defined.has_deleted_ms())
+        by_id[id] = {std::string(queues::VirtualHostNameOf(name)),
+                     std::string(queues::PlainName(name))};
+    } else if (const auto queue = by_id.find(id); queue != by_id.end()) {
+      if (!CountStoredMessages(kind, value, &queue->second)) return unparsed;
+    }
+  }
+  std::vector<QueueInPoint> all;
+  all.reserve(by_id.size());
+  for (auto& [id, queue] : by_id) all.push_back(std::move(queue));
+  std::ranges::sort(all, [](const QueueInPoint& a, const QueueInPoint& b) {
+    return std::tie(a.virtual_host, a.name) < std::tie(b.virtual_host, b.name);
+  });
+  return all;
+}
+
+}  // namespace varve::server
