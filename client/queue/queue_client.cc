@@ -67,6 +67,21 @@ Status SettleAt(ClientCore& core, const std::string& broker,
   });
 }
 
+void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t count,
+                  std::function<void(Result<std::vector<Status>>)> done) {
+  const auto read = [count](const wire::SendMessagesReply& reply, const std::string&) {
+    std::vector<Status> results;
+    results.reserve(count);
+    for (const wire::QueueResult& result : reply.results())
+      results.push_back(FromWire(result.error()));
+    if (results.size() != count)
+      results.assign(count, Error(Reason::INTERNAL, "the reply lacks some results"));
+    return results;
+  };
+  AskAboutQueue<wire::SendMessagesReply, std::vector<Status>>(
+      core, "Send", std::move(request), Repeat::kAtAnotherBroker, read, std::move(done));
+}
+
 }  // namespace
 }  // namespace client
 
@@ -208,17 +223,24 @@ void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage>
   client::SetVirtualHost(virtual_host_, &request);
   if (Status status = client::SendToWire(target, std::move(messages), &request); !status.ok())
     return client::FailCall(*core_, status, std::move(done));
-  const auto read = [count](const client::wire::SendMessagesReply& reply, const std::string&) {
-    std::vector<Status> results;
-    results.reserve(count);
-    for (const client::wire::QueueResult& result : reply.results())
-      results.push_back(client::FromWire(result.error()));
-    if (results.size() != count)
-      results.assign(count, client::Error(Reason::INTERNAL, "the reply lacks some results"));
-    return results;
-  };
-  client::AskAboutQueue<client::wire::SendMessagesReply, std::vector<Status>>(
-      *core_, "Send", std::move(request), client::Repeat::kAtAnotherBroker, read, std::move(done));
+  client::SendMessages(*core_, std::move(request), count, std::move(done));
+}
+
+Result<std::vector<Status>> QueueClient::SendMoved(const std::string& queue,
+                                                   const std::vector<MovedMessage>& messages) {
+  auto request = client::RequestFor<client::wire::SendMessagesRequest>(virtual_host_, queue);
+  request.add_required_features("moved_messages");
+  for (const MovedMessage& message : messages) {
+    client::wire::MovedQueueMessage* const moved = request.add_moved();
+    moved->set_exchange(message.exchange);
+    moved->set_routing_key(message.routing_key);
+    moved->set_properties(message.properties);
+    moved->set_body(message.body);
+  }
+  return client::Await<Result<std::vector<Status>>>(
+      *core_, core_->options().request_timeout, [&](auto done) {
+        client::SendMessages(*core_, std::move(request), messages.size(), std::move(done));
+      });
 }
 
 Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue,

@@ -125,6 +125,8 @@ struct ListPoliciesRequest {
 struct PublishRequest {
   state::v1::QueueMessage message;
   bool mandatory = false;
+  // If set, the message comes from another broker and goes to this queue alone, as it is.
+  std::string moved_to = {};
 };
 struct PublishOutcome {
   enum class Kind : uint8_t {

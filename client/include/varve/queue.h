@@ -47,6 +47,14 @@ struct RedriveResult {
   Status first_skip;
 };
 
+// A message that waited in a queue of another AMQP broker.
+struct MovedMessage {
+  std::string exchange = {};  // where it was published there
+  std::string routing_key = {};
+  std::string properties = {};  // as in a content header of AMQP 0-9-1: the flags and the list
+  std::string body = {};
+};
+
 struct ReceiveOptions {
   uint32_t max_messages = 1;                // at most 1,000
   std::chrono::milliseconds wait{0};        // for the first message
@@ -89,6 +97,10 @@ class VARVE_API QueueClient {
   // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
   void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                  std::function<void(Result<std::vector<Status>>)> done);
+  // Like Send, but the messages are stored as they are, and are neither routed, delayed nor
+  // deduplicated. It needs the right Alter on the cluster.
+  Result<std::vector<Status>> SendMoved(const std::string& queue,
+                                        const std::vector<MovedMessage>& messages);
 
   // Leases ready messages; none if the wait is over. Settle each before its lease ends, or it is
   // delivered again. A QueueConsumer is faster and renews its leases by itself.

@@ -66,7 +66,7 @@ class SendOutcomes {
   explicit SendOutcomes(const varve::v1::SendMessagesRequest& request)
       : queue_(request.queue()),
         exchange_(request.exchange()),
-        expected_(static_cast<size_t>(request.messages_size())) {}
+        expected_(static_cast<size_t>(request.messages_size() + request.moved_size())) {}
 
   void Add(QueueCall& call, const std::vector<PublishOutcome>& outcomes) {
     for (const PublishOutcome& outcome : outcomes) results_.push_back(StatusOf(outcome));
@@ -224,7 +224,8 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::SendMessagesRequest& request) 
   if (request.queue().empty() == request.exchange().empty())
     return MakeError(Reason::INVALID_REQUEST,
                      "the request must name either a queue or an exchange");
-  VARVE_RETURN_IF_ERROR(CheckItemCount(static_cast<size_t>(request.messages_size())));
+  VARVE_RETURN_IF_ERROR(
+      CheckItemCount(static_cast<size_t>(request.messages_size() + request.moved_size())));
   VARVE_ASSIGN_OR_RETURN(std::vector<PublishRequest> publishes, PublishesFromProto(request));
   return QueueWork([outcomes = std::make_shared<SendOutcomes>(request),
                     publishes = std::move(publishes)](const QueueCallRef& call) mutable {

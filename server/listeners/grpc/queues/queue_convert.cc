@@ -10,7 +10,10 @@
 #include "common/base/text.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/listeners/grpc/convert/status_codec.h"
+#include "server/queues/core/field_codec.h"
+#include "server/queues/core/message.h"
 #include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/property_codec.h"
 #include "server/queues/core/queue_health.h"
 #include "server/queues/core/queue_limits.h"
 
@@ -162,6 +165,25 @@ absl::Status QueueMessageFromProto(const varve::v1::QueueMessage& message,
   return absl::OkStatus();
 }
 
+absl::Status MovedMessageFromProto(const varve::v1::MovedQueueMessage& message,
+                                   state::v1::QueueMessage* out) {
+  if (message.exchange().size() > kMaxShortStringBytes ||
+      message.routing_key().size() > kMaxShortStringBytes)
+    return MakeError(Reason::INVALID_MESSAGE, "an exchange name or routing key may have at most ",
+                     kMaxShortStringBytes, " bytes");
+  queues::FieldReader properties(message.properties());
+  queues::TableBytes headers;
+  if (!queues::ReadProperties(properties, *out, headers))
+    return MakeError(Reason::INVALID_MESSAGE, "the properties do not match their flags");
+  if (out->has_headers())
+    VARVE_RETURN_IF_ERROR(queues::DecodeFieldTable(headers.bytes, *out->mutable_headers()));
+  out->set_exchange(message.exchange());
+  out->set_routing_key(message.routing_key());
+  out->set_body(message.body());
+  // One message that fails later would let those behind it pass.
+  return queues::MakePublish(*out, queues::PublishOrigin::kBroker).status();
+}
+
 void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueStatistics* out) {
   out->set_ready(from.ready());
   out->set_ready_bytes(from.ready_bytes());
@@ -235,6 +257,15 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
     }
     publish.message.set_exchange(request.exchange());
     if (request.exchange().empty()) publish.message.set_routing_key(request.queue());
+  }
+  if (!request.moved().empty() && (request.queue().empty() || !publishes.empty()))
+    return MakeError(Reason::INVALID_REQUEST, "moved messages need a queue, and no other messages");
+  for (const varve::v1::MovedQueueMessage& message : request.moved()) {
+    PublishRequest& publish = publishes.emplace_back();
+    publish.mandatory = true;
+    publish.moved_to = request.queue();
+    if (absl::Status read = MovedMessageFromProto(message, &publish.message); !read.ok())
+      return AddContext(read, StrCat("message ", publishes.size(), " of the request"));
   }
   return publishes;
 }

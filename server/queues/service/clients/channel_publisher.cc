@@ -190,6 +190,7 @@ void ChannelPublisher::AllowRerouting(const pb::QueueMessage& message,
 
 absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
     PublishRequest& request) const {
+  if (!request.moved_to.empty()) return PrepareMoved(request);
   pb::QueueMessage& message = request.message;
   VARVE_RETURN_IF_ERROR(CheckMessage(message));
   if (!message.exchange().empty())
@@ -212,6 +213,27 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   prepared.place = PlaceOfPublish(scope_->virtual_host(), message);
   pb::QueueMessage taken = std::move(message);
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));
+  return prepared;
+}
+
+absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
+    const PublishRequest& request) const {
+  const ServiceParts& parts = scope_->backend.parts();
+  const ClientConnection& connection = *scope_->connection;
+  VARVE_RETURN_IF_ERROR(
+      connection.Authorize(Operation::kAlter, kClusterResource.kind, kClusterResource.name));
+  pb::QueueMessage address;
+  address.set_routing_key(request.moved_to);
+  Prepared prepared;
+  RoutedMessage& routed = prepared.routed;
+  VARVE_ASSIGN_OR_RETURN(routed.targets, routes::Route(scope_->backend.routes().table(), address,
+                                                       {}, scope_->virtual_host()));
+  VARVE_RETURN_IF_ERROR(AuthorizeTargets(address, routed.targets));
+  VARVE_ASSIGN_OR_RETURN(routed.publish,
+                         queues::MakePublish(request.message, queues::PublishOrigin::kBroker));
+  VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(routed.publish, parts.catalogue.feature_level()));
+  RecordPublisher(parts, connection.identity(), connection.origin(), &routed.publish);
+  prepared.place = PlaceOfPublish(scope_->virtual_host(), address);
   return prepared;
 }
 

@@ -55,6 +55,7 @@ class ChannelPublisher final : public PatientPublisher,
   };
   void Continue();
   void PublishNext();
+  absl::StatusOr<Prepared> PrepareMoved(const PublishRequest& request) const;
   absl::Status CheckMessage(pb::QueueMessage& message) const;
   absl::Status AuthorizeTargets(const pb::QueueMessage& message,
                                 const routes::Targets& targets) const;
