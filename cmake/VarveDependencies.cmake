@@ -26,6 +26,10 @@ pkg_check_modules(CJOSE IMPORTED_TARGET cjose)  # optional, because conda-forge 
 if(NOT CJOSE_FOUND)
   message(WARNING "libcjose was not found, so this broker will not support OpenID Connect")
 endif()
+pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)  # optional, because conda-forge lacks it
+if(NOT RABBITMQ_FOUND)
+  message(WARNING "librabbitmq was not found, so 'varve queue move' will not work")
+endif()
 find_package(CLI11 REQUIRED)
 find_package(prometheus-cpp REQUIRED)
 if(VARVE_TESTS)

@@ -1,6 +1,11 @@
 # varve: the command line. A library without main, so that its parts are tested; the tests reach the
 # broker through libvarve.so alone, as users do.
-varve_sources_in(cli_sources . core cluster definitions groups queues records security topics transactions)
+varve_sources_in(cli_sources . core cluster definitions groups move queues records security topics transactions)
+if(RABBITMQ_FOUND)
+  list(REMOVE_ITEM cli_sources move/source_absent.cc)
+else()
+  list(REMOVE_ITEM cli_sources move/source_rabbitmq.cc)
+endif()
 add_library(varve_cli STATIC ${cli_sources})
 varve_group_sources(varve_cli "${cli_sources}" "")
 target_include_directories(varve_cli PUBLIC ${CMAKE_SOURCE_DIR})
@@ -8,6 +13,7 @@ target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client
   PRIVATE varve_build_commit varve_perf varve_demo varve_client_net varve_common varve_definitions varve_value
     nlohmann_json::nlohmann_json yaml-cpp PkgConfig::RE2)
+target_link_libraries(varve_cli PRIVATE varve_http_client $<TARGET_NAME_IF_EXISTS:PkgConfig::RABBITMQ>)
 target_precompile_headers(varve_cli PRIVATE <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>)
 
 add_executable(varve main.cc)

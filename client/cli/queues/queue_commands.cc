@@ -290,6 +290,7 @@ void AddQueueCommands(CLI::App& root, CommandContext& context) {
   AddQueuePeek(*queue, context);
   AddQueueRemovals(*queue, context);
   AddQueueRedrive(*queue, context);
+  AddQueueMove(*queue, context);
   for (CLI::App* command : queue->get_subcommands([](CLI::App*) { return true; })) {
     CLI::Option* option = AddVirtualHostOption(*command, context.options.virtual_host);
     if (CLI::Option* all = command->get_option_no_throw("--all-vhosts")) option->excludes(all);

@@ -21,6 +21,7 @@ void AddQueueCreate(CLI::App& queue, CommandContext& context);
 void AddQueueSend(CLI::App& queue, CommandContext& context);
 void AddQueueReceive(CLI::App& queue, CommandContext& context);
 void AddQueuePeek(CLI::App& queue, CommandContext& context);
+void AddQueueMove(CLI::App& queue, CommandContext& context);
 void AddExchangeCommands(CLI::App& root, CommandContext& context);
 void AddVirtualHostCommands(CLI::App& root, CommandContext& context);
 // --vhost

@@ -1,0 +1,63 @@
+// QueueMover: moves the messages of one queue from another broker into varve's queue of that name.
+#ifndef VARVE_CLIENT_CLI_MOVE_QUEUE_MOVER_H_
+#define VARVE_CLIENT_CLI_MOVE_QUEUE_MOVER_H_
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/cli/move/message_source.h"
+#include "varve/queue.h"
+
+namespace varve::cli {
+
+// A message is acknowledged at the source only after varve has made it durable. It takes only as
+// many messages as the target has room for, because a full queue would drop its oldest ones, and a
+// message that returns to the source counts against its delivery limit there. Not thread-safe.
+class QueueMover {
+ public:
+  struct Parts {
+    MessageSource& source;
+    QueueClient& target;
+    std::function<void(uint64_t body_bytes)> on_stored;
+    // After a retryable error of the target, it pauses and says whether to try again.
+    std::function<bool(const Status&)> retry;
+  };
+  QueueMover(const Parts& parts, std::string name) : parts_(&parts), name_(std::move(name)) {}
+
+  // The source would delete such a queue when a consumer leaves it.
+  void set_auto_delete() { auto_delete_ = true; }
+  // Updates depth().
+  Status Measure();
+  // Moves some of the messages that Measure has counted, and returns how many. QUEUE_FULL if the
+  // target has no room.
+  Result<uint64_t> MoveRound();
+
+  [[nodiscard]] const std::string& name() const { return name_; }
+  [[nodiscard]] const SourceDepth& depth() const { return depth_; }
+  [[nodiscard]] uint64_t moved() const { return moved_; }
+
+ private:
+  struct Room {
+    uint64_t messages = UINT64_MAX;
+    uint64_t bytes = UINT64_MAX;
+  };
+  static Room RoomIn(const QueueDescription& queue);
+  // Appends an element to `stored` for each message that it sends.
+  Status Store(std::vector<MovedMessage> messages, Room& room, std::vector<bool>& stored);
+  Status Send(const std::vector<MovedMessage>& messages, std::vector<bool>& stored);
+
+  const Parts* parts_;
+  std::string name_;
+  bool auto_delete_ = false;
+  SourceDepth depth_;
+  uint64_t moved_ = 0;
+  uint64_t largest_body_ = 0;
+  uint64_t awaited_bytes_ = 0;  // of a message that went back because it did not fit
+};
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_MOVE_QUEUE_MOVER_H_

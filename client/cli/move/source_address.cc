@@ -1,0 +1,164 @@
+#include "client/cli/move/source_address.h"
+
+#include <algorithm>
+#include <cctype>
+#include <charconv>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "client/cli/core/cli_error.h"
+#include "common/base/text.h"
+#include "common/http/http_client.h"
+
+namespace varve::cli {
+namespace {
+
+constexpr size_t kMaxListingBytes = size_t{256} << 20;
+
+Status BadSourceUrl(const std::string& why) {
+  return UsageError("the URL of --from " + why,
+                    "Write amqp://USER:PASSWORD@HOST:PORT/VHOST, or amqps:// for TLS. Write a "
+                    "special character as %XX, such as %2F for a slash.");
+}
+
+template <class Number>
+std::optional<Number> WholeNumber(std::string_view text, int base) {
+  Number number = 0;
+  const char* const end = text.data() + text.size();
+  const auto [stop, error] = std::from_chars(text.data(), end, number, base);
+  return error == std::errc() && stop == end ? std::optional(number) : std::nullopt;
+}
+
+bool PercentDecode(std::string_view text, std::string& out) {
+  out.clear();
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      out += text[i];
+      continue;
+    }
+    const std::optional<uint8_t> byte = WholeNumber<uint8_t>(text.substr(i + 1, 2), 16);
+    if (i + 2 >= text.size() || !byte || *byte == 0) return false;
+    out += static_cast<char>(*byte);
+    i += 2;
+  }
+  return true;
+}
+
+std::string PercentEncoded(std::string_view text) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string out;
+  for (const char letter : text) {
+    const auto byte = static_cast<unsigned char>(letter);
+    out += std::isalnum(byte) != 0 ? std::string(1, letter)
+                                   : std::string{'%', kDigits[byte >> 4U], kDigits[byte & 15U]};
+  }
+  return out;
+}
+
+Status ParseHostAndPort(std::string_view text, SourceAddress& address) {
+  address.port = address.tls ? 5671 : 5672;
+  if (const size_t colon = text.rfind(':'); colon != std::string_view::npos && text.back() != ']') {
+    address.port = WholeNumber<uint16_t>(text.substr(colon + 1), 10).value_or(0);
+    if (address.port == 0) return BadSourceUrl("has no valid port");
+    text = text.substr(0, colon);
+  }
+  if (text.starts_with('[') && text.ends_with(']')) text = text.substr(1, text.size() - 2);
+  if (text.empty()) return BadSourceUrl("names no host");
+  address.host = text;
+  return {};
+}
+
+Result<std::vector<ListedQueue>> ParseListing(const std::string& body) {
+  const nlohmann::json listing = nlohmann::json::parse(body, nullptr, false);
+  const auto is_queue = [](const nlohmann::json& each) {
+    return each.is_object() && each.contains("name") && each["name"].is_string();
+  };
+  if (!listing.is_array() || !std::all_of(listing.begin(), listing.end(), is_queue))
+    return UsageError("the answer of --management is no list of queues",
+                      "Give the address of RabbitMQ's management API, such as http://HOST:15672.");
+  std::vector<ListedQueue> queues;
+  for (const nlohmann::json& each : listing) {
+    const auto flag = [&each](const char* key) { return each.contains(key) && each[key] == true; };
+    queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete")});
+  }
+  return queues;
+}
+
+}  // namespace
+
+std::string SourceAddress::HostAndPort(uint16_t other_port) const {
+  return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" +
+         std::to_string(other_port != 0 ? other_port : port);
+}
+
+Result<SourceAddress> ParseSourceUrl(std::string_view url) {
+  SourceAddress address;
+  const size_t scheme_end = url.find("://");
+  std::string scheme(url.substr(0, scheme_end));
+  for (char& letter : scheme)
+    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  address.tls = scheme == "amqps";
+  if (scheme_end == std::string_view::npos ||
+      !(address.tls || scheme == "amqp" || scheme == "pyamqp"))
+    return BadSourceUrl("does not begin with amqp:// or amqps://");
+  url.remove_prefix(scheme_end + 3);
+  if (url.find_first_of("?#") != std::string_view::npos)
+    return BadSourceUrl("has a query or a fragment, which this command does not read");
+  bool decoded = true;
+  if (const size_t slash = url.find('/'); slash != std::string_view::npos) {
+    if (slash + 1 < url.size())
+      decoded = PercentDecode(url.substr(slash + 1), address.virtual_host);
+    url = url.substr(0, slash);
+  }
+  if (const size_t at = url.rfind('@'); at != std::string_view::npos) {
+    const size_t colon = std::min(url.find(':'), at);
+    decoded = decoded && PercentDecode(url.substr(0, colon), address.user);
+    if (colon < at)
+      decoded = decoded && PercentDecode(url.substr(colon + 1, at - colon - 1), address.password);
+    url.remove_prefix(at + 1);
+  }
+  if (!decoded) return BadSourceUrl("has a % that two hexadecimal digits do not follow");
+  if (Status status = ParseHostAndPort(url, address); !status.ok()) return status;
+  return address;
+}
+
+Status SourceError(Reason reason, const std::string& what, std::string advice) {
+  return Status({.reason = std::string(InfoOf(reason).name),
+                 .message = EscapeText(what, 1024),
+                 .advice = std::move(advice),
+                 .retryable = InfoOf(reason).retryable,
+                 .outcome = RequestOutcome::kNotApplied});
+}
+
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url) {
+  if (url.empty())
+    url = address.tls ? "https://" + address.HostAndPort(15671)
+                      : "http://" + address.HostAndPort(15672);
+  while (url.ends_with('/')) url.pop_back();
+  if (url.ends_with("/api")) url.resize(url.size() - 4);
+  if (url.find('@') != std::string::npos)
+    return UsageError("--management takes no login", "The login of --from is used.");
+  const absl::StatusOr<HttpClientResponse> answer =
+      CurlHttpClient(address.ca_file)
+          ->Send({.url = url + "/api/queues/" + PercentEncoded(address.virtual_host) +
+                         "?columns=name,exclusive,auto_delete",
+                  .headers = {{"Authorization", "Basic " + absl::Base64Escape(address.user + ":" +
+                                                                              address.password)}},
+                  .timeout = 60 * kSecond,
+                  .max_response_bytes = kMaxListingBytes});
+  const std::string what = "--all could not list the source's queues: ";
+  if (!answer.ok())
+    return SourceError(Reason::UNAVAILABLE, what + std::string(MessageOf(answer.status())),
+                       "Give the management API's address with --management, or name the queues.");
+  if (answer->status == 200) return ParseListing(answer->body);
+  return SourceError(answer->status >= 500   ? Reason::UNAVAILABLE
+                     : answer->status == 404 ? Reason::UNKNOWN_VIRTUAL_HOST
+                                             : Reason::PERMISSION_DENIED,
+                     what + url + " answered with status " + std::to_string(answer->status),
+                     "Check the virtual host, and give the user of --from the tag management, or "
+                     "name the queues.");
+}
+
+}  // namespace varve::cli

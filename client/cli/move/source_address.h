@@ -1,0 +1,49 @@
+// Where the broker is that `varve queue move` takes messages from, and which queues it has.
+#ifndef VARVE_CLIENT_CLI_MOVE_SOURCE_ADDRESS_H_
+#define VARVE_CLIENT_CLI_MOVE_SOURCE_ADDRESS_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/error.h"
+#include "varve/status.h"
+
+namespace varve::cli {
+
+struct SourceAddress {
+  bool tls = false;
+  std::string host = "localhost";
+  uint16_t port = 0;
+  std::string user = "guest";
+  std::string password = "guest";
+  std::string virtual_host = "/";
+  // PEM files. Without `ca_file`, the operating system's authorities are trusted.
+  std::string ca_file;
+  std::string certificate_file;
+  std::string key_file;
+
+  // HOST:PORT, with another port if one is given.
+  [[nodiscard]] std::string HostAndPort(uint16_t other_port = 0) const;
+};
+
+// Reads amqp[s]://USER:PASSWORD@HOST:PORT/VHOST, also as Celery spells it. No error quotes the URL,
+// because it may hold a password.
+Result<SourceAddress> ParseSourceUrl(std::string_view url);
+
+// An error of the source. It is retryable if its reason is.
+Status SourceError(Reason reason, const std::string& what, std::string advice);
+
+struct ListedQueue {
+  std::string name;
+  bool exclusive = false;
+  bool auto_delete = false;
+};
+// The queues of the address's virtual host, from RabbitMQ's management API at `url`. AMQP itself
+// cannot list them.
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url);
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_MOVE_SOURCE_ADDRESS_H_

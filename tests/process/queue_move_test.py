@@ -1,0 +1,158 @@
+"""`varve queue move`, with a second varve broker as the source. differential/rabbitmq_move_test.py has RabbitMQ."""
+import datetime
+import decimal
+import json
+import signal
+import subprocess
+
+import pika
+import pytest
+
+from varve_harness import reserved_address, wait_for
+
+
+@pytest.fixture(scope="module")
+def source(make_shared_cluster):
+    return make_shared_cluster(1)
+
+
+@pytest.fixture(scope="module")
+def target(make_shared_cluster):
+    return make_shared_cluster(1, login=True)
+
+
+@pytest.fixture
+def old(source):
+    with source.amqp() as connection:
+        yield connection.channel()
+
+
+@pytest.fixture
+def new(target):
+    with target.amqp() as connection:
+        yield connection.channel()
+
+
+def move(source, *arguments):
+    return ["queue", "move", "--from", f"amqp://guest:guest@{source[1].amqp}//", *arguments]
+
+
+def depth(channel, queue):
+    return channel.queue_declare(queue, passive=True).method.message_count
+
+
+def fill(channel, queue, numbers):
+    before = depth(channel, queue)
+    for number in numbers:
+        channel.basic_publish("", queue, b"%05d" % number)
+    wait_for(lambda: depth(channel, queue) == before + len(numbers), "the messages")
+
+
+def drain(channel, queue):
+    count, numbers = depth(channel, queue), []
+    deliveries = channel.consume(queue, auto_ack=True)
+    while len(numbers) < count:
+        numbers.append(int(next(deliveries)[2]))
+    channel.cancel()
+    return numbers
+
+
+def test_a_message_arrives_as_it_was(source, target, old, new, name):
+    old.queue_declare(name)
+    old.queue_bind(name, "amq.topic", "order.*")
+    new.queue_declare(name, arguments={"x-varve-dedup-ms": 60_000})
+    new.queue_declare(name + "-copy")
+    properties = pika.BasicProperties(
+        content_type="application/json", delivery_mode=1, priority=3, expiration="600000", message_id="same",
+        user_id="guest", reply_to="", timestamp=1_700_000_000,
+        headers={"z": decimal.Decimal("1.50"), "a": datetime.datetime(2020, 1, 2), "CC": [name + "-copy"],
+                 "raw": b"\xff", "nested": {"list": [1, 2**40, None]}})
+    old.confirm_delivery()
+    bodies = [b"", b"\x00" * 300_000]
+    for body in bodies:
+        old.basic_publish("amq.topic", "order.paid", body, properties)
+    assert target.cli.json(*move(source, name))["queues"] == [
+        {"name": name, "moved": 2, "left": 0, "source_consumers": 0, "error": None}]
+    for body in bodies:
+        method, arrived, content = new.basic_get(name, auto_ack=True)
+        assert (method.exchange, method.routing_key, content) == ("amq.topic", "order.paid", body)
+        assert vars(arrived) == vars(properties) and list(arrived.headers) == list(properties.headers)
+    assert depth(old, name) == depth(new, name + "-copy") == 0
+
+
+def test_a_killed_command_loses_nothing_and_keeps_the_order(source, target, old, new, name):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    fill(old, name, range(4000))
+    mover = target.spawn([target.cli.program, *move(source, name)])
+    wait_for(lambda: depth(new, name) > 1, "the second round", pause=0.002)
+    mover.kill()
+    mover.wait()
+    wait_for(lambda: source.cli.json("queue", "describe", name)[0]["unacknowledged"] == 0, "the messages to return")
+    target.varve(*move(source, name))
+    arrived = drain(new, name)
+    assert list(dict.fromkeys(arrived)) == list(range(4000)) and len(arrived) <= 4500
+
+
+@pytest.mark.parametrize("limit", [{"x-max-length": 4}, {"x-max-length-bytes": 22}])
+def test_a_full_queue_drops_nothing(source, target, old, new, name, limit):
+    old.queue_declare(name)
+    new.queue_declare(name, arguments=limit)
+    fill(old, name, range(7))
+    [report] = target.cli.json(*move(source, name), code=8)["queues"]
+    assert (report["moved"], report["left"]) == (4, 3) and "length limit" in report["error"]
+    assert drain(new, name) == [0, 1, 2, 3]
+    target.varve(*move(source, name))
+    assert drain(new, name) == [4, 5, 6]
+
+
+def test_an_auto_delete_queue_stays_at_the_source(source, target, old, new, name):
+    for channel in (old, new):
+        channel.queue_declare(name, auto_delete=True)
+    fill(old, name, range(5))
+    target.varve(*move(source, name))
+    assert depth(old, name) == 0 and drain(new, name) == list(range(5))
+
+
+def test_all_names_a_queue_that_varve_lacks_and_follow_waits_for_it(make_cluster, target, new, name):
+    source = make_cluster(1)
+    command = move(source, "--all", "--management", f"http://{source[1].http}/")
+    with source.amqp() as connection:
+        old = connection.channel()
+        old.queue_declare("", exclusive=True)
+        old.queue_declare(name)
+        fill(old, name, range(3))
+        [report] = target.cli.json(*command, code=8)["queues"]
+    assert report["left"] == 3 and "varve has no queue" in report["error"]
+
+    mover = target.spawn([target.cli.program, *command, "--follow", "-o", "json"], stdout=subprocess.PIPE)
+    new.queue_declare(name)
+    wait_for(lambda: source.cli.json("queue", "describe", name)[0]["acknowledged"] == 3, "the waiting messages")
+    source[1].restart()
+    source.cli.await_success("queue", "send", name, "00003")
+    wait_for(lambda: depth(new, name) >= 4, "the message after the restart")
+    mover.send_signal(signal.SIGINT)
+    assert json.load(mover.stdout)["moved"] >= 4 and mover.wait() == 0
+    assert set(drain(new, name)) == {0, 1, 2, 3}
+
+
+def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    fill(old, name, range(3))
+    target.varve("user", "create", "writer", "--password-stdin", stdin="a-long-password")
+    target.varve("acl", "allow", "writer", "--queue", name, "--write")
+    done = target.command_line(("writer", "a-long-password")).attempt(*move(source, name))
+    assert done.returncode == 8 and "lacks the right alter on the cluster" in done.stderr
+    assert depth(new, name) == 0 and drain(old, name) == [0, 1, 2]
+
+
+@pytest.mark.parametrize(("url", "code", "text"), [
+    ("http://u:secret@{source}", 2, "amqp://"), ("amqp://u:secret@{source}0000", 2, "port"),
+    ("amqp://u:secret%@{source}", 2, "hexadecimal"), ("amqp://u:secret@{source}/?heartbeat=1", 2, "query"),
+    ("AMQP://u:secret@{source}", 5, "ACCESS_REFUSED"), ("amqp://{source}/missing", 5, "NOT_ALLOWED"),
+    ("amqp://u:secret@{closed}", 6, "failed")])
+def test_an_error_names_its_cause_and_no_password(source, target, url, code, text):
+    url = url.format(source=source[1].amqp, closed=reserved_address())
+    done = target.cli.attempt("queue", "move", "--from", url, "q")
+    assert done.returncode == code and text in done.stderr and "secret" not in done.stderr, done.stderr
