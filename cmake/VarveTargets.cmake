@@ -23,18 +23,22 @@ if(VARVE_FUZZ)
   endif()
 endif()
 
-# varve_pch(NAME KIND HEADERS header ... OPTIONS option ...)
+# varve_pch(NAME KIND [BROKER] HEADERS header ... OPTIONS option ...)
 # A precompiled header that other targets reuse. It is valid only for targets with the same options and of the
-# same KIND, library or executable.
+# same KIND, library or executable. With BROKER it may include the broker's headers.
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/empty.cc CONTENT "int main() {}\n")
 function(varve_pch name kind)
-  cmake_parse_arguments(A "" "" "HEADERS;OPTIONS" ${ARGN})
+  cmake_parse_arguments(A "BROKER" "" "HEADERS;OPTIONS" ${ARGN})
   if(kind STREQUAL "executable")
     add_executable(${name} EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/empty.cc)
   else()
     add_library(${name} STATIC EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/empty.cc)
   endif()
   target_link_libraries(${name} PRIVATE absl::status absl::statusor absl::strings)
+  if(A_BROKER)
+    target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
+    target_link_libraries(${name} PRIVATE varve_proto_state)
+  endif()
   target_compile_options(${name} PRIVATE ${A_OPTIONS})
   target_precompile_headers(${name} PRIVATE ${A_HEADERS})
 endfunction()
@@ -47,6 +51,18 @@ varve_pch(varve_pch library HEADERS ${VARVE_PCH} ${stored_message_headers} OPTIO
 varve_pch(varve_data_path_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
 varve_pch(varve_cold_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH}
   OPTIONS ${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
+
+# Most of the broker's code includes these headers, and clang spends about four seconds on them in every unit.
+set(VARVE_BROKER_PCH ${VARVE_PCH} ${VARVE_GRPC_PCH})
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT VARVE_CLIENT_ONLY)
+  foreach(header api/broker_service api/gate api/group_service api/peer_service api/queue_service api/security_service
+      api/transaction_service cluster/catalogue cluster/cluster_view partition/partition partition/partition_host)
+    list(APPEND VARVE_BROKER_PCH ${PROJECT_SOURCE_DIR}/server/${header}.h)
+  endforeach()
+  varve_pch(varve_broker_pch library BROKER HEADERS ${VARVE_BROKER_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
+  varve_pch(varve_broker_cold_pch library BROKER HEADERS ${VARVE_BROKER_PCH}
+    OPTIONS ${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
+endif()
 
 # Sets `out` to the .cc files directly in the folders, without those that hold a program's main().
 function(varve_sources_in out)
@@ -87,18 +103,35 @@ function(varve_group_sources target sources alone)
 endfunction()
 
 # varve_library(NAME [FOLDERS folder ...] [SOURCES a.cc ...] [EXCEPT a.cc ...] [ALONE a.cc ...]
-#               [DEPS target ...] [PRIVATE_DEPS target ...] [HOT | COLD | DATA_PATH] [OBJECT])
+#               [DEPS target ...] [PRIVATE_DEPS target ...] [HOT | COLD | DATA_PATH] [ADMIN regex ...] [BROKER]
+#               [OBJECT])
 # Include paths start at the repository root. Development builds always optimise a HOT module and never a COLD
 # one; they optimise the others unless VARVE_EDIT_LOOP is on. DATA_PATH is COLD, except that the quickstart's build
-# optimises it.
+# optimises it. Files whose path matches an ADMIN expression handle no records, and are COLD in any module. A BROKER
+# module gets the precompiled header that has the broker's interfaces.
 function(varve_library name)
-  cmake_parse_arguments(A "HOT;COLD;DATA_PATH;OBJECT" "" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS" ${ARGN})
+  cmake_parse_arguments(A "HOT;COLD;DATA_PATH;BROKER;OBJECT" "" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS;ADMIN"
+    ${ARGN})
   varve_sources_in(sources ${A_FOLDERS})
   list(FILTER sources EXCLUDE REGEX "_test\\.cc$")
   if(A_EXCEPT)
     list(REMOVE_ITEM sources ${A_EXCEPT})
   endif()
   list(APPEND sources ${A_SOURCES})
+  set(cold FALSE)
+  if(A_COLD OR (A_DATA_PATH AND NOT CMAKE_BUILD_TYPE STREQUAL "Quick") OR (VARVE_EDIT_LOOP AND NOT A_HOT))
+    set(cold TRUE)
+  endif()
+  if(A_ADMIN AND NOT cold AND CMAKE_BUILD_TYPE MATCHES "^(Dev|Quick)$")
+    # CMake keeps a file with options of its own out of unity builds, so these files become a second library.
+    list(JOIN A_ADMIN "|" admin_paths)
+    set(admin_sources ${sources})
+    list(FILTER admin_sources INCLUDE REGEX "${admin_paths}")
+    list(FILTER sources EXCLUDE REGEX "${admin_paths}")
+    varve_library(${name}_admin COLD BROKER SOURCES ${admin_sources} DEPS ${name} PRIVATE_DEPS ${A_PRIVATE_DEPS})
+    set_target_properties(${name}_admin PROPERTIES LINK_INTERFACE_MULTIPLICITY 3)
+    list(APPEND A_PRIVATE_DEPS ${name}_admin)
+  endif()
   if(A_OBJECT)
     add_library(${name} OBJECT EXCLUDE_FROM_ALL ${sources})
   else()
@@ -111,13 +144,15 @@ function(varve_library name)
     # With -fPIC, gcc would otherwise not inline any function that has external linkage.
     target_compile_options(${name} PRIVATE -fno-semantic-interposition)
   endif()
-  if(A_DATA_PATH AND CMAKE_BUILD_TYPE STREQUAL "Quick")
-    set(pch varve_data_path_pch)
-  elseif(A_COLD OR A_DATA_PATH OR (VARVE_EDIT_LOOP AND NOT A_HOT))
+  set(pch varve_pch)
+  if(cold)
     target_compile_options(${name} PRIVATE ${VARVE_COLD_OPTIONS})
     set(pch varve_cold_pch)
-  else()
-    set(pch varve_pch)
+  elseif(A_DATA_PATH)
+    set(pch varve_data_path_pch)
+  endif()
+  if(A_BROKER AND TARGET varve_broker_pch)
+    string(REGEX REPLACE "^varve_(data_path_)?" "varve_broker_" pch ${pch})
   endif()
   if(NOT A_OBJECT)  # object libraries hide their symbols, which the precompiled headers do not
     target_precompile_headers(${name} REUSE_FROM ${pch})

@@ -5,11 +5,18 @@ varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/polic
   DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.
-varve_library(varve_server
+if(CMAKE_BUILD_TYPE STREQUAL "Quick")  # the simulators spend much of their time here
+  set(simulated_admin ^controller/ ^security/ ^queues/routes/)
+endif()
+varve_library(varve_server BROKER
   FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
     controller coordinator service object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore
     queues/routes queues/coordinator queues/service queues/service/clients .
+  ADMIN ${simulated_admin} ^object_storage/backup/ "^api/(broker_metrics|rpc_table)" "^broker"
+    "^service/(change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
+    "^service/(.*group_|producer_|transaction_|.*admin)"
+    "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_object_store
   PRIVATE_DEPS OpenSSL::Crypto varve_value absl::time)
@@ -17,21 +24,22 @@ varve_library(varve_server
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka DATA_PATH FOLDERS listeners/kafka SOURCES ${kafka_messages}
+varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka SOURCES ${kafka_messages}
+  ADMIN "_apis\\.cc$" dynamic_broker_configs
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener DATA_PATH FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka_listener DATA_PATH BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp DATA_PATH FOLDERS listeners/amqp DEPS varve_server)
+varve_library(varve_amqp DATA_PATH BROKER FOLDERS listeners/amqp DEPS varve_server)
 varve_library(varve_amqp_listener DATA_PATH FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
 set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
 if(CJOSE_FOUND)
-  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
+  varve_library(varve_server_oidc COLD BROKER FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
     DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
 else()
-  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
+  varve_library(varve_server_oidc COLD BROKER FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
     DEPS ${oidc_deps} OpenSSL::Crypto)
 endif()
 
@@ -55,37 +63,39 @@ varve_library(varve_server_asio DATA_PATH FOLDERS net/streams
   DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
-varve_library(varve_server_http COLD
+varve_library(varve_server_http COLD BROKER
   FOLDERS listeners/http listeners/http/metrics
   DEPS varve_server varve_server_tls
   PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
-  varve_library(varve_server_consumer DATA_PATH FOLDERS consumer DEPS varve_server varve_proto_v1)
+  varve_library(varve_server_consumer DATA_PATH BROKER FOLDERS consumer DEPS varve_server varve_proto_v1)
 
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
-  varve_library(varve_server_rpc DATA_PATH
+  varve_library(varve_server_rpc DATA_PATH BROKER
     FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/peer
+    ADMIN "_api\\.cc$" "/(exchange|policy|virtual_host)_calls" /convert_ "/(reflection|standard_services)"
+      "/peer_(forward|lookup|transaction)_codec"
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.
-  varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server
+  varve_library(varve_server_management COLD BROKER FOLDERS listeners/management DEPS varve_definitions varve_server
     PRIVATE_DEPS PkgConfig::RE2 absl::time)
 
   # Takes a client's unary call to the brokers that can answer it.
-  varve_library(varve_server_forward COLD FOLDERS listeners/forward DEPS varve_server_rpc)
+  varve_library(varve_server_forward COLD BROKER FOLDERS listeners/forward DEPS varve_server_rpc)
 
   # The web console's files, and the bridges from HTTP to the gRPC methods.
   include(${CMAKE_SOURCE_DIR}/cmake/VarveConsole.cmake)
-  varve_library(varve_server_console COLD
+  varve_library(varve_server_console COLD BROKER
     FOLDERS listeners/console
     DEPS varve_server_http varve_server_forward
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # The process varved.
-  varve_library(varve_server_process COLD
+  varve_library(varve_server_process COLD BROKER
     FOLDERS process
     DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
     PRIVATE_DEPS varve_server_oidc varve_s3_store nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
