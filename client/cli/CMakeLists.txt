@@ -13,13 +13,9 @@ target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client
   PRIVATE varve_build_commit varve_perf varve_demo varve_client_net varve_common varve_definitions varve_value
     nlohmann_json::nlohmann_json yaml-cpp PkgConfig::RE2)
-<<<<<<< HEAD
 target_link_libraries(varve_cli PRIVATE varve_http_client $<TARGET_NAME_IF_EXISTS:PkgConfig::RABBITMQ>)
-target_precompile_headers(varve_cli PRIVATE <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>)
-=======
 target_precompile_headers(varve_cli PRIVATE <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
   core/command.h core/command_options.h core/cluster_output.h)
->>>>>>> 3705c1d7 (build: precompile the broker's interfaces, and leave admin code unoptimised)
 
 add_executable(varve main.cc)
 target_link_libraries(varve PRIVATE varve_cli)
