@@ -94,10 +94,14 @@ if(VARVE_GRPC)
     DEPS varve_server_http varve_server_forward
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
+  # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
+  varve_library(varve_mirror DATA_PATH FOLDERS listeners/kafka/mirror
+    DEPS varve_kafka varve_proto_v1 PRIVATE_DEPS PkgConfig::RE2 nlohmann_json::nlohmann_json)
+
   # The process varved.
   varve_library(varve_server_process COLD BROKER
     FOLDERS process
-    DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
+    DEPS varve_mirror varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
     PRIVATE_DEPS varve_server_oidc varve_s3_store nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   if(TARGET absl::log_initialize)  # for current versions of gRPC
     target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)

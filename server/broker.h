@@ -178,6 +178,9 @@ class Broker {
   // What other brokers may ask, and how packets reach them; null when this broker stays alone.
   [[nodiscard]] BrokerPeers* peers() { return peers_.get(); }
   [[nodiscard]] RelayTransport* transport() { return transport_.get(); }
+  [[nodiscard]] PeerClient* peer_client() { return options_.peer_client; }
+  // Only on the metadata partition's shard; null before Start.
+  [[nodiscard]] Controller* controller() { return controller_.get(); }
   // Whether Start has succeeded and Stop was not called.
   [[nodiscard]] bool ready() const { return ready_.load(std::memory_order_acquire); }
   // OK, or why this broker cannot do its work.

@@ -268,6 +268,12 @@ void BrokerPeers::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<Producer
 void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
   if (auto* call = std::get_if<BackupPeerRequest>(&request))
     return backup_(std::move(*call), std::move(reply));
+  if (auto* call = std::get_if<MirrorPeerRequest>(&request)) {
+    if (mirror_) return mirror_(std::move(*call), std::move(reply));
+    return parts_.home.Post([reply = std::move(reply)]() mutable {
+      reply(MakeError(Reason::UNAVAILABLE, "this broker runs no mirrors"));
+    });
+  }
   WithController(std::move(reply), [request = std::move(request)](
                                        Controller& controller, Reply<ForwardReply> answer) mutable {
     ExecuteForwarded(controller, std::move(request), std::move(answer));

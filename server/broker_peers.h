@@ -67,6 +67,9 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   // Who takes the calls about the backup; before Start.
   using BackupHandler = std::function<void(BackupPeerRequest, Reply<ForwardReply>)>;
   void SetBackupHandler(BackupHandler handler) { backup_ = std::move(handler); }
+  // The same for mirrors. Without a handler, their calls get UNAVAILABLE.
+  using MirrorHandler = std::function<void(MirrorPeerRequest, Reply<ForwardReply>)>;
+  void SetMirrorHandler(MirrorHandler handler) { mirror_ = std::move(handler); }
   void Start();
   // Once. No traffic and no callbacks when `done` runs, on `home`.
   void Stop(Task done);
@@ -128,6 +131,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   BrokerPeersParts parts_;
   raft::PeerHub hub_;
   BackupHandler backup_;
+  MirrorHandler mirror_;
   std::map<NodeId, DirectoryId> directories_;  // as the nodes name them; on `home`
   std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`

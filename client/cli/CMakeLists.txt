@@ -1,6 +1,6 @@
 # varve: the command line. A library without main, so that its parts are tested; the tests reach the
 # broker through libvarve.so alone, as users do.
-varve_sources_in(cli_sources . core cluster definitions groups move queues records security topics transactions)
+varve_sources_in(cli_sources . core cluster definitions groups mirror move queues records security topics transactions)
 if(RABBITMQ_FOUND)
   list(REMOVE_ITEM cli_sources move/source_absent.cc)
 else()

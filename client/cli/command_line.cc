@@ -13,6 +13,7 @@
 #include "client/cli/core/connection_settings.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/definitions/definitions_commands.h"
+#include "client/cli/mirror/mirror_commands.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/topics/backup_commands.h"
@@ -39,6 +40,7 @@ constexpr CommandGroup kCommandGroups[] = {{"topic", AddTopicCommands},
                                            {"broker", AddBrokerCommands},
                                            {"doctor", AddDoctorCommand},
                                            {"backup", AddBackupCommands},
+                                           {"mirror", AddMirrorCommands},
                                            {"demo", AddDemoCommand},
                                            {"produce", AddProduceCommand},
                                            {"consume", AddConsumeCommand},

@@ -123,3 +123,7 @@ VARVE_ERROR(136, INVALID_POLICY, ADMISSION, NOT_APPLIED, false, kInvalidArgument
 VARVE_ERROR(137, UNKNOWN_POLICY, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve policy list'.")
 VARVE_ERROR(140, UNKNOWN_BINDING, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the routing key and the arguments with 'varve exchange bindings'.")
 VARVE_ERROR(150, STORE_UNAVAILABLE, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 6, "The message names what keeps the brokers from using the object store. Repeat the command when that has passed.")
+VARVE_ERROR(160, TOPIC_MIRRORED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 44, 1, "Make the change at the mirror's source, or promote the topic with 'varve mirror promote'.")
+VARVE_ERROR(161, UNKNOWN_MIRROR, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve mirror list'.")
+VARVE_ERROR(162, MIRROR_REFUSED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 1, "Remove the cause that the message names; see docs/guides/mirroring.md.")
+VARVE_ERROR(163, SOURCE_FAILED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 1, "Check the source's address and state, and the mirror's credentials file on every broker.")

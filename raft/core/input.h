@@ -46,6 +46,8 @@ struct Propose {
   uint32_t records = 0;  // width in offsets; 0 for zero-width kinds
   std::optional<Term> expected_term;
   WallTime now;  // leader's clock; the append time is the larger of this and the previous entry's
+  // Refused with PROPOSAL_LOST unless the entry would begin at this offset.
+  std::optional<Offset> expected_offset = {};
 };
 
 // Asks what a reader must have seen who begins now: answered with an index that covers everything

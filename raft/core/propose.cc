@@ -82,6 +82,8 @@ void Core::On(Propose propose) {
   }
   if (const auto reason = WhyNotLeading(propose)) return refuse(*reason);
   if (const auto reason = WhyMalformed(propose)) return refuse(*reason);
+  if (propose.expected_offset && *propose.expected_offset != log_.end().next_offset)
+    return refuse(Reason::PROPOSAL_LOST);
   std::optional<Configuration> configuration;
   if (propose.kind == EntryKind::kConfig) {
     auto decoded = DecodeConfiguration(propose.payload.payload_view());

@@ -95,11 +95,12 @@ void Group::OnTick() {
 }
 
 ProposalId Group::Propose(FrameBuffer payload, EntryKind kind, uint32_t records,
-                          std::optional<Term> expected_term) {
+                          std::optional<Term> expected_term,
+                          std::optional<Offset> expected_offset) {
   ++last_proposal_;
   if (stopped_) return last_proposal_;
   inputs_.emplace_back(raft::Propose{last_proposal_, kind, std::move(payload), records,
-                                     expected_term, clock_.Wall()});
+                                     expected_term, clock_.Wall(), expected_offset});
   PostFlush();
   return last_proposal_;
 }

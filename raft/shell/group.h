@@ -72,7 +72,7 @@ class Group {
   // Proposes one entry, stamped with the clock's wall time. The results arrive at the listener
   // under the returned id. After Stop nothing arrives.
   ProposalId Propose(FrameBuffer payload, EntryKind kind, uint32_t records,
-                     std::optional<Term> expected_term);
+                     std::optional<Term> expected_term, std::optional<Offset> expected_offset = {});
   // Messages to this replica, in the order in which they came.
   void Receive(std::vector<Message> messages);
   void Hear(const PeerNews& news);

@@ -108,6 +108,15 @@ enum class Rpc : uint8_t {
   kRestoreTopic,
   kListConnections,
   kCloseConnection,
+  kCheckMirror,
+  kCreateMirror,
+  kListMirrors,
+  kDescribeMirror,
+  kVerifyMirror,
+  kPauseMirror,
+  kResumeMirror,
+  kPromoteMirror,
+  kDeleteMirror,
   kConsumeGroup,  // the last one
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;

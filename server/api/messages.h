@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -18,6 +19,10 @@
 #include "common/base/types.h"
 #include "common/log/entry.h"
 #include "common/log/producer_state.h"
+
+namespace varve::state::v1 {
+class TopicMirror;
+}  // namespace varve::state::v1
 
 namespace varve::server {
 
@@ -287,6 +292,8 @@ struct CreateTopicRequest {
   bool kafka_ranges = false;
   // The replicas of each partition, instead of `partitions` and `replication_factor`.
   std::vector<std::vector<NodeId>> assignments = {};
+  // Set only by a mirror, which runs on the controller.
+  std::shared_ptr<const varve::state::v1::TopicMirror> mirror = {};
 };
 // Creates a topic with default settings unless it exists. Internal topics may be named too.
 struct EnsureTopicRequest {
@@ -315,6 +322,7 @@ struct AddPartitionsRequest {
   bool validate_only = false;
   std::vector<std::string> required_features;
   std::vector<std::vector<NodeId>> assignments = {};  // of each new partition; empty: any brokers
+  bool by_mirror = false;
 };
 struct CompactTopicRequest {
   std::string name;

@@ -156,11 +156,16 @@ struct BackupPeerRequest {
   std::string call;  // a serialized varve.state.v1.BackupCall, answered with a BackupAnswer
 };
 
+// A call between the mirror's parts on two brokers. Every broker takes it.
+struct MirrorPeerRequest {
+  std::string call;  // a serialized varve.state.v1.MirrorCall
+};
+
 // A client's request that only the controller can carry out.
-using ForwardRequest =
-    std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
-                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest,
-                 AlterBrokerSettingsRequest, DescribeQuorumRequest, BackupPeerRequest>;
+using ForwardRequest = std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest,
+                                    DeleteTopicRequest, MovePartitionRequest, EnsureTopicRequest,
+                                    ChangeSecurityRequest, AlterBrokerSettingsRequest,
+                                    DescribeQuorumRequest, BackupPeerRequest, MirrorPeerRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic

@@ -157,6 +157,18 @@ constexpr auto kRows = std::to_array<RpcRow>({
      "varve.v1.SecurityService/CloseConnection",
      {.cluster = kAlter},
      kChange},
+    {Rpc::kCheckMirror, "varve.v1.MirrorService/CheckMirror", {.cluster = kAlter}},
+    {Rpc::kCreateMirror, "varve.v1.MirrorService/CreateMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kListMirrors, "varve.v1.MirrorService/ListMirrors", {.cluster = kDescribe}, kLookUp},
+    {Rpc::kDescribeMirror,
+     "varve.v1.MirrorService/DescribeMirror",
+     {.cluster = kDescribe},
+     kLookUp},
+    {Rpc::kVerifyMirror, "varve.v1.MirrorService/VerifyMirror", {.cluster = kAlter}},
+    {Rpc::kPauseMirror, "varve.v1.MirrorService/PauseMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kResumeMirror, "varve.v1.MirrorService/ResumeMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kPromoteMirror, "varve.v1.MirrorService/PromoteMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kDeleteMirror, "varve.v1.MirrorService/DeleteMirror", {.cluster = kAlter}, kChange},
     {Rpc::kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", {.topic = kRead, .group = kRead}},
 });
 

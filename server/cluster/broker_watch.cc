@@ -72,6 +72,10 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   if (!sight.backup_unverified.empty())
     add(ConditionCode::kBackupUnverified, sight.backup_unverified);
   if (!sight.archive_failing.empty()) add(ConditionCode::kArchiveFailing, sight.archive_failing);
+  if (!sight.mirror_stopped.empty()) add(ConditionCode::kMirrorStopped, sight.mirror_stopped);
+  if (!sight.mirror_behind.empty()) add(ConditionCode::kMirrorBehind, sight.mirror_behind);
+  if (!sight.mirror_incomplete.empty())
+    add(ConditionCode::kMirrorIncomplete, sight.mirror_incomplete);
   for (const raft::PeerState& peer : sight.peers) {
     if (const auto relay = sight.relays.find(peer.node); peer.live && relay != sight.relays.end())
       out.push_back(

@@ -37,6 +37,9 @@ struct BrokerSight {
   std::string backup_damaged;
   std::string backup_unverified;
   std::string archive_failing;
+  std::string mirror_stopped;
+  std::string mirror_behind;
+  std::string mirror_incomplete;
   std::map<NodeId, NodeId> relays;  // of the peers that are reached through one
 };
 

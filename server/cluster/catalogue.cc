@@ -244,6 +244,27 @@ const InternalTopic& InternalTopicNamed(std::string_view name) {
   return *at;
 }
 
+MirrorRef Catalogue::FindMirror(const std::string& name) const {
+  std::shared_lock lock(mutex_);
+  const auto at = mirrors_.find(name);
+  return at == mirrors_.end() ? nullptr : at->second;
+}
+
+std::map<std::string, MirrorRef> Catalogue::Mirrors() const {
+  std::shared_lock lock(mutex_);
+  return mirrors_;
+}
+
+void Catalogue::PutMirror(const std::string& name, MirrorRef mirror) {
+  std::unique_lock lock(mutex_);
+  mirrors_.erase(name);
+  if (mirror != nullptr) mirrors_.emplace(name, std::move(mirror));
+}
+
+absl::Status MirroredTopicError(const TopicEntry& topic) {
+  return MakeError(Reason::TOPIC_MIRRORED, "topic \"", topic.name, "\" follows a mirror's source");
+}
+
 absl::Status CheckNotInternal(std::string_view name) {
   if (!IsInternalTopic(name)) return absl::OkStatus();
   return MakeError(Reason::INVALID_TOPIC_NAME, "topic \"", name,

@@ -20,6 +20,10 @@
 #include "server/api/feature_level.h"
 #include "server/api/messages.h"
 
+namespace varve::state::v1 {
+class MirrorValue;
+}  // namespace varve::state::v1
+
 namespace varve::server {
 
 // A replica, and which directory of its node it was given to (BrokerValue.metadata_epoch).
@@ -64,8 +68,12 @@ struct TopicEntry {
   std::vector<PartitionPlacement> partitions;  // by number
   // The default replication factor, while too few brokers have joined for it; else 0.
   uint32_t promised_replication_factor = 0;
+  // Null unless a mirror has created the topic. `mirrored` holds until the topic is promoted.
+  std::shared_ptr<const varve::state::v1::TopicMirror> mirror = {};
+  bool mirrored = false;
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
+using MirrorRef = std::shared_ptr<const varve::state::v1::MirrorValue>;
 
 // What the topics place on one broker.
 struct NodeLoad {
@@ -134,6 +142,11 @@ class Catalogue {
   [[nodiscard]] TopicConfig topic_defaults() const;
   void SetTopicDefaults(TopicConfig defaults);
 
+  [[nodiscard]] MirrorRef FindMirror(const std::string& name) const;
+  [[nodiscard]] std::map<std::string, MirrorRef> Mirrors() const;
+  // Null removes the mirror.
+  void PutMirror(const std::string& name, MirrorRef mirror);
+
   // Around the changes of one entry.
   void BeginChange();
   void EndChange(Index revision);
@@ -152,6 +165,7 @@ class Catalogue {
   std::map<GroupId, std::pair<TopicId, PartitionId>> groups_;
   std::map<NodeId, NodeLoad> loads_;
   std::set<GroupId> moving_;
+  std::map<std::string, MirrorRef> mirrors_;
   uint64_t partitions_ = 0;
   Index revision_;
   DirectoryId generation_;
@@ -197,6 +211,8 @@ const InternalTopic& InternalTopicNamed(std::string_view name);
 // INVALID_TOPIC_NAME for one of these.
 absl::Status CheckNotInternal(std::string_view name);
 
+// TOPIC_MIRRORED, naming it.
+absl::Status MirroredTopicError(const TopicEntry& topic);
 // UNKNOWN_TOPIC, naming it.
 absl::Status UnknownTopic(std::string_view name);
 // UNKNOWN_PARTITION unless the topic has a partition of that number.

@@ -395,6 +395,10 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "info",
      .choices = "debug|info|warn|error",
      .description = "The lowest level that is logged. Audit events are logged at every level."},
+    {.key = "mirror.credentials_dir",
+     .type = SettingType::kPath,
+     .description = "The directory of the files NAME.properties with which mirrors log in to their "
+                    "sources. Without it, a mirror can use neither TLS nor a login."},
     {.key = "recovery_rate",
      .type = SettingType::kBytes,
      .initial = "100MiB",

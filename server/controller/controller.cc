@@ -284,6 +284,9 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   place.options.self = mine.replica;
   place.options.policy = PolicyOf(topic.config);
   place.options.policy.is_folded = IsInternalTopic(topic.name);
+  place.options.policy.mirrored = topic.mirrored;
+  // The log start of a mirrored topic follows the source's.
+  if (topic.mirrored) place.options.policy.retention_ms = place.options.policy.retention_bytes = -1;
   place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());
   place.options.goal = {p.goal(), !p.leaving.empty() || !p.moved_from.empty()};
   place.options.leads_first = mine == p.replicas.front();

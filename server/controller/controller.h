@@ -128,6 +128,19 @@ class Controller final : private KeyedState {
   // INVALID_CONFIG for a topic default that is invalid or does not suit some topic.
   void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
 
+  // Applies `edit` to the mirror's value, which is null if there is none or is to be none. Answered
+  // when it is applied. OVERLOADED while another change of the mirror is in flight.
+  using MirrorEdit = std::function<absl::StatusOr<MirrorRef>(const MirrorRef&)>;
+  void ChangeMirror(const std::string& name, const MirrorEdit& edit, Done done);
+  // The same for TopicEntry::mirror of those of the topics that still have one, in one step.
+  using TopicMirrorEdit = std::function<void(TopicEntry&)>;
+  void ChangeTopicMirrors(const std::vector<TopicId>& topics, const TopicMirrorEdit& edit,
+                          Done done);
+  // CreateTopic for a request with `mirror`, if that mirror still copies.
+  void CreateMirroredTopic(CreateTopicRequest request, TopicDone done);
+  // Answered with a metadata index that covers every change acknowledged before the call.
+  void ConfirmRevision(Reply<Index> reply);
+
   // Carries out any of the requests above. The topic is null where the request returns none.
   void Execute(ForwardRequest request, TopicDone done);
 
@@ -292,6 +305,7 @@ class Controller final : private KeyedState {
   std::multimap<TopicId, Done> deletes_;
   std::set<TopicId> altering_;
   bool changing_defaults_ = false;
+  std::set<std::string> changing_mirrors_;
   std::set<TopicId>
       deleting_;  // decided or about to be: nothing may be written about them any more
   std::shared_ptr<Controller*> self_;

@@ -44,6 +44,7 @@ void Controller::AdoptTopic(const TopicEntry& topic, TopicDone done) {
   // Today's defaults may be what deleted the records that are being restored.
   TopicEntry adopted = topic;
   adopted.config = KeepingValues(topic.config, catalogue_.topic_defaults());
+  adopted.mirror = nullptr;  // A topic that is restored alone belongs to no mirror.
   std::vector<EntityChange> changes = {TopicChange(adopted)};
   for (uint32_t i = 0; i < topic.partitions.size(); ++i)
     changes.push_back(PartitionChange(topic.id, PartitionId(i), topic.partitions[i]));

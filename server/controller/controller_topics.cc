@@ -182,6 +182,7 @@ std::vector<EntityChange> Controller::CreateChanges(const CreateTopicRequest& re
   topic.config = request.config;
   topic.created = now;
   topic.promised_replication_factor = promised;
+  topic.mirror = request.mirror;
   std::vector<EntityChange> changes;
   AddNewPartitions(request.partitions, request.assignments, now, &topic, &changes);
   changes.insert(changes.begin(), TopicChange(topic));
@@ -309,6 +310,7 @@ void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
     return done(std::move(status));
   const auto found = FindToChange(request.name, request.id);
   if (!found.ok()) return done(found.status());
+  if ((*found)->mirrored && !request.by_mirror) return done(MirroredTopicError(**found));
   auto topic = std::make_shared<TopicEntry>(**found);
   const size_t now = topic->partitions.size();
   if (request.partitions <= now)

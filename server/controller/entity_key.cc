@@ -61,6 +61,9 @@ EntityKey RemovedGroupKey(GroupId group) {
 EntityKey BrokerKey(NodeId node) { return {.type = EntityType::kBroker, .node = node}; }
 EntityKey FeatureLevelKey() { return {.type = EntityType::kFeatureLevel}; }
 EntityKey ObjectStoreKey() { return {.type = EntityType::kObjectStore}; }
+EntityKey MirrorKey(std::string name) {
+  return {.type = EntityType::kMirror, .setting = std::move(name)};
+}
 EntityKey SecurityKey(std::string key) {
   return {.type = EntityType::kSecurity, .security = std::move(key)};
 }
@@ -104,6 +107,9 @@ std::string EncodeEntityKey(const EntityKey& key) {
     case EntityType::kSecurity:
       out += key.security;
       break;
+    case EntityType::kMirror:
+      out += key.setting;
+      break;
     case EntityType::kBrokerSetting:
       PutBig32(&out, key.node.value());
       out += key.setting;
@@ -117,7 +123,7 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   EntityKey key;
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(EntityType::kObjectStore) || version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(EntityType::kMirror) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "metadata key of type ", +type, " version ",
                      +version, " is not known to this version");
   key.type = static_cast<EntityType>(type);
@@ -147,6 +153,9 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
       break;
     case EntityType::kSecurity:
       key.security = in.GetBytes(in.remaining());
+      break;
+    case EntityType::kMirror:
+      key.setting = in.GetBytes(in.remaining());
       break;
   }
   if (!ok || !in.ok() || in.remaining() != 0)

@@ -21,6 +21,7 @@ enum class EntityType : uint8_t {
   kSecurity = 7,       // a SecurityRecord
   kBrokerSetting = 8,  // the value as text
   kObjectStore = 9,    // ObjectStoreValue
+  kMirror = 10,        // MirrorValue; its name is in `setting`
 };
 
 // Only the fields that belong to the type are set; the others stay at their defaults.
@@ -43,6 +44,7 @@ EntityKey RemovedGroupKey(GroupId group);
 EntityKey BrokerKey(NodeId node);
 EntityKey FeatureLevelKey();
 EntityKey ObjectStoreKey();
+EntityKey MirrorKey(std::string name);
 EntityKey SecurityKey(std::string key);
 EntityKey BrokerSettingKey(NodeId node, std::string name);
 

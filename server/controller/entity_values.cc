@@ -80,6 +80,7 @@ EntityChange TopicChange(const TopicEntry& topic) {
   }
   if (config.value_format) value.set_value_format(*config.value_format);
   value.set_promised_replication_factor(topic.promised_replication_factor);
+  if (topic.mirror != nullptr) *value.mutable_mirror() = *topic.mirror;
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
 }
 
@@ -178,6 +179,8 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
     topic->config.texts[setting.name()] = setting.value();
   if (in.has_value_format()) topic->config.value_format = in.value_format();
   topic->promised_replication_factor = in.promised_replication_factor();
+  if (in.has_mirror()) topic->mirror = std::make_shared<state::TopicMirror>(in.mirror());
+  topic->mirrored = in.has_mirror() && !in.mirror().promoted();
   topic->created = WallTime(in.created_ms());
   topic->partitions.resize(in.partitions());
   return topic;

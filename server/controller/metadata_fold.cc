@@ -73,6 +73,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
   changes.brokers = true;
   std::vector<SecurityRecord> security;
   catalogue_.BeginChange();
+  for (const auto& [name, mirror] : catalogue_.Mirrors()) catalogue_.PutMirror(name, nullptr);
   VARVE_RETURN_IF_ERROR(
       stored_.ForEach([&](std::string_view key, std::string_view value) -> absl::Status {
         VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
@@ -164,6 +165,8 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       return ReadBrokerSetting(key, value);
     case EntityType::kObjectStore:
       return ReadObjectStore(value);
+    case EntityType::kMirror:
+      return ReadMirror(key.setting, value);
     case EntityType::kSecurity:  // The SecurityStore takes those of an entry together.
       return absl::OkStatus();
   }
@@ -185,6 +188,14 @@ absl::Status MetadataFold::ReadObjectStore(std::string_view value) {
     return MakeError(Reason::DATA_LOSS, "the value for the object store does not parse");
   object_store_ = value;
   catalogue_.SetStoreToken(store.token());
+  return absl::OkStatus();
+}
+
+absl::Status MetadataFold::ReadMirror(const std::string& name, std::string_view value) {
+  auto mirror = std::make_shared<state::MirrorValue>();
+  if (!mirror->ParseFromArray(value.data(), static_cast<int>(value.size())))
+    return MakeError(Reason::DATA_LOSS, "the value of mirror ", name, " does not parse");
+  catalogue_.PutMirror(name, std::move(mirror));
   return absl::OkStatus();
 }
 
@@ -213,6 +224,7 @@ absl::Status MetadataFold::ReadBroker(NodeId node, std::string_view value) {
 
 void MetadataFold::RemoveEntity(const EntityKey& key) {
   if (key.type == EntityType::kTopic) catalogue_.Remove(key.topic);
+  if (key.type == EntityType::kMirror) catalogue_.PutMirror(key.setting, nullptr);
   if (key.type == EntityType::kRemovedGroup) removed_groups_.erase(key.group);
   if (IsTopicDefaultsKey(key)) topic_defaults_ = {};
   if (key.type == EntityType::kBrokerSetting && settings_ != nullptr)

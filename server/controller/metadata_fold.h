@@ -94,6 +94,7 @@ class MetadataFold {
   absl::Status ReadBroker(NodeId node, std::string_view value);
   absl::Status ReadBrokerSetting(const EntityKey& key, std::string_view value);
   absl::Status ReadObjectStore(std::string_view value);
+  absl::Status ReadMirror(const std::string& name, std::string_view value);
   absl::Status AdoptFeatureLevel(uint32_t level);
   void RemoveEntity(const EntityKey& key);
   absl::Status Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes);

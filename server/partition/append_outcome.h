@@ -2,6 +2,8 @@
 #ifndef VARVE_SERVER_PARTITION_APPEND_OUTCOME_H_
 #define VARVE_SERVER_PARTITION_APPEND_OUTCOME_H_
 
+#include <optional>
+
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
@@ -18,6 +20,8 @@ struct AppendOptions {
   // When the partition was created or restored. A restore may have lost the latest batches of a
   // producer that has not written since, so `any_first_sequence` lets that one skip ahead too.
   WallTime restored = {};
+  // Set by a mirror: the batch is appended at this offset or not at all.
+  std::optional<Offset> mirror_offset = {};
 };
 
 struct AppendOutcome {

@@ -123,8 +123,8 @@ void Appender::Propose(Waiting next) {
   if (next.produced.idempotent()) next.expected_term = raft_->core().term();
   if (next.options.log_append_time)
     RequestAppendTimeStamp({next.batch.payload(), next.batch.payload_bytes()});
-  const raft::ProposalId id =
-      raft_->Propose(std::move(next.batch), EntryKind::kData, next.records, next.expected_term);
+  const raft::ProposalId id = raft_->Propose(std::move(next.batch), EntryKind::kData, next.records,
+                                             next.expected_term, next.options.mirror_offset);
   if (next.produced.idempotent()) ledger_.Proposed(id, next.produced);
   proposed_.emplace(id, Proposed{frame_bytes, parts_.clock.Now(), std::move(next.done), {}});
 }

@@ -156,10 +156,19 @@ absl::Status Partition::CheckRoom() {
   return room;
 }
 
+// Both kinds of writers pass this check on the shard, so a mirror's batch never follows a client's.
+absl::Status Partition::CheckWriter(const AppendOptions& options) const {
+  const bool mirrored = cleaner_->policy().mirrored;
+  if (mirrored == options.mirror_offset.has_value()) return absl::OkStatus();
+  if (!mirrored) return MakeError(Reason::PROPOSAL_LOST, "the topic was promoted");
+  return MakeError(Reason::TOPIC_MIRRORED, "the topic is read-only while a mirror copies it");
+}
+
 void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
                        std::optional<Term> expected_term, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
+  if (why.ok()) why = CheckWriter(options);
   if (why.ok()) why = CheckRoom();
   if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (why.ok())
@@ -171,6 +180,7 @@ void Partition::AppendTransactional(std::string transactional_id, FrameBuffer ba
                                     uint32_t records, AppendDone done, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
+  if (why.ok()) why = CheckWriter(options);
   if (why.ok()) why = CheckRoom();
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
@@ -182,6 +192,14 @@ void Partition::Mark(const TransactionMarker& marker, AppendDone done) {
   VARVE_CHECK(shard_.InExecutor());
   if (absl::Status why = WhyNotLeading(); !why.ok())
     return appender_->Refuse(std::move(done), std::move(why));
+  // A refused producer aborts its transaction, and that marker must not take an offset of the
+  // source. A transaction can be open only if this broker has not yet learnt of the promotion.
+  if (cleaner_->policy().mirrored) {
+    absl::StatusOr<AppendOutcome> outcome = AppendOutcome{};
+    if (!serving() || !WakeState() || FirstOpenTransaction(state().items()))
+      outcome = MakeError(Reason::OFFSET_NOT_AVAILABLE, "the partition's state is not yet known");
+    return shard_.Post([done = std::move(done), outcome]() mutable { done(outcome); });
+  }
   appender_->Mark(marker, std::move(done));
 }
 

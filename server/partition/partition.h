@@ -270,6 +270,7 @@ class Partition final : private raft::GroupListener {
 
   absl::Status WhyNotLeading() const;
   absl::Status CheckRoom();
+  absl::Status CheckWriter(const AppendOptions& options) const;
   void CampaignFirst(int attempts);
   void OnStateChanged();
   void ApplyTierPolicy();

@@ -49,6 +49,7 @@ struct LogPolicy {
   int64_t max_compaction_lag_ms = -1;  // a pass starts when uncompacted records are this old
   double min_dirty_ratio = 0.5;        // or are this share of the closed segments
   TierPolicy tier = {};
+  bool mirrored = false;  // only its mirror may append
   bool operator==(const LogPolicy&) const = default;
 };
 

@@ -11,6 +11,7 @@
 #include "common/env/shortage.h"
 #include "server/api/amqp_metrics.h"
 #include "server/api/kafka_metrics.h"
+#include "server/api/mirror_service.h"
 #include "server/broker.h"
 #include "server/listeners/http/http_server.h"
 #include "server/process/descriptor_budget.h"
@@ -28,6 +29,7 @@ struct AdminView {
   const CertificateStore* tls = nullptr;     // null without TLS
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
+  const MirrorService* mirrors = nullptr;           // set before `broker`
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
   std::atomic<const AmqpMetrics*> amqp{nullptr};    // the same, if AMQP is served
   std::atomic<bool> draining{false};

@@ -174,6 +174,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
     part.backup_damaged_objects = backup->damaged_objects;
   }
   part.archive = &broker.archive_metrics();
+  if (view_.mirrors != nullptr) part.mirrors = view_.mirrors->Health().mirrors;
   AskThreads(broker, &part);
   AddLogs(broker, &part);
   AddMemoryShares(broker.gate(), view_.http_memory->load(), &part);

@@ -19,6 +19,7 @@
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
 #include "server/process/machine_time.h"
+#include "server/process/mirror_setup.h"
 #include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
 #include "server/process/queue_logs.h"
@@ -82,6 +83,7 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
             .shortage = &shortage_} {}
 
 BrokerProcess::~BrokerProcess() {
+  if (mirrors_ != nullptr) mirrors_->Stop();
   // Pages may be looking at the broker.
   if (console_ != nullptr) console_->Stop();
   calls_->Stop();
@@ -144,6 +146,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
   options.complete_sight = [this](BrokerSight& sight) {
     tls_.Describe(sight);
+    mirrors_->Describe(sight);
     DescribeProcess(view_, &sight);
   };
   options.boot_id = ReadBootId();
@@ -220,6 +223,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                             .security = broker_->services().security_service,
                             .queues = broker_->services().queues,
                             .backup = broker_->services().backup,
+                            .mirrors = &mirrors_->service(),
                             .external = external,
                             .forwarder = calls_.get()},
                            broker_->service(), broker_->groups(), broker_->transactions(),
@@ -288,6 +292,8 @@ absl::Status BrokerProcess::OpenBroker() {
       broker_->directory().identity().node,
       std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);
   ShareConnectionsFairly(*view_.connections.clients, broker_->gate().security()->connections());
+  mirrors_ = std::make_unique<ProcessMirrors>(config_, *broker_);
+  view_.mirrors = &mirrors_->service();
   view_.broker.store(broker_.get(), std::memory_order_release);
   LogRecovery();
   broker_->directory().AddDiskListener(
@@ -465,6 +471,7 @@ absl::Status BrokerProcess::Drain() {
   view_.draining.store(true, std::memory_order_release);
   SetServing(false);
   if (!abruptly_) HandOver();
+  mirrors_->Stop();
   const MonoTime deadline = RealClock().Now() + grace;
   if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
   if (amqp_.listener && !abruptly_) amqp_.listener->Drain();

@@ -36,6 +36,8 @@
 
 namespace varve::server {
 
+class ProcessMirrors;
+
 // Run blocks; RequestStop is thread-safe and may come at any time. One Run per object. After a Run
 // that failed the object must not be destroyed while the process goes on: end the process.
 //
@@ -141,6 +143,7 @@ class BrokerProcess {
   std::unique_ptr<RemotePeerClient> peer_client_;
   std::unique_ptr<PeerQueueLink> queue_link_;
   std::unique_ptr<Formation> formation_;
+  std::unique_ptr<ProcessMirrors> mirrors_;
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;
   std::unique_ptr<ExternalGrpcPort> external_grpc_;

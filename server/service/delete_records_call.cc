@@ -47,6 +47,8 @@ void LocalService::DeleteRecords(RequestContext context, DeleteRecordsRequest re
     const DeleteRecordsItem& item = request.items[i];
     auto group = parts_.catalogue.FindGroup(item.topic, item.partition);
     if (absl::Status status = CheckNotInternal(item.topic); !status.ok()) group = status;
+    if (const TopicRef topic = parts_.catalogue.Find(item.topic); topic && topic->mirrored)
+      group = MirroredTopicError(*topic);
     if (!group.ok()) {
       home.Post([gathering, i, status = group.status()] { gathering->Set(i, status); });
       continue;

@@ -18,6 +18,7 @@
 #include "server/listeners/grpc/http2_meter.h"
 #include "server/listeners/grpc/local_calls.h"
 #include "server/listeners/grpc/login_handler.h"
+#include "server/listeners/grpc/mirror_api.h"
 #include "server/listeners/grpc/public_api.h"
 #include "server/listeners/grpc/queues/queue_api.h"
 #include "server/listeners/grpc/security_api.h"
@@ -79,6 +80,7 @@ class GrpcServerImpl final : public GrpcServer {
   StandardServices standard_;
   std::unique_ptr<RawService> security_api_;
   std::unique_ptr<RawService> backup_api_;
+  std::unique_ptr<RawService> mirror_api_;
   std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
@@ -129,6 +131,10 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   if (options.backup != nullptr) {
     backup_api_ = NewBackupApi(parts_, *options.backup);
     Register(builder, *backup_api_);
+  }
+  if (options.mirrors != nullptr) {
+    mirror_api_ = NewMirrorApi(parts_, *options.mirrors);
+    Register(builder, *mirror_api_);
   }
   if (options.security != nullptr) {
     security_api_ = NewSecurityApi(parts_, *options.security);

@@ -22,6 +22,7 @@ class ExternalRewriter;
 class Forwarder;
 class LocalCalls;
 class BackupService;
+class MirrorService;
 class SecurityService;
 class QueueService;
 
@@ -34,6 +35,7 @@ struct GrpcServerOptions {
   SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
   QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
   BackupService* backup = nullptr;           // null: varve.v1.BackupService is not served
+  MirrorService* mirrors = nullptr;          // likewise
   // Makes this the external listener. It must outlive the server.
   const ExternalRewriter* external = nullptr;
   // For calls with varve-forward. It must outlive the server. Null: there are no other brokers.

@@ -15,6 +15,7 @@
 #include "varve/v1/error.pb.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
+#include "varve/v1/mirror.pb.h"
 #include "varve/v1/queue.pb.h"
 #include "varve/v1/queue_admin.pb.h"
 #include "varve/v1/security.pb.h"

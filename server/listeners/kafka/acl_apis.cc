@@ -13,6 +13,7 @@
 #include "common/base/text.h"
 #include "server/api/security_service.h"
 #include "server/api/token_login.h"
+#include "server/listeners/kafka/acl_creation.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/wire/create_acls.h"
 #include "server/listeners/kafka/wire/delete_acls.h"
@@ -63,6 +64,8 @@ bool IsAclOperation(int8_t operation) {
          operation <= static_cast<int8_t>(Operation::kIdempotentWrite);
 }
 
+}  // namespace
+
 absl::StatusOr<Acl> ReadAclCreation(const wire::CreateAclsRequest::AclCreation& creation) {
   const auto type =
       std::find_if(kAclResourceTypes.begin(), kAclResourceTypes.end(),
@@ -90,6 +93,8 @@ absl::StatusOr<Acl> ReadAclCreation(const wire::CreateAclsRequest::AclCreation& 
   VARVE_RETURN_IF_ERROR(CheckAcl(acl));
   return acl;
 }
+
+namespace {
 
 // Returns one filter for each kind of resource that can match; there may be none.
 template <class Filter>

@@ -133,6 +133,10 @@ void WriteOperation(const AlterBrokerSettingsRequest& in, ForwardMessage* out) {
   for (const std::string& name : in.unset) out->add_unset(name);
 }
 
+void WriteOperation(const MirrorPeerRequest& in, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_MIRROR);
+  out->set_mirror_call(in.call);
+}
 void WriteOperation(const BackupPeerRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_BACKUP);
   out->set_backup_call(in.call);
@@ -207,6 +211,8 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
                                         in.kafka_ranges(),
                                         ReadForwardedSettings(in.append()),
                                         ReadForwardedSettings(in.subtract())};
+    case ForwardMessage::OPERATION_MIRROR:
+      return MirrorPeerRequest{in.mirror_call()};
     case ForwardMessage::OPERATION_BACKUP:
       return BackupPeerRequest{in.backup_call()};
     case ForwardMessage::OPERATION_DESCRIBE_QUORUM:

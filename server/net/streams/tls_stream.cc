@@ -94,6 +94,14 @@ void TlsStream::DialBroker(std::string host, std::string_view protocols) {
              dialled_host_.data());
 }
 
+void TlsStream::DialServer(std::string host) {
+  foreign_ = true;
+  DialBroker(std::move(host), {});
+  if (ended_ || SSL_set1_host(ssl_.get(), dialled_host_.c_str()) == 1) return;
+  ended_ = true;
+  end_ = MakeError(Reason::INVALID_REQUEST, "no certificate can name the host ", dialled_host_);
+}
+
 std::string TlsStream::DescribeFailure(uint64_t error) const {
   if (dialled_host_.empty()) return DescribeHandshakeFailure(ssl_.get(), error);
   const long verdict = SSL_get_verify_result(ssl_.get());
@@ -138,7 +146,7 @@ void TlsStream::Handshake(Done done) {
   Flush();
   if (result != 1)
     return WhenReadable([this, done = std::move(done)]() mutable { Handshake(std::move(done)); });
-  if (!dialled_host_.empty()) {
+  if (!dialled_host_.empty() && !foreign_) {
     X509* certificate = SSL_get0_peer_certificate(ssl_.get());
     const absl::Status fits =
         certificate != nullptr
@@ -146,7 +154,7 @@ void TlsStream::Handshake(Done done) {
             : MakeError(Reason::PEER_REFUSED, "is missing");
     if (!fits.ok()) return done(MakeError(ReasonOf(fits), "the certificate ", MessageOf(fits)));
   }
-  peer_.certificate_name = CertificateUser(ssl_.get());
+  if (!foreign_) peer_.certificate_name = CertificateUser(ssl_.get());
   SSL_set_default_read_buffer_len(ssl_.get(), kReadAheadBytes);
   done(size_t{1});
 }

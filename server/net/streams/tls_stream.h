@@ -22,6 +22,8 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   // port, and the other side must present the certificate of a broker at `host`. `protocols` is the
   // ALPN list in its wire form.
   void DialBroker(std::string host, std::string_view protocols);
+  // The same for another system's server, which the context verifies as `host`.
+  void DialServer(std::string host);
   // Must succeed before Read and Write. `done` may be called before this returns. It receives zero
   // if the client has gone, and a positive number on success.
   void Handshake(Done done);
@@ -61,6 +63,7 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   const std::unique_ptr<SSL, void (*)(SSL*)> ssl_;
   StreamPeer peer_;
   std::string dialled_host_;     // Empty on the accepting side.
+  bool foreign_ = false;         // The dialled server is no broker of this cluster.
   bool socket_drained_ = false;  // The last read emptied the socket, so the next would block.
   bool ended_ = false;
   absl::Status end_;     // OK if the client closed the connection.

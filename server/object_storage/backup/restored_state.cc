@@ -29,6 +29,13 @@ int64_t FirstFencingId(const DirectoryId& directory, uint32_t number) {
   return FirstRestoredProducerId(directory) + number * kFencingProducerIds;
 }
 
+// A rehearsal of a restore must not read from production unasked.
+std::string PausedMirror(const std::string& value) {
+  stored::MirrorValue pause;
+  pause.set_paused(true);
+  return value + pause.SerializeAsString();  // Of a repeated field, the last value counts.
+}
+
 bool OutlivesBrokers(const EntityKey& key) {
   switch (key.type) {
     case EntityType::kCluster:
@@ -117,7 +124,11 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
   std::vector<KeyedChange> changes = KeyedChanges(entities);
   for (const auto& [key, value] : metadata) {
     VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
-    if (OutlivesBrokers(entity)) changes.push_back({key, value});
+    if (entity.type == EntityType::kMirror) {
+      changes.push_back({key, PausedMirror(value)});
+    } else if (OutlivesBrokers(entity)) {
+      changes.push_back({key, value});
+    }
   }
   SegmentStart start;
   start.config.voters = {next.replica};

@@ -224,6 +224,28 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
              static_cast<double>(broker.backup_damaged_objects));
 }
 
+void AddMirrors(Page& page, const std::vector<MirrorMetrics>& mirrors) {
+  MetricFamily& seconds = page.Add(
+      "varve_mirror_lag_seconds", MetricType::Gauge,
+      "Longest time since a mirrored partition led here had every committed record of its source.");
+  for (const MirrorMetrics& one : mirrors)
+    Page::AddGauge(seconds, static_cast<double>(one.lag_ms) / 1e3, {{"mirror", one.mirror}});
+  MetricFamily& records =
+      page.Add("varve_mirror_lag_records", MetricType::Gauge,
+               "Offsets that the mirrored partitions led here still have to copy.");
+  for (const MirrorMetrics& one : mirrors)
+    Page::AddGauge(records, static_cast<double>(one.lag_records), {{"mirror", one.mirror}});
+  MetricFamily& stopped = page.Add("varve_mirror_stopped_partitions", MetricType::Gauge,
+                                   "Mirrored partitions led here that a problem has stopped.");
+  for (const MirrorMetrics& one : mirrors)
+    Page::AddGauge(stopped, static_cast<double>(one.stopped_partitions), {{"mirror", one.mirror}});
+  MetricFamily& bytes =
+      page.Add("varve_mirror_copied_bytes_total", MetricType::Counter,
+               "Bytes of batches that this broker has copied from the mirror's source.");
+  for (const MirrorMetrics& one : mirrors)
+    Page::AddCounter(bytes, static_cast<double>(one.copied_bytes), {{"mirror", one.mirror}});
+}
+
 void AddConditions(Page& page, const std::map<ConditionCode, uint64_t>& counts) {
   MetricFamily& family = page.Add("varve_conditions", MetricType::Gauge,
                                   "Conditions that this broker reports to 'varve doctor'.");
@@ -317,6 +339,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddConsumerGroups(page, *input.broker);
     AddTransactions(page, *input.broker, input.now);
     AddArchive(page, *input.broker, input.now);
+    AddMirrors(page, input.broker->mirrors);
     AddRebalance(page, input.broker->metrics->rebalance);
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);

@@ -15,6 +15,7 @@
 #include "server/api/amqp_metrics.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/kafka_metrics.h"
+#include "server/api/mirror_service.h"
 #include "server/api/security.h"
 #include "server/listeners/http/metrics/process_stats.h"
 #include "server/net/connection_budget.h"
@@ -99,6 +100,7 @@ struct MetricsInput {
     double backup_verification_age_seconds = 0;
     uint64_t backup_damaged_objects = 0;
     const ArchiveMetrics* archive = nullptr;
+    std::vector<MirrorMetrics> mirrors = {};
   };
   std::string version;
   WallTime started, now;

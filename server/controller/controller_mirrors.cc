@@ -1,0 +1,77 @@
+// Controller: the metadata of mirrors. server/listeners/kafka/mirror decides what it is to be.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/controller/controller.h"
+#include "varve/state/v1/mirror.pb.h"
+
+namespace varve::server {
+
+void Controller::ChangeMirror(const std::string& name, const MirrorEdit& edit, Done done) {
+  absl::Status status = CheckDeciding();
+  status.Update(catalogue_.RequireFeatureLevel(kFeatureLevel9, "a mirror"));
+  if (changing_mirrors_.contains(name))
+    status.Update(MakeError(Reason::OVERLOADED, "another change of the mirror is in progress"));
+  if (!status.ok()) return done(std::move(status));
+  const absl::StatusOr<MirrorRef> next = edit(catalogue_.FindMirror(name));
+  if (!next.ok()) return done(next.status());
+  EntityChange change{MirrorKey(name), std::nullopt};
+  const auto belongs = [&name](const TopicRef& topic) {
+    return topic->mirror != nullptr && topic->mirror->mirror() == name;
+  };
+  if (*next != nullptr) {
+    change.value = (*next)->SerializeAsString();
+  } else if (!creating_.empty() || std::ranges::any_of(catalogue_.List("", SIZE_MAX), belongs)) {
+    return done(MakeError(Reason::OVERLOADED, "a topic may still belong to the mirror"));
+  }
+  changing_mirrors_.insert(name);
+  ProposeAndFold({change}, [self = self_, name, done = std::move(done)](absl::Status end) mutable {
+    if (*self != nullptr) (*self)->changing_mirrors_.erase(name);
+    done(std::move(end));
+  });
+}
+
+void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const TopicMirrorEdit& edit,
+                                    Done done) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
+  std::vector<EntityChange> changes;
+  std::vector<TopicId> changed;
+  for (const TopicId id : topics) {
+    const TopicRef topic = catalogue_.FindById(id);
+    if (topic == nullptr || topic->mirror == nullptr || deleting_.contains(id)) continue;
+    if (const auto free = FindToChange(topic->name, id); !free.ok()) return done(free.status());
+    TopicEntry next = *topic;
+    edit(next);
+    changes.push_back(TopicChange(next));
+    changed.push_back(id);
+  }
+  if (changes.empty()) return done(absl::OkStatus());
+  altering_.insert(changed.begin(), changed.end());
+  ProposeAndFold(changes,
+                 [self = self_, changed, done = std::move(done)](absl::Status end) mutable {
+                   for (const TopicId id : changed)
+                     if (*self != nullptr) (*self)->altering_.erase(id);
+                   done(std::move(end));
+                 });
+}
+
+void Controller::CreateMirroredTopic(CreateTopicRequest request, TopicDone done) {
+  const std::string& name = request.mirror->mirror();
+  const MirrorRef mirror = catalogue_.FindMirror(name);
+  if (mirror == nullptr || mirror->paused() || mirror->promoted() ||
+      changing_mirrors_.contains(name))
+    return done(MakeError(Reason::OVERLOADED, "the mirror has changed"));
+  CreateTopic(std::move(request), std::move(done));
+}
+
+void Controller::ConfirmRevision(Reply<Index> reply) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
+  metadata_.ConfirmLeading(
+      [index = metadata_.commit_index(), reply = std::move(reply)](absl::Status status) mutable {
+        if (!status.ok()) return reply(std::move(status));
+        reply(index);
+      });
+}
+
+}  // namespace varve::server

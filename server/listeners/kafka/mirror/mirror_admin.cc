@@ -1,0 +1,288 @@
+#include "server/listeners/kafka/mirror/mirror_admin.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/listeners/kafka/mirror/inspection.h"
+
+namespace varve::server::mirror {
+namespace {
+
+constexpr size_t kMaxMirrors = 100;
+constexpr int kMaxDescribedProblems = 1'000;
+constexpr int kMaxTopicFaults = 1'000;
+constexpr int64_t kFollowingLagMs = 5'000;
+constexpr Nanos kPromotePatience = 8 * kSecond;
+
+bool HasBlockingProblem(const pb::Mirror& mirror) {
+  return std::ranges::any_of(mirror.problems(),
+                             [](const pb::MirrorProblem& problem) { return problem.blocking(); });
+}
+
+// The state in `status` is set if the controller has compared the topics.
+std::string StateOf(const stored::MirrorValue& mirror, const pb::Mirror& status) {
+  if (mirror.promoted() && status.partition_count() == 0) return "promoted";
+  if (mirror.paused()) return "paused";
+  if (HasBlockingProblem(status)) return "stopped";
+  const auto checked = std::ranges::count_if(
+      status.partitions(), [](const pb::MirrorPartition& one) { return one.checked(); });
+  if (status.state().empty() || checked < static_cast<ptrdiff_t>(status.partition_count()))
+    return "starting";
+  return status.lag_ms() >= kFollowingLagMs ? "copying" : "following";
+}
+
+}  // namespace
+
+void AddUpPartitions(pb::Mirror* mirror) {
+  for (const pb::MirrorPartition& one : mirror->partitions()) {
+    mirror->set_lag_records(
+        AddCounts(mirror->lag_records(), one.source_end_offset() - one.end_offset()));
+    mirror->set_copied_records(
+        AddCounts(mirror->copied_records(), one.end_offset() - one.start_offset()));
+    mirror->set_lag_ms(std::max(mirror->lag_ms(), one.lag_ms()));
+  }
+}
+
+MirrorAdmin::MirrorAdmin(LocalCluster& local, const SourceParts& source,
+                         FindSupervisor find_supervisor)
+    : local_(local), source_(source), find_supervisor_(std::move(find_supervisor)) {}
+
+AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
+  VARVE_CO_RETURN_IF_ERROR(rpc == Rpc::kListMirrors ? absl::OkStatus()
+                                                    : local_.catalogue().RequireFeatureLevel(
+                                                          kFeatureLevel9, "a mirror"));
+  GroupId group = kMetadataGroup;
+  if (rpc == Rpc::kVerifyMirror) {
+    pb::VerifyMirrorRequest verify;
+    verify.ParseFromString(request);
+    VARVE_CO_ASSIGN_OR_RETURN(
+        group, local_.catalogue().FindGroup(verify.topic(), PartitionId(verify.partition())));
+  } else if (RowOf(rpc).kind != RpcKind::kChange) {
+    co_return co_await Run(rpc, request);
+  }
+  stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_OPERATOR);
+  call.set_method(std::string(RowOf(rpc).method));
+  call.set_request(request);
+  co_return co_await local_.CallLeader(group, call);
+}
+
+template <class Request, class Answer>
+AsyncOr<std::string> MirrorAdmin::Invoke(AsyncOr<Answer> (MirrorAdmin::*method)(const Request&),
+                                         std::string bytes) {
+  Request request;
+  if (!request.ParseFromString(bytes))
+    co_return MakeError(Reason::INVALID_REQUEST, "the request does not parse");
+  VARVE_CO_ASSIGN_OR_RETURN(const Answer answer, co_await (this->*method)(request));
+  co_return answer.SerializeAsString();
+}
+
+AsyncOr<std::string> MirrorAdmin::Run(Rpc rpc, std::string request) {
+  switch (rpc) {
+    case Rpc::kCheckMirror:
+      return Invoke(&MirrorAdmin::Check, std::move(request));
+    case Rpc::kCreateMirror:
+      return Invoke(&MirrorAdmin::Create, std::move(request));
+    case Rpc::kDescribeMirror:
+      return Invoke(&MirrorAdmin::Describe, std::move(request));
+    case Rpc::kVerifyMirror:
+      return Invoke(&MirrorAdmin::Verify, std::move(request));
+    case Rpc::kPauseMirror:
+      return Invoke(&MirrorAdmin::Pause, std::move(request));
+    case Rpc::kResumeMirror:
+      return Invoke(&MirrorAdmin::Resume, std::move(request));
+    case Rpc::kPromoteMirror:
+      return Invoke(&MirrorAdmin::Promote, std::move(request));
+    case Rpc::kDeleteMirror:
+      return Invoke(&MirrorAdmin::Delete, std::move(request));
+    default:
+      return Invoke(&MirrorAdmin::List, std::move(request));
+  }
+}
+
+// --- Calls that change nothing
+
+AsyncOr<pb::CheckMirrorReply> MirrorAdmin::Check(const pb::CheckMirrorRequest& request) {
+  VARVE_CO_ASSIGN_OR_RETURN(const auto scope, MirrorScope::Make(local_, source_, request.spec()));
+  co_return co_await CheckSource(*scope);
+}
+
+AsyncOr<pb::ListMirrorsReply> MirrorAdmin::List(const pb::ListMirrorsRequest& /*request*/) {
+  pb::ListMirrorsReply reply;
+  const std::map<std::string, MirrorRef> mirrors = local_.catalogue().Mirrors();
+  for (const auto& entry : mirrors) {
+    pb::DescribeMirrorRequest one;
+    one.set_name(entry.first);
+    absl::StatusOr<pb::Mirror> mirror = co_await Describe(one);
+    if (!mirror.ok()) continue;  // It was deleted meanwhile.
+    mirror->clear_topics();
+    mirror->clear_partitions();
+    *reply.add_mirrors() = *std::move(mirror);
+  }
+  co_return reply;
+}
+
+AsyncOr<pb::Mirror> MirrorAdmin::Describe(const pb::DescribeMirrorRequest& request) {
+  VARVE_CO_RETURN_IF_ERROR(CheckPlainName("a mirror", request.name()));
+  pb::Mirror out = co_await local_.GatherStatus(request.name());
+  const MirrorRef mirror = local_.catalogue().FindMirror(request.name());
+  if (mirror == nullptr) co_return UnknownMirror(request.name());
+  *out.mutable_spec() = SpecOf(*mirror);
+  out.set_source_cluster_id(mirror->source_cluster_id());
+  out.set_created_ms(mirror->created_ms());
+  for (const TopicRef& topic : local_.TopicsOf(request.name())) {
+    pb::MirrorTopic& added = *out.add_topics();
+    added.set_name(topic->name);
+    added.set_partitions(static_cast<uint32_t>(topic->partitions.size()));
+    added.set_promoted(!topic->mirrored);
+    if (topic->mirrored) out.set_partition_count(out.partition_count() + added.partitions());
+  }
+  out.set_topic_count(static_cast<uint32_t>(out.topics_size()));
+  AddUpPartitions(&out);
+  out.set_state(StateOf(*mirror, out));
+  auto& problems = *out.mutable_problems();
+  std::stable_partition(problems.pointer_begin(), problems.pointer_end(),
+                        [](const pb::MirrorProblem* one) { return one->blocking(); });
+  while (problems.size() > kMaxDescribedProblems) problems.RemoveLast();
+  co_return out;
+}
+
+AsyncOr<pb::VerifyMirrorReply> MirrorAdmin::Verify(const pb::VerifyMirrorRequest& request) {
+  const MirrorRef mirror = local_.catalogue().FindMirror(request.name());
+  if (mirror == nullptr) co_return UnknownMirror(request.name());
+  VARVE_CO_ASSIGN_OR_RETURN(const auto scope, MirrorScope::Make(local_, source_, SpecOf(*mirror)));
+  const TopicRef topic = local_.catalogue().Find(request.topic());
+  if (topic == nullptr || !scope->Owns(*topic))
+    co_return MakeError(Reason::UNKNOWN_TOPIC, "the mirror has no topic ",
+                        QuoteText(request.topic()));
+  VARVE_CO_RETURN_IF_ERROR(CheckPartition(*topic, PartitionId(request.partition())));
+  co_return co_await VerifyPartition(*scope, topic, request);
+}
+
+// --- Changes
+
+AsyncOr<pb::CheckMirrorReply> MirrorAdmin::Create(const pb::CreateMirrorRequest& request) {
+  const std::string& name = request.spec().name();
+  VARVE_CO_RETURN_IF_ERROR(CheckPlainName("a mirror", name));
+  const absl::Status exists =
+      MakeError(Reason::ALREADY_EXISTS, "mirror \"", name, "\" exists already");
+  if (local_.catalogue().FindMirror(name) != nullptr) co_return exists;
+  pb::MirrorSpec spec = request.spec();
+  spec.DiscardUnknownFields();
+  VARVE_CO_ASSIGN_OR_RETURN(const auto scope, MirrorScope::Make(local_, source_, spec));
+  VARVE_CO_ASSIGN_OR_RETURN(const pb::CheckMirrorReply reply, co_await CheckSource(*scope));
+  if (!reply.problems().empty() && reply.problems(0).blocking())
+    co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(reply.problems(0)),
+                        "; 'varve mirror check' lists every obstacle");
+  auto value = std::make_shared<stored::MirrorValue>();
+  value->set_spec(spec.SerializeAsString());
+  value->set_source_cluster_id(reply.source_cluster_id());
+  value->set_created_ms(local_.runtime().clock.Wall().value());
+  const LocalCluster::MirrorEdit create =
+      [value, exists,
+       &catalogue = local_.catalogue()](const MirrorRef& former) -> absl::StatusOr<MirrorRef> {
+    if (former != nullptr) return exists;
+    if (catalogue.Mirrors().size() >= kMaxMirrors)
+      return MakeError(Reason::MIRROR_REFUSED, "the cluster has ", kMaxMirrors, " mirrors already");
+    return MirrorRef(value);
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await local_.ChangeMirror(name, create));
+  co_await local_.AwaitBrokers();
+  co_return reply;
+}
+
+Async<absl::Status> MirrorAdmin::SetPaused(const std::string& name, bool paused) {
+  return local_.EditMirror(name,
+                           [paused](stored::MirrorValue& mirror) { mirror.set_paused(paused); });
+}
+
+AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Pause(const pb::PauseMirrorRequest& request) {
+  VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(request.name(), true));
+  co_await local_.AwaitBrokers();
+  co_return pb::ChangeMirrorReply();
+}
+
+// A partition whose cause remains stops again at once.
+AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Resume(const pb::ResumeMirrorRequest& request) {
+  std::vector<TopicRef> topics = local_.TopicsOf(request.name());
+  std::erase_if(topics, [](const TopicRef& topic) { return topic->mirror->faults().empty(); });
+  const LocalCluster::TopicEdit clear = [accept = request.accept_loss()](
+                                            const TopicEntry&, stored::TopicMirror& mirror) {
+    google::protobuf::RepeatedPtrField<stored::MirrorFault> former;
+    former.Swap(mirror.mutable_faults());
+    for (stored::MirrorFault& fault : former) {
+      if (accept && fault.code() == kRecordsMissed) fault.set_accepted(true);
+      if (fault.accepted() || (!accept && fault.code() == kTombstonesMissed))
+        *mirror.add_faults() = fault;
+    }
+    return true;
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await local_.EditTopics(topics, clear));
+  VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(request.name(), false));
+  co_await local_.AwaitBrokers();
+  co_return pb::ChangeMirrorReply();
+}
+
+AsyncOr<pb::PromoteMirrorReply> MirrorAdmin::Promote(const pb::PromoteMirrorRequest& request) {
+  const absl::StatusOr<Index> deciding = co_await local_.ConfirmRevision();
+  VARVE_CO_RETURN_IF_ERROR(deciding.status());
+  if (local_.catalogue().FindMirror(request.name()) == nullptr)
+    co_return UnknownMirror(request.name());
+  Supervisor* supervisor = find_supervisor_(request.name());
+  if (supervisor == nullptr)
+    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  const std::shared_ptr<const Supervisor::Promotion> promotion = supervisor->Promote(request);
+  const bool same = promotion->request.topics() == request.topics();
+  const MonoTime patience_ends = local_.Now() + kPromotePatience;
+  while (!promotion->outcome && local_.Now() < patience_ends)
+    co_await Sleep(local_.runtime(), 20 * kMillisecond);
+  if (same && promotion->outcome) co_return *promotion->outcome;
+  pb::PromoteMirrorReply reply;
+  reply.add_waiting_for(same ? "the source or the brokers have not answered yet"
+                             : "another promotion is running");
+  co_return reply;
+}
+
+AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest& request) {
+  const std::string& name = request.name();
+  for (const TopicRef& topic : local_.TopicsOf(name))
+    if (topic->mirrored && !request.keep_topics())
+      co_return MakeError(
+          Reason::MIRROR_REFUSED, "topic \"", topic->name,
+          "\" is not promoted; --keep-topics makes it writable with the records that it has");
+  VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(name, true));
+  const std::vector<TopicRef> topics = local_.TopicsOf(name);
+  const LocalCluster::TopicEdit detach = [](const TopicEntry&, stored::TopicMirror&) {
+    return false;
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await local_.EditTopics(topics, detach));
+  const LocalCluster::MirrorEdit remove = [](const MirrorRef&) { return MirrorRef(); };
+  VARVE_CO_RETURN_IF_ERROR(co_await local_.ChangeMirror(name, remove));
+  co_await local_.AwaitBrokers();
+  co_return pb::ChangeMirrorReply();
+}
+
+Async<absl::Status> MirrorAdmin::StoreFault(const stored::MirrorCall& call) {
+  TopicId id;
+  std::copy_n(call.topic_id().begin(), std::min(call.topic_id().size(), id.bytes.size()),
+              id.bytes.begin());
+  const TopicRef topic = local_.catalogue().FindById(id);
+  std::vector<TopicRef> topics;
+  if (topic != nullptr) topics.push_back(topic);
+  return local_.EditTopics(
+      std::move(topics), [fault = call.fault()](const TopicEntry&, stored::TopicMirror& mirror) {
+        const auto same = std::find_if(
+            mirror.mutable_faults()->begin(), mirror.mutable_faults()->end(),
+            [&](const stored::MirrorFault& one) {
+              return one.partition() == fault.partition() && one.code() == fault.code();
+            });
+        if (same != mirror.mutable_faults()->end()) {
+          *same = fault;
+        } else if (!mirror.promoted() && mirror.faults_size() < kMaxTopicFaults) {
+          *mirror.add_faults() = fault;
+        }
+        return true;
+      });
+}
+
+}  // namespace varve::server::mirror

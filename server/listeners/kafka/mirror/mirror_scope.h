@@ -1,0 +1,56 @@
+// MirrorScope: one mirror's definition and its two sides, for the code that compares them.
+#ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_MIRROR_SCOPE_H_
+#define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_MIRROR_SCOPE_H_
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/listeners/kafka/mirror/local_cluster.h"
+#include "server/listeners/kafka/mirror/source_client.h"
+
+namespace re2 {
+class RE2;
+}  // namespace re2
+
+namespace varve::server::mirror {
+
+using Problems = std::vector<Problem>;
+
+// An RE2 expression that must match a whole name.
+class NamePattern {
+ public:
+  // INVALID_REQUEST names `what`. An empty text matches every name or none, as `if_empty` says.
+  static absl::StatusOr<NamePattern> Compile(std::string_view what, const std::string& text,
+                                             bool if_empty);
+  [[nodiscard]] bool Matches(const std::string& name) const;
+
+ private:
+  std::shared_ptr<const re2::RE2> expression_;
+  bool if_empty_ = false;
+};
+
+struct MirrorScope {
+  // INVALID_REQUEST for a spec that no mirror can have. The name is not checked.
+  static absl::StatusOr<std::unique_ptr<MirrorScope>> Make(LocalCluster& local,
+                                                           const SourceParts& source,
+                                                           const pb::MirrorSpec& spec);
+
+  [[nodiscard]] bool Selects(const std::string& topic) const {
+    return topics.Matches(topic) && !excluded.Matches(topic);
+  }
+  [[nodiscard]] bool Owns(const TopicEntry& topic) const {
+    return topic.mirror != nullptr && topic.mirror->mirror() == spec.name();
+  }
+
+  LocalCluster& local;
+  const pb::MirrorSpec spec;
+  const NamePattern topics;
+  const NamePattern excluded;
+  const NamePattern groups;
+  SourceClient source;
+};
+
+}  // namespace varve::server::mirror
+
+#endif  // VARVE_SERVER_LISTENERS_KAFKA_MIRROR_MIRROR_SCOPE_H_

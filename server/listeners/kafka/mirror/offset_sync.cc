@@ -1,0 +1,206 @@
+#include "server/listeners/kafka/mirror/offset_sync.h"
+
+#include <algorithm>
+
+#include "common/base/murmur2.h"
+#include "common/base/text.h"
+#include "server/api/kafka_group_service.h"
+#include "server/listeners/kafka/wire/list_groups.h"
+#include "server/listeners/kafka/wire/offset_fetch.h"
+
+namespace varve::server::mirror {
+namespace {
+
+// A commit restarts the group's expiry here.
+constexpr Nanos kOffsetRefreshInterval = 600 * kSecond;
+constexpr size_t kOffsetCallBytes = 256 * limits::kKiB;
+// The controller holds all copied offsets in memory.
+constexpr size_t kMaxSourceOffsetBytes = 32 * limits::kMiB;
+constexpr size_t kSourceOffsetOverhead = 128;
+
+Problem OffsetProblem(const std::string& group, std::string_view what, bool blocking = true) {
+  return {kOffsetsNotCopied, StrCat("group ", QuoteText(group), " ", what), {}, blocking};
+}
+
+AsyncOr<GroupOffsets> FetchGroupOffsets(SourceClient& source, const std::string& broker,
+                                        const std::string& group,
+                                        const std::set<std::string>& topics, bool require_stable) {
+  kafka::wire::OffsetFetchRequest request;
+  request.group_id = group;
+  request.require_stable = require_stable;
+  VARVE_CO_ASSIGN_OR_RETURN(const auto response, co_await source.Ask(broker, request, 2, 7));
+  GroupOffsets out;
+  // Groups of other kinds have no offsets.
+  if (response.error_code == kafka::ErrorCode::GROUP_ID_NOT_FOUND) co_return out;
+  kafka::ErrorCode error = response.error_code;
+  for (const auto& topic : response.topics) {
+    if (!topics.contains(topic.name)) continue;
+    for (const auto& partition : topic.partitions) {
+      if (partition.error_code != kafka::ErrorCode::NONE) error = partition.error_code;
+      if (partition.committed_offset < 0) continue;
+      out[{topic.name, partition.partition_index}] = {Offset(partition.committed_offset),
+                                                      partition.metadata.value_or("")};
+    }
+  }
+  if (error != kafka::ErrorCode::NONE)
+    co_return MakeErrorText(Reason::SOURCE_FAILED, DescribeSourceError(error));
+  co_return out;
+}
+
+bool HasHadMembers(const GroupSummary& group) {
+  return group.members > 0 || group.was_assigned || !group.classic.protocol_type.empty();
+}
+
+}  // namespace
+
+Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& metadata,
+                                     const std::set<std::string>& topics, bool require_stable,
+                                     Problems* problems) {
+  SourceGroups groups;
+  size_t bytes = 0;
+  const kafka::wire::ListGroupsRequest all;
+  for (const std::string& broker : metadata.brokers) {
+    const auto listed = co_await scope.source.Ask(broker, all, 0, 4);
+    if (!listed.ok() || listed->error_code != kafka::ErrorCode::NONE) {
+      problems->push_back(
+          {kOffsetsNotCopied, StrCat("the groups of ", broker, " cannot be listed: ",
+                                     listed.ok() ? DescribeSourceError(listed->error_code)
+                                                 : std::string(MessageOf(listed.status())))});
+      continue;
+    }
+    for (const auto& group : listed->groups) {
+      if (!scope.groups.Matches(group.group_id)) continue;
+      auto offsets =
+          co_await FetchGroupOffsets(scope.source, broker, group.group_id, topics, require_stable);
+      if (!offsets.ok())
+        problems->push_back(
+            OffsetProblem(group.group_id, StrCat("cannot be read: ", MessageOf(offsets.status()))));
+      if (!offsets.ok() || offsets->empty()) continue;
+      for (const auto& [name, offset] : *offsets)
+        bytes += kSourceOffsetOverhead + group.group_id.size() + name.first.size() +
+                 offset.metadata.size();
+      if (bytes > kMaxSourceOffsetBytes) {
+        problems->push_back(
+            {kOffsetsNotCopied, StrCat("the source's offsets take more than ",
+                                       kMaxSourceOffsetBytes, " bytes; select fewer groups")});
+        co_return groups;
+      }
+      const std::string& state = group.group_state;
+      groups[group.group_id] = {!state.empty() && state != "Empty" && state != "Dead",
+                                *std::move(offsets)};
+    }
+  }
+  co_return groups;
+}
+
+Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Problems* problems) {
+  if (scope_.local.Now() >= forget_at_) {
+    Forget();
+    forget_at_ = scope_.local.Now() + kOffsetRefreshInterval;
+  }
+  std::map<PartitionName, Offset> ends;
+  for (const pb::MirrorPartition& partition : status.partitions())
+    if (partition.checked())
+      ends[{partition.topic(), partition.partition()}] = Offset(partition.end_offset());
+  for (const auto& entry : groups) {
+    const std::string& group = entry.first;
+    GroupOffsets changed;
+    for (const auto& [name, offset] : entry.second.offsets) {
+      const auto end = ends.find(name);
+      if (end == ends.end()) continue;
+      const GroupOffset wanted{std::min(offset.offset, end->second), offset.metadata};
+      const auto sent = sent_[group].find(name);
+      if (sent == sent_[group].end() || sent->second != wanted) changed[name] = wanted;
+    }
+    if (changed.empty()) continue;
+    for (const auto& [name, offset] : changed) sent_[group].erase(name);
+    const absl::StatusOr<bool> used_here = co_await SendGroup(group, changed);
+    if (!used_here.ok()) {
+      problems->push_back(
+          OffsetProblem(group, StrCat("cannot be stored here: ", MessageOf(used_here.status()))));
+    } else if (*used_here) {
+      problems->push_back(OffsetProblem(
+          group, "has had members here, and keeps offsets that differ from the source's", false));
+    } else {
+      sent_[group].merge(changed);
+    }
+  }
+  co_return Finished();
+}
+
+AsyncOr<bool> OffsetSender::SendGroup(const std::string& group, const GroupOffsets& offsets) {
+  LocalCluster& local = scope_.local;
+  if (local.catalogue().Find(kGroupsTopic) == nullptr) {
+    const EnsureTopicRequest ensure{std::string(kGroupsTopic)};
+    const auto ensured =
+        co_await local.Ask(local.services().broker, &BrokerService::EnsureTopic, ensure);
+    VARVE_CO_RETURN_IF_ERROR(ensured.status());
+  }
+  const GroupId coordinator = kFirstGroupsPartition + PartitionForKey(group, kGroupsPartitions);
+  bool used_here = false;
+  for (auto at = offsets.begin(); at != offsets.end();) {
+    stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_OFFSETS, scope_.spec.name());
+    call.set_group(group);
+    call.set_controller_term(term_.value());
+    call.set_sent_ns(local.Now().value());
+    for (size_t bytes = 0; at != offsets.end() && bytes < kOffsetCallBytes; ++at) {
+      stored::MirrorCall::GroupOffset& out = *call.add_offsets();
+      out.set_topic(at->first.first);
+      out.set_partition(at->first.second);
+      out.set_offset(at->second.offset.value());
+      out.set_metadata(at->second.metadata);
+      bytes += kSourceOffsetOverhead + out.ByteSizeLong();
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(const std::string reply,
+                              co_await local.CallLeader(coordinator, call));
+    stored::MirrorAnswer answer;
+    answer.ParseFromString(reply);
+    used_here = used_here || answer.used_here();
+  }
+  co_return used_here;
+}
+
+// The source's leader epoch is dropped: here it would look like a term, and so like a divergence.
+AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& call) {
+  GroupService& groups = local_.services().groups;
+  const DescribeGroupRequest describe{.group = call.group(), .members_only = true};
+  const auto group = co_await local_.Ask(groups, &GroupService::DescribeGroup, describe);
+  if (!group.ok() && ReasonOf(group.status()) != Reason::UNKNOWN_GROUP) co_return group.status();
+  const bool used = group.ok() && HasHadMembers(group->summary);
+  std::map<PartitionName, Offset> own;
+  if (used) {
+    const KafkaFetchOffsetsRequest fetch{call.group()};
+    VARVE_CO_ASSIGN_OR_RETURN(
+        const FetchOffsetsReply fetched,
+        co_await local_.Ask(groups.kafka(), &KafkaGroupService::FetchOffsets, fetch));
+    for (const FetchedOffset& one : fetched.offsets)
+      if (one.committed) own[{one.topic, one.partition.value()}] = one.committed->offset;
+  }
+  const std::pair<uint64_t, int64_t> sent(call.controller_term(), call.sent_ns());
+  if (sent < newest_[call.mirror()])
+    co_return MakeError(Reason::CANCELLED, "later offsets have overtaken these");
+  newest_[call.mirror()] = sent;
+  stored::MirrorAnswer answer;
+  KafkaCommitRequest commit{.group = call.group()};
+  for (const stored::MirrorCall::GroupOffset& one : call.offsets()) {
+    const TopicRef topic = local_.catalogue().Find(one.topic());
+    if (topic != nullptr && !topic->mirrored) continue;
+    const auto at = own.find({one.topic(), one.partition()});
+    const Offset current = at == own.end() ? Offset{-1} : at->second;
+    if (!used || (group->summary.members == 0 && current <= Offset(one.offset()))) {
+      commit.offsets.push_back(
+          {one.topic(), {}, PartitionId(one.partition()), Offset(one.offset()), one.metadata()});
+    } else if (current != Offset(one.offset())) {
+      answer.set_used_here(true);
+    }
+  }
+  if (commit.offsets.empty()) co_return answer;
+  VARVE_CO_ASSIGN_OR_RETURN(
+      const CommitOffsetsReply reply,
+      co_await local_.Ask(groups.kafka(), &KafkaGroupService::CommitOffsets, commit));
+  for (const CommitOffsetsReply::Result& result : reply.results)
+    VARVE_CO_RETURN_IF_ERROR(result.status);
+  co_return answer;
+}
+
+}  // namespace varve::server::mirror

@@ -1,0 +1,34 @@
+// The named problems of a mirror. docs/guides/mirroring.md explains each.
+#ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_PROBLEM_H_
+#define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_PROBLEM_H_
+
+#include <string>
+#include <string_view>
+
+namespace varve::server::mirror {
+
+inline constexpr std::string_view kSourceUnavailable = "source_unavailable";
+inline constexpr std::string_view kSourceRecreated = "source_recreated";
+inline constexpr std::string_view kSourceDeleted = "source_deleted";
+inline constexpr std::string_view kSourceTruncated = "source_truncated";
+inline constexpr std::string_view kSourceInvalid = "source_invalid";
+inline constexpr std::string_view kSourceWritten = "source_written";
+inline constexpr std::string_view kRecordsMissed = "records_missed";
+inline constexpr std::string_view kTombstonesMissed = "tombstones_missed";
+inline constexpr std::string_view kCopyFailed = "copy_failed";
+inline constexpr std::string_view kTopicRefused = "topic_refused";
+inline constexpr std::string_view kAclRefused = "acl_refused";
+inline constexpr std::string_view kOffsetsNotCopied = "offsets_not_copied";
+inline constexpr std::string_view kUserMissing = "user_missing";
+inline constexpr std::string_view kNoTopics = "no_topics";
+
+struct Problem {
+  std::string_view code;  // one of the above
+  std::string message;
+  std::string topic = {};
+  bool blocking = true;
+};
+
+}  // namespace varve::server::mirror
+
+#endif  // VARVE_SERVER_LISTENERS_KAFKA_MIRROR_PROBLEM_H_

@@ -1,0 +1,325 @@
+#include "server/listeners/kafka/mirror/supervisor.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/listeners/kafka/mirror/acl_sync.h"
+#include "server/listeners/kafka/mirror/copier.h"
+#include "server/listeners/kafka/mirror/topic_sync.h"
+
+namespace varve::server::mirror {
+namespace {
+
+constexpr Nanos kOffsetInterval = 2 * kSecond;
+constexpr Nanos kTopicInterval = 4 * kSecond;
+constexpr Nanos kFindingPatience = 5 * kSecond;
+// The source must take no record for this long before a promotion.
+constexpr Nanos kStandstill = kSecond;
+constexpr int kMaxWaitingReasons = 20;
+
+std::set<std::string> NamesOf(const std::vector<TopicRef>& topics) {
+  std::set<std::string> names;
+  for (const TopicRef& topic : topics) names.insert(topic->name);
+  return names;
+}
+
+std::vector<SourceRoute> RoutesOf(const std::vector<TopicRef>& topics,
+                                  const SourceMetadata& metadata) {
+  std::vector<SourceRoute> routes;
+  for (const TopicRef& topic : topics)
+    if (const auto at = metadata.topics.find(topic->name); at != metadata.topics.end())
+      routes.insert(routes.end(), at->second.partitions.begin(), at->second.partitions.end());
+  return routes;
+}
+
+Problem SourceProblem(const absl::Status& status) {
+  return {ReasonOf(status) == Reason::MIRROR_REFUSED ? kSourceRecreated : kSourceUnavailable,
+          std::string(MessageOf(status))};
+}
+
+// A reason to wait that is no fault.
+Problem Waiting(const PartitionName& name, std::string_view what) {
+  return {{}, StrCat(name.first, "/", name.second, " ", what)};
+}
+
+void AddUnfinishedPartitions(const SourceOffsets& before, const SourceOffsets& after,
+                             const pb::Mirror& status, Problems* problems) {
+  std::map<PartitionName, const pb::MirrorPartition*> copies;
+  for (const pb::MirrorPartition& partition : status.partitions())
+    copies[{partition.topic(), partition.partition()}] = &partition;
+  for (const auto& [name, end] : after.offsets) {
+    const auto earlier = before.offsets.find(name);
+    const pb::MirrorPartition* copy = copies[name];
+    if (earlier == before.offsets.end() || earlier->second != end) {
+      problems->push_back(Waiting(name, "still receives records at the source"));
+    } else if (copy == nullptr || !copy->checked()) {
+      problems->push_back(Waiting(name, "is not being copied at the moment"));
+    } else if (Offset(copy->end_offset()) != end) {
+      problems->push_back(
+          Waiting(name, StrCat("is copied up to offset ", copy->end_offset(), " of ", end,
+                               copy->lag_ms() == 0 ? ", where a transaction is open" : "")));
+    }
+  }
+}
+
+void AddToReply(const pb::MirrorProblem& problem, pb::PromoteMirrorReply* reply) {
+  if (!problem.blocking()) {
+    if (reply->warnings_size() < kMaxWaitingReasons) *reply->add_warnings() = problem;
+  } else if (reply->waiting_for_size() < kMaxWaitingReasons) {
+    reply->add_waiting_for(problem.code().empty() ? problem.message() : DescribeProblem(problem));
+  }
+}
+
+}  // namespace
+
+void Supervisor::Findings::Replace(Problems next, MonoTime now) {
+  problems = std::move(next);
+  if (std::ranges::none_of(problems, &Problem::blocking)) {
+    blocked_since.reset();
+  } else if (!blocked_since) {
+    blocked_since = now;
+  }
+}
+
+Supervisor::Supervisor(std::unique_ptr<MirrorScope> scope, Term term)
+    : scope_(std::move(scope)), local_(scope_->local), term_(term), offsets_(*scope_, term) {}
+
+void Supervisor::Reconcile(const stored::MirrorValue& mirror) {
+  if (promotion_ != nullptr && !promotion_->outcome) return;
+  if (!mirror.paused()) {
+    if (!job_.running()) job_ = Supervise(nullptr);
+    return;
+  }
+  job_ = Job();
+  scope_->source.CloseIdleConnections();
+  topic_findings_ = offset_findings_ = {};
+}
+
+void Supervisor::Describe(pb::Mirror* out) const {
+  if (compared_topics_) out->set_state("following");
+  for (const Findings* findings : {&topic_findings_, &offset_findings_})
+    for (const Problem& problem : findings->problems)
+      if (!problem.blocking || local_.Now() - *findings->blocked_since >= kFindingPatience)
+        *out->add_problems() = ToMessage(problem);
+}
+
+std::vector<TopicRef> Supervisor::MirroredTopics() const {
+  std::vector<TopicRef> topics = local_.TopicsOf(scope_->spec.name());
+  std::erase_if(topics, [](const TopicRef& topic) { return !topic->mirrored; });
+  return topics;
+}
+
+// --- Following the source
+
+Job Supervisor::Supervise(std::shared_ptr<Promotion> promotion) {
+  if (promotion != nullptr) {
+    promotion->outcome = co_await Attempt(promotion->request);
+    offset_findings_ = {};
+  }
+  for (MonoTime topics_due = local_.Now();;) {
+    const MirrorRef mirror = local_.catalogue().FindMirror(scope_->spec.name());
+    if (mirror == nullptr || mirror->paused()) co_return Finished();
+    const bool with_topics = local_.Now() >= topics_due;
+    if (with_topics) topics_due = local_.Now() + kTopicInterval;
+    co_await Round(mirror, with_topics);
+    co_await Sleep(local_.runtime(), kOffsetInterval);
+  }
+}
+
+AsyncOr<SourceMetadata> Supervisor::ReadMetadata(const stored::MirrorValue& mirror) {
+  scope_->source.DistrustMetadata();
+  const std::optional<std::vector<std::string>> all;
+  VARVE_CO_ASSIGN_OR_RETURN(SourceMetadata metadata, co_await scope_->source.Metadata(all));
+  if (const auto other = CheckSameCluster(mirror.source_cluster_id(), metadata))
+    co_return MakeErrorText(Reason::MIRROR_REFUSED, other->message);
+  co_return metadata;
+}
+
+Job Supervisor::Round(MirrorRef mirror, bool with_topics) {
+  const bool finished = mirror->promoted() && MirroredTopics().empty();
+  if (finished && !with_topics) co_return Finished();
+  const absl::StatusOr<SourceMetadata> metadata = co_await ReadMetadata(*mirror);
+  Problems problems;
+  if (!metadata.ok()) {
+    // After a promotion, the source is expected to go away.
+    if (!finished) problems.push_back(SourceProblem(metadata.status()));
+    topic_findings_.Replace(std::move(problems), local_.Now());
+    offset_findings_ = {};
+    co_return Finished();
+  }
+  if (with_topics) co_await FollowTopicsAndAcls(mirror, *metadata);
+  if (const std::set<std::string> topics = NamesOf(MirroredTopics()); !topics.empty()) {
+    const SourceGroups groups =
+        co_await ReadSourceGroups(*scope_, *metadata, topics, /*require_stable=*/false, &problems);
+    pb::Mirror status;
+    if (!groups.empty()) status = co_await local_.GatherStatus(scope_->spec.name());
+    co_await offsets_.Send(groups, status, &problems);
+  }
+  offset_findings_.Replace(std::move(problems), local_.Now());
+  co_return Finished();
+}
+
+Job Supervisor::FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& metadata) {
+  Problems problems;
+  // The ACLs come first, so that no copied record is readable before its denials exist.
+  if (!mirror->promoted()) co_await SyncAcls(*scope_, &problems);
+  const std::vector<TopicRef> before = MirroredTopics();
+  const absl::Status status = co_await SyncTopics(*scope_, mirror, metadata, &problems);
+  if (!status.ok()) problems.push_back(SourceProblem(status));
+  // A fresh copy of a deleted topic has lost its offsets.
+  if (MirroredTopics() != before) offsets_.Forget();
+  co_await WatchPromoted(metadata, &problems);
+  topic_findings_.Replace(std::move(problems), local_.Now());
+  compared_topics_ = true;
+  co_return Finished();
+}
+
+Job Supervisor::WatchPromoted(const SourceMetadata& metadata, Problems* problems) {
+  std::vector<TopicRef> topics = local_.TopicsOf(scope_->spec.name());
+  std::erase_if(topics, [](const TopicRef& topic) { return topic->mirrored; });
+  const std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
+  const SourceOffsets ends =
+      co_await scope_->source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+  for (const TopicRef& topic : topics) {
+    const auto& promoted = topic->mirror->promoted_ends();
+    for (auto at = ends.offsets.lower_bound({topic->name, 0});
+         at != ends.offsets.end() && at->first.first == topic->name; ++at) {
+      const auto number = static_cast<int>(at->first.second);
+      const int64_t copied = number >= 0 && number < promoted.size() ? promoted[number] : 0;
+      if (copied >= 0 && at->second > Offset(copied))
+        problems->push_back({kSourceWritten,
+                             StrCat("partition ", number, " was promoted at offset ", copied,
+                                    ", and reaches ", at->second, " at the source"),
+                             topic->name, false});
+    }
+  }
+  co_return Finished();
+}
+
+// --- Promotion
+
+std::shared_ptr<const Supervisor::Promotion> Supervisor::Promote(
+    const pb::PromoteMirrorRequest& request) {
+  if (promotion_ != nullptr && !promotion_->outcome &&
+      (promotion_->request.force() || !request.force()))
+    return promotion_;
+  promotion_ = std::make_shared<Promotion>();
+  promotion_->request = request;
+  job_ = Job();
+  job_ = Supervise(promotion_);
+  return promotion_;
+}
+
+AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorRequest& request) {
+  VARVE_CO_ASSIGN_OR_RETURN(const NamePattern selected,
+                            NamePattern::Compile("topics", request.topics(), true));
+  const MirrorRef mirror = local_.catalogue().FindMirror(request.name());
+  if (mirror == nullptr) co_return UnknownMirror(request.name());
+  const auto pending = [&] {
+    std::vector<TopicRef> topics = MirroredTopics();
+    std::erase_if(topics, [&](const TopicRef& topic) { return !selected.Matches(topic->name); });
+    return topics;
+  };
+  const bool whole_mirror = request.topics().empty();
+  std::vector<TopicRef> topics = pending();
+  pb::PromoteMirrorReply reply;
+  pb::Mirror status;
+  Problems problems;
+  const bool has_work = !topics.empty() || (whole_mirror && !mirror->promoted());
+  if (has_work && request.force()) {
+    status = co_await local_.GatherStatus(request.name());
+    status.clear_problems();
+  } else if (has_work) {
+    if (mirror->paused())
+      co_return MakeError(Reason::MIRROR_REFUSED,
+                          "the mirror is paused; resume it, or promote with --force");
+    const absl::StatusOr<SourceMetadata> metadata = co_await ReadMetadata(*mirror);
+    if (metadata.ok()) {
+      co_await FollowTopicsAndAcls(mirror, *metadata);
+      problems = topic_findings_.problems;
+      topics = pending();
+      status = co_await Converge(*metadata, topics, &problems);
+    } else {
+      problems.push_back(SourceProblem(metadata.status()));
+    }
+  }
+  // The copies know why a partition has stopped, so their problems come first.
+  for (const pb::MirrorProblem& problem : status.problems())
+    if (problem.has_partition() && selected.Matches(problem.topic())) AddToReply(problem, &reply);
+  for (const Problem& problem : problems)
+    if (problem.topic.empty() || selected.Matches(problem.topic))
+      AddToReply(ToMessage(problem), &reply);
+  if (has_work && reply.waiting_for().empty())
+    VARVE_CO_RETURN_IF_ERROR(co_await MakeWritable(topics, status, whole_mirror));
+  if (reply.waiting_for().empty()) co_await local_.AwaitBrokers();
+  for (const TopicRef& topic : local_.TopicsOf(request.name()))
+    if (!topic->mirrored && selected.Matches(topic->name)) reply.add_topics(topic->name);
+  if (!whole_mirror && !has_work && reply.topics().empty())
+    co_return MakeError(Reason::UNKNOWN_TOPIC, "no topic of the mirror matches ",
+                        QuoteText(request.topics()));
+  co_return reply;
+}
+
+// The offsets are read between two looks at the source's ends. If these are equal, and the copy has
+// reached them, no transaction is open and the offsets belong to exactly these records.
+Async<pb::Mirror> Supervisor::Converge(const SourceMetadata& metadata,
+                                       const std::vector<TopicRef>& topics, Problems* problems) {
+  for (const TopicRef& topic : topics)
+    if (std::optional<Problem> problem = CheckSameTopic(*topic, metadata))
+      problems->push_back(*std::move(problem));
+  const std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
+  const std::set<std::string> names = NamesOf(topics);
+  SourceClient& source = scope_->source;
+  const SourceOffsets before =
+      co_await source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+  co_await Sleep(local_.runtime(), kStandstill);
+  pb::Mirror status = co_await local_.GatherStatus(scope_->spec.name());
+  const SourceGroups groups =
+      co_await ReadSourceGroups(*scope_, metadata, names, /*require_stable=*/true, problems);
+  const SourceOffsets after =
+      co_await source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+  if (!after.status.ok()) problems->push_back(SourceProblem(after.status));
+  AddUnfinishedPartitions(before, after, status, problems);
+  for (const auto& [name, group] : groups)
+    if (group.has_members)
+      problems->push_back(
+          {{}, StrCat("group ", QuoteText(name), " still has members at the source")});
+  offsets_.Forget();
+  co_await offsets_.Send(groups, status, problems);
+  co_return status;
+}
+
+// The mirror changes first, so that it cannot create one of the topics again. After a crash in
+// between, the remaining topics are still copied, and the next attempt checks them again.
+Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics,
+                                             const pb::Mirror& status, bool whole_mirror) {
+  const std::function<void(stored::MirrorValue&)> mark =
+      [whole_mirror, names = NamesOf(topics)](stored::MirrorValue& mirror) {
+        std::set<std::string> all = names;
+        all.insert(mirror.promoted_topics().begin(), mirror.promoted_topics().end());
+        mirror.set_promoted(mirror.promoted() || whole_mirror);
+        mirror.clear_promoted_topics();
+        if (!mirror.promoted()) mirror.mutable_promoted_topics()->Add(all.begin(), all.end());
+      };
+  VARVE_CO_RETURN_IF_ERROR(co_await local_.EditMirror(scope_->spec.name(), mark));
+  const auto ends = std::make_shared<std::map<PartitionName, int64_t>>();
+  for (const pb::MirrorPartition& partition : status.partitions())
+    (*ends)[{partition.topic(), partition.partition()}] = partition.end_offset();
+  const LocalCluster::TopicEdit promote = [ends](const TopicEntry& topic,
+                                                 stored::TopicMirror& mirror) {
+    if (mirror.promoted()) return true;
+    mirror.set_promoted(true);
+    mirror.clear_faults();
+    for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+      const auto end = ends->find({topic.name, i});
+      mirror.add_promoted_ends(end == ends->end() ? -1 : end->second);
+    }
+    return true;
+  };
+  co_return co_await local_.EditTopics(topics, promote);
+}
+
+}  // namespace varve::server::mirror

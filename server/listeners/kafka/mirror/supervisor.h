@@ -1,0 +1,69 @@
+// Supervisor: the part of a mirror that runs on the controller.
+#ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_
+#define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/listeners/kafka/mirror/mirror_scope.h"
+#include "server/listeners/kafka/mirror/offset_sync.h"
+
+namespace varve::server::mirror {
+
+// It makes topics, ACLs and group offsets follow the source, watches the source of promoted topics,
+// and promotes. It keeps nothing durable, and does one thing at a time. Confined to the runtime's
+// executor.
+class Supervisor {
+ public:
+  struct Promotion {
+    pb::PromoteMirrorRequest request;
+    std::optional<absl::StatusOr<pb::PromoteMirrorReply>> outcome = {};
+  };
+
+  Supervisor(std::unique_ptr<MirrorScope> scope, Term term);
+
+  [[nodiscard]] Term term() const { return term_; }
+  // Call it when the mirror may have been paused or resumed.
+  void Reconcile(const stored::MirrorValue& mirror);
+  // Begins an attempt, unless one is running. Only a forced one replaces that.
+  std::shared_ptr<const Promotion> Promote(const pb::PromoteMirrorRequest& request);
+  // Adds its problems, and sets the state once it has compared the topics.
+  void Describe(pb::Mirror* out) const;
+
+ private:
+  // Problems that passed quickly, as during a leader change, are not reported.
+  struct Findings {
+    Problems problems;
+    std::optional<MonoTime> blocked_since;
+    void Replace(Problems next, MonoTime now);
+  };
+
+  Job Supervise(std::shared_ptr<Promotion> promotion);
+  Job Round(MirrorRef mirror, bool with_topics);
+  AsyncOr<SourceMetadata> ReadMetadata(const stored::MirrorValue& mirror);
+  Job FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& metadata);
+  Job WatchPromoted(const SourceMetadata& metadata, Problems* problems);
+  AsyncOr<pb::PromoteMirrorReply> Attempt(const pb::PromoteMirrorRequest& request);
+  // Returns the copy's partitions, and adds what the promotion must wait for.
+  Async<pb::Mirror> Converge(const SourceMetadata& metadata, const std::vector<TopicRef>& topics,
+                             Problems* problems);
+  Async<absl::Status> MakeWritable(const std::vector<TopicRef>& topics, const pb::Mirror& status,
+                                   bool whole_mirror);
+  [[nodiscard]] std::vector<TopicRef> MirroredTopics() const;
+
+  const std::unique_ptr<MirrorScope> scope_;
+  LocalCluster& local_;
+  const Term term_;
+  OffsetSender offsets_;
+  Findings topic_findings_;
+  Findings offset_findings_;
+  bool compared_topics_ = false;
+  std::shared_ptr<Promotion> promotion_;
+  Job job_;
+};
+
+}  // namespace varve::server::mirror
+
+#endif  // VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_

@@ -1,0 +1,187 @@
+#include "server/listeners/kafka/mirror/topic_sync.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/api/broker_service.h"
+#include "server/cluster/topic_settings.h"
+#include "server/controller/entity_key.h"
+#include "server/listeners/kafka/mirror/partition_copy.h"
+#include "server/listeners/kafka/wire/describe_configs.h"
+
+namespace varve::server::mirror {
+namespace {
+
+// A topic has about 40 settings, and the decoder limits a response's elements.
+constexpr size_t kTopicsPerConfigRequest = 200;
+constexpr int8_t kTopicResource = 2;
+constexpr int8_t kSetOnTopic = 1;
+
+using DescribedTopic = kafka::wire::DescribeConfigsResponse::DescribeConfigsResult;
+
+// These describe the source's brokers and object store, not the records.
+bool IsLocalDecision(std::string_view name) {
+  return name.starts_with("remote.") || name.starts_with("local.retention.") ||
+         name.ends_with(".throttled.replicas");
+}
+
+Problem TopicWarning(const std::string& topic, std::string message) {
+  return {kTopicRefused, std::move(message), topic, false};
+}
+
+class TopicFollower {
+ public:
+  TopicFollower(MirrorScope& scope, bool dry_run, Problems* problems)
+      : scope_(scope), local_(scope.local), dry_run_(dry_run), problems_(problems) {}
+
+  Async<absl::Status> Follow(const SourceTopic& source, const DescribedTopic& described) {
+    if (described.error_code != kafka::ErrorCode::NONE)
+      co_return MakeError(Reason::SOURCE_FAILED, "its settings cannot be read: ",
+                          DescribeSourceError(described.error_code));
+    const TopicRef topic = local_.catalogue().Find(described.resource_name);
+    if (topic == nullptr) co_return co_await Create(source, described);
+    if (!topic->mirrored || !scope_.Owns(*topic)) co_return absl::OkStatus();
+    if (source.partitions.size() > topic->partitions.size()) {
+      const AddPartitionsRequest more{
+          .name = topic->name,
+          .id = topic->id,
+          .partitions = static_cast<uint32_t>(source.partitions.size())};
+      VARVE_CO_RETURN_IF_ERROR(co_await local_.AddPartitions(more));
+    }
+    AlterTopicRequest alter{.name = topic->name, .id = topic->id, .kafka_ranges = true};
+    alter.set = Settings(described,
+                         std::max(topic->replication_factor, topic->promised_replication_factor));
+    // The source lists this one only while it is set.
+    constexpr char kSegmentOverride[] = "internal.segment.bytes";
+    if (std::ranges::count(alter.set, kSegmentOverride, &TopicSetting::name) == 0)
+      alter.unset.emplace_back(kSegmentOverride);
+    TopicConfig wanted = topic->config;
+    if (!ApplySettings(alter, &wanted).ok() || wanted == topic->config) co_return absl::OkStatus();
+    const auto altered =
+        co_await local_.Ask(local_.services().broker, &BrokerService::AlterTopic, alter);
+    co_return altered.status();
+  }
+
+ private:
+  Async<absl::Status> Create(const SourceTopic& source, const DescribedTopic& described) {
+    CreateTopicRequest request{.name = described.resource_name,
+                               .partitions = static_cast<uint32_t>(source.partitions.size()),
+                               .replication_factor = scope_.spec.replicas(),
+                               .validate_only = dry_run_,
+                               .kafka_ranges = true};
+    const size_t by_default =
+        std::clamp<size_t>(local_.view().brokers().size(), 1, kMaxDefaultReplicas);
+    request.settings =
+        Settings(described, scope_.spec.replicas() != 0 ? scope_.spec.replicas() : by_default);
+    if (dry_run_) {
+      const auto created =
+          co_await local_.Ask(local_.services().broker, &BrokerService::CreateTopic, request);
+      co_return created.status();
+    }
+    auto mirror = std::make_shared<stored::TopicMirror>();
+    mirror->set_mirror(scope_.spec.name());
+    mirror->set_source_topic_id(StoredId(source.id));
+    request.mirror = std::move(mirror);
+    co_return co_await local_.CreateTopic(request);
+  }
+
+  // The effective values, so that the source's defaults do not turn into this cluster's.
+  std::vector<TopicSetting> Settings(const DescribedTopic& described, size_t replicas) const {
+    const std::string& topic = described.resource_name;
+    std::vector<TopicSetting> out;
+    for (const auto& config : described.configs) {
+      const TopicSettingRow* row = FindTopicSetting(config.name);
+      const bool own = config.config_source == kSetOnTopic;
+      if (row == nullptr && own)
+        problems_->push_back(
+            TopicWarning(topic, StrCat("varve has no setting ", QuotedSetting(config.name))));
+      if (row == nullptr || !config.value || IsLocalDecision(config.name) || (!own && !row->acts))
+        continue;
+      TopicSetting setting{config.name, *config.value};
+      TopicConfig trial;
+      if (const absl::Status taken = SetTopicSetting(setting.name, setting.value, &trial, true);
+          !taken.ok()) {
+        problems_->push_back({kTopicRefused, std::string(MessageOf(taken)), topic, row->acts});
+        continue;
+      }
+      if (trial.min_insync_replicas.value_or(1) > static_cast<int64_t>(replicas)) {
+        problems_->push_back(
+            TopicWarning(topic, StrCat("min.insync.replicas is lowered from ", setting.value,
+                                       " to the ", replicas, " replicas here")));
+        setting.value = StrCat(replicas);
+      }
+      out.push_back(std::move(setting));
+    }
+    return out;
+  }
+
+  MirrorScope& scope_;
+  LocalCluster& local_;
+  const bool dry_run_;
+  Problems* const problems_;
+};
+
+// The selected topics of the source that this mirror may create or change.
+std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRef& mirror,
+                                        const SourceMetadata& metadata, Problems* problems) {
+  std::set<std::string_view> promoted;
+  if (mirror != nullptr)
+    promoted.insert(mirror->promoted_topics().begin(), mirror->promoted_topics().end());
+  std::map<std::string, std::string> by_folded_name;
+  std::vector<std::string> names;
+  for (const auto& [name, source] : metadata.topics) {
+    if (!scope.Selects(name)) continue;
+    const TopicRef topic = scope.local.catalogue().Find(name);
+    const auto refuse = [&, &named = name](std::string message) {
+      problems->push_back({kTopicRefused, std::move(message), named});
+    };
+    const auto [twin, fresh] = by_folded_name.try_emplace(FoldedTopicName(name), name);
+    if (topic != nullptr && mirror != nullptr && scope.Owns(*topic)) {
+      // The copies of its partitions report a topic that cannot follow.
+      if (topic->mirrored && !CheckSameTopic(*topic, metadata)) names.push_back(name);
+    } else if (promoted.contains(name) || (mirror != nullptr && mirror->promoted())) {
+      continue;
+    } else if (topic != nullptr) {
+      refuse("a topic of this name exists here");
+    } else if (!fresh) {
+      refuse(StrCat("its name differs from ", twin->second, " only in '.' and '_'"));
+    } else if (source.partitions.empty()) {
+      refuse("the source describes it without partitions, and with " +
+             DescribeSourceError(source.error));
+    } else {
+      names.push_back(name);
+    }
+  }
+  return names;
+}
+
+}  // namespace
+
+Async<absl::Status> SyncTopics(MirrorScope& scope, MirrorRef mirror, const SourceMetadata& metadata,
+                               Problems* problems) {
+  const std::vector<std::string> names = FollowedTopics(scope, mirror, metadata, problems);
+  TopicFollower follower(scope, mirror == nullptr, problems);
+  for (size_t first = 0; first < names.size(); first += kTopicsPerConfigRequest) {
+    kafka::wire::DescribeConfigsRequest request;
+    for (size_t i = first; i < std::min(names.size(), first + kTopicsPerConfigRequest); ++i)
+      request.resources.push_back({kTopicResource, names[i]});
+    VARVE_CO_ASSIGN_OR_RETURN(const auto response,
+                              co_await scope.source.Ask(scope.source.any_broker(), request, 1, 4));
+    for (const auto& asked : request.resources) {
+      const std::string& name = asked.resource_name;
+      const auto described =
+          std::ranges::find(response.results, name, &DescribedTopic::resource_name);
+      absl::Status status =
+          MakeError(Reason::SOURCE_FAILED, "the source did not describe its settings");
+      if (described != response.results.end())
+        status = co_await follower.Follow(metadata.topics.at(name), *described);
+      if (!status.ok()) problems->push_back({kTopicRefused, std::string(MessageOf(status)), name});
+    }
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace varve::server::mirror

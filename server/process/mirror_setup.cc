@@ -1,0 +1,35 @@
+#include "server/process/mirror_setup.h"
+
+#include <future>
+#include <string>
+
+#include "server/cluster/broker_watch.h"
+
+namespace varve::server {
+
+ProcessMirrors::ProcessMirrors(const Config& config, Broker& broker)
+    : logins_(ThreadExecutor("mirror-login")), connector_(SocketConnector("mirror")) {
+  const auto load_login = [directory =
+                               config.Text("mirror.credentials_dir")](const std::string& name) {
+    return mirror::LoadSourceLogin(RealFileSystem(), directory, name, CurlHttpClient);
+  };
+  host_ = mirror::MirrorHost::Make({broker, RealClock(), *connector_, *logins_, load_login});
+}
+
+void ProcessMirrors::Describe(BrokerSight& sight) const {
+  const MirrorHealth health = host_->Health();
+  sight.mirror_stopped = health.stopped;
+  sight.mirror_behind = health.behind;
+  sight.mirror_incomplete = health.incomplete;
+}
+
+void ProcessMirrors::Stop() {
+  std::promise<void> stopped;
+  connector_->executor()->Post([&] {
+    host_->Stop();
+    stopped.set_value();
+  });
+  stopped.get_future().wait();
+}
+
+}  // namespace varve::server
