@@ -82,7 +82,7 @@ if(VARVE_GRPC)
 
   # RabbitMQ's management API, without sockets.
   varve_library(varve_server_management COLD BROKER FOLDERS listeners/management DEPS varve_definitions varve_server
-    PRIVATE_DEPS PkgConfig::RE2 absl::time)
+    PRIVATE_DEPS absl::time)
 
   # Takes a client's unary call to the brokers that can answer it.
   varve_library(varve_server_forward COLD BROKER FOLDERS listeners/forward DEPS varve_server_rpc)

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/definitions/definitions_file.h"
 #include "common/definitions/permissions.h"
+#include "common/definitions/users.h"
 
 namespace varve::definitions {
 namespace {
@@ -64,8 +65,16 @@ bool IsRabbitMqPolicyKey(std::string_view key) {
   return IsSharedSetting(key) || std::ranges::count(kWithoutEffect, key) > 0;
 }
 
+// A broker that does not know the listing belongs to a cluster that has nothing to list.
+template <class Reply>
+absl::StatusOr<Reply> NewerList(ClusterCalls& calls, const google::protobuf::Message& request) {
+  absl::StatusOr<Reply> reply = calls.Call<Reply>(request);
+  if (ReasonOf(reply.status()) == Reason::UNSUPPORTED_FEATURE) return Reply();
+  return reply;
+}
+
 // Whether the permission gives the user all that the ACLs do.
-bool SaysAll(const Permission& permission, const std::vector<v1::Acl>& acls) {
+bool SaysAll(const v1::Permission& permission, const std::vector<v1::Acl>& acls) {
   const bool conditional = std::ranges::any_of(acls, [](const v1::Acl& acl) {
     return acl.deny() || (!acl.host().empty() && acl.host() != "*");
   });
@@ -84,8 +93,8 @@ DefinitionsExport::DefinitionsExport(ClusterCalls& calls, std::string virtual_ho
 absl::StatusOr<bool> DefinitionsExport::Append(std::string& out) {
   using Export = DefinitionsExport;
   static constexpr absl::StatusOr<bool> (Export::*kSteps[])() = {
-      &Export::WriteHead,   &Export::WriteUsers,    &Export::WritePolicies, &Export::WriteExchanges,
-      &Export::WriteQueues, &Export::WriteBindings, &Export::WriteEnd};
+      &Export::WriteHead,      &Export::WriteUsers,  &Export::WriteLimits,   &Export::WritePolicies,
+      &Export::WriteExchanges, &Export::WriteQueues, &Export::WriteBindings, &Export::WriteEnd};
   if (step_ == std::size(kSteps)) return false;
   VARVE_ASSIGN_OR_RETURN(const bool again, (this->*kSteps[step_])());
   out += std::exchange(text_, {});
@@ -149,17 +158,35 @@ absl::StatusOr<bool> DefinitionsExport::WriteHead() {
 absl::StatusOr<bool> DefinitionsExport::WriteUsers() {
   if (!virtual_host_.empty()) return false;
   VARVE_ASSIGN_OR_RETURN(const auto users, calls_.Call<v1::ListUsersReply>(v1::ListUsersRequest()));
-  VARVE_ASSIGN_OR_RETURN(const auto acls, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
-  std::map<std::string, std::vector<const v1::Acl*>> acls_of;
-  for (const v1::Acl& acl : acls.acls()) acls_of[acl.user()].push_back(&acl);
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         NewerList<v1::ListLimitsReply>(calls_, v1::ListLimitsRequest()));
+  const Json limits = LimitsByOwner(listed, /*of_users=*/true);
   Open("users");
   for (const v1::User& user : users.users()) {
     Write({{"name", user.name()},
            {"password_hash", ""},
            {"hashing_algorithm", "rabbit_password_hashing_sha256"},
-           {"tags", user.super_user() ? Json::array({"administrator"}) : Json::array()}});
+           {"limits", limits.value(user.name(), Json::object())},
+           {"tags", ShownTags(user.tags(), user.super_user())}});
     if (!user.credentials().empty())
       Omit("user", "", user.name(), "Its password is left out, so it cannot log in with one.");
+  }
+  VARVE_RETURN_IF_ERROR(WritePermissions(users));
+  return false;
+}
+
+absl::Status DefinitionsExport::WritePermissions(const v1::ListUsersReply& users) {
+  VARVE_ASSIGN_OR_RETURN(const auto acls, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto stored,
+                         NewerList<v1::ListPermissionsReply>(calls_, v1::ListPermissionsRequest()));
+  std::map<std::string, std::vector<const v1::Acl*>> acls_of;
+  for (const v1::Acl& acl : acls.acls()) acls_of[acl.user()].push_back(&acl);
+  std::map<std::pair<std::string, std::string>, const v1::Permission*> permissions;
+  Open("topic_permissions");
+  for (const v1::Permission& permission : stored.permissions()) {
+    if (permission.has_exchange()) Write(ToJson(permission));
+    if (!permission.has_exchange())
+      permissions[{permission.user(), permission.virtual_host()}] = &permission;
   }
   Open("permissions");
   for (const v1::User& user : users.users()) {
@@ -168,27 +195,56 @@ absl::StatusOr<bool> DefinitionsExport::WriteUsers() {
       for (const std::string& name : {user.name(), std::string("*")})
         for (const v1::Acl* acl : acls_of[name])
           if (AppliesIn(*acl, host)) applying.push_back(*acl);
-      WritePermission(user, host, applying);
+      const auto found = permissions.find({user.name(), host});
+      WritePermission(user, host, found == permissions.end() ? nullptr : found->second, applying);
     }
     acls_of.erase(user.name());
   }
   acls_of.erase("*");
   for (const auto& [name, unused] : acls_of)
     Omit("ACLs of", "", name, "They are left out, because there is no such user.");
-  return false;
+  return absl::OkStatus();
 }
 
 void DefinitionsExport::WritePermission(const v1::User& user, const std::string& virtual_host,
+                                        const v1::Permission* stored,
                                         const std::vector<v1::Acl>& acls) {
-  if (user.super_user())
-    return Write(ToJson(Permission{user.name(), virtual_host, ".*", ".*", ".*"}));
+  if (stored != nullptr) {
+    if (!acls.empty())
+      Omit("ACLs of", virtual_host, user.name(),
+           "They are left out, denies included. The export has only the user's permission.");
+    return Write(ToJson(*stored));
+  }
+  v1::Permission permission;
+  permission.set_user(user.name());
+  permission.set_virtual_host(virtual_host);
+  if (user.super_user()) {
+    for (std::string* pattern :
+         {permission.mutable_configure(), permission.mutable_write(), permission.mutable_read()})
+      *pattern = ".*";
+    return Write(ToJson(permission));
+  }
   if (std::ranges::all_of(acls, &v1::Acl::deny)) return;
-  const Permission permission = PermissionWithinAcls({user.name(), virtual_host}, acls);
+  permission = PermissionWithinAcls(permission, acls);
   Write(ToJson(permission));
   if (!SaysAll(permission, acls))
     Omit("permission of", virtual_host, user.name(),
          "It allows less than the ACLs, because a pattern cannot tell queues from exchanges, deny, "
          "or name an address.");
+}
+
+absl::StatusOr<bool> DefinitionsExport::WriteLimits() {
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         NewerList<v1::ListLimitsReply>(calls_, v1::ListLimitsRequest()));
+  const Json limits = LimitsByOwner(listed, /*of_users=*/false);
+  Open("parameters");
+  for (const auto& host : limits.items())
+    if (virtual_host_.empty() || host.key() == virtual_host_)
+      Write({{"component", "vhost-limits"},
+             {"name", "limits"},
+             {"value", host.value()},
+             {"vhost", host.key()}});
+  return false;
 }
 
 absl::StatusOr<bool> DefinitionsExport::WritePolicies() {

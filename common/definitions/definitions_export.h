@@ -34,14 +34,17 @@ class DefinitionsExport {
   // Each step returns whether it must run again.
   absl::StatusOr<bool> WriteHead();
   absl::StatusOr<bool> WriteUsers();
+  absl::StatusOr<bool> WriteLimits();
   absl::StatusOr<bool> WritePolicies();
   absl::StatusOr<bool> WriteExchanges();
   absl::StatusOr<bool> WriteQueues();
   absl::StatusOr<bool> WriteBindings();
   absl::StatusOr<bool> WriteEnd();
 
+  absl::Status WritePermissions(const v1::ListUsersReply& users);
+  // `stored` is null if the user has no permission in the virtual host.
   void WritePermission(const v1::User& user, const std::string& virtual_host,
-                       const std::vector<v1::Acl>& acls);
+                       const v1::Permission* stored, const std::vector<v1::Acl>& acls);
   Json PolicyEntry(const std::string& kind, const v1::Policy& policy);
   void WriteQueue(const v1::Queue& queue);
   void WriteBinding(const v1::Binding& binding);

@@ -9,14 +9,12 @@
 #include "absl/strings/str_join.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "common/definitions/permissions.h"
+#include "common/definitions/users.h"
 
 namespace varve::definitions {
 namespace {
 
 constexpr size_t kMaxImportedNameBytes = 255;
-constexpr size_t kMaxImportedPasswordBytes = 1024;
-constexpr size_t kMaxImportedAcls = 100'000;
 
 // Members that describe the export itself.
 constexpr std::string_view kDescriptiveMembers[] = {
@@ -62,9 +60,10 @@ class DefinitionsReader {
 
   void ReadVirtualHost(Fields& fields) { AddVirtualHost(HostIn(fields, "name"), fields); }
   void AddVirtualHost(const std::string& name, Fields& fields);
-  void ReadUser(Fields& fields);
-  void ReadUserPermission(Fields& fields);
-  void ReadTopicPermission(Fields& fields);
+  void ReadUserEntry(Fields& fields);
+  void ReadUserPermission(Fields& fields) { AddPermission(/*topic=*/false, fields); }
+  void ReadTopicPermission(Fields& fields) { AddPermission(/*topic=*/true, fields); }
+  void AddPermission(bool topic, Fields& fields);
   void ReadParameter(Fields& fields);
   void ReadGlobalParameter(Fields& fields);
   void ReadPolicyEntry(Fields& fields) { AddPolicy(EntityIn(fields), fields, false); }
@@ -90,8 +89,6 @@ class DefinitionsReader {
   std::map<std::string, size_t> seen_;  // by kind and name, a hash of the entry
   size_t outside_target_ = 0;
   std::map<std::string, size_t> idle_arguments_;  // how many queues have each
-  std::vector<Permission> permissions_;
-  std::map<std::pair<std::string, std::string>, std::vector<TopicPermission>> topic_permissions_;
   Definitions out_;
 };
 
@@ -100,7 +97,7 @@ const DefinitionsReader::Section* DefinitionsReader::FindSection(std::string_vie
   using Reader = DefinitionsReader;
   static constexpr Section kSections[] = {
       {"vhosts", "virtual host", kBroker, &Reader::ReadVirtualHost},
-      {"users", "user", kBroker, &Reader::ReadUser},
+      {"users", "user", kBroker, &Reader::ReadUserEntry},
       {"permissions", "permission of", kBroker, &Reader::ReadUserPermission},
       {"topic_permissions", "topic permission of", kBroker, &Reader::ReadTopicPermission},
       {"global_parameters", "global parameter", kBroker, &Reader::ReadGlobalParameter},
@@ -202,46 +199,40 @@ void DefinitionsReader::AddVirtualHost(const std::string& name, Fields& fields) 
   out_.virtual_hosts.push_back(std::move(request));
 }
 
-void DefinitionsReader::ReadUser(Fields& fields) {
+void DefinitionsReader::ReadUserEntry(Fields& fields) {
   const EntityName name{"", fields.Text("name")};
   if (!IsFirst(name, fields)) return;
   if (!IsUserName(name.name))
     return Omit(name,
                 "It is left out. A name has 1 to 128 bytes without ':', and is neither \"*\" nor "
                 "\"anonymous\".");
-  v1::CreateUserRequest& request = out_.users.emplace_back();
-  request.set_user(name.name);
-  const std::string password = fields.Text("password", "");
-  if (password.size() > kMaxImportedPasswordBytes)
-    fields.Refuse("password", StrCat("has more than ", kMaxImportedPasswordBytes, " bytes"));
-  if (!password.empty() && name.name == "guest")
+  UserDefinition user = ReadUser(name.name, fields);
+  if (!user.hash_problem.empty())
+    Omit(name, StrCat("Its password hash is left out, because it ", user.hash_problem,
+                      ". Give it a password with 'varve user set-password'."));
+  if (name.name == "guest" && (user.request.has_password() || user.request.has_password_hash())) {
     Omit(name,
          "Its password is left out, because RabbitMQ admits this user only from its own machine, "
          "and varve would admit it from any. To allow that, use 'varve user set-password'.");
-  else if (!password.empty())
-    request.set_password(password);
-  if (!fields.Text("password_hash", "").empty() && password.empty())
-    Omit(name, "Its password hash is left out. Give it a password with 'varve user set-password'.");
-  std::vector<std::string> tags = fields.Words("tags");
-  std::erase(tags, "management");  // Every user may use the management API.
-  if (!tags.empty())
-    Omit(name, StrCat("Its tags are left out: ", JoinedWords(tags),
-                      ". Rights on the cluster also reach topics, so grant them yourself."));
-  if (!fields.Object("limits").empty())
-    Omit(name, "Its limits are left out. 'varve quota set' limits connections on each broker.");
+    user.request.clear_password();
+    user.request.clear_password_hash();
+  }
+  out_.users.push_back(std::move(user.request));
+  v1::Limit owner;
+  owner.set_user(name.name);
+  for (v1::AlterLimitRequest& limit : ReadLimits(owner, "limits", fields))
+    out_.limits.push_back(std::move(limit));
 }
 
-void DefinitionsReader::ReadUserPermission(Fields& fields) {
+void DefinitionsReader::AddPermission(bool topic, Fields& fields) {
   const EntityName name{HostIn(fields, "vhost"), fields.Text("user")};
-  Permission permission = ReadPermission(name.name, name.virtual_host, fields);
-  if (!IsFirst(name, fields)) return;
+  const v1::Permission permission = ReadPermission(name.name, name.virtual_host, topic, fields);
+  if (!IsFirst(
+          {name.virtual_host, topic ? StrCat(name.name, ":", permission.exchange()) : name.name},
+          fields))
+    return;
   if (!IsUserName(name.name)) return Omit(name, "It is left out, because no user has that name.");
-  permissions_.push_back(std::move(permission));
-}
-
-void DefinitionsReader::ReadTopicPermission(Fields& fields) {
-  topic_permissions_[{fields.Text("user"), HostIn(fields, "vhost")}].push_back(
-      {NameIn(fields, "exchange"), fields.Text("write"), fields.Text("read")});
+  *out_.permissions.emplace_back().mutable_permission() = permission;
 }
 
 void DefinitionsReader::ReadParameter(Fields& fields) {
@@ -252,6 +243,13 @@ void DefinitionsReader::ReadParameter(Fields& fields) {
     AddPolicy(name, value, /*operator_policy=*/true);
     if (!value.status().ok())
       fields.Refuse("value", StrCat("is not valid: ", MessageOf(value.status())));
+    return;
+  }
+  if (fields.Text("component") == "vhost-limits") {
+    v1::Limit owner;
+    owner.set_virtual_host(name.virtual_host);
+    for (v1::AlterLimitRequest& limit : ReadLimits(owner, "value", fields))
+      out_.limits.push_back(std::move(limit));
     return;
   }
   // The value may hold a password.
@@ -318,22 +316,6 @@ void DefinitionsReader::ReadBindingEntry(Fields& fields) {
 }
 
 absl::StatusOr<Definitions> DefinitionsReader::Finish() {
-  kind_ = "permission of";
-  for (const Permission& permission : permissions_) {
-    PermissionAcls translated =
-        ToAcls(permission, topic_permissions_[{permission.user, permission.virtual_host}]);
-    std::ranges::move(translated.acls, std::back_inserter(out_.acls));
-    if (out_.acls.size() > kMaxImportedAcls)
-      return MakeError(Reason::INVALID_REQUEST, "the permissions need more than ", kMaxImportedAcls,
-                       " ACLs");
-    for (const auto* sentences : {&translated.inexact, &translated.narrower})
-      for (const std::string& sentence : *sentences)
-        Omit({permission.virtual_host, permission.user}, sentence);
-    topic_permissions_.erase({permission.user, permission.virtual_host});
-  }
-  kind_ = "topic permission of";
-  for (const auto& [whose, topics] : topic_permissions_)
-    Omit({whose.second, whose.first}, "It is left out, because ACLs know no routing keys.");
   kind_ = "queue argument";
   for (const auto& [name, queues] : idle_arguments_)
     Omit({"", name}, StrCat("It has no effect in varve. Queues that have it: ", queues, "."));

@@ -22,7 +22,9 @@ struct Definitions {
   std::vector<v1::CreateBindingRequest> bindings;
   std::vector<v1::SetPolicyRequest> policies;
   std::vector<v1::CreateUserRequest> users;
-  std::vector<v1::Acl> acls;
+  std::vector<v1::AlterUserRequest> changed_users;  // only in a plan
+  std::vector<v1::AlterPermissionRequest> permissions;
+  std::vector<v1::AlterLimitRequest> limits;
   std::vector<Omission> omissions;
 };
 

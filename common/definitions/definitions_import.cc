@@ -4,8 +4,8 @@
 #include <functional>
 #include <utility>
 
+#include "common/definitions/access_plan.h"
 #include "common/definitions/import_plan.h"
-#include "common/definitions/permissions.h"
 
 namespace varve::definitions {
 namespace {
@@ -70,12 +70,9 @@ class Installation {
       undo_.emplace_back([this, former] { return calls_.Perform(former); });
     return AddContext(status, Describe(request));
   }
-  // `acls` must outlive this object.
-  absl::Status Grant(std::span<const v1::Acl> acls) {
-    const absl::Status status = CreateAcls(calls_, acls);
-    const bool refused_at_once = ReasonOf(status) == Reason::PERMISSION_DENIED;
-    if (!refused_at_once) undo_.emplace_back([this, acls] { return DeleteAcls(calls_, acls); });
-    return AddContext(status, "the ACLs");
+  // The importer may need these rights itself. They are undone with their virtual hosts.
+  absl::Status GrantInNewHosts(const ImportPlan& plan) {
+    return InstallPermissionsOfNewHosts(calls_, plan);
   }
   // Stops at the first failure, so that no virtual host is deleted with a queue that is in use.
   absl::Status Undo() {
@@ -162,7 +159,7 @@ absl::Status Install(const ImportPlan& plan, Installation& installation) {
   const Definitions& missing = plan.missing;
   VARVE_RETURN_IF_ERROR(InstallVirtualHosts(plan, installation));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateUserReply>(missing.users));
-  VARVE_RETURN_IF_ERROR(installation.Grant(missing.acls));
+  VARVE_RETURN_IF_ERROR(installation.GrantInNewHosts(plan));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateExchangeReply>(missing.exchanges));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateQueueReply>(missing.queues));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateBindingReply>(missing.bindings));
@@ -189,8 +186,9 @@ ImportReport ReportOf(ImportPlan plan, bool dry_run) {
     report.counts.push_back({kind, written - changed, plan.existing[kind], changed});
   };
   count("virtual_hosts", missing.virtual_hosts.size(), plan.former_hosts.size());
-  count("users", missing.users.size());
-  count("acls", missing.acls.size());
+  count("users", missing.users.size() + plan.users_with_new_tags, plan.users_with_new_tags);
+  count("permissions", missing.permissions.size(), plan.replaced_permissions);
+  count("limits", missing.limits.size(), plan.replaced_limits);
   count("exchanges", missing.exchanges.size());
   count("queues", missing.queues.size());
   count("bindings", missing.bindings.size());
@@ -207,6 +205,7 @@ Json ToJson(const ImportReport& report) {
     json["existing"][count.kind] = count.existing;
     json["changed"][count.kind] = count.changed;
   }
+  json["created"]["acls"] = json["existing"]["acls"] = 0;  // Permissions were ACLs before 0.3.0.
   for (const Omission& omission : report.omissions)
     json["not_carried_over"].push_back(ToJson(omission));
   return json;
@@ -220,6 +219,10 @@ absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string 
   if (!plan.ok())
     return MakeError(ReasonOf(plan.status()), MessageOf(plan.status()), "; nothing was changed");
   if (!options.dry_run) VARVE_RETURN_IF_ERROR(InstallOrUndo(calls, *plan));
+  const absl::Status access = options.dry_run ? absl::OkStatus() : InstallAccess(calls, *plan);
+  if (!access.ok())
+    return MakeError(ReasonOf(access), MessageOf(access),
+                     "; part of the import remains, and importing again adds the rest");
   return ReportOf(*std::move(plan), options.dry_run);
 }
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/text.h"
-#include "common/definitions/permissions.h"
+#include "common/definitions/access_plan.h"
 
 namespace varve::definitions {
 namespace {
@@ -80,7 +80,6 @@ class ImportPlanner {
   absl::Status CheckEnds(const v1::Binding& binding);
   absl::Status KeepIfDifferent(const std::string& kind, const HostedName& name,
                                const absl::Status& trial);
-  absl::Status PlanAcls(const std::set<std::string>& users);
   void Omit(std::string kind, const HostedName& name, std::string reason) {
     plan_.missing.omissions.push_back(
         {std::move(kind), name.first, name.second, std::move(reason)});
@@ -300,52 +299,10 @@ absl::Status ImportPlanner::PlanPolicies() {
 }
 
 absl::Status ImportPlanner::PlanUsers() {
-  if (wanted_.users.empty() && wanted_.acls.empty()) return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         calls_.Call<v1::ListUsersReply>(v1::ListUsersRequest()));
-  std::set<std::string> users;
-  for (const v1::User& user : listed.users()) users.insert(user.name());
-  for (v1::CreateUserRequest& request : wanted_.users) {
-    if (users.insert(request.user()).second) {
-      plan_.missing.users.push_back(std::move(request));
-      continue;
-    }
-    ++plan_.existing["users"];
-    if (request.has_password())
-      Omit("user", {"", request.user()}, "It exists already, and keeps its password.");
-  }
-  return PlanAcls(users);
-}
-
-absl::Status ImportPlanner::PlanAcls(const std::set<std::string>& users) {
-  VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
-  std::set<std::string> current, planned;
-  // The users' permissions that exist. Adding to one could allow more than it or the file does.
-  std::set<HostedName> permitted, kept;
-  for (const v1::Acl& acl : listed.acls()) {
-    current.insert(KeyOf(acl));
-    const std::string host = HostName(acl.virtual_host());
-    if (!acl.deny() && AppliesIn(acl, host)) permitted.emplace(host, acl.user());
-  }
-  for (v1::Acl& acl : wanted_.acls) {
-    absl::Status known = CheckHost(acl.virtual_host());
-    if (!users.contains(acl.user()))
-      known = MakeError(Reason::INVALID_REQUEST,
-                        "the user is neither in the definitions nor in the cluster");
-    if (!known.ok())
-      return AddContext(known, Describe("permission of", acl.virtual_host(), acl.user()));
-    if (current.contains(KeyOf(acl))) {
-      ++plan_.existing["acls"];
-    } else if (permitted.contains({acl.virtual_host(), acl.user()})) {
-      kept.emplace(acl.virtual_host(), acl.user());
-    } else if (planned.insert(KeyOf(acl)).second) {
-      plan_.missing.acls.push_back(std::move(acl));
-    }
-  }
-  for (const HostedName& whose : kept)
-    Omit("permission of", whose,
-         "The user has other rights there already, and keeps them. Change them with 'varve acl'.");
-  return absl::OkStatus();
+  std::set<std::string> hosts = old_hosts_;
+  hosts.insert(new_hosts_.begin(), new_hosts_.end());
+  plan_.new_hosts = new_hosts_;
+  return PlanAccess(calls_, hosts, wanted_, plan_);
 }
 
 }  // namespace

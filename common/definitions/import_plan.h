@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 
 #include "common/definitions/cluster_calls.h"
@@ -20,6 +21,9 @@ struct ImportPlan {
   std::map<std::string, v1::SetPolicyRequest> former_policies;
   // How many entities the cluster has already, by the name of their member of Definitions.
   std::map<std::string, size_t> existing;
+  std::set<std::string> new_hosts;
+  size_t users_with_new_tags = 0;  // Nobody can tell whether a password hash is a change.
+  size_t replaced_permissions = 0, replaced_limits = 0;  // of those in `missing`
 };
 
 // Fails for the first entity that is invalid or that the caller may not create. The error names the

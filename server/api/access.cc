@@ -18,7 +18,7 @@ std::string_view NameOf(Operation operation) {
   static constexpr auto kNames = std::to_array<std::string_view>(
       {"none", "unknown", "all", "read", "write", "create", "delete", "alter", "describe",
        "cluster_action", "describe_configs", "alter_configs", "idempotent_write"});
-  const auto index = static_cast<size_t>(operation);
+  const auto index = static_cast<size_t>(AclOperationOf(operation));
   return index < kNames.size() ? kNames[index] : "unknown";
 }
 

@@ -58,7 +58,18 @@ enum class Operation : uint8_t {
   kDescribeConfigs = 10,
   kAlterConfigs = 11,
   kIdempotentWrite = 12,
+  // No ACL has the next three. Each is one of the above that permissions or tags decide otherwise.
+  kSendByName = 64,      // Write on a queue, through the default exchange
+  kDescribeAccess = 65,  // Describe on the cluster, to list users and their rights
+  kAlterPolicies = 66,   // AlterConfigs on the cluster, to change a policy
 };
+
+// The operation that an ACL must name.
+constexpr Operation AclOperationOf(Operation operation) {
+  if (operation == Operation::kSendByName) return Operation::kWrite;
+  if (operation == Operation::kDescribeAccess) return Operation::kDescribe;
+  return operation == Operation::kAlterPolicies ? Operation::kAlterConfigs : operation;
+}
 
 // A thing that access control grants rights on.
 struct Resource {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
@@ -21,6 +22,9 @@ struct SocketInfo {
   MonoTime accepted_at;
   uint64_t received_bytes = 0;
   uint64_t sent_bytes = 0;
+  uint64_t received_packets = 0;
+  uint64_t sent_packets = 0;
+  uint64_t unsent_bytes = 0;
 };
 
 struct ConnectionInfo {
@@ -35,6 +39,7 @@ struct ConnectionInfo {
   uint64_t memory_bytes = 0;
   std::string virtual_host = {};          // of an open AMQP connection
   std::weak_ptr<ClientShare> share = {};  // that of the connection's requests
+  std::vector<uint16_t> channels = {};    // the open ones of an AMQP connection
 };
 
 }  // namespace varve::server

@@ -27,6 +27,14 @@ void ConnectionRegistry::Identify(std::string_view listener, std::string_view ad
   clients_.insert_or_assign(std::move(key), std::move(client));
 }
 
+void ConnectionRegistry::NoteChannel(const ClientShare* share, uint16_t number, bool open) {
+  const std::lock_guard lock(mutex_);
+  std::set<uint16_t>& numbers = channels_[share];
+  if (open) numbers.insert(number);
+  if (!open) numbers.erase(number);
+  if (numbers.empty()) channels_.erase(share);
+}
+
 void ConnectionRegistry::TakeSamples(Executor& timers) {
   const MonoTime now = clock_.Now();
   std::map<uint64_t, Sample> samples;
@@ -70,6 +78,8 @@ ConnectionInfo ConnectionRegistry::Describe(const SocketInfo& socket, MonoTime n
   if (const ClientRef share = client.share.lock()) {
     info.memory_bytes = share->input_.load() + share->publishes.load();
     for (const auto& bytes : share->memory_) info.memory_bytes += bytes.load();
+    if (const auto open = channels_.find(share.get()); open != channels_.end())
+      info.channels.assign(open->second.begin(), open->second.end());
   }
   return info;
 }

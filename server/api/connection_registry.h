@@ -7,6 +7,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -44,6 +45,9 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
   void Identify(std::string_view listener, std::string_view address, const RequestContext& context,
                 std::string_view client_name);
 
+  // Records that an AMQP channel of the connection with this share has opened or closed.
+  void NoteChannel(const ClientShare* share, uint16_t number, bool open);
+
   // In order of id. Both make a few system calls for each connection.
   [[nodiscard]] std::vector<ConnectionInfo> List() const;
   // Returns the connection as it was, or nothing if there is none with that id.
@@ -74,6 +78,7 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
   std::unique_ptr<ClientSockets> sockets_;
   mutable std::mutex mutex_;  // guards the maps
   std::map<Key, Client> clients_;
+  std::map<const ClientShare*, std::set<uint16_t>> channels_;
   std::map<uint64_t, Sample> newer_samples_, older_samples_;  // by id
 };
 

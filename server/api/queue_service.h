@@ -4,6 +4,7 @@
 #define VARVE_SERVER_API_QUEUE_SERVICE_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -159,6 +160,11 @@ class QueueConnection {
   virtual void Close(QueueDone done) = 0;
 };
 
+struct ExchangeTraffic {
+  uint64_t published = 0;
+  uint64_t routed = 0;  // A message counts once for each of its targets.
+};
+
 // Thread-safe.
 class QueueService {
  public:
@@ -172,6 +178,8 @@ class QueueService {
   virtual void VisitLedQueues(absl::FunctionRef<void(const state::v1::QueueInfo&)> visit) const = 0;
   // The messages that this broker has dropped since it started.
   [[nodiscard]] virtual queues::DropCounts Drops() const = 0;
+  // By the stored name of the exchange.
+  [[nodiscard]] virtual std::map<std::string, ExchangeTraffic> Exchanges() const { return {}; }
 };
 
 }  // namespace varve::server

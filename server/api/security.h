@@ -63,7 +63,7 @@ class ScramExchange {
 // counts, rate-limits and audits failures itself. The text of an error may be sent to the client:
 //   UNAUTHENTICATED   the same text for a wrong password and an unknown user
 //   LOGIN_THROTTLED   too many failures from this address; the credential was not looked at
-//   TLS_REQUIRED      a password on a connection that is neither TLS nor loopback
+//   TLS_REQUIRED      a password on a connection for which AcceptsPasswords is false
 //   STARTING          the broker has not read its users yet; OVERLOADED: too many checks wait
 // Thread-safe.
 class Authenticator {
@@ -71,6 +71,10 @@ class Authenticator {
   using Done = absl::AnyInvocable<void(absl::StatusOr<Identity>)>;
   virtual ~Authenticator() = default;
 
+  // False while every login fails with STARTING.
+  [[nodiscard]] virtual bool ready() const = 0;
+  // Whether the connection has TLS, is on loopback, or may do without both by a setting.
+  [[nodiscard]] virtual bool AcceptsPasswords(const RequestContext& connection) const = 0;
   // The outcome, if it is known without key derivation: after the first use of a password it is.
   // Takes a few microseconds. Otherwise call CheckPassword.
   virtual std::optional<absl::StatusOr<Identity>> TryPassword(const RequestContext& connection,
@@ -138,6 +142,9 @@ struct SecurityMetrics {
   Counter audit_events, audit_events_dropped;
 };
 
+// What a user's tags allow with the policies of a virtual host.
+enum class PolicyRight : uint8_t { kNone, kList, kChange };
+
 class ConnectionRegistry;
 
 // Thread-safe. Listeners authorise requests through the Gate, which calls this.
@@ -153,7 +160,8 @@ class Security {
   // UNAUTHENTICATED if the user or its credential has been removed, if its token has expired, or if
   // the identity is anonymous and authentication is required. Audits nothing.
   [[nodiscard]] virtual absl::Status CheckIdentity(const Identity& identity) const = 0;
-  // Whether the identity is valid and the ACLs allow the operation. Audits nothing.
+  // Whether the identity is valid and its ACLs, permissions or tags allow the operation. An ACL
+  // that denies it wins. Audits nothing.
   [[nodiscard]] virtual bool Allows(const RequestContext& context, Operation operation,
                                     const Resource& resource) const = 0;
   // Whether they allow the operation on at least one resource of the kind.
@@ -166,9 +174,29 @@ class Security {
   // is where the user asked for it. False if the user no longer exists. Audits nothing.
   [[nodiscard]] virtual bool AllowsUser(std::string_view user, std::string_view address,
                                         Operation operation, const Resource& resource) const = 0;
-  // Whether the ACLs allow something on a queue or an exchange of the virtual host.
+  // Whether the user has a permission in the virtual host, or ACLs allow it something there.
   [[nodiscard]] virtual bool AllowsVirtualHost(const RequestContext& context,
                                                std::string_view name) const = 0;
+  // False if a topic permission keeps the user from publishing (Write) or binding (Read) with this
+  // key. The exchange is a topic exchange in the context's virtual host. Audits nothing.
+  [[nodiscard]] virtual bool AllowsRoutingKey(const RequestContext& context, Operation operation,
+                                              std::string_view exchange,
+                                              std::string_view key) const = 0;
+  [[nodiscard]] virtual bool HasTag(const Identity& identity, std::string_view tag) const = 0;
+  // It is at most kList for a user whom an ACL denies something that a policy could do there.
+  [[nodiscard]] virtual PolicyRight RightOnPolicies(const RequestContext& context,
+                                                    std::string_view virtual_host) const = 0;
+
+  // Count an AMQP connection in the context's virtual host, and one of its channels, until the
+  // result is destroyed. QUOTA_EXCEEDED at a limit of the user or the virtual host.
+  virtual absl::StatusOr<std::unique_ptr<Registration>> OpenVirtualHost(
+      const RequestContext& context) = 0;
+  virtual absl::StatusOr<std::unique_ptr<Registration>> OpenChannel(const RequestContext& context,
+                                                                    uint16_t number) = 0;
+  // The limit max-queues of a virtual host, if it has one.
+  [[nodiscard]] virtual std::optional<uint64_t> MaxQueues(std::string_view virtual_host) const = 0;
+  // The setting security.allow_plaintext_passwords.
+  [[nodiscard]] virtual bool allows_plaintext_passwords() const = 0;
 
   // The empty name is "/". UNKNOWN_VIRTUAL_HOST.
   [[nodiscard]] virtual absl::StatusOr<queues::VirtualHost> FindVirtualHost(

@@ -14,6 +14,7 @@
 #include "common/base/types.h"
 #include "server/api/access.h"
 #include "server/api/connection_info.h"
+#include "server/api/permission_messages.h"
 #include "server/api/request_context.h"
 #include "server/api/security.h"
 #include "server/api/virtual_hosts.h"
@@ -42,13 +43,21 @@ struct CredentialInfo {
   };
   uint64_t id = 0;  // below 2^48
   WallTime created;
-  std::vector<Scram> mechanisms;
+  std::vector<Scram> mechanisms;  // none: it is a PasswordHash that no login has used yet
 };
 struct UserInfo {
   std::string name;
   bool super_user = false;  // has every right, whatever the ACLs say
   WallTime created;
   std::vector<CredentialInfo> credentials;  // oldest first
+  std::vector<std::string> tags = {};
+};
+
+inline constexpr size_t kPasswordHashSaltBytes = 4;
+// A password as RabbitMQ stores it: a salt, and the digest of the salt and the password.
+struct PasswordHash {
+  ScramMechanism digest = ScramMechanism::kSha256;
+  std::string bytes;
 };
 
 // A user name is 1 to kMaxUserNameBytes of UTF-8 without control characters or ':', and is neither
@@ -58,6 +67,9 @@ struct CreateUserRequest {
   std::optional<std::string> password = {};  // absent: the user logs in with a certificate
   bool super_user = false;
   std::vector<std::string> required_features = {};
+  // These need kFeatureLevel9.
+  std::optional<PasswordHash> password_hash = {};
+  std::vector<std::string> tags = {};
 };
 
 // Kafka's upsertion: the client has salted the password for one mechanism.
@@ -81,9 +93,16 @@ struct AlterUserRequest {
   // user is deleted with its last credential; its ACLs and quotas stay.
   std::vector<ScramMechanism> remove_scram = {};
   std::vector<std::string> required_features = {};
+  // If the user has `set_password` already, that credential and its connections stay.
+  bool keep_same_password = false;
+  bool remove_all_credentials = false;
+  // These need kFeatureLevel9. A hash replaces every credential, and takes over the connections of
+  // the newest one, because nobody can tell whether the password is another.
+  std::optional<PasswordHash> set_password_hash = {};
+  std::optional<std::vector<std::string>> set_tags = {};
 };
 
-// Also deletes the user's ACLs and quotas, so that a later user of that name inherits nothing.
+// Also deletes the user's rights and limits, so that a later user of that name inherits nothing.
 struct DeleteUserRequest {
   std::string name;
   std::vector<std::string> required_features = {};
@@ -155,6 +174,11 @@ struct ListAclsReply {
   std::vector<Acl> acls;  // sorted
 };
 
+struct ListPermissionsReply {
+  std::vector<Permission> permissions;  // sorted
+  std::vector<Acl> older_acls;          // as SecurityData::older_acls
+};
+
 // Limits on each broker. 0: not set, so a less specific quota's value applies, or no limit.
 struct Quota {
   std::string user;  // or kWildcard, or empty for all users together; the user need not exist
@@ -209,6 +233,7 @@ struct WhoAmIReply {
   Identity identity;
   bool super_user = false;
   AuthenticationMode mode = AuthenticationMode::kOff;
+  std::vector<std::string> tags = {};
 };
 
 // Thread-safe, with BrokerService's rules for admission and replies. Any broker takes any request.
@@ -244,6 +269,15 @@ class SecurityService {
   virtual void AlterQuota(RequestContext context, AlterQuotaRequest request, Done<Quota> reply) = 0;
   virtual void ListQuotas(RequestContext context, ListQuotasRequest request,
                           Done<ListQuotasReply> reply) = 0;
+  // The two changes need kFeatureLevel9.
+  virtual void AlterPermission(RequestContext context, AlterPermissionRequest request,
+                               Done<AlterPermissionReply> reply) = 0;
+  virtual void ListPermissions(RequestContext context, ListPermissionsRequest request,
+                               Done<ListPermissionsReply> reply) = 0;
+  virtual void AlterLimit(RequestContext context, AlterLimitRequest request,
+                          Done<AlterLimitReply> reply) = 0;
+  virtual void ListLimits(RequestContext context, ListLimitsRequest request,
+                          Done<ListLimitsReply> reply) = 0;
   virtual void WhoAmI(RequestContext context, WhoAmIRequest request, Done<WhoAmIReply> reply) = 0;
   virtual void ListConnections(RequestContext context, ListConnectionsRequest request,
                                Done<ListConnectionsReply> reply) = 0;

@@ -61,6 +61,7 @@ struct DescribeBrokerReply {
   std::vector<PeerBroker> peers;
   std::vector<Condition> conditions;
   uint64_t conditions_total = 0;
+  bool plaintext_passwords = false;
 };
 
 struct DescribePartitionsRequest {

@@ -240,6 +240,12 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "false",
      .description = "Allows addresses beyond loopback although authentication is not required: "
                     "anyone who reaches a port can read, write and delete everything."},
+    {.key = "security.allow_plaintext_passwords",
+     .type = SettingType::kFlag,
+     .initial = "false",
+     .description =
+         "Accepts passwords without TLS from other machines, over AMQP, HTTP and Kafka's "
+         "PLAIN. Anyone who can read the network then learns them."},
     {.key = "tls.cert",
      .type = SettingType::kPath,
      .initial = "",

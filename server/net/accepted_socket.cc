@@ -20,6 +20,7 @@ struct TcpByteCounts {
   std::array<char, 120> earlier_fields;
   uint64_t bytes_acked;
   uint64_t bytes_received;
+  uint32_t segments_out, segments_in, unsent_bytes, min_rtt, data_segments_in, data_segments_out;
 };
 
 }  // namespace
@@ -37,8 +38,12 @@ std::optional<AcceptedSocket::Traffic> AcceptedSocket::ReadTraffic() const {
   socklen_t size = sizeof(counts);
   ::getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &counts, &size);
   if (SocketInode(descriptor) != inode) return std::nullopt;
-  return Traffic{FormatHostPort(client.host, client.port), counts.bytes_received,
-                 counts.bytes_acked};
+  return Traffic{FormatHostPort(client.host, client.port),
+                 counts.bytes_received,
+                 counts.bytes_acked,
+                 counts.data_segments_in,
+                 counts.data_segments_out,
+                 counts.unsent_bytes};
 }
 
 bool AcceptedSocket::Reset() const {

@@ -19,7 +19,10 @@ struct AcceptedSocket {
   struct Traffic {
     std::string address;  // the client's host:port
     uint64_t received_bytes = 0;
-    uint64_t sent_bytes = 0;  // that the client has acknowledged
+    uint64_t sent_bytes = 0;        // that the client has acknowledged
+    uint64_t received_packets = 0;  // with payload
+    uint64_t sent_packets = 0;
+    uint64_t unsent_bytes = 0;
   };
   // Nothing if the connection has ended.
   [[nodiscard]] std::optional<Traffic> ReadTraffic() const;

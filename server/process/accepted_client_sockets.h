@@ -24,7 +24,9 @@ class AcceptedClientSockets final : public ClientSockets {
       for (const AcceptedSocket& socket : budget->Sockets())
         if (const auto traffic = socket.ReadTraffic())
           sockets.push_back({socket.inode, socket.listener, traffic->address, socket.accepted_at,
-                             traffic->received_bytes, traffic->sent_bytes});
+                             traffic->received_bytes, traffic->sent_bytes,
+                             traffic->received_packets, traffic->sent_packets,
+                             traffic->unsent_bytes});
     return sockets;
   }
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/host_port.h"
 #include "common/base/units.h"
 #include "server/listeners/http/metrics/metrics_page.h"
 #include "server/process/metrics_source.h"
@@ -147,6 +148,14 @@ std::string DescribeShortage(const AdminView& view) {
   if (view.shortage != nullptr && view.shortage->waiting())
     return "storage waits for a file descriptor or for memory";
   return view.connections.WhyNotAccepting();
+}
+
+void AdminView::Ports::Set(const std::string& amqp_address, int http_port, int grpc_port,
+                           const std::string& kafka_address) {
+  amqp = ParseHostPort(amqp_address).value_or(HostPort{}).port;
+  http = http_port;
+  grpc = grpc_port;
+  kafka = ParseHostPort(kafka_address).value_or(HostPort{}).port;
 }
 
 void DescribeProcess(const AdminView& view, BrokerSight* sight) {

@@ -32,6 +32,13 @@ struct AdminView {
   const MirrorService* mirrors = nullptr;           // set before `broker`
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
   std::atomic<const AmqpMetrics*> amqp{nullptr};    // the same, if AMQP is served
+  // 0 for a protocol that is not served, or not yet.
+  struct Ports {
+    void Set(const std::string& amqp_address, int http_port, int grpc_port,
+             const std::string& kafka_address);
+    std::atomic<int> amqp{0}, http{0}, grpc{0}, kafka{0};
+  };
+  Ports ports = {};
   std::atomic<bool> draining{false};
   std::shared_ptr<std::atomic<size_t>> http_memory = std::make_shared<std::atomic<size_t>>(0);
 };

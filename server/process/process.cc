@@ -20,6 +20,7 @@
 #include "server/process/logging.h"
 #include "server/process/machine_time.h"
 #include "server/process/mirror_setup.h"
+#include "server/process/node_reports.h"
 #include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
 #include "server/process/queue_logs.h"
@@ -198,6 +199,7 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 absl::Status BrokerProcess::OpenHttp() {
   const HostPort address = config_.Address("http.address");
   console_ = MakeConsole(config_, view_, *calls_);
+  AddNodeReports(*calls_, view_);
   HttpApplication* console = config_.Flag("http.console") ? console_.get() : nullptr;
   VARVE_ASSIGN_OR_RETURN(http_,
                          HttpServer::Start({.host = address.host,
@@ -402,6 +404,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenExternalGrpc());
   VARVE_RETURN_IF_ERROR(OpenAmqp());
+  view_.ports.Set(amqp_.address, http_->port(), grpc_->port(), kafka_.address);
   broker_->SetListenerAddresses(kafka_.advertised, external_grpc_->advertised());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());

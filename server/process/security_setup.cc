@@ -56,6 +56,7 @@ absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, File
   if (mode == "optional") options.mode = AuthenticationMode::kOptional;
   if (mode == "required") options.mode = AuthenticationMode::kRequired;
   options.audit = LogAuditEvent;
+  options.plaintext_passwords = config.Flag("security.allow_plaintext_passwords");
   if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {
     VARVE_ASSIGN_OR_RETURN(options.admin_password, ReadAdminPassword(path, files));
   }

@@ -191,11 +191,12 @@ bool AclSet::AllowsAny(const AccessRequest& request) const {
   return false;
 }
 
-bool AclSet::AllowsEvery(AccessRequest request) const {
+bool AclSet::AllowsEvery(AccessRequest request, bool granted) const {
   const std::string prefix(request.resource.name);
   const std::string unmentioned = prefix + '\xff';
   request.resource.name = unmentioned;
-  if (Decide(request) != AclVerdict::kAllow) return false;
+  const AclVerdict verdict = Decide(request);
+  if (verdict == AclVerdict::kDeny || (verdict == AclVerdict::kNone && !granted)) return false;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
     const std::string user(PrincipalAt(request, i));
     for (const Acl& deny : Find({.kind = request.resource.kind, .user = user, .allow = false})) {

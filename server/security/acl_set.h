@@ -39,7 +39,8 @@ class AclSet {
   // Whether Decide allows the operation on some resource of the request's kind and virtual host.
   [[nodiscard]] bool AllowsAny(const AccessRequest& request) const;
   // Whether it allows the operation on every name that begins with that of the request's resource.
-  [[nodiscard]] bool AllowsEvery(AccessRequest request) const;
+  // If something else has `granted` it, no ACL has to allow it, and none may deny it.
+  [[nodiscard]] bool AllowsEvery(AccessRequest request, bool granted = false) const;
   [[nodiscard]] bool NamesUser(std::string_view user) const;
   // Whether some user is denied the operation. It visits every ACL.
   [[nodiscard]] bool DeniesAnyone(Operation operation, const Resource& resource) const;

@@ -42,6 +42,12 @@ bool HasProved(const RequestContext& connection, const std::string& user) {
 
 }  // namespace
 
+absl::Status PasswordNeedsTls(const RequestContext& connection) {
+  return MakeError(
+      Reason::TLS_REQUIRED, "a password is accepted only over TLS or loopback",
+      connection.listener == "grpc" ? "" : ", unless security.allow_plaintext_passwords is set");
+}
+
 class StoreAuthenticator::Exchange final : public ScramExchange {
  public:
   Exchange(StoreAuthenticator& owner, const RequestContext& connection, ScramMechanism mechanism)
@@ -102,14 +108,16 @@ class StoreAuthenticator::Exchange final : public ScramExchange {
 
 StoreAuthenticator::StoreAuthenticator(const Clock& clock, const SecurityStore& store,
                                        WorkPool& workers, AuditLog& audit, SecurityMetrics& metrics,
-                                       std::shared_ptr<TokenVerifier> tokens)
+                                       std::shared_ptr<TokenVerifier> tokens,
+                                       bool plaintext_passwords)
     : store_(store),
       workers_(workers),
       audit_(audit),
       metrics_(metrics),
       limiter_(clock),
       cache_key_(SecretRandomBytes(16)),
-      tokens_(std::move(tokens)) {}
+      tokens_(std::move(tokens)),
+      plaintext_passwords_(plaintext_passwords) {}
 
 StoreAuthenticator::~StoreAuthenticator() {
   if (tokens_ != nullptr) tokens_->Stop();
@@ -118,6 +126,14 @@ StoreAuthenticator::~StoreAuthenticator() {
 absl::Status StoreAuthenticator::CheckOpen() const {
   if (store_.open()) return absl::OkStatus();
   return MakeError(Reason::STARTING, "the broker is starting and does not know its users yet");
+}
+
+// The setting is for the clients of other brokers. varve's own never send a password that way.
+bool StoreAuthenticator::AcceptsPasswords(const RequestContext& connection) const {
+  const std::string& listener = connection.listener;
+  return connection.origin.tls || connection.origin.loopback ||
+         (plaintext_passwords_ &&
+          (listener == "amqp" || listener == "http" || listener == "kafka"));
 }
 
 std::string StoreAuthenticator::CacheKey(const PasswordLogin& login) const {
@@ -148,10 +164,8 @@ std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
     const RequestContext& connection, const PasswordLogin& login) {
   using Outcome = absl::StatusOr<Identity>;
   Identity attempt{login.user, LoginMethod::kPassword, 0};
-  if (!connection.origin.tls && !connection.origin.loopback)
-    return Outcome(
-        Fail(connection, attempt,
-             MakeError(Reason::TLS_REQUIRED, "a password is accepted only over TLS or loopback")));
+  if (!AcceptsPasswords(connection))
+    return Outcome(Fail(connection, attempt, PasswordNeedsTls(connection)));
   if (absl::Status open = CheckOpen(); !open.ok()) return Outcome(std::move(open));
   // HMAC pads its key with NUL, so a password that ends with NUL would match one that does not.
   if (login.password.size() > kMaxPasswordBytes || login.password.find('\0') != std::string::npos)
@@ -159,14 +173,17 @@ std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
 
   const std::string key = CacheKey(login);
   bool rejected_before = false;
+  AcceptedPassword known;
   {
     const std::lock_guard lock(mutex_);
-    if (const auto at = accepted_.find(key); at != accepted_.end()) attempt.credential = at->second;
+    if (const auto at = accepted_.find(key); at != accepted_.end()) known = at->second;
     const auto at = rejected_.find(key);
     rejected_before = at != rejected_.end() && at->second == store_.revision();
   }
+  attempt.credential = known.credential;
   const auto is_current = [&](const SecurityData& data) {
-    return data.FindLogin(attempt) != nullptr;
+    const UserValue* user = data.FindLogin(attempt);
+    return user != nullptr && user->hash_changes() == known.hash_changes;
   };
   if (attempt.credential != 0 && store_.Read(is_current))
     return Conclude(connection, std::move(attempt));
@@ -185,6 +202,11 @@ std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
 absl::StatusOr<Identity> StoreAuthenticator::Derive(const RequestContext& connection,
                                                     const PasswordLogin& login) {
   const uint64_t revision = store_.revision();
+  // It is read first, so that the cache never pairs an old password with a newer count.
+  const UserValue user = store_.Read([&](const SecurityData& data) {
+    const UserValue* found = data.FindUser(login.user);
+    return found == nullptr ? UserValue() : *found;
+  });
   Identity attempt{login.user, LoginMethod::kPassword, 0};
   for (const ScramMechanism mechanism : kScramMechanisms) {
     const std::vector<ScramVerifier> verifiers = store_.Read(
@@ -192,14 +214,23 @@ absl::StatusOr<Identity> StoreAuthenticator::Derive(const RequestContext& connec
     attempt.credential = MatchPassword(verifiers, login.password);
     if (attempt.credential != 0) break;
   }
+  const uint64_t by_hash = MatchPasswordHash(user, login.password);
+  if (attempt.credential == 0) attempt.credential = by_hash;
   const bool correct = attempt.credential != 0;
+  const std::string key = CacheKey(login);
   {
     const std::lock_guard lock(mutex_);
-    auto& cache = correct ? accepted_ : rejected_;
-    if (cache.size() >= kMaxCachedPasswords) cache.clear();
-    cache[CacheKey(login)] = correct ? attempt.credential : revision;
+    if (accepted_.size() >= kMaxCachedPasswords) accepted_.clear();
+    if (rejected_.size() >= kMaxCachedPasswords) rejected_.clear();
+    if (correct) accepted_[key] = {attempt.credential, user.hash_changes()};
+    if (!correct) rejected_[key] = revision;
   }
   if (correct) metrics_.logins.Add();
+  if (by_hash != 0 && convert_hash_)
+    convert_hash_(login, user, [this, key] {
+      const std::lock_guard lock(mutex_);
+      accepted_.erase(key);
+    });
   return Conclude(connection, std::move(attempt));
 }
 

@@ -3,11 +3,13 @@
 #define VARVE_SERVER_SECURITY_AUTHENTICATOR_H_
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "server/api/security.h"
 #include "server/api/token_login.h"
@@ -17,6 +19,9 @@
 #include "server/security/security_store.h"
 
 namespace varve::server {
+
+// The refusal for a connection for which Authenticator::AcceptsPasswords is false.
+absl::Status PasswordNeedsTls(const RequestContext& connection);
 
 // gRPC and HTTP send the password with every request, so the outcome of each key derivation is
 // cached under a keyed hash of name and password. Derivations run in two queues, in turn with the
@@ -29,8 +34,19 @@ class StoreAuthenticator final : public Authenticator {
 
   StoreAuthenticator(const Clock& clock, const SecurityStore& store, WorkPool& workers,
                      AuditLog& audit, SecurityMetrics& metrics,
-                     std::shared_ptr<TokenVerifier> tokens);
+                     std::shared_ptr<TokenVerifier> tokens, bool plaintext_passwords = false);
   ~StoreAuthenticator() override;
+
+  // Runs on a worker when a login has matched the password hash of `user`. If the converter cannot
+  // store verifiers for it, it must run `failed`, so that the next login tries again.
+  using HashConverter =
+      std::function<void(const PasswordLogin& login, const UserValue& user, Task failed)>;
+  // Call it before any login.
+  void SetHashConverter(HashConverter converter) { convert_hash_ = std::move(converter); }
+
+  [[nodiscard]] bool allows_plaintext_passwords() const { return plaintext_passwords_; }
+  [[nodiscard]] bool ready() const override { return store_.open(); }
+  [[nodiscard]] bool AcceptsPasswords(const RequestContext& connection) const override;
 
   std::optional<absl::StatusOr<Identity>> TryPassword(const RequestContext& connection,
                                                       const PasswordLogin& login) override;
@@ -49,6 +65,11 @@ class StoreAuthenticator final : public Authenticator {
     std::atomic<size_t> waiting{0};
   };
 
+  struct AcceptedPassword {
+    uint64_t credential = 0;
+    uint64_t hash_changes = 0;  // as in UserValue
+  };
+
   [[nodiscard]] absl::Status CheckOpen() const;
   [[nodiscard]] std::string CacheKey(const PasswordLogin& login) const;
   absl::StatusOr<Identity> Derive(const RequestContext& connection, const PasswordLogin& login);
@@ -65,11 +86,13 @@ class StoreAuthenticator final : public Authenticator {
   LoginLimiter limiter_;
   const std::string cache_key_;
   const std::shared_ptr<TokenVerifier> tokens_;
+  const bool plaintext_passwords_;
+  HashConverter convert_hash_;
   CheckQueue checks_;
   CheckQueue suspect_checks_;  // of addresses at their limit, which must not delay the others
 
-  std::mutex mutex_;                          // guards the caches
-  std::map<std::string, uint64_t> accepted_;  // to the credential
+  std::mutex mutex_;  // guards the caches
+  std::map<std::string, AcceptedPassword> accepted_;
   std::map<std::string, uint64_t> rejected_;  // to the revision of the store at that time
 };
 

@@ -53,21 +53,47 @@ bool DeniesGroupByChecksum(const AclSet& acls, std::string_view checksums, Acces
   return false;
 }
 
+// What RabbitMQ's tags allow. They give no right on a topic.
+bool TagsAllow(const UserValue* user, Operation operation, Resource::Kind kind) {
+  using enum Operation;
+  if (user == nullptr || user->tags().empty()) return false;
+  const bool administers = UserHasTag(*user, kAdministratorTag);
+  const bool monitors = administers || UserHasTag(*user, kMonitoringTag);
+  if (HasVirtualHost(kind)) return monitors && operation == kDescribe;
+  if (kind != Resource::Kind::kCluster) return false;
+  if (operation == kDescribe || operation == kDescribeConfigs) return monitors;
+  // RightOnPolicies decides in which virtual hosts.
+  if (operation == kAlterPolicies) return administers || UserHasTag(*user, kPolicymakerTag);
+  return administers && (operation == kAlter || operation == kDescribeAccess);
+}
+
+// A policy can drop, divert and delete, so it must not be a way around a deny.
+bool HasDenyOnPolicyTargets(const AclSet& acls, const RequestContext& context,
+                            std::string_view virtual_host) {
+  const std::string& user = context.identity.user;
+  for (const std::string& whose : {user, std::string(kWildcard)})
+    for (const Acl& deny : acls.Find({.user = whose, .allow = false}))
+      if (HasVirtualHost(deny.kind) &&
+          (deny.virtual_host == kWildcard || deny.virtual_host == AclVirtualHost(virtual_host)))
+        return true;
+  return acls.Decide({user, context.origin.address, Operation::kAlterConfigs, kClusterResource}) ==
+         AclVerdict::kDeny;
+}
+
 }  // namespace
 
-template <class ByAcls>
-bool BrokerSecurity::Decide(const Identity& identity, ByAcls by_acls) const {
+template <class ByRights>
+bool BrokerSecurity::Decide(const Identity& identity, ByRights by_rights) const {
   if (mode_ == AuthenticationMode::kOff || identity.method == LoginMethod::kInternal) return true;
   if (identity.method == LoginMethod::kAnonymous) return mode_ == AuthenticationMode::kOptional;
   // The listeners watch the expiry, so that what they have admitted before it is completed.
   if (identity.token != nullptr) {
     const TokenClaimsRef claims = identity.token->claims();
-    return store_.Read(
-        [&](const SecurityData& data) { return by_acls(data.acls, claims->groups); });
+    return store_.Read([&](const SecurityData& data) { return by_rights(data, claims->groups); });
   }
   return store_.Read([&](const SecurityData& data) {
     const UserValue* user = data.FindLogin(identity);
-    return user != nullptr && (user->super_user() || by_acls(data.acls, TokenGroups()));
+    return user != nullptr && (user->super_user() || by_rights(data, TokenGroups()));
   });
 }
 
@@ -77,7 +103,8 @@ absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
     return MakeError(Reason::UNAUTHENTICATED, "the token of user ", QuoteText(identity.user),
                      " has expired, and the client has not renewed it");
   }
-  if (Decide(identity, [](const AclSet&, TokenGroups) { return true; })) return absl::OkStatus();
+  if (Decide(identity, [](const SecurityData&, TokenGroups) { return true; }))
+    return absl::OkStatus();
   if (identity.method == LoginMethod::kAnonymous)
     return MakeError(Reason::UNAUTHENTICATED,
                      "the broker requires authentication, and the client sent no credentials");
@@ -86,24 +113,78 @@ absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
 }
 
 bool BrokerSecurity::IsUnrestricted(const Identity& identity) const {
-  return Decide(identity, [](const AclSet&, TokenGroups) { return false; });
+  return Decide(identity, [](const SecurityData&, TokenGroups) { return false; });
 }
 
 bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
                             const Resource& resource) const {
-  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
+  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
     if (operation == Operation::kNone) return true;
     const bool topic = resource.kind == Resource::Kind::kTopic;
     // An internal topic holds the state of every user, so no ACL opens it. Clients describe it to
     // find their coordinators.
     if (topic && resource.name.starts_with('@')) return operation == Operation::kDescribe;
-    AccessRequest request{context.identity.user, context.origin.address, operation, resource,
+    const std::string& user = context.identity.user;
+    AccessRequest request{user, context.origin.address, AclOperationOf(operation), resource,
                           groups};
-    const AclVerdict verdict = acls.Decide(request);
-    if (verdict != AclVerdict::kNone || !topic || operation != Operation::kCreate)
-      return verdict == AclVerdict::kAllow;
+    const AclVerdict verdict = data.acls.Decide(request);
+    if (verdict != AclVerdict::kNone) return verdict == AclVerdict::kAllow;
+    if (!topic)
+      return data.permissions.Allows(user, operation, resource) ||
+             TagsAllow(data.FindUser(user), operation, resource.kind);
     request.resource = kClusterResource;
-    return acls.Decide(request) == AclVerdict::kAllow;
+    return operation == Operation::kCreate && data.acls.Decide(request) == AclVerdict::kAllow;
+  });
+}
+
+bool BrokerSecurity::AllowsRoutingKey(const RequestContext& context, Operation operation,
+                                      std::string_view exchange, std::string_view key) const {
+  return Decide(context.identity, [&](const SecurityData& data, TokenGroups) {
+    return data.permissions.AllowsKey(context.identity.user, operation,
+                                      {Resource::Kind::kExchange, exchange, context.virtual_host},
+                                      key);
+  });
+}
+
+bool BrokerSecurity::HasTag(const Identity& identity, std::string_view tag) const {
+  return store_.Read([&](const SecurityData& data) {
+    const UserValue* user = data.FindLogin(identity);
+    return user != nullptr && UserHasTag(*user, tag);
+  });
+}
+
+PolicyRight BrokerSecurity::RightOnPolicies(const RequestContext& context,
+                                            std::string_view virtual_host) const {
+  return store_.Read([&](const SecurityData& data) {
+    const UserValue* user = data.FindLogin(context.identity);
+    if (user == nullptr) return PolicyRight::kNone;
+    const bool administers = UserHasTag(*user, kAdministratorTag);
+    if (!administers && !data.permissions.Has(context.identity.user, virtual_host))
+      return PolicyRight::kNone;
+    if (administers || UserHasTag(*user, kPolicymakerTag))
+      return HasDenyOnPolicyTargets(data.acls, context, virtual_host) ? PolicyRight::kList
+                                                                      : PolicyRight::kChange;
+    return UserHasTag(*user, kManagementTag) ? PolicyRight::kList : PolicyRight::kNone;
+  });
+}
+
+absl::StatusOr<std::unique_ptr<Registration>> BrokerSecurity::OpenVirtualHost(
+    const RequestContext& context) {
+  auto permit = limits_.OpenConnection(context);
+  if (permit.ok()) return permit;
+  metrics_.refused_connections.Add();
+  Audit(AuditKind::kDenied, context, "open", MessageOf(permit.status()));
+  return permit;
+}
+
+absl::StatusOr<std::unique_ptr<Registration>> BrokerSecurity::OpenChannel(
+    const RequestContext& context, uint16_t number) {
+  return limits_.OpenChannel(context, number);
+}
+
+std::optional<uint64_t> BrokerSecurity::MaxQueues(std::string_view virtual_host) const {
+  return store_.Read([virtual_host](const SecurityData& data) {
+    return data.LimitOf(LimitKind::kHostQueues, virtual_host);
   });
 }
 
@@ -126,22 +207,23 @@ bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
 
 bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operation,
                                Resource::Kind kind) const {
-  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
-    return acls.AllowsAny(
+  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+    return data.acls.AllowsAny(
         {context.identity.user, context.origin.address, operation, {kind, ""}, groups});
   });
 }
 
 bool BrokerSecurity::AllowsVirtualHost(const RequestContext& context, std::string_view name) const {
-  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
+  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
     using enum Operation;
+    if (data.permissions.Has(context.identity.user, name)) return true;
     for (const Resource::Kind kind : {Resource::Kind::kQueue, Resource::Kind::kExchange})
       for (const Operation operation : {kDescribe, kCreate, kRead, kWrite, kDelete})
-        if (acls.AllowsAny({context.identity.user,
-                            context.origin.address,
-                            operation,
-                            {kind, "", name},
-                            groups}))
+        if (data.acls.AllowsAny({context.identity.user,
+                                 context.origin.address,
+                                 operation,
+                                 {kind, "", name},
+                                 groups}))
           return true;
     return false;
   });
@@ -188,9 +270,10 @@ bool BrokerSecurity::HasDeletedVirtualHosts() const {
 
 bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operation,
                                  const Resource& prefix) const {
-  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
-    return acls.AllowsEvery(
-        {context.identity.user, context.origin.address, operation, prefix, groups});
+  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+    const std::string& user = context.identity.user;
+    return data.acls.AllowsEvery({user, context.origin.address, operation, prefix, groups},
+                                 data.permissions.AllowsEvery(user, operation, prefix));
   });
 }
 

@@ -11,6 +11,7 @@
 #include "server/api/security.h"
 #include "server/security/audit_log.h"
 #include "server/security/authenticator.h"
+#include "server/security/connection_limits.h"
 #include "server/security/security_settings.h"
 #include "server/security/security_store.h"
 #include "server/security/user_quotas.h"
@@ -25,12 +26,13 @@ class BrokerSecurity final : public Security, public RightsHistory {
       : mode_(options.mode),
         clock_(clock),
         audit_(clock, metrics_, options.audit),
-        authenticator_(clock, store_, workers, audit_, metrics_, options.tokens),
+        authenticator_(clock, store_, workers, audit_, metrics_, options.tokens,
+                       options.plaintext_passwords),
         quotas_(clock, mode_, store_, audit_, metrics_),
         connections_(std::make_shared<ConnectionRegistry>(clock)) {}
 
   [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
-  Authenticator& authenticator() override { return authenticator_; }
+  StoreAuthenticator& authenticator() override { return authenticator_; }
   Quotas& quotas() override { return quotas_; }
   SecurityMetrics& metrics() override { return metrics_; }
   ConnectionRegistry& connections() override { return *connections_; }
@@ -50,6 +52,20 @@ class BrokerSecurity final : public Security, public RightsHistory {
   [[nodiscard]] std::string WithoutUnusedGroups(std::string_view user) const override;
   [[nodiscard]] bool AllowsVirtualHost(const RequestContext& context,
                                        std::string_view name) const override;
+  [[nodiscard]] bool AllowsRoutingKey(const RequestContext& context, Operation operation,
+                                      std::string_view exchange,
+                                      std::string_view key) const override;
+  [[nodiscard]] bool HasTag(const Identity& identity, std::string_view tag) const override;
+  [[nodiscard]] PolicyRight RightOnPolicies(const RequestContext& context,
+                                            std::string_view virtual_host) const override;
+  absl::StatusOr<std::unique_ptr<Registration>> OpenVirtualHost(
+      const RequestContext& context) override;
+  absl::StatusOr<std::unique_ptr<Registration>> OpenChannel(const RequestContext& context,
+                                                            uint16_t number) override;
+  [[nodiscard]] std::optional<uint64_t> MaxQueues(std::string_view virtual_host) const override;
+  [[nodiscard]] bool allows_plaintext_passwords() const override {
+    return authenticator_.allows_plaintext_passwords();
+  }
   // Whether the identity has every right: a super user, or an anonymous client that is admitted.
   [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
 
@@ -73,9 +89,9 @@ class BrokerSecurity final : public Security, public RightsHistory {
   }
 
  private:
-  // Decides for identities without ACLs, and asks `by_acls(acls, groups)` for an ordinary user.
-  template <class ByAcls>
-  bool Decide(const Identity& identity, ByAcls by_acls) const;
+  // Decides for identities without ACLs, and asks `by_rights(data, groups)` for an ordinary user.
+  template <class ByRights>
+  bool Decide(const Identity& identity, ByRights by_rights) const;
 
   const AuthenticationMode mode_;
   const Clock& clock_;
@@ -85,6 +101,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
   StoreAuthenticator authenticator_;
   UserQuotas quotas_;
   const std::shared_ptr<ConnectionRegistry> connections_;
+  ConnectionLimits limits_{store_, *connections_};
 };
 
 }  // namespace varve::server

@@ -88,6 +88,16 @@ uint64_t MatchPassword(const std::vector<ScramVerifier>& verifiers, std::string_
   return credential;
 }
 
+uint64_t MatchPasswordHash(const UserValue& user, std::string_view password) {
+  // RabbitMQ refuses an empty password too, whatever the hash is.
+  if (!HasPendingHash(user) || password.empty()) return 0;
+  const std::string_view hash = user.imported().hash();
+  const std::string digest = Digest(static_cast<ScramMechanism>(user.imported().mechanism()),
+                                    StrCat(hash.substr(0, kPasswordHashSaltBytes), password));
+  return SecretsEqual(digest, hash.substr(kPasswordHashSaltBytes)) ? user.imported().credential()
+                                                                   : 0;
+}
+
 absl::StatusOr<ScramConversation> ReadClientFirst(std::string_view message) {
   if (message.size() > kMaxLoginMessageBytes) return BadScram("it is too long");
   std::string_view rest = message;

@@ -32,6 +32,9 @@ std::vector<ScramVerifier> VerifiersToTry(const SecurityData& data, std::string_
 // Derives one key, and returns the credential that matches, or 0.
 uint64_t MatchPassword(const std::vector<ScramVerifier>& verifiers, std::string_view password);
 
+// The same for the user's password hash, while it has one.
+uint64_t MatchPasswordHash(const UserValue& user, std::string_view password);
+
 // What the server remembers between the client's two messages.
 struct ScramConversation {
   std::string user;

@@ -50,6 +50,68 @@ absl::Status AddPassword(std::string_view password, const UserValue& beside, Wal
   return absl::OkStatus();
 }
 
+absl::Status ImportHash(const PasswordHash& given, WallTime now,
+                        ::varve::state::v1::ImportedHash* out) {
+  const size_t bytes = kPasswordHashSaltBytes + DigestBytes(given.digest);
+  if (given.bytes.size() != bytes)
+    return MakeError(Reason::INVALID_CREDENTIAL, "a password hash of this algorithm has ", bytes,
+                     " bytes with its salt, not ", given.bytes.size());
+  out->set_credential(NewSecurityId());
+  out->set_mechanism(static_cast<uint32_t>(given.digest));
+  out->set_hash(given.bytes);
+  out->set_fingerprint(Digest(ScramMechanism::kSha256, given.bytes));
+  out->set_created_ms(now.value());
+  return absl::OkStatus();
+}
+
+absl::Status CopyTags(const std::vector<std::string>& tags,
+                      google::protobuf::RepeatedPtrField<std::string>* out) {
+  const auto is_valid = [](const std::string& tag) {
+    return !tag.empty() && tag.size() <= kMaxUserTagBytes && EscapeText(tag) == tag;
+  };
+  if (tags.size() > kMaxUserTags || !std::ranges::all_of(tags, is_valid))
+    return MakeError(Reason::INVALID_REQUEST, "a user may have ", kMaxUserTags,
+                     " tags, each of 1 to ", kMaxUserTagBytes,
+                     " bytes of UTF-8 without control characters");
+  out->Assign(tags.begin(), tags.end());
+  return absl::OkStatus();
+}
+
+// Keeps the credential that has this password and removes the other one, if that is possible.
+bool KeepSamePassword(std::string_view password, const UserValue& user,
+                      ::varve::state::v1::UserAlteration* alter) {
+  uint64_t same = MatchPasswordHash(user, password);
+  for (const ScramMechanism mechanism : kScramMechanisms) {
+    std::vector<ScramVerifier> verifiers;
+    for (const ScramVerifier& verifier : user.verifiers())
+      if (verifier.mechanism() == static_cast<uint32_t>(mechanism)) verifiers.push_back(verifier);
+    if (same == 0 && !verifiers.empty()) same = MatchPassword(verifiers, password);
+  }
+  std::vector<CredentialInfo> others = DescribeUser("", user).credentials;
+  std::erase_if(others, [same](const CredentialInfo& one) { return one.id == same; });
+  if (same == 0 || others.size() > 1 || alter->has_remove_credential() || alter->remove_old() ||
+      alter->remove_all() || !alter->remove_mechanisms().empty())
+    return false;
+  if (!others.empty()) alter->set_remove_credential(others.front().id);
+  alter->set_expected_credential(same);
+  alter->set_expected_hash_changes(user.hash_changes());
+  return true;
+}
+
+absl::Status AddNewPassword(const AlterUserRequest& request, const UserValue& current, WallTime now,
+                            ::varve::state::v1::UserAlteration* alter) {
+  if (request.set_password_hash)
+    return ImportHash(*request.set_password_hash, now, alter->mutable_set_hash());
+  if (request.add_password)
+    return AddPassword(*request.add_password, current, now, alter->mutable_add());
+  if (!request.set_password) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(CheckNewPassword(*request.set_password));
+  if (request.keep_same_password && KeepSamePassword(*request.set_password, current, alter))
+    return absl::OkStatus();
+  alter->set_remove_all(true);
+  return AddPassword(*request.set_password, {}, now, alter->mutable_add());
+}
+
 absl::Status CheckSaltedPassword(const SaltedPassword& salted) {
   if (salted.iterations < kMinScramIterations || salted.iterations > kMaxScramIterations)
     return MakeError(Reason::INVALID_CREDENTIAL, "the iteration count must be ",
@@ -66,7 +128,7 @@ absl::Status CheckSaltedPassword(const SaltedPassword& salted) {
 absl::Status CheckAlteration(const AlterUserRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
   const int ways = (request.set_password ? 1 : 0) + (request.add_password ? 1 : 0) +
-                   (request.set_scram.empty() ? 0 : 1);
+                   (request.set_scram.empty() ? 0 : 1) + (request.set_password_hash ? 1 : 0);
   if (ways > 1)
     return MakeError(Reason::INVALID_REQUEST, "a request may give a new password in one way only");
   std::vector<ScramMechanism> named = request.remove_scram;
@@ -80,7 +142,7 @@ absl::Status CheckAlteration(const AlterUserRequest& request) {
   if (distinct != named.size())
     return MakeError(Reason::INVALID_REQUEST, "a SCRAM mechanism is unknown or named twice");
   if (ways == 0 && named.empty() && !request.remove_credential && !request.remove_old_credentials &&
-      !request.super_user)
+      !request.super_user && !request.set_tags && !request.remove_all_credentials)
     return MakeError(Reason::INVALID_REQUEST, "the request changes nothing");
   return absl::OkStatus();
 }
@@ -110,6 +172,11 @@ absl::StatusOr<SecurityChange> ChangeOf(const CreateUserRequest& request, WallTi
   user->set_id(NewSecurityId());
   user->set_super_user(request.super_user);
   user->set_created_ms(now.value());
+  VARVE_RETURN_IF_ERROR(CopyTags(request.tags, user->mutable_tags()));
+  if (request.password && request.password_hash)
+    return MakeError(Reason::INVALID_REQUEST, "a user may have a password or a hash, but not both");
+  if (request.password_hash)
+    VARVE_RETURN_IF_ERROR(ImportHash(*request.password_hash, now, user->mutable_imported()));
   if (request.password)
     VARVE_RETURN_IF_ERROR(AddPassword(*request.password, {}, now, user->mutable_verifiers()));
   return change;
@@ -133,17 +200,30 @@ absl::StatusOr<SecurityChange> ChangeOf(const AlterUserRequest& request, WallTim
     verifier.set_credential(NewSecurityId());
     verifier.set_created_ms(now.value());
   }
-  if (request.set_password) {
-    alter->set_remove_all(true);
-    VARVE_RETURN_IF_ERROR(AddPassword(*request.set_password, {}, now, alter->mutable_add()));
-  }
-  if (request.add_password) {
-    const UserValue current = store.Read([&](const SecurityData& data) {
-      const UserValue* user = data.FindUser(request.name);
-      return user == nullptr ? UserValue() : *user;
-    });
-    VARVE_RETURN_IF_ERROR(AddPassword(*request.add_password, current, now, alter->mutable_add()));
-  }
+  alter->set_remove_all(request.remove_all_credentials);
+  alter->set_has_new_tags(request.set_tags.has_value());
+  if (request.set_tags) VARVE_RETURN_IF_ERROR(CopyTags(*request.set_tags, alter->mutable_tags()));
+  const UserValue current = store.Read([&](const SecurityData& data) {
+    const UserValue* user = data.FindUser(request.name);
+    return user == nullptr ? UserValue() : *user;
+  });
+  VARVE_RETURN_IF_ERROR(AddNewPassword(request, current, now, alter));
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ConversionOfHash(const PasswordLogin& login, const UserValue& user,
+                                                WallTime now) {
+  SecurityChange change = NewUserChange(now);
+  change.set_by_super_user(true);
+  auto* alter = change.mutable_alter_user();
+  alter->set_name(login.user);
+  alter->set_converts_hash(true);
+  alter->set_expected_credential(user.imported().credential());
+  alter->set_expected_hash_changes(user.hash_changes());
+  VARVE_RETURN_IF_ERROR(AddPassword(login.password, user, WallTime(user.imported().created_ms()),
+                                    alter->mutable_add()));
+  for (ScramVerifier& verifier : *alter->mutable_add())
+    verifier.set_credential(user.imported().credential());
   return change;
 }
 
@@ -252,6 +332,10 @@ AclFilter FilterOf(const AclFields& fields) {
 // The verifiers of one credential are neighbours.
 UserInfo DescribeUser(std::string name, const UserValue& user) {
   UserInfo info{std::move(name), user.super_user(), WallTime(user.created_ms()), {}};
+  info.tags.assign(user.tags().begin(), user.tags().end());
+  if (HasPendingHash(user))
+    info.credentials.push_back(
+        {user.imported().credential(), WallTime(user.imported().created_ms()), {}});
   for (const ScramVerifier& verifier : user.verifiers()) {
     if (info.credentials.empty() || info.credentials.back().id != verifier.credential())
       info.credentials.push_back({verifier.credential(), WallTime(verifier.created_ms()), {}});

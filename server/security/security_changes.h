@@ -25,6 +25,9 @@ absl::Status CheckNewPassword(std::string_view password);
 absl::StatusOr<SecurityChange> ChangeOf(const CreateUserRequest& request, WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const AlterUserRequest& request, WallTime now,
                                         const SecurityStore& store);
+// Replaces the user's password hash by verifiers of `password`, which must match it.
+absl::StatusOr<SecurityChange> ConversionOfHash(const PasswordLogin& login, const UserValue& user,
+                                                WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const DeleteUserRequest& request);
 absl::StatusOr<SecurityChange> ChangeOf(const CreateAclsRequest& request, WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request);

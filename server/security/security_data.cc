@@ -16,6 +16,10 @@ constexpr char kQuotaTag = 'q';
 constexpr char kSecretTag = 's';
 constexpr char kVirtualHostTag = 'v';
 constexpr char kVirtualHostHistoryTag = 'h';
+// The user and the virtual host, each behind its length. A topic permission adds its exchange.
+constexpr char kPermissionTag = 'p';
+constexpr char kTopicPermissionTag = 't';
+constexpr char kLimitTag = 'l';  // The LimitKind and the owner
 // An ACL outside "/": the length of its virtual host and that name precede the usual key.
 constexpr char kVirtualHostAclTag = 'b';
 // Resource kind, pattern type, operation, allow, and the lengths of the user and the host.
@@ -51,12 +55,61 @@ absl::StatusOr<Acl> DecodeAclKey(std::string_view key) {
   return acl;
 }
 
-absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
-  VARVE_ASSIGN_OR_RETURN(Acl acl, DecodeAclKey(key));
-  if (present) {
-    acls->Insert(std::move(acl));
+absl::Status ApplyAcl(const SecurityRecord& record, SecurityData* data) {
+  VARVE_ASSIGN_OR_RETURN(Acl acl, DecodeAclKey(record.key));
+  data->older_acls.Erase(acl);
+  if (!record.value) {
+    data->acls.Erase(acl);
+    return absl::OkStatus();
+  }
+  ::varve::state::v1::AclValue value;
+  const bool older = !value.ParseFromString(*record.value) || !value.beside_permissions();
+  if (older && acl.allow && HasVirtualHost(acl.kind) && acl.virtual_host != kWildcard &&
+      CheckUserName(acl.user).ok())
+    data->older_acls.Insert(acl);
+  data->acls.Insert(std::move(acl));
+  return absl::OkStatus();
+}
+
+// `key` begins with one of the two tags.
+absl::StatusOr<PermissionKey> DecodePermissionKey(std::string_view key) {
+  const bool topic = key.front() == kTopicPermissionTag;
+  key.remove_prefix(1);
+  PermissionKey decoded;
+  for (std::string* part : {&decoded.user, &decoded.virtual_host}) {
+    const size_t bytes = key.empty() ? 0 : static_cast<uint8_t>(key.front());
+    if (bytes == 0 || key.size() <= bytes) return MalformedRecord("a permission");
+    *part = key.substr(1, bytes);
+    key.remove_prefix(1 + bytes);
+  }
+  if (topic) decoded.exchange = std::string(key);
+  if (!topic && !key.empty()) return MalformedRecord("a permission");
+  return decoded;
+}
+
+absl::Status ApplyPermission(const SecurityRecord& record, PermissionSet* permissions) {
+  VARVE_ASSIGN_OR_RETURN(PermissionKey key, DecodePermissionKey(record.key));
+  ::varve::state::v1::PermissionValue value;
+  if (!value.ParseFromString(record.value.value_or(""))) return MalformedRecord("a permission");
+  if (record.value) {
+    permissions->Put({std::move(key), value.configure(), value.write(), value.read()});
   } else {
-    acls->Erase(acl);
+    permissions->Erase(key);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ApplyLimit(const SecurityRecord& record, SecurityData* data) {
+  ::varve::state::v1::LimitValue value;
+  if (record.key.size() < 3 ||
+      static_cast<uint8_t>(record.key[1]) > static_cast<uint8_t>(LimitKind::kUserChannels) ||
+      !value.ParseFromString(record.value.value_or("")))
+    return MalformedRecord("a limit");
+  const std::pair key(static_cast<LimitKind>(record.key[1]), record.key.substr(2));
+  if (record.value) {
+    data->limits[key] = value.value();
+  } else {
+    data->limits.erase(key);
   }
   return absl::OkStatus();
 }
@@ -64,6 +117,11 @@ absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
 bool IsWellFormed(const QuotaValue& /*quota*/) { return true; }
 bool IsWellFormed(const VirtualHostValue& host) { return host.id() != 0; }
 bool IsWellFormed(const UserValue& user) {
+  const auto& imported = user.imported();
+  if (HasPendingHash(user) &&
+      (imported.hash().size() <= kPasswordHashSaltBytes || imported.credential() == 0 ||
+       (imported.mechanism() != 1 && imported.mechanism() != 2)))
+    return false;
   return std::all_of(user.verifiers().begin(), user.verifiers().end(), [](const auto& verifier) {
     return (verifier.mechanism() == 1 || verifier.mechanism() == 2) &&
            verifier.iterations() >= kMinScramIterations &&
@@ -107,6 +165,27 @@ std::string VirtualHostRecordKey(std::string_view name) {
 }
 std::string VirtualHostHistoryKey() { return {kVirtualHostHistoryTag}; }
 
+std::string PermissionRecordKey(const PermissionKey& key) {
+  std::string bytes = {key.exchange ? kTopicPermissionTag : kPermissionTag};
+  for (const std::string* part : {&key.user, &key.virtual_host})
+    bytes.append(1, static_cast<char>(part->size())).append(*part);
+  return bytes + key.exchange.value_or("");
+}
+
+std::string LimitRecordKey(LimitKind kind, std::string_view owner) {
+  return std::string{kLimitTag, static_cast<char>(kind)}.append(owner);
+}
+
+bool UserHasTag(const UserValue& user, std::string_view tag) {
+  return std::find(user.tags().begin(), user.tags().end(), tag) != user.tags().end();
+}
+
+bool HasCredential(const UserValue& user, uint64_t credential) {
+  return (HasPendingHash(user) && user.imported().credential() == credential) ||
+         std::any_of(user.verifiers().begin(), user.verifiers().end(),
+                     [credential](const auto& one) { return one.credential() == credential; });
+}
+
 std::string AclRecordKey(const Acl& acl) {
   std::string start = {kAclTag};
   if (!acl.virtual_host.empty())
@@ -143,7 +222,12 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
       return ApplyNamed("a quota", rest, record.value, &quotas);
     case kAclTag:
     case kVirtualHostAclTag:
-      return ApplyAcl(record.key, record.value.has_value(), &acls);
+      return ApplyAcl(record, this);
+    case kPermissionTag:
+    case kTopicPermissionTag:
+      return ApplyPermission(record, &permissions);
+    case kLimitTag:
+      return ApplyLimit(record, this);
     case kVirtualHostTag:
       if (!CheckVirtualHostName(rest).ok()) return MalformedRecord("a virtual host");
       return ApplyNamed("a virtual host", rest, record.value, &virtual_hosts);
@@ -168,12 +252,15 @@ std::optional<std::string> SecurityData::UserRestrictedBy(const SecurityRecord& 
   if (record.key.front() == kAclTag || record.key.front() == kVirtualHostAclTag) {
     const absl::StatusOr<Acl> acl = DecodeAclKey(record.key);
     if (acl.ok() && acl->allow != record.value.has_value()) return acl->user;
-  } else if (record.key.front() == kUserTag) {
-    const UserValue* before = FindUser(rest);
+  } else if (record.key.front() == kPermissionTag) {
+    const absl::StatusOr<PermissionKey> key = DecodePermissionKey(record.key);
+    if (key.ok() && permissions.Find(*key) != nullptr) return key->user;
+  } else if (const UserValue* before = record.key.front() == kUserTag ? FindUser(rest) : nullptr) {
     UserValue after;
-    const bool stays_super =
-        record.value && after.ParseFromString(*record.value) && after.super_user();
-    if (before != nullptr && (!record.value || (before->super_user() && !stays_super)))
+    const auto stays = [&after](const std::string& tag) { return UserHasTag(after, tag); };
+    if (!record.value || !after.ParseFromString(*record.value) ||
+        (before->super_user() && !after.super_user()) ||
+        !std::all_of(before->tags().begin(), before->tags().end(), stays))
       return std::string(rest);
   }
   return std::nullopt;
@@ -189,6 +276,7 @@ const UserValue* SecurityData::FindLogin(const Identity& identity) const {
   if (user == nullptr) return nullptr;
   if (identity.method == LoginMethod::kCertificate)
     return user->id() == identity.credential ? user : nullptr;
+  if (HasPendingHash(*user) && user->imported().credential() == identity.credential) return user;
   for (const ScramVerifier& verifier : user->verifiers()) {
     const LoginMethod scram =
         verifier.mechanism() == 1 ? LoginMethod::kScramSha256 : LoginMethod::kScramSha512;
@@ -197,6 +285,17 @@ const UserValue* SecurityData::FindLogin(const Identity& identity) const {
       return user;
   }
   return nullptr;
+}
+
+std::optional<uint64_t> SecurityData::LimitOf(LimitKind kind, std::string_view owner) const {
+  const auto at = limits.find({kind, std::string(owner)});
+  if (at == limits.end() || at->second < 0) return std::nullopt;
+  return static_cast<uint64_t>(at->second);
+}
+
+std::vector<Acl> SecurityData::OlderAcls(const std::optional<std::string>& user,
+                                         const std::optional<std::string>& virtual_host) const {
+  return older_acls.Find({.user = user, .virtual_host = virtual_host});
 }
 
 size_t SecurityData::CountSuperUsers() const {

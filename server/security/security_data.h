@@ -6,9 +6,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "server/security/acl_set.h"
+#include "server/security/permission_set.h"
 #include "varve/state/v1/security.pb.h"
 
 namespace varve::server {
@@ -29,6 +32,8 @@ std::string UserRecordKey(std::string_view name);
 std::string AclRecordKey(const Acl& acl);
 std::string QuotaRecordKey(std::string_view user);
 std::string SecretRecordKey();
+std::string PermissionRecordKey(const PermissionKey& key);
+std::string LimitRecordKey(LimitKind kind, std::string_view owner);
 std::string VirtualHostRecordKey(std::string_view name);
 std::string VirtualHostHistoryKey();
 
@@ -36,6 +41,11 @@ std::string VirtualHostHistoryKey();
 absl::Status CheckUserName(std::string_view name);
 // The same for the user of an ACL or a quota, with INVALID_REQUEST.
 absl::Status CheckUserOrWildcard(std::string_view name);
+
+bool UserHasTag(const UserValue& user, std::string_view tag);
+// Whether the user has a password hash that no login has converted yet.
+inline bool HasPendingHash(const UserValue& user) { return !user.imported().hash().empty(); }
+bool HasCredential(const UserValue& user, uint64_t credential);
 
 // A plain value; thread-compatible.
 struct SecurityData {
@@ -51,11 +61,21 @@ struct SecurityData {
   [[nodiscard]] size_t CountSuperUsers() const;
   // The user's own values and, if `with_default`, the default quota's where it has none.
   [[nodiscard]] Quota EffectiveQuota(std::string_view user, bool with_default) const;
+  // Absent if there is no such limit, or if it is negative.
+  [[nodiscard]] std::optional<uint64_t> LimitOf(LimitKind kind, std::string_view owner) const;
+  // Sorted. An absent argument selects all, and "/" is spelled out.
+  [[nodiscard]] std::vector<Acl> OlderAcls(const std::optional<std::string>& user,
+                                           const std::optional<std::string>& virtual_host) const;
 
   std::map<std::string, UserValue, std::less<>> users;
   AclSet acls;
-  std::map<std::string, QuotaValue, std::less<>> quotas;  // by QuotaEntity::Key
-  std::string secret;                                     // empty until the first user exists
+  // Before feature level 9, the management API stored a permission as ACLs. These are all ACLs that
+  // may have come from there, so a change of the permission deletes them.
+  AclSet older_acls;
+  PermissionSet permissions;
+  std::map<std::pair<LimitKind, std::string>, int64_t> limits;  // by kind and owner
+  std::map<std::string, QuotaValue, std::less<>> quotas;        // by QuotaEntity::Key
+  std::string secret;                                           // empty until the first user exists
   std::map<std::string, VirtualHostValue, std::less<>> virtual_hosts;  // without "/"
   VirtualHostHistory virtual_host_history;
 };

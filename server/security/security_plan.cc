@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/security/permission_plan.h"
 #include "server/security/quota_entity.h"
 #include "server/security/virtual_host_plan.h"
 
@@ -28,7 +29,10 @@ absl::Status CheckSuperUserRules(const SecurityData& data, const SecurityChange&
     return MakeError(Reason::PERMISSION_DENIED,
                      "only a super user may create, change or delete a super user");
   if (!was || data.CountSuperUsers() > 1) return absl::OkStatus();
-  if (!stays || (after->verifiers().empty() && !before->verifiers().empty()))
+  const auto has_password = [](const UserValue& user) {
+    return !user.verifiers().empty() || HasPendingHash(user);
+  };
+  if (!stays || (!has_password(*after) && has_password(*before)))
     return MakeError(Reason::LAST_SUPER_USER,
                      "the change would leave no super user who can log in");
   return absl::OkStatus();
@@ -42,6 +46,9 @@ SecurityPlan ReportUser(const UserValue& user) {
     verifier.clear_stored_key();
     verifier.clear_server_key();
   }
+  // The result only has to show that there is a hash.
+  if (user.has_imported()) plan.result.mutable_user()->mutable_imported()->clear_fingerprint();
+  if (HasPendingHash(user)) plan.result.mutable_user()->mutable_imported()->set_hash("-");
   return plan;
 }
 
@@ -77,12 +84,18 @@ size_t RemoveMechanism(uint32_t mechanism, Verifiers* verifiers) {
   return std::erase_if(*verifiers, [=](const auto& one) { return one.mechanism() == mechanism; });
 }
 
-absl::Status RemoveVerifiers(const UserAlteration& alter, Verifiers* verifiers) {
-  if (alter.has_remove_credential() && std::erase_if(*verifiers, [&](const auto& one) {
-                                         return one.credential() == alter.remove_credential();
-                                       }) == 0)
+absl::Status AnotherChangeCameFirst(const std::string& name) {
+  return MakeError(Reason::OVERLOADED, "another change of user ", QuoteText(name), " came first");
+}
+
+absl::Status RemoveVerifiers(const UserAlteration& alter, const UserValue& user,
+                             Verifiers* verifiers) {
+  if (alter.has_remove_credential() && !HasCredential(user, alter.remove_credential()))
     return MakeError(Reason::UNKNOWN_CREDENTIAL, "user ", QuoteText(alter.name()),
                      " has no credential ", alter.remove_credential());
+  std::erase_if(*verifiers, [&](const auto& one) {
+    return alter.has_remove_credential() && one.credential() == alter.remove_credential();
+  });
   for (const uint32_t mechanism : alter.remove_mechanisms())
     if (RemoveMechanism(mechanism, verifiers) == 0)
       return MakeError(Reason::UNKNOWN_CREDENTIAL, "user ", QuoteText(alter.name()),
@@ -101,14 +114,13 @@ absl::Status RemoveVerifiers(const UserAlteration& alter, Verifiers* verifiers) 
   return absl::OkStatus();
 }
 
-absl::Status AddVerifier(const std::string& name, const ScramVerifier& added,
+absl::Status AddVerifier(const std::string& name, const ScramVerifier& added, bool beside_hash,
                          Verifiers* verifiers) {
-  size_t count = 0;
+  size_t count = beside_hash ? 1 : 0;
   for (const ScramVerifier& other : *verifiers) {
     if (other.mechanism() != added.mechanism()) continue;
     if (other.salt() != added.salt() || other.iterations() != added.iterations())
-      return MakeError(Reason::OVERLOADED, "another change of user ", QuoteText(name),
-                       " came first");
+      return AnotherChangeCameFirst(name);
     // Removing the old credential would end the connections that were meant to use the new one.
     if (other.stored_key() == added.stored_key())
       return MakeError(Reason::INVALID_CREDENTIAL, "user ", QuoteText(name),
@@ -130,6 +142,61 @@ bool WasApplied(const UserAlteration& alter, const UserValue& user) {
                      [&](const auto& one) { return one.credential() == added[0].credential(); });
 }
 
+void SetPasswordHash(const ::varve::state::v1::ImportedHash& wanted, UserValue* user) {
+  const UserValue before = *user;
+  auto& verifiers = *user->mutable_verifiers();
+  if (before.imported().fingerprint() == wanted.fingerprint()) {
+    const auto is_other = [&](const auto& one) {
+      return one.credential() != before.imported().credential();
+    };
+    verifiers.erase(std::remove_if(verifiers.begin(), verifiers.end(), is_other), verifiers.end());
+    return;
+  }
+  // Tools salt the same password anew at each run, so the connections must stay.
+  uint64_t credential =
+      HasPendingHash(before) ? before.imported().credential() : wanted.credential();
+  if (!verifiers.empty()) credential = verifiers.rbegin()->credential();
+  verifiers.Clear();
+  *user->mutable_imported() = wanted;
+  user->mutable_imported()->set_credential(credential);
+  user->set_hash_changes(before.hash_changes() + 1);
+}
+
+absl::Status AlterCredentials(const UserAlteration& alter, UserValue* user) {
+  const UserValue before = *user;
+  Verifiers verifiers(before.verifiers().begin(), before.verifiers().end());
+  VARVE_RETURN_IF_ERROR(RemoveVerifiers(alter, before, &verifiers));
+  // A hash is the oldest credential.
+  const bool removes_hash = alter.remove_all() || !alter.replace().empty() ||
+                            (alter.remove_old() && !verifiers.empty()) ||
+                            alter.remove_credential() == before.imported().credential();
+  if (HasPendingHash(before) && removes_hash) user->clear_imported();
+  for (const auto* list : {&alter.replace(), &alter.add()})
+    for (const ScramVerifier& verifier : *list)
+      VARVE_RETURN_IF_ERROR(AddVerifier(alter.name(), verifier, HasPendingHash(*user), &verifiers));
+  user->mutable_verifiers()->Assign(verifiers.begin(), verifiers.end());
+  if (!HasCredential(*user, user->imported().credential())) user->clear_imported();
+  if (alter.has_set_hash()) SetPasswordHash(alter.set_hash(), user);
+  return absl::OkStatus();
+}
+
+// The credential keeps its id, so the connection that has proved the password stays open.
+absl::StatusOr<SecurityPlan> PlanConversion(const SecurityData& data, const SecurityChange& change,
+                                            UserValue user) {
+  const UserAlteration& alter = change.alter_user();
+  if (!HasPendingHash(user)) return SecurityPlan{};
+  Verifiers verifiers(alter.add().begin(), alter.add().end());
+  for (const ScramVerifier& newer : user.verifiers()) {
+    const absl::Status added = AddVerifier(alter.name(), newer, /*beside_hash=*/false, &verifiers);
+    // The user may have added the password that the hash is of.
+    if (ReasonOf(added) == Reason::INVALID_CREDENTIAL) verifiers.push_back(newer);
+    if (ReasonOf(added) == Reason::OVERLOADED) return added;
+  }
+  user.mutable_verifiers()->Assign(verifiers.begin(), verifiers.end());
+  user.mutable_imported()->clear_hash();
+  return PutUser(data, change, alter.name(), user);
+}
+
 absl::StatusOr<SecurityPlan> PlanAlterUser(const SecurityData& data, const SecurityChange& change) {
   const UserAlteration& alter = change.alter_user();
   const UserValue* known = data.FindUser(alter.name());
@@ -141,15 +208,16 @@ absl::StatusOr<SecurityPlan> PlanAlterUser(const SecurityData& data, const Secur
   user.set_id(alter.new_user_id());
   user.set_created_ms(change.time_ms());
   if (known != nullptr) user = *known;
-  Verifiers verifiers(user.verifiers().begin(), user.verifiers().end());
-  VARVE_RETURN_IF_ERROR(RemoveVerifiers(alter, &verifiers));
-  for (const auto* list : {&alter.replace(), &alter.add()})
-    for (const ScramVerifier& verifier : *list)
-      VARVE_RETURN_IF_ERROR(AddVerifier(alter.name(), verifier, &verifiers));
-  user.mutable_verifiers()->Assign(verifiers.begin(), verifiers.end());
+  if (alter.expected_credential() != 0 && (!HasCredential(user, alter.expected_credential()) ||
+                                           user.hash_changes() != alter.expected_hash_changes()))
+    return AnotherChangeCameFirst(alter.name());
+  if (alter.converts_hash()) return PlanConversion(data, change, std::move(user));
+  VARVE_RETURN_IF_ERROR(AlterCredentials(alter, &user));
   if (alter.has_super_user()) user.set_super_user(alter.super_user());
+  if (alter.has_new_tags()) *user.mutable_tags() = alter.tags();
   VARVE_ASSIGN_OR_RETURN(SecurityPlan plan, PutUser(data, change, alter.name(), user));
-  if (verifiers.empty() && !alter.remove_mechanisms().empty() && !user.super_user())
+  if (user.verifiers().empty() && !HasPendingHash(user) && !alter.remove_mechanisms().empty() &&
+      !user.super_user())
     plan.records.front().value.reset();
   return plan;
 }
@@ -169,6 +237,7 @@ absl::StatusOr<SecurityPlan> PlanDeleteUser(const SecurityData& data,
     if (QuotaEntity::OfKey(key).user == name)
       plan.records.push_back({QuotaRecordKey(key), std::nullopt});
   for (const Acl& acl : acls) plan.records.push_back({AclRecordKey(acl), std::nullopt});
+  VARVE_RETURN_IF_ERROR(PlanRemovalOfPermissions(data, /*of_user=*/true, name, &plan.records));
   return plan;
 }
 
@@ -176,6 +245,7 @@ absl::StatusOr<SecurityPlan> PlanCreateAcls(const SecurityData& data,
                                             const SecurityChange& change) {
   ::varve::state::v1::AclValue value;
   value.set_created_ms(change.time_ms());
+  value.set_beside_permissions(change.beside_permissions());
   SecurityPlan plan;
   std::set<Acl> added;
   for (const AclFields& fields : change.create_acls().acls()) {
@@ -183,7 +253,8 @@ absl::StatusOr<SecurityPlan> PlanCreateAcls(const SecurityData& data,
     if (!acl.virtual_host.empty() && acl.virtual_host != kWildcard &&
         !data.virtual_hosts.contains(acl.virtual_host))
       return UnknownVirtualHost(acl.virtual_host);
-    if (!data.acls.Contains(acl) && added.insert(acl).second)
+    const bool renewed = change.beside_permissions() && data.older_acls.Contains(acl);
+    if (renewed || (!data.acls.Contains(acl) && added.insert(acl).second))
       plan.records.push_back({AclRecordKey(acl), value.SerializeAsString()});
   }
   if (data.acls.size() + added.size() > kMaxAcls)
@@ -259,6 +330,10 @@ absl::StatusOr<SecurityPlan> PlanByKind(const SecurityData& data, const Security
       return PlanDeleteAcls(data, change);
     case SecurityChange::kAlterQuota:
       return PlanAlterQuota(data, change);
+    case SecurityChange::kAlterPermission:
+      return PlanAlterPermission(data, change);
+    case SecurityChange::kAlterLimit:
+      return PlanAlterLimit(data, change);
     case SecurityChange::kCreateVirtualHost:
       return PlanCreateVirtualHost(data, change);
     case SecurityChange::kDeleteVirtualHost:

@@ -32,6 +32,8 @@ struct SecuritySettings {
   AuditSink audit = {};  // called from any thread
   // Null: the broker accepts no tokens. The broker stops it when it is destroyed.
   std::shared_ptr<TokenVerifier> tokens = {};
+  // AMQP, HTTP and Kafka clients may send passwords from other machines without TLS.
+  bool plaintext_passwords = false;
 };
 
 }  // namespace varve::server

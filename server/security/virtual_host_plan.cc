@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/security/crypto.h"
+#include "server/security/permission_plan.h"
 
 namespace varve::server {
 namespace {
@@ -163,6 +164,7 @@ absl::StatusOr<SecurityPlan> PlanDeleteVirtualHost(const SecurityData& data,
   plan.records.push_back({VirtualHostRecordKey(name), std::nullopt});
   plan.records.push_back({VirtualHostHistoryKey(), history.SerializeAsString()});
   for (const Acl& acl : acls) plan.records.push_back({AclRecordKey(acl), std::nullopt});
+  VARVE_RETURN_IF_ERROR(PlanRemovalOfPermissions(data, /*of_user=*/false, name, &plan.records));
   return plan;
 }
 

@@ -8,6 +8,8 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/token_login.h"
+#include "server/security/audit_texts.h"
+#include "server/security/permission_plan.h"
 #include "server/security/quota_entity.h"
 #include "server/security/virtual_host_plan.h"
 
@@ -42,41 +44,15 @@ size_t BytesOf(const Acl& acl) {
   return sizeof acl + acl.name.size() + acl.user.size() + acl.host.size() + acl.virtual_host.size();
 }
 
-// A name that no user can have may be a mistyped "name:password".
-std::string AuditedUser(const std::string& name) {
-  return CheckUserOrWildcard(name).ok() ? StrCat("user ", QuoteText(name)) : "an invalid user name";
+size_t BytesOf(const Permission& permission) {
+  const PermissionKey& key = permission.key;
+  return sizeof permission + key.user.size() + key.virtual_host.size() + TextBytes(key.exchange) +
+         PatternBytes(permission);
 }
-
-std::string AuditedAcl(const Acl& acl) {
-  return StrCat(acl.allow ? "allow " : "deny ", AuditedUser(acl.user), " from ",
-                EscapeText(acl.host, 64), " to ", NameOf(acl.operation), " ", NameOf(acl.kind),
-                acl.pattern == PatternType::kPrefixed ? " prefix " : " ", QuoteText(acl.name),
-                IsDefaultVirtualHost(acl.virtual_host)
-                    ? ""
-                    : " in virtual host " + QuoteText(acl.virtual_host));
-}
-
-std::string AuditedAlteration(const AlterUserRequest& request) {
-  std::string text = AuditedUser(request.name);
-  if (request.set_password) text += ", set password";
-  if (request.add_password) text += ", add password";
-  if (request.remove_credential) text += StrCat(", remove credential ", *request.remove_credential);
-  if (request.remove_old_credentials) text += ", remove old credentials";
-  if (request.super_user) text += StrCat(", super_user=", *request.super_user);
-  if (!request.set_scram.empty()) text += ", set SCRAM credential";
-  if (!request.remove_scram.empty()) text += ", remove SCRAM credential";
-  return text;
-}
-
-std::string AuditedQuota(const AlterQuotaRequest& request) {
-  std::string text = request.user.empty() ? "all users" : AuditedUser(request.user);
-  if (!request.client_id.empty()) text += StrCat(", client id ", QuoteText(request.client_id));
-  if (request.produce_bytes_per_second)
-    text += StrCat(", produce_bytes_per_second=", *request.produce_bytes_per_second);
-  if (request.consume_bytes_per_second)
-    text += StrCat(", consume_bytes_per_second=", *request.consume_bytes_per_second);
-  if (request.connections) text += StrCat(", connections=", *request.connections);
-  return text;
+size_t BytesOf(const std::vector<std::string>& texts) {
+  size_t bytes = 0;
+  for (const std::string& text : texts) bytes += sizeof(std::string) + text.size();
+  return bytes;
 }
 
 std::string AuditedVirtualHost(const CreateVirtualHostRequest& request) {
@@ -102,7 +78,13 @@ bool ChangesOwnPassword(const Identity& caller, const AlterUserRequest& request)
                            caller.method == LoginMethod::kScramSha256 ||
                            caller.method == LoginMethod::kScramSha512;
   return by_password && caller.user == request.name && !request.super_user &&
-         request.remove_scram.empty();
+         request.remove_scram.empty() && !request.set_tags && !request.set_password_hash &&
+         !request.remove_all_credentials;
+}
+
+absl::Status CheckLevelOfUser(const Catalogue& catalogue, bool has_hash_or_tags) {
+  if (!has_hash_or_tags) return absl::OkStatus();
+  return catalogue.RequireFeatureLevel(kFeatureLevel9, "a password hash or a user's tags");
 }
 
 // Older brokers cannot apply a record with such a name.
@@ -133,6 +115,12 @@ size_t ReplyBytesOf(const ListVirtualHostsReply& reply) {
   return bytes;
 }
 size_t ReplyBytesOf(const WhoAmIReply& /*reply*/) { return 0; }
+size_t ReplyBytesOf(const ListPermissionsReply& reply) {
+  size_t bytes = 0;
+  for (const Permission& permission : reply.permissions) bytes += BytesOf(permission);
+  for (const Acl& acl : reply.older_acls) bytes += BytesOf(acl);
+  return bytes;
+}
 size_t ReplyBytesOf(const ListAclsReply& reply) {
   size_t bytes = 0;
   for (const Acl& acl : reply.acls) bytes += BytesOf(acl);
@@ -140,6 +128,30 @@ size_t ReplyBytesOf(const ListAclsReply& reply) {
 }
 
 }  // namespace
+
+LocalSecurityService::LocalSecurityService(LocalSecurityServiceParts parts)
+    : parts_(std::move(parts)) {
+  parts_.security.authenticator().SetHashConverter(
+      [this](const PasswordLogin& login, const UserValue& user, Task failed) {
+        ConvertHash(login, user, std::move(failed));
+      });
+}
+
+// The login does not wait, so it also succeeds while the cluster has no controller.
+void LocalSecurityService::ConvertHash(const PasswordLogin& login, const UserValue& user,
+                                       Task failed) {
+  constexpr Nanos kConversionTimeout = 10 * kSecond;
+  const absl::StatusOr<SecurityChange> change = ConversionOfHash(login, user, parts_.clock.Wall());
+  if (!change.ok() || parts_.gate.closed()) return;
+  parts_.home.Post(
+      [this, bytes = change->SerializeAsString(), failed = std::move(failed)]() mutable {
+        parts_.controller_client.ChangeSecurity(
+            {bytes}, parts_.clock.Now() + kConversionTimeout,
+            [this, failed = std::move(failed)](const absl::StatusOr<std::string>& answer) mutable {
+              if (!answer.ok() && !parts_.gate.closed()) failed();
+            });
+      });
+}
 
 template <class T>
 LocalSecurityService::Pending<T> LocalSecurityService::Admit(const RequestContext& context,
@@ -169,8 +181,8 @@ void LocalSecurityService::Change(const RequestContext& context, const Call& cal
   if (!pending) return;
   absl::Status allowed =
       parts_.catalogue.RequireFeatureLevel(kSecurityFeatureLevel, "a user, ACL or quota");
-  if (call.has_secret && !context.origin.tls && !context.origin.loopback)
-    allowed = MakeError(Reason::TLS_REQUIRED, "a password is accepted only over TLS or loopback");
+  if (call.has_secret && !parts_.security.authenticator().AcceptsPasswords(context))
+    allowed = PasswordNeedsTls(context);
   auto finish = [this, context, call, pending, convert](const absl::StatusOr<std::string>& bytes) {
     SecurityResult result;
     absl::Status status = bytes.status();
@@ -216,34 +228,42 @@ void LocalSecurityService::List(const RequestContext& context, const Call& call,
 
 void LocalSecurityService::CreateUser(RequestContext context, CreateUserRequest request,
                                       Done<UserInfo> reply) {
-  const Call call{.rpc = Rpc::kCreateUser,
-                  .required_features = request.required_features,
-                  .audited = {AuditedUser(request.name) + (request.super_user ? ", super" : "")},
-                  .bytes = request.name.size() + TextBytes(request.password),
-                  .has_secret = request.password.has_value()};
+  const Call call{
+      .rpc = Rpc::kCreateUser,
+      .required_features = request.required_features,
+      .audited = {AuditedCreation(request)},
+      .bytes = request.name.size() + TextBytes(request.password) + BytesOf(request.tags),
+      .has_secret = request.password || request.password_hash};
   const std::string name = request.name;
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)] { return ChangeOf(request, parts_.clock.Wall()); },
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(
+            CheckLevelOfUser(parts_.catalogue, request.password_hash || !request.tags.empty()));
+        return ChangeOf(request, parts_.clock.Wall());
+      },
       [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
 }
 
 void LocalSecurityService::AlterUser(RequestContext context, AlterUserRequest request,
                                      Done<UserInfo> reply) {
-  Call call{
-      .rpc = Rpc::kAlterUser,
-      .required_features = request.required_features,
-      .audited = {AuditedAlteration(request)},
-      .bytes =
-          request.name.size() + TextBytes(request.set_password) + TextBytes(request.add_password),
-      .has_secret = request.set_password || request.add_password || !request.set_scram.empty(),
-      .own_password = ChangesOwnPassword(context.identity, request)};
+  Call call{.rpc = Rpc::kAlterUser,
+            .required_features = request.required_features,
+            .audited = {AuditedAlteration(request)},
+            .bytes = request.name.size() + TextBytes(request.set_password) +
+                     TextBytes(request.add_password),
+            .has_secret = request.set_password || request.add_password ||
+                          !request.set_scram.empty() || request.set_password_hash,
+            .own_password = ChangesOwnPassword(context.identity, request)};
+  if (request.set_tags) call.bytes += BytesOf(*request.set_tags);
   for (const SaltedPassword& salted : request.set_scram)
     call.bytes += sizeof salted + salted.salt.size() + salted.salted_password.size();
   const std::string name = request.name;
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)] {
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(
+            CheckLevelOfUser(parts_.catalogue, request.set_password_hash || request.set_tags));
         return ChangeOf(request, parts_.clock.Wall(), parts_.security.store());
       },
       [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
@@ -272,7 +292,9 @@ void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest 
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         for (const Acl& acl : request.acls)
           VARVE_RETURN_IF_ERROR(CheckLevelOfAcl(parts_.catalogue, acl));
-        return ChangeOf(request, parts_.clock.Wall());
+        VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
+        change.set_beside_permissions(parts_.catalogue.feature_level() >= kFeatureLevel9);
+        return change;
       },
       [](const SecurityResult&) { return CreateAclsReply{}; });
 }
@@ -317,6 +339,67 @@ void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest 
         return ChangeOf(request);
       },
       [key](const SecurityResult& result) { return DescribeQuota(key, result.quota()); });
+}
+
+void LocalSecurityService::AlterPermission(RequestContext context, AlterPermissionRequest request,
+                                           Done<AlterPermissionReply> reply) {
+  Call call{Rpc::kAlterPermission, request.required_features, {}, BytesOf(request.permission)};
+  if (!request.validate_only) call.audited = {AuditedPermission(request)};
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a permission"));
+        return ChangeOf(request);
+      },
+      [](const SecurityResult& result) { return AlterPermissionReply{result.existed()}; });
+}
+
+void LocalSecurityService::ListPermissions(RequestContext context, ListPermissionsRequest request,
+                                           Done<ListPermissionsReply> reply) {
+  const Call call{Rpc::kListPermissions,
+                  request.required_features,
+                  {},
+                  TextBytes(request.user) + TextBytes(request.virtual_host)};
+  List(context, call, std::move(reply), [request = std::move(request)](const SecurityData& data) {
+    return ListPermissionsReply{data.permissions.List(request.user, request.virtual_host),
+                                data.OlderAcls(request.user, request.virtual_host)};
+  });
+}
+
+void LocalSecurityService::AlterLimit(RequestContext context, AlterLimitRequest request,
+                                      Done<AlterLimitReply> reply) {
+  const Call call{Rpc::kAlterLimit,
+                  request.required_features,
+                  {AuditedLimit(request)},
+                  request.limit.owner.size()};
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a limit"));
+        return ChangeOf(request);
+      },
+      [](const SecurityResult&) { return AlterLimitReply{}; });
+}
+
+void LocalSecurityService::ListLimits(RequestContext context, ListLimitsRequest request,
+                                      Done<ListLimitsReply> reply) {
+  const auto pending =
+      Admit(context, {Rpc::kListLimits, request.required_features}, std::move(reply));
+  if (!pending) return;
+  OnWorker(context, pending, [this, context, pending] {
+    const auto stored =
+        parts_.security.store().Read([](const SecurityData& data) { return data.limits; });
+    const bool sees_all = parts_.gate.Allows(context, Operation::kDescribe, kClusterResource);
+    ListLimitsReply out;
+    for (const auto& [key, value] : stored)
+      if (sees_all ||
+          (IsOfUser(key.first) ? key.second == context.identity.user
+                               : parts_.security.AllowsVirtualHost(context, key.second)))
+        out.limits.push_back({key.first, key.second, value});
+    if (absl::Status room = pending->ReserveReply(out.limits.size() * 512); !room.ok())
+      return pending->Answer(std::move(room));
+    pending->Answer(std::move(out));
+  });
 }
 
 void LocalSecurityService::CreateVirtualHost(RequestContext context,
@@ -467,7 +550,9 @@ void LocalSecurityService::WhoAmI(RequestContext context, WhoAmIRequest request,
   List(context, call, std::move(reply),
        [identity = context.identity, mode = parts_.security.mode()](const SecurityData& data) {
          const UserValue* user = data.FindLogin(identity);
-         return WhoAmIReply{identity, user != nullptr && user->super_user(), mode};
+         WhoAmIReply out{identity, user != nullptr && user->super_user(), mode};
+         if (user != nullptr) out.tags.assign(user->tags().begin(), user->tags().end());
+         return out;
        });
 }
 

@@ -34,7 +34,7 @@ struct LocalSecurityServiceParts {
 // Key derivation and listings run on a worker, and changes then go to the controller.
 class LocalSecurityService final : public SecurityService {
  public:
-  explicit LocalSecurityService(LocalSecurityServiceParts parts) : parts_(std::move(parts)) {}
+  explicit LocalSecurityService(LocalSecurityServiceParts parts);
 
   void CreateUser(RequestContext context, CreateUserRequest request, Done<UserInfo> reply) override;
   void AlterUser(RequestContext context, AlterUserRequest request, Done<UserInfo> reply) override;
@@ -51,6 +51,14 @@ class LocalSecurityService final : public SecurityService {
   void AlterQuota(RequestContext context, AlterQuotaRequest request, Done<Quota> reply) override;
   void ListQuotas(RequestContext context, ListQuotasRequest request,
                   Done<ListQuotasReply> reply) override;
+  void AlterPermission(RequestContext context, AlterPermissionRequest request,
+                       Done<AlterPermissionReply> reply) override;
+  void ListPermissions(RequestContext context, ListPermissionsRequest request,
+                       Done<ListPermissionsReply> reply) override;
+  void AlterLimit(RequestContext context, AlterLimitRequest request,
+                  Done<AlterLimitReply> reply) override;
+  void ListLimits(RequestContext context, ListLimitsRequest request,
+                  Done<ListLimitsReply> reply) override;
   void WhoAmI(RequestContext context, WhoAmIRequest request, Done<WhoAmIReply> reply) override;
   void ListConnections(RequestContext context, ListConnectionsRequest request,
                        Done<ListConnectionsReply> reply) override;
@@ -82,6 +90,9 @@ class LocalSecurityService final : public SecurityService {
   // Answers with `read(data)`.
   template <class T, class Read>
   void List(const RequestContext& context, const Call& call, Done<T> reply, Read read);
+
+  // As StoreAuthenticator::HashConverter.
+  void ConvertHash(const PasswordLogin& login, const UserValue& user, Task failed);
 
   const LocalSecurityServiceParts parts_;
 };

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/rack_conditions.h"
 #include "server/partition/replicas/missing_voters.h"
@@ -296,6 +297,8 @@ DescribeBrokerReply LocalService::DescribeSelf(const BrokerSight& sight) const {
   out.directory = identity.directory;
   out.version = kVersion;
   out.address = parts_.advertised_address;
+  const Security* security = parts_.gate.security();
+  out.plaintext_passwords = security != nullptr && security->allows_plaintext_passwords();
   if (const auto self = parts_.view.FindBroker(parts_.self)) {
     out.address = self->client_address;
     out.peer_address = self->peer_address;

@@ -6,5 +6,5 @@ varve_test(common_test
 varve_test(value_test FOLDERS value DEPS varve_value)
 varve_test(pattern_test FOLDERS pattern DEPS varve_pattern)
 if(VARVE_GRPC)
-  varve_test(permissions_test FOLDERS definitions DEPS varve_definitions PkgConfig::RE2)
+  varve_test(permissions_test FOLDERS definitions DEPS varve_definitions)
 endif()

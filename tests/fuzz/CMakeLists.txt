@@ -16,6 +16,7 @@ varve_fuzzer(amqp_session_fuzz SOURCES amqp_session_fuzz.cc DEPS varve_amqp varv
 varve_fuzzer(queue_link_fuzz SOURCES queue_link_fuzz.cc DEPS varve_queues)
 varve_fuzzer(mark_note_fuzz SOURCES mark_note_fuzz.cc DEPS varve_server)
 varve_fuzzer(login_fuzz SOURCES login_fuzz.cc DEPS varve_server)
+varve_fuzzer(chunked_body_fuzz SOURCES chunked_body_fuzz.cc DEPS varve_server_http)
 varve_fuzzer(token_fuzz SOURCES token_fuzz.cc DEPS varve_server_oidc)
 varve_fuzzer(s3_response_fuzz SOURCES s3_response_fuzz.cc DEPS varve_s3_store)
 varve_fuzzer(backup_object_fuzz SOURCES backup_object_fuzz.cc DEPS varve_server)

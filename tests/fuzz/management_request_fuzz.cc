@@ -38,6 +38,11 @@ class AgreeingCluster final : public Backend {
     const std::vector<std::string> requests(nodes.size(), request.SerializeAsString());
     return CallAll(definitions::MethodOf(request), requests);
   }
+  std::vector<Answer> AskBrokers(const std::vector<uint32_t>& nodes,
+                                 std::string_view report) override {
+    const std::string ready = R"({"serving":true,"listeners":[{"protocol":"amqp","port":5672}]})";
+    return {nodes.size(), Answer(report == kExchangesReport ? R"([["/","/",1,2]])" : ready)};
+  }
   absl::Status Hold(size_t /*bytes*/) override { return absl::OkStatus(); }
 
  private:
@@ -79,7 +84,8 @@ void AnswerAnyRequest(std::string_view bytes) {
     if (part->empty()) break;
     answer.body += *part;
   }
-  VARVE_CHECK(answer.status < 500, answer.body);
+  const bool failed_check = answer.status == 503 && answer.body.ends_with(R"("status":"failed"})");
+  VARVE_CHECK(answer.status < 500 || failed_check, answer.body);
   VARVE_CHECK(answer.body.empty() ? answer.status == 201 || answer.status == 204
                                   : definitions::Json::accept(answer.body),
               answer.body);

@@ -9,6 +9,7 @@
 #include "client/cli/cluster/doctor_output.h"
 #include "client/cli/cluster/kafka_probe.h"
 #include "client/cli/cluster/rebalance_commands.h"
+#include "client/cli/cluster/security_notes.h"
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
@@ -134,6 +135,8 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanose
   Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
+    std::cerr << "note: " << note << "\n";
+  for (const std::string& note : SecurityNotes(*cluster, global))
     std::cerr << "note: " << note << "\n";
   CheckQueues(global, queue_wait, *cluster);
   const Status written =

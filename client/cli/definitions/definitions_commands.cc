@@ -34,15 +34,19 @@ class LibraryCalls final : public definitions::ClusterCalls {
   std::vector<Answer> CallAll(const std::string& method,
                               std::span<const std::string> requests) override {
     const bool creates_users = method.ends_with("/CreateUser");
-    const auto has_password = [](const std::string& bytes) {
-      v1::CreateUserRequest request;
-      return request.ParseFromString(bytes) && request.has_password();
+    const bool alters_users = method.ends_with("/AlterUser");
+    const auto has_password = [&](const std::string& bytes) {
+      v1::CreateUserRequest creation;
+      v1::AlterUserRequest change;
+      return (creates_users && creation.ParseFromString(bytes) &&
+              (creation.has_password() || creation.has_password_hash())) ||
+             (alters_users && change.ParseFromString(bytes) &&
+              (change.has_set_password() || change.has_set_password_hash()));
     };
-    const RawCalls calls{
-        .method = method,
-        .requests = {requests.begin(), requests.end()},
-        .repeatable = !creates_users,
-        .carry_passwords = creates_users && std::ranges::any_of(requests, has_password)};
+    const RawCalls calls{.method = method,
+                         .requests = {requests.begin(), requests.end()},
+                         .repeatable = !creates_users,
+                         .carry_passwords = std::ranges::any_of(requests, has_password)};
     std::vector<Answer> answers;
     for (Result<std::string>& reply : PerformCalls(client_, calls)) {
       if (reply.ok()) {
@@ -95,7 +99,7 @@ std::string RenderImport(const definitions::ImportReport& report, OutputFormat f
                {"EXISTING", Align::kRight},
                {report.dry_run ? "TO CHANGE" : "CHANGED", Align::kRight}});
   for (const definitions::ImportReport::Count& count : report.counts) {
-    std::string kind = count.kind == "acls" ? "ACLs" : count.kind;
+    std::string kind = count.kind;
     std::ranges::replace(kind, '_', ' ');
     table.AddRow({kind, StrCat(count.created), StrCat(count.existing), StrCat(count.changed)});
   }

@@ -111,7 +111,12 @@ void Session::Drain() {
   if (state_ <= State::kOpen)
     why_ =
         MakeError(Reason::SHUTTING_DOWN, "broker forced connection closure with reason 'shutdown'");
-  Finish();
+  // A client that has begun to log in gets the refusal when it opens the connection.
+  if (state_ == State::kHandshake && events_ != nullptr) {
+    context_.deadline = std::min(context_.deadline, shared_.clock.Now() + kSecond);
+  } else {
+    Finish();
+  }
   Advance();
 }
 
@@ -208,7 +213,9 @@ void Session::ResumeChannels() {
     const auto found = channels_.find(number);
     if (found == channels_.end()) continue;
     found->second->Resume();
-    if (found->second->closed()) channels_.erase(found);
+    if (!found->second->closed()) continue;
+    channels_.erase(found);
+    channel_permits_.erase(number);
   }
   if (const MaybeFailure failure = std::exchange(host_.failure, std::nullopt)) Fail(*failure);
 }
@@ -313,6 +320,22 @@ MaybeFailure Session::OnChannelFrame(const Frame& frame) {
         ReplyCode::kNotAllowed,
         StrCat("channel ", frame.channel, " is above the negotiated channel_max (", limit, ")"),
         id};
+  return OpenChannel(frame.channel);
+}
+
+MaybeFailure Session::OpenChannel(uint16_t number) {
+  constexpr MethodId id = ChannelOpen::kId;
+  // A client may open its next channel before the session has removed the closed ones.
+  for (const uint16_t touched : host_.touched)
+    if (const auto found = channels_.find(touched);
+        found != channels_.end() && found->second->closed())
+      channel_permits_.erase(touched);
+  channel_permits_.erase(number);
+  if (shared_.security != nullptr) {
+    auto permit = shared_.security->OpenChannel(context_, number);
+    if (!permit.ok()) return FailureOf(permit.status(), id);
+    channel_permits_[number] = *std::move(permit);
+  }
   constexpr size_t kChannelBytes = 6 * limits::kKiB;  // In the listener and in the service.
   absl::StatusOr<MemoryPermit> memory = MemoryPermit();
   if (shared_.gate != nullptr && !channels_.empty())
@@ -321,8 +344,8 @@ MaybeFailure Session::OnChannelFrame(const Frame& frame) {
     return Failure{ReplyCode::kResourceError,
                    StrCat("there is no memory for another channel: ", MessageOf(memory.status())),
                    id};
-  std::shared_ptr<Channel>& channel = channels_[frame.channel];
-  channel = std::make_shared<Channel>(host_, frame.channel);
+  std::shared_ptr<Channel>& channel = channels_[number];
+  channel = std::make_shared<Channel>(host_, number);
   channel->Open(*service_, *std::move(memory));
   return std::nullopt;
 }
@@ -339,6 +362,13 @@ void Session::StartLogin() {
 }
 
 void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
+  // Clients take any close before connection.tune for a wrong password, and some then give up. So
+  // if the password could not be checked, the refusal is the answer to connection.open.
+  const Reason reason = ReasonOf(identity.status());
+  if (reason == Reason::STARTING || reason == Reason::OVERLOADED || reason == Reason::UNAVAILABLE) {
+    why_.Update(identity.status());
+    return handshake_.AcceptLogin();
+  }
   if (!identity.ok()) {
     Failure failure = FailureOf(identity.status());
     failure.text = StrCat("Login was refused: ", failure.text);
@@ -385,6 +415,11 @@ void Session::OpenService() {
   const auto refuse = [this](const absl::Status& why) {
     Fail(FailureOf(why, ConnectionOpen::kId), why);
   };
+  if (!why_.ok())
+    return Fail({ReplyCode::kConnectionForced, std::string(MessageOf(why_)), ConnectionOpen::kId});
+  if (shared_.security != nullptr && shared_.gate != nullptr &&
+      !shared_.security->authenticator().ready())
+    return refuse(MakeError(Reason::STARTING, "the broker is not ready"));
   context_.virtual_host = handshake_.negotiated().virtual_host;
   if (const absl::Status access = CheckVirtualHost(shared_.security, context_); !access.ok())
     return Fail({ReplyCode::kNotAllowed, std::string(MessageOf(access)), ConnectionOpen::kId},
@@ -394,6 +429,9 @@ void Session::OpenService() {
     auto quota = shared_.security->quotas().OpenConnection(context_);
     if (!quota.ok()) return refuse(quota.status());
     connection_quota_ = *std::move(quota);
+    auto permit = shared_.security->OpenVirtualHost(context_);
+    if (!permit.ok()) return refuse(permit.status());
+    connection_permit_ = *std::move(permit);
   }
   auto connection = shared_.queues.Connect(context_, events_);
   if (!connection.ok()) return refuse(connection.status());
@@ -466,10 +504,12 @@ void Session::Release(State next) {
   if (ended()) wants_input_ = false;
   for (const auto& [number, channel] : channels_) channel->Submit();
   channels_.clear();
+  channel_permits_.clear();
   host_.touched.clear();
   memory_.Close();
   service_.reset();
   connection_quota_.reset();
+  connection_permit_.reset();
 }
 
 }  // namespace varve::server::amqp

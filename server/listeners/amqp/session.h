@@ -97,6 +97,7 @@ class Session : public std::enable_shared_from_this<Session> {
   void Dispatch(const Frame& frame);
   MaybeFailure OnConnectionMethod(std::string_view payload);
   MaybeFailure OnChannelFrame(const Frame& frame);
+  MaybeFailure OpenChannel(uint16_t number);
   void ResumeChannels();
   void UpdateOutput();
   void UpdateMemory();
@@ -127,6 +128,8 @@ class Session : public std::enable_shared_from_this<Session> {
   ChannelHost host_;
   std::shared_ptr<Events> events_;
   std::unique_ptr<Registration> connection_quota_;
+  std::unique_ptr<Registration> connection_permit_;
+  std::map<uint16_t, std::unique_ptr<Registration>> channel_permits_;
   std::unique_ptr<QueueConnection> service_;
   std::shared_ptr<DeliveryLease> lease_;
   std::map<uint16_t, std::shared_ptr<Channel>> channels_;
@@ -139,7 +142,7 @@ class Session : public std::enable_shared_from_this<Session> {
   State state_ = State::kHandshake;
   MonoTime close_deadline_;  // Of kAwaitingOk and kEnded.
   std::optional<MonoTime> gone_since_;
-  absl::Status why_;
+  absl::Status why_;  // If it is set during the handshake, connection.open is refused with it.
   uint64_t received_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
   uint64_t security_revision_ = 0;

@@ -28,6 +28,11 @@ class RoutedBackend final : public management::Backend {
                             definitions::MethodOf(request), request.SerializeAsString(), caller_,
                             kOtherBrokerTimeout);
   }
+  std::vector<Answer> AskBrokers(const std::vector<uint32_t>& nodes,
+                                 std::string_view report) override {
+    return router_.CallEach(std::vector<NodeId>(nodes.begin(), nodes.end()), report, "", caller_,
+                            kOtherBrokerTimeout);
+  }
   absl::Status Hold(size_t bytes) override {
     Broker* broker = router_.broker();
     if (broker == nullptr) return MakeError(Reason::STARTING, "this broker is starting");

@@ -29,9 +29,10 @@ absl::StatusOr<uint64_t> NumberParameter(const HttpRequest& request, const std::
 }
 
 absl::StatusOr<std::string> ReadRequestBody(const HttpRequest& request) {
+  if (request.caller.headers.contains("transfer-encoding"))
+    return request.read_chunked_body(kMaxConsoleBodyBytes);
   const std::optional<uint64_t> length = units::ParseCount(request.caller.Header("content-length"));
-  if (!length || request.caller.headers.contains("transfer-encoding"))
-    return MakeError(Reason::INVALID_REQUEST, "the request needs a Content-Length");
+  if (!length) return MakeError(Reason::INVALID_REQUEST, "the request needs a Content-Length");
   if (*length > kMaxConsoleBodyBytes)
     return MakeError(Reason::REQUEST_TOO_LARGE, "the request has ", *length,
                      " bytes, and the HTTP port's limit is ", kMaxConsoleBodyBytes);

@@ -66,11 +66,24 @@ absl::StatusOr<AclFilter> ReadFilter(const v1::AclFilter& in) {
   return out;
 }
 
+absl::StatusOr<PasswordHash> ReadHash(const v1::PasswordHash& in) {
+  if (in.algorithm() == "sha256") return PasswordHash{ScramMechanism::kSha256, in.hash()};
+  if (in.algorithm() == "sha512") return PasswordHash{ScramMechanism::kSha512, in.hash()};
+  return MakeError(Reason::INVALID_CREDENTIAL,
+                   "the algorithm of a password hash must be sha256 or sha512");
+}
+
+std::string SpelledVirtualHost(const std::string& name) { return name.empty() ? "/" : name; }
+
 // Each Read fills in what is particular to its request.
 absl::Status Read(const v1::CreateUserRequest& in, CreateUserRequest& out) {
   out.name = in.user();
   if (in.has_password()) out.password = in.password();
   out.super_user = in.super_user();
+  out.tags.assign(in.tags().begin(), in.tags().end());
+  if (in.has_password_hash()) {
+    VARVE_ASSIGN_OR_RETURN(out.password_hash, ReadHash(in.password_hash()));
+  }
   return absl::OkStatus();
 }
 
@@ -81,6 +94,13 @@ absl::Status Read(const v1::AlterUserRequest& in, AlterUserRequest& out) {
   if (in.has_remove_credential()) out.remove_credential = in.remove_credential();
   out.remove_old_credentials = in.remove_old_credentials();
   if (in.has_super_user()) out.super_user = in.super_user();
+  out.keep_same_password = in.keep_same_password();
+  out.remove_all_credentials = in.remove_all_credentials();
+  if (in.has_set_tags())
+    out.set_tags.emplace(in.set_tags().tags().begin(), in.set_tags().tags().end());
+  if (in.has_set_password_hash()) {
+    VARVE_ASSIGN_OR_RETURN(out.set_password_hash, ReadHash(in.set_password_hash()));
+  }
   return absl::OkStatus();
 }
 
@@ -130,6 +150,44 @@ absl::Status Read(const v1::ListQuotasRequest& in, ListQuotasRequest& out) {
   return absl::OkStatus();
 }
 
+absl::Status Read(const v1::AlterPermissionRequest& in, AlterPermissionRequest& out) {
+  const v1::Permission& given = in.permission();
+  out.permission = {{given.user(), SpelledVirtualHost(given.virtual_host())},
+                    given.configure(),
+                    given.write(),
+                    given.read()};
+  if (given.has_exchange()) out.permission.key.exchange = given.exchange();
+  out.remove = in.remove();
+  out.validate_only = in.validate_only();
+  return absl::OkStatus();
+}
+
+absl::Status Read(const v1::ListPermissionsRequest& in, ListPermissionsRequest& out) {
+  if (in.has_user()) out.user = in.user();
+  if (in.has_virtual_host()) out.virtual_host = SpelledVirtualHost(in.virtual_host());
+  return absl::OkStatus();
+}
+
+absl::Status Read(const v1::AlterLimitRequest& in, AlterLimitRequest& out) {
+  using enum LimitKind;
+  const v1::Limit& given = in.limit();
+  const bool of_user = !given.user().empty();
+  if (of_user && !given.virtual_host().empty())
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a limit is of a user or of a virtual host, not of both");
+  out.remove = in.remove();
+  for (const LimitKind kind : {kHostConnections, kHostQueues, kUserConnections, kUserChannels}) {
+    if (IsOfUser(kind) != of_user || NameOf(kind) != given.name()) continue;
+    out.limit = {kind, of_user ? given.user() : SpelledVirtualHost(given.virtual_host()),
+                 given.value()};
+    return absl::OkStatus();
+  }
+  return MakeError(Reason::INVALID_REQUEST, "the name of this limit must be max-connections or ",
+                   NameOf(of_user ? kUserChannels : kHostQueues));
+}
+
+absl::Status Read(const v1::ListLimitsRequest&, ListLimitsRequest&) { return absl::OkStatus(); }
+
 absl::Status Read(const v1::ListConnectionsRequest& in, ListConnectionsRequest& out) {
   if (in.page_token().empty() || absl::SimpleAtoi(in.page_token(), &out.first_id))
     return absl::OkStatus();
@@ -148,6 +206,7 @@ void Write(const UserInfo& in, v1::User* out) {
   out->set_name(in.name);
   out->set_super_user(in.super_user);
   out->set_created_ms(in.created.value());
+  out->mutable_tags()->Assign(in.tags.begin(), in.tags.end());
   for (const CredentialInfo& credential : in.credentials) {
     v1::Credential* added = out->add_credentials();
     added->set_id(credential.id);
@@ -185,6 +244,9 @@ void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
   out->set_address(in.socket.address);
   out->set_received_bytes(in.socket.received_bytes);
   out->set_sent_bytes(in.socket.sent_bytes);
+  out->set_received_packets(in.socket.received_packets);
+  out->set_sent_packets(in.socket.sent_packets);
+  out->set_unsent_bytes(in.socket.unsent_bytes);
   out->set_user(in.user);
   out->set_client_name(in.client_name);
   out->set_tls(in.tls);
@@ -192,6 +254,7 @@ void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
   out->set_received_bytes_per_second(in.received_bytes_per_second);
   out->set_sent_bytes_per_second(in.sent_bytes_per_second);
   out->set_memory_bytes(in.memory_bytes);
+  for (const uint16_t number : in.channels) out->add_channels(number);
   out->set_age_ms(static_cast<uint64_t>(in.age / kMillisecond));
 }
 void Write(const ListConnectionsReply& in, v1::ListConnectionsReply* out) {
@@ -221,8 +284,34 @@ void Write(const ListQuotasReply& in, v1::ListQuotasReply* out) {
   for (const Quota& quota : in.quotas) Write(quota, out->add_quotas());
 }
 
+void Write(const AlterPermissionReply& in, v1::AlterPermissionReply* out) {
+  out->set_existed(in.existed);
+}
+void Write(const ListPermissionsReply& in, v1::ListPermissionsReply* out) {
+  for (const Permission& permission : in.permissions) {
+    v1::Permission& added = *out->add_permissions();
+    added.set_user(permission.key.user);
+    added.set_virtual_host(permission.key.virtual_host);
+    if (permission.key.exchange) added.set_exchange(*permission.key.exchange);
+    added.set_configure(permission.configure);
+    added.set_write(permission.write);
+    added.set_read(permission.read);
+  }
+  for (const Acl& acl : in.older_acls) Write(acl, out->add_older_acls());
+}
+void Write(const AlterLimitReply&, v1::AlterLimitReply*) {}
+void Write(const ListLimitsReply& in, v1::ListLimitsReply* out) {
+  for (const Limit& limit : in.limits) {
+    v1::Limit& added = *out->add_limits();
+    *(IsOfUser(limit.kind) ? added.mutable_user() : added.mutable_virtual_host()) = limit.owner;
+    added.set_name(std::string(NameOf(limit.kind)));
+    added.set_value(limit.value);
+  }
+}
+
 void Write(const WhoAmIReply& in, v1::WhoAmIReply* out) {
   out->set_user(in.identity.user);
+  out->mutable_tags()->Assign(in.tags.begin(), in.tags.end());
   out->set_method(std::string(NameOf(in.identity.method)));
   if (in.identity.method == LoginMethod::kPassword) out->set_credential_id(in.identity.credential);
   out->set_super_user(in.super_user);
@@ -255,6 +344,12 @@ void AddAll(UnaryService& api, SecurityService& service) {
   Add<v1::ListAclsRequest, v1::ListAclsReply>(api, Rpc::kListAcls, service, &S::ListAcls);
   Add<v1::AlterQuotaRequest, v1::AlterQuotaReply>(api, Rpc::kAlterQuota, service, &S::AlterQuota);
   Add<v1::ListQuotasRequest, v1::ListQuotasReply>(api, Rpc::kListQuotas, service, &S::ListQuotas);
+  Add<v1::AlterPermissionRequest, v1::AlterPermissionReply>(api, Rpc::kAlterPermission, service,
+                                                            &S::AlterPermission);
+  Add<v1::ListPermissionsRequest, v1::ListPermissionsReply>(api, Rpc::kListPermissions, service,
+                                                            &S::ListPermissions);
+  Add<v1::AlterLimitRequest, v1::AlterLimitReply>(api, Rpc::kAlterLimit, service, &S::AlterLimit);
+  Add<v1::ListLimitsRequest, v1::ListLimitsReply>(api, Rpc::kListLimits, service, &S::ListLimits);
   Add<v1::WhoAmIRequest, v1::WhoAmIReply>(api, Rpc::kWhoAmI, service, &S::WhoAmI);
   Add<v1::ListConnectionsRequest, v1::ListConnectionsReply>(api, Rpc::kListConnections, service,
                                                             &S::ListConnections);

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/status/statusor.h"
 #include "server/listeners/http/http_server.h"
 
 namespace varve::server {
@@ -35,6 +36,9 @@ struct HttpRequest {
   // is destroyed or within Answer.
   // The argument may be null; otherwise the server calls it if the client hangs up first.
   std::function<HttpResume(std::function<void()> on_hangup)> defer = {};
+  // As read_body, for a request with the header Transfer-Encoding. While the body has not arrived,
+  // the error is one that the client never sees.
+  std::function<absl::StatusOr<std::string>(size_t max_bytes)> read_chunked_body = {};
 };
 
 // The server gives it threads of its own, so that the other pages answer however busy it is.

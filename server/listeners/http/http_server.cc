@@ -137,6 +137,26 @@ void CopyHeaders(const httplib::Request& request, HttpCaller& caller) {
   }
 }
 
+absl::StatusOr<std::string> ReadChunkedBody(HttpExchange& exchange, size_t max_bytes) {
+  if (absl::AsciiStrToLower(std::string(exchange.caller.Header("transfer-encoding"))) !=
+          "chunked" ||
+      exchange.caller.headers.contains("content-length"))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a Transfer-Encoding must be chunked, and excludes a Content-Length");
+  if (const auto relayed = exchange.relayed.lock()) relayed->Admit();
+  HttpTransfer& transfer = *exchange.transfer;
+  transfer.wanted = 0;
+  if (!transfer.chunks) {
+    const std::string arrived = std::exchange(transfer.input, {});
+    transfer.chunks.emplace(max_bytes).Decode(arrived, transfer.input);
+  }
+  exchange.awaits_body = !transfer.chunks->ended();
+  if (exchange.awaits_body)
+    return MakeError(Reason::INVALID_REQUEST, "the request's body did not arrive in time");
+  VARVE_RETURN_IF_ERROR(transfer.chunks->status());
+  return std::exchange(transfer.input, {});
+}
+
 class HttpServerImpl final : public HttpServer {
  public:
   HttpServerImpl(HttpServerOptions options, std::map<std::string, HttpHandler> handlers)
@@ -387,9 +407,9 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
       std::exchange(*held, nullptr)->make = std::move(make);
     };
   };
-  HttpResponse answer =
-      options_.application->Answer({request.method, request.path, QueryOf(request), exchange.caller,
-                                    read_body, request.target, defer});
+  HttpResponse answer = options_.application->Answer(
+      {request.method, request.path, QueryOf(request), exchange.caller, read_body, request.target,
+       defer, [&exchange](size_t most) { return ReadChunkedBody(exchange, most); }});
   if (!answer.next_part) return answer;
   exchange.stream =
       std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);

@@ -22,11 +22,13 @@ bool HttpTransfer::Advance() {
     sent += static_cast<size_t>(moved);
   }
   std::array<char, 16384> block;
-  while (input.size() < wanted) {
-    const ssize_t moved = ::recv(socket.get(), block.data(),
-                                 std::min(block.size(), wanted - input.size()), MSG_DONTWAIT);
+  while (wants_input()) {
+    const size_t most = chunks ? block.size() : std::min(block.size(), wanted - input.size());
+    const ssize_t moved = ::recv(socket.get(), block.data(), most, MSG_DONTWAIT);
     if (moved <= 0) return moved < 0 && (errno == EAGAIN || errno == EINTR);
-    input.append(block.data(), static_cast<size_t>(moved));
+    const std::string_view bytes(block.data(), static_cast<size_t>(moved));
+    if (chunks) chunks->Decode(bytes, input);
+    if (!chunks) input.append(bytes);
   }
   return true;
 }

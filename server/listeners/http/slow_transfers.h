@@ -9,10 +9,12 @@
 #include <list>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 
 #include "server/api/gate.h"
+#include "server/listeners/http/chunked_body.h"
 #include "server/net/listening_socket.h"
 
 namespace varve::server {
@@ -21,11 +23,15 @@ namespace varve::server {
 struct HttpTransfer {
   // Moves what the socket allows without waiting. Returns false if the connection has ended.
   bool Advance();
-  [[nodiscard]] bool complete() const { return sent == output.size() && input.size() >= wanted; }
+  [[nodiscard]] bool complete() const { return sent == output.size() && !wants_input(); }
+  [[nodiscard]] bool wants_input() const {
+    return chunks ? !chunks->ended() : input.size() < wanted;
+  }
 
   UniqueFd socket;
   std::string input;
-  size_t wanted = 0;  // The size that `input` must reach.
+  size_t wanted = 0;                  // The size that `input` must reach.
+  std::optional<ChunkedBody> chunks;  // If it is set, it decodes the input, and decides its end.
   std::string output;
   size_t sent = 0;
   MemoryPermit memory;

@@ -51,8 +51,8 @@ bool Login::trusted() const {
 std::vector<std::string> Login::Mechanisms() const {
   if (security_ == nullptr) return {};
   std::vector<std::string> offered = {kScramSha512Mechanism, kScramSha256Mechanism};
+  if (security_->authenticator().AcceptsPasswords(context_)) offered.emplace_back(kPlainMechanism);
   if (!context_.origin.tls && !context_.origin.loopback) return offered;
-  offered.emplace_back(kPlainMechanism);
   if (security_->authenticator().accepts_tokens()) offered.emplace_back(kBearerMechanism);
   return offered;
 }
@@ -91,7 +91,8 @@ absl::Status Login::Begin(std::string_view mechanism, bool raw_tokens) {
   } else if (!bearer && mechanism != kPlainMechanism) {
     return Audited(MakeError(Reason::UNSUPPORTED_FEATURE, "the SASL mechanism ",
                              QuoteText(mechanism, 32), " is not supported"));
-  } else if (!context_.origin.tls && !context_.origin.loopback) {
+  } else if (bearer ? !context_.origin.tls && !context_.origin.loopback
+                    : !security_->authenticator().AcceptsPasswords(context_)) {
     // Refusing the mechanism keeps the client from sending its password.
     return Audited(MakeError(Reason::TLS_REQUIRED, "SASL ", mechanism,
                              " requires TLS: set the client's security.protocol to "
@@ -105,12 +106,32 @@ absl::Status Login::Begin(std::string_view mechanism, bool raw_tokens) {
 void Login::Step(std::string_view token, TokenDone done) {
   if (!exchange_)
     return done(MakeError(Reason::INVALID_REQUEST, "SaslAuthenticate must follow SaslHandshake"));
+  if (!security_->authenticator().ready()) return StepWhenReady(token, std::move(done));
   if (exchange_->bearer) return StepBearer(token, std::move(done));
   if (token.size() > kMaxLoginMessageBytes)
     return done(Audited(MakeError(Reason::UNAUTHENTICATED, "the SASL message has ", token.size(),
                                   " bytes, more than ", kMaxLoginMessageBytes)));
   if (exchange_->scram == nullptr) return StepPlain(token, std::move(done));
   StepScram(token, std::move(done));
+}
+
+// librdkafka reports a connection that ends during SASL as a failed login, so the login waits.
+void Login::StepWhenReady(std::string_view token, TokenDone done) {
+  constexpr Nanos kReadinessInterval = 50 * kMillisecond;
+  constexpr Nanos kLongestWaitForUsers = 60 * kSecond;
+  const MonoTime now = clock_.Now();
+  if (!waiting_since_) waiting_since_ = now;
+  if (now - *waiting_since_ > kLongestWaitForUsers || token.size() > 2 * kMaxTokenBytes)
+    return done(
+        MakeError(Reason::STARTING, "the broker is starting and does not know its users yet"));
+  deadline_ = now + kSaslExchangeTimeout;
+  held_step_ =
+      std::make_shared<Task>([this, kept = std::string(token), done = std::move(done)]() mutable {
+        Step(kept, std::move(done));
+      });
+  executor_->RunAt(now + kReadinessInterval, [weak = std::weak_ptr(held_step_)] {
+    if (const std::shared_ptr<Task> step = weak.lock()) std::exchange(*step, nullptr)();
+  });
 }
 
 void Login::StepScram(std::string_view token, TokenDone done) {
@@ -233,6 +254,7 @@ absl::Status Login::CheckUsedRights() const { return UsedRights::Check(gate_, co
 void Login::End() {
   ended_ = true;
   held_failure_.reset();
+  held_step_.reset();
   exchange_.reset();
   connection_permit_.reset();
 }

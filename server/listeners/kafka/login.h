@@ -79,6 +79,7 @@ class Login {
   };
 
   void StepPlain(std::string_view token, TokenDone done);
+  void StepWhenReady(std::string_view token, TokenDone done);
   void StepScram(std::string_view token, TokenDone done);
   void StepBearer(std::string_view message, TokenDone done);
   Authenticator::Done CompleteLater(TokenDone done);
@@ -101,6 +102,8 @@ class Login {
   std::optional<MonoTime> deadline_;  // Of the login or the exchange.
   std::optional<MonoTime> expiry_;
   std::shared_ptr<Task> held_failure_;  // Sends the answer to a failed SCRAM login.
+  std::shared_ptr<Task> held_step_;     // Continues a login that waits for the broker to start.
+  std::optional<MonoTime> waiting_since_;
   std::optional<uint64_t> checked_revision_;
   std::unique_ptr<Registration> connection_permit_;
 };

@@ -8,10 +8,15 @@
 
 namespace varve::server::management {
 
-// An empty `virtual_host` stands for all. Both leave out the clients of a broker that is down.
-absl::StatusOr<ItemSource> ConnectionItems(Backend& cluster, const std::string& virtual_host);
-// Only the channels that have a consumer or hold messages are known.
+// An empty `virtual_host` stands for all. Both note the brokers that do not answer.
+ItemSource ConnectionItems(const std::string& virtual_host);
 ItemSource ChannelItems(const std::string& virtual_host);
+
+// Reads one page of consumers, and advances `request`. Returns whether there are more.
+absl::StatusOr<bool> VisitConsumerPage(Backend& cluster, v1::ListConsumersRequest& request,
+                                       absl::FunctionRef<void(const v1::QueueConsumer&)> visit);
+// The value of a queue's "consumer_details".
+absl::StatusOr<Json> ConsumerDetails(Backend& cluster, v1::ListConsumersRequest request);
 
 }  // namespace varve::server::management
 

@@ -1,8 +1,9 @@
-// /api/overview, /api/nodes, and the health checks
+// /api/overview and /api/nodes
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "server/listeners/management/clients.h"
+#include "server/listeners/management/nodes.h"
 #include "server/listeners/management/statistics.h"
 #include "varve/v1/cluster.pb.h"
 
@@ -36,11 +37,10 @@ absl::Status AddTotals(Backend& cluster, Json& overview) {
       [&](const v1::ListExchangesReply& page) { exchanges += page.exchanges_size(); }));
   objects = {{"queues", queues}, {"exchanges", exchanges}, {"consumers", total.consumers()}};
   VARVE_ASSIGN_OR_RETURN(objects["channels"], CountItems(cluster, ChannelItems("")));
-  VARVE_ASSIGN_OR_RETURN(ItemSource source, ConnectionItems(cluster, ""));
-  const absl::StatusOr<uint64_t> connections = CountItems(cluster, std::move(source));
-  if (connections.ok()) objects["connections"] = *connections;
   AddMessageCounts(total, overview["queue_totals"]);
   overview["message_stats"] = MessageStatsJson(total);
+  const absl::StatusOr<uint64_t> connections = CountItems(cluster, ConnectionItems(""));
+  if (connections.ok()) objects["connections"] = *connections;
   return absl::IsPermissionDenied(connections.status()) ? absl::OkStatus() : connections.status();
 }
 
@@ -62,6 +62,10 @@ HttpResult GetOverview(ApiCall& call) {
   for (const char* type :
        {"direct", "fanout", "headers", "topic", "x-consistent-hash", "x-delayed-message"})
     overview["exchange_types"].push_back({{"name", type}, {"enabled", true}});
+  VARVE_ASSIGN_OR_RETURN(const Json self, DescribeReadiness(*call.cluster));
+  overview["listeners"] = self.value("listeners", Json::array());
+  for (Json& listener : overview["listeners"])
+    listener["node"] = NodeName(cluster.answering_node());
   VARVE_RETURN_IF_ERROR(AddTotals(*call.cluster, overview));
   return ObjectAnswer(call, std::move(overview));
 }
@@ -70,30 +74,6 @@ HttpResult GetClusterName(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto cluster,
                          call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
   return JsonAnswer({{"name", ClusterName(cluster)}});
-}
-
-absl::StatusOr<std::vector<Json>> DescribeNodes(Backend& cluster, bool only_this = false) {
-  VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest()));
-  std::vector<uint32_t> ids;
-  for (const v1::Broker& broker : listed.brokers())
-    if (!only_this || broker.node() == listed.answering_node()) ids.push_back(broker.node());
-  v1::DescribeBrokerRequest request;
-  request.set_max_conditions(1);
-  std::vector<Json> nodes;
-  for (const Backend::Answer& answer : cluster.CallBrokers(ids, request)) {
-    const auto broker = Backend::Parse<v1::DescribeBrokerReply>(answer);
-    if (absl::IsPermissionDenied(broker.status())) return broker.status();
-    Json node = {{"name", NodeName(ids[nodes.size()])}, {"running", broker.ok()}, {"type", "disc"}};
-    if (broker.ok())
-      node.update({{"disk_free_alarm", broker->directory_state() == "full"},
-                   {"mem_alarm", false},  // A broker slows its clients down instead.
-                   {"partitions", Json::array()},
-                   {"rabbitmq_version", definitions::kRabbitMqVersion},
-                   {"uptime", broker->uptime_ms()}});
-    nodes.push_back(std::move(node));
-  }
-  return nodes;
 }
 
 HttpResult GetNodes(ApiCall& call) {
@@ -114,38 +94,11 @@ HttpResult GetNodeMemory(ApiCall& call) {
   return node.status == 200 ? JsonAnswer({{"memory", "not_available"}}) : std::move(node);
 }
 
-HttpResponse CheckAnswer(std::string_view failure) {
-  if (failure.empty()) return JsonAnswer({{"status", "ok"}});
-  return JsonAnswer({{"status", "failed"}, {"reason", failure}}, 503);
-}
-
-template <bool kOnlyThis>
-HttpResult CheckAlarms(ApiCall& call) {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<Json> nodes, DescribeNodes(*call.cluster, kOnlyThis));
-  for (const Json& node : nodes)
-    if (node.value("disk_free_alarm", false))
-      return CheckAnswer(StrCat("the disk of ", node.value("name", ""), " is full"));
-  return CheckAnswer("");
-}
-
-// A listing needs an answer from the leader of every queue.
-HttpResult CheckQueueLeaders(ApiCall& call) {
-  auto request = ListingOf<v1::ListQueuesRequest>(call.virtual_host());
-  request.set_page_size(1);
-  absl::Status listed = call.cluster->Perform(request);
-  if (!listed.ok() && ErrorAnswer(listed).status != 503) return listed;
-  return CheckAnswer(MessageOf(listed));
-}
-
 constexpr Route kClusterRoutes[] = {{"GET", "overview", GetOverview},
                                     {"GET", "cluster-name", GetClusterName},
                                     {"GET", "nodes", GetNodes},
                                     {"GET", "nodes/*", GetNode},
-                                    {"GET", "nodes/*/memory", GetNodeMemory},
-                                    {"GET", "aliveness-test/*", CheckQueueLeaders},
-                                    {"GET", "health/checks/virtual-hosts", CheckQueueLeaders},
-                                    {"GET", "health/checks/alarms", CheckAlarms<false>},
-                                    {"GET", "health/checks/local-alarms", CheckAlarms<true>}};
+                                    {"GET", "nodes/*/memory", GetNodeMemory}};
 
 }  // namespace
 

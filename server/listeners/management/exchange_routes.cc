@@ -1,19 +1,27 @@
 // /api/exchanges
 #include "server/listeners/management/listing.h"
+#include "server/listeners/management/nodes.h"
 
 namespace varve::server::management {
 namespace {
 
-Json ExchangeJson(const v1::Exchange& exchange) {
-  Json json = ToJson(exchange);
+Json ExchangeJson(const v1::Exchange& exchange, const ExchangeStats& stats) {
+  Json json = WithMessageStats(exchange, stats);
   if (!exchange.policy().empty()) json["policy"] = exchange.policy();
   return json;
 }
 
+absl::StatusOr<ExchangeStats> StatsIfWanted(const ApiCall& call) {
+  if (call.Parameter("disable_stats") == "true") return ExchangeStats();
+  return CollectExchangeStats(*call.cluster);
+}
+
 HttpResult GetExchanges(ApiCall& call) {
-  const auto visit_page = [](const v1::ListExchangesReply& page, ItemVisitor visit) {
+  VARVE_ASSIGN_OR_RETURN(ExchangeStats collected, StatsIfWanted(call));
+  const auto visit_page = [stats = std::make_shared<ExchangeStats>(std::move(collected))](
+                              const v1::ListExchangesReply& page, ItemVisitor visit) {
     for (const v1::Exchange& exchange : page.exchanges())
-      visit(exchange.name(), [&] { return ExchangeJson(exchange); });
+      visit(exchange.name(), [&] { return ExchangeJson(exchange, *stats); });
   };
   return ListAnswer(call,
                     PagedSource<v1::ListExchangesReply>(
@@ -28,7 +36,8 @@ HttpResult GetExchange(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto page, call.cluster->Call<v1::ListExchangesReply>(request));
   if (page.exchanges().empty() || page.exchanges(0).name() != request.prefix())
     return NotFoundAnswer();
-  return ObjectAnswer(call, ExchangeJson(page.exchanges(0)));
+  VARVE_ASSIGN_OR_RETURN(const ExchangeStats stats, StatsIfWanted(call));
+  return ObjectAnswer(call, ExchangeJson(page.exchanges(0), stats));
 }
 
 HttpResult PutExchange(ApiCall& call) {

@@ -1,15 +1,14 @@
 #include "server/listeners/management/listing.h"
 
-#include <re2/re2.h>
-
 #include <algorithm>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "common/pattern/pattern.h"
 #include "server/listeners/management/columns.h"
 
 namespace varve::server::management {
@@ -17,7 +16,6 @@ namespace {
 
 constexpr uint64_t kDefaultPageSize = 100;
 constexpr uint64_t kLastPageNumber = 1'000'000'000;
-constexpr int64_t kNameFilterMemory = 256 * limits::kKiB;
 
 // What the query asks of a list.
 struct ListQuery {
@@ -26,7 +24,8 @@ struct ListQuery {
   bool reverse = false;
   uint64_t page = 0;  // 0: the whole list
   uint64_t page_size = kDefaultPageSize;
-  std::unique_ptr<RE2> filter = {};
+  std::optional<Pattern> filter = {};
+  std::string lower_case_part = {};  // the filter without use_regex
 
   [[nodiscard]] bool sorted() const { return !sort.empty() || reverse; }
   [[nodiscard]] uint64_t begin() const { return page == 0 ? 0 : (page - 1) * page_size; }
@@ -45,14 +44,13 @@ absl::Status ReadPaging(const ApiCall& call, ListQuery& query) {
                      kMaxPageSize);
   const std::string name = call.Parameter("name");
   if (name.empty()) return absl::OkStatus();
-  RE2::Options options(RE2::Quiet);
-  options.set_case_sensitive(false);
-  options.set_literal(call.Parameter("use_regex") != "true");
-  options.set_max_mem(kNameFilterMemory);
-  query.filter = std::make_unique<RE2>(name, options);
-  if (query.filter->ok()) return absl::OkStatus();
-  return MakeError(Reason::INVALID_PATTERN, "name is not a regular expression of RE2: ",
-                   EscapeText(query.filter->error(), 200));
+  if (call.Parameter("use_regex") != "true") {
+    query.lower_case_part = absl::AsciiStrToLower(name);
+    return absl::OkStatus();
+  }
+  absl::StatusOr<Pattern> filter = Pattern::Compile(name, Pattern::Case::kIgnored);
+  if (filter.ok()) query.filter = *std::move(filter);
+  return AddContext(filter.status(), "name");
 }
 
 // Goes through a whole list, and keeps the items up to the end of the page. Without an order it
@@ -66,6 +64,8 @@ class ItemCollector {
       VARVE_ASSIGN_OR_RETURN(more, source(cluster_, [this](std::string_view name, auto render) {
                                Add(name, render);
                              }));
+      if (too_costly_)
+        return MakeError(Reason::INVALID_PATTERN, "name needs too many steps to match");
       if (bytes_ > kMaxSortedBytes)
         return MakeError(Reason::INVALID_REQUEST, "the list needs more than ",
                          units::FormatBytes(kMaxSortedBytes),
@@ -114,9 +114,19 @@ class ItemCollector {
     }
   };
 
+  bool Selects(std::string_view name) {
+    if (!query_.filter)
+      return query_.lower_case_part.empty() ||
+             absl::AsciiStrToLower(ToAbsl(name)).find(query_.lower_case_part) != std::string::npos;
+    if (too_costly_) return false;
+    const Pattern::Result result = query_.filter->Search(name);
+    too_costly_ = result == Pattern::Result::kLimitExceeded;
+    return result == Pattern::Result::kMatch;
+  }
+
   void Add(std::string_view name, absl::FunctionRef<Json()> render) {
     ++total_;
-    if (query_.filter && !RE2::PartialMatch({name.data(), name.size()}, *query_.filter)) return;
+    if (!Selects(name)) return;
     const uint64_t position = matching_++;
     if (!query_.sorted() && (position < query_.begin() || position >= query_.end())) return;
     Json object = render();
@@ -139,6 +149,7 @@ class ItemCollector {
   std::vector<Item> items_;
   uint64_t total_ = 0, matching_ = 0;
   size_t bytes_ = 0, held_ = 0;
+  bool too_costly_ = false;
 };
 
 HttpResult CollectedAnswer(const ApiCall& call, const ListQuery& query, ItemSource source) {

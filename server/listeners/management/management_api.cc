@@ -63,10 +63,11 @@ std::optional<std::vector<std::string>> MatchRoute(const Route& route,
 }
 
 absl::StatusOr<std::string> ReadBody(const HttpRequest& request, size_t max_bytes) {
+  if (request.caller.headers.contains("transfer-encoding"))
+    return request.read_chunked_body(max_bytes);
   const std::string_view header = request.caller.Header("content-length");
   const std::optional<uint64_t> length = header.empty() ? 0 : units::ParseCount(header);
-  if (!length || request.caller.headers.contains("transfer-encoding"))
-    return MakeError(Reason::INVALID_REQUEST, "a request with a body needs a Content-Length");
+  if (!length) return MakeError(Reason::INVALID_REQUEST, "the Content-Length is not a number");
   if (*length > max_bytes)
     return MakeError(Reason::REQUEST_TOO_LARGE, "the body has ", *length,
                      " bytes, and the limit of this route is ", max_bytes);
@@ -81,7 +82,8 @@ HttpResult Dispatch(ApiCall& call) {
   std::string allowed;
   for (const auto routes :
        {QueueRoutes(), ClusterRoutes(), ExchangeRoutes(), BindingRoutes(), MessageRoutes(),
-        ClientRoutes(), AccessRoutes(), DefinitionRoutes(), UnavailableRoutes()}) {
+        ClientRoutes(), AccessRoutes(), UserRoutes(), PermissionRoutes(), HealthRoutes(),
+        DefinitionRoutes(), UnavailableRoutes()}) {
     for (const Route& route : routes) {
       std::optional<std::vector<std::string>> names = MatchRoute(route, segments);
       if (!names) continue;
@@ -103,6 +105,12 @@ HttpResult Dispatch(ApiCall& call) {
 
 }  // namespace
 
+absl::Status Backend::NoteSilentBroker(uint32_t node) {
+  if (!sealed_) silent_.insert(node);
+  if (silent_.contains(node)) return absl::OkStatus();
+  return MakeError(Reason::UNAVAILABLE, NodeName(node), " has stopped answering");
+}
+
 bool IsManagementPath(std::string_view path) {
   return path == "/api" || path.starts_with(kManagementPrefix);
 }
@@ -110,7 +118,11 @@ bool IsManagementPath(std::string_view path) {
 HttpResponse Answer(const HttpRequest& request, std::shared_ptr<Backend> backend) {
   ApiCall call{request, std::move(backend)};
   HttpResult result = Dispatch(call);
-  if (result.ok()) return *std::move(result);
+  std::vector<std::string> warnings;
+  for (const uint32_t node : call.cluster->SealSilentBrokers())
+    warnings.push_back(
+        StrCat(NodeName(node), " does not answer, so its clients and counts are missing."));
+  if (result.ok()) return WithWarnings(*std::move(result), warnings);
   // Only when the missing thing is not the request's own object does RabbitMQ name it.
   const bool creates = request.method == "PUT" || request.method == "POST";
   if (absl::IsNotFound(result.status()) && !creates) return NotFoundAnswer();

@@ -187,7 +187,13 @@ HttpResult GetMessages(ApiCall& call) {
     wanted -= options.keeps ? wanted : std::min(wanted, static_cast<uint32_t>(got->size()));
   }
   text += text.empty() ? "[]" : "]";
-  return HttpResponse{.content_type = "application/json", .body = std::move(text)};
+  HttpResponse answer{.content_type = "application/json", .body = std::move(text)};
+  const uint64_t got = statistics.ready() - left;
+  if (left == 0 || got >= static_cast<uint64_t>(Fields(body).Number("count", 0, kAnyNumber)))
+    return answer;
+  return WithWarnings(std::move(answer), {StrCat("The answer has ", got,
+                                                 " messages, although more were ready. It ends at ",
+                                                 kMaxGetCount, " messages or a few MiB.")});
 }
 
 constexpr Route kMessageRoutes[] = {{"POST", "exchanges/*/*/publish", Publish, kMaxUploadBytes},

@@ -3,7 +3,8 @@
 
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
-#include "server/listeners/management/listing.h"
+#include "server/listeners/management/clients.h"
+#include "server/listeners/management/nodes.h"
 #include "server/listeners/management/statistics.h"
 
 namespace varve::server::management {
@@ -28,6 +29,7 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   json["message_bytes_ready"] = statistics.ready_bytes();
   json["messages_delayed"] = statistics.delayed();
   json["messages_dlx"] = statistics.dead_letters();
+  json["messages_persistent"] = json["messages"];  // Every message is stored.
   json["message_stats"] = MessageStatsJson(statistics);
   if (statistics.idle_ms() >= kIdleQueueMs && statistics.rates().published() == 0)
     json["idle_since"] = absl::FormatTime("%Y-%m-%dT%H:%M:%E3S+00:00",
@@ -47,10 +49,13 @@ Request RequestForQueue(const ApiCall& call) {
 }
 
 HttpResult GetQueues(ApiCall& call) {
-  const auto visit_page = [statistics = WantsStatistics(call)](const v1::ListQueuesReply& page,
-                                                               ItemVisitor visit) {
+  VARVE_ASSIGN_OR_RETURN(const QueuePlacements placements, CollectQueuePlacements(*call.cluster));
+  const auto visit_page = [statistics = WantsStatistics(call), placements](
+                              const v1::ListQueuesReply& page, ItemVisitor visit) {
     for (const v1::Queue& queue : page.queues())
-      visit(queue.name(), [&] { return QueueJson(queue, statistics); });
+      visit(queue.name(), [&] {
+        return WithPlacement(QueueJson(queue, statistics), queue.partition(), placements);
+      });
   };
   return ListAnswer(call, PagedSource<v1::ListQueuesReply>(
                               ListingOf<v1::ListQueuesRequest>(call.virtual_host()), visit_page));
@@ -60,15 +65,15 @@ HttpResult GetQueue(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(
       const auto described,
       call.cluster->Call<v1::DescribeQueueReply>(RequestForQueue<v1::DescribeQueueRequest>(call)));
-  Json json = QueueJson(described.queue(), WantsStatistics(call));
+  VARVE_ASSIGN_OR_RETURN(const QueuePlacements placements, CollectQueuePlacements(*call.cluster));
+  Json json = WithPlacement(QueueJson(described.queue(), WantsStatistics(call)),
+                            described.partition(), placements);
   json["node"] = NodeName(described.leader_node());
   json["consumer_details"] = Json::array();
   if (WantsStatistics(call) && described.queue().statistics().consumers() > 0) {
-    VARVE_ASSIGN_OR_RETURN(const auto first_page,
-                           call.cluster->Call<v1::ListConsumersReply>(
-                               RequestForQueue<v1::ListConsumersRequest>(call)));
-    for (const v1::QueueConsumer& consumer : first_page.consumers())
-      if (!consumer.tag().empty()) json["consumer_details"].push_back(ConsumerJson(consumer));
+    VARVE_ASSIGN_OR_RETURN(
+        json["consumer_details"],
+        ConsumerDetails(*call.cluster, RequestForQueue<v1::ListConsumersRequest>(call)));
   }
   return ObjectAnswer(call, std::move(json));
 }

@@ -60,8 +60,10 @@ HttpResult PerformAndAnswer(ApiCall& call, const google::protobuf::Message& requ
 }
 
 HttpResponse WithWarnings(HttpResponse response, const std::vector<std::string>& sentences) {
-  if (!sentences.empty())
-    response.headers["Varve-Warning"] = EscapeText(absl::StrJoin(sentences, " "), kMaxWarningBytes);
+  if (sentences.empty()) return response;
+  std::string& header = response.headers["Varve-Warning"];
+  header +=
+      (header.empty() ? "" : " ") + EscapeText(absl::StrJoin(sentences, " "), kMaxWarningBytes);
   return response;
 }
 

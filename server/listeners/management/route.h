@@ -54,9 +54,12 @@ std::span<const Route> ClientRoutes();
 std::span<const Route> ClusterRoutes();
 std::span<const Route> DefinitionRoutes();
 std::span<const Route> ExchangeRoutes();
+std::span<const Route> HealthRoutes();
 std::span<const Route> MessageRoutes();
+std::span<const Route> PermissionRoutes();
 std::span<const Route> QueueRoutes();
 std::span<const Route> UnavailableRoutes();
+std::span<const Route> UserRoutes();
 
 HttpResponse JsonAnswer(const Json& json, int status = 200);
 // The JSON of one object, limited to the columns that the query names.

@@ -11,30 +11,15 @@ struct MissingFeature {
   std::string_view refusal;
 };
 constexpr MissingFeature kMissingFeatures[] = {
-    {"vhost-limits/**", "varve has no limits for each virtual host"},
-    {"user-limits/**", "varve has no user limits; use 'varve quota set'"},
-    {"topic-permissions/**", "varve has no topic permissions, because ACLs know no routing keys"},
     {"parameters/**", "varve has no shovels, federation or other runtime parameters"},
     {"global-parameters/**", "varve has no global parameters"}};
 
 // The paths of single objects match none of these.
-constexpr std::string_view kEmptyLists[] = {"vhost-limits",
-                                            "vhost-limits/*",
-                                            "user-limits",
-                                            "user-limits/*",
-                                            "topic-permissions",
-                                            "users/*/topic-permissions",
-                                            "vhosts/*/topic-permissions",
-                                            "parameters",
-                                            "parameters/*",
-                                            "parameters/*/*",
-                                            "global-parameters",
-                                            "shovels",
-                                            "shovels/*",
-                                            "federation-links",
-                                            "federation-links/*",
-                                            "feature-flags",
-                                            "deprecated-features/**",
+constexpr std::string_view kEmptyLists[] = {"parameters",       "parameters/*",
+                                            "parameters/*/*",   "global-parameters",
+                                            "shovels",          "shovels/*",
+                                            "federation-links", "federation-links/*",
+                                            "feature-flags",    "deprecated-features/**",
                                             "extensions"};
 
 HttpResult GetEmptyList(ApiCall& call) { return ListAnswer(call, std::vector<Json>()); }

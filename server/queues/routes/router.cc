@@ -17,22 +17,6 @@ namespace {
 
 using HeaderIndex = std::map<std::string_view, const pb::FieldValue*>;
 
-absl::StatusOr<std::vector<std::string_view>> RoutingKeysOf(const pb::QueueMessage& message) {
-  std::vector<std::string_view> keys{message.routing_key()};
-  for (const std::string_view header : {"CC", "BCC"}) {
-    const pb::FieldValue* more = queues::FindField(message.headers(), header);
-    if (more == nullptr) continue;
-    if (!more->has_array())
-      return MakeError(Reason::INVALID_MESSAGE, "the header ", header, " must be an array");
-    for (const pb::FieldValue& key : more->array().values())
-      if (key.has_text() && key.text().size() <= 255) keys.emplace_back(key.text());
-  }
-  if (keys.size() > kMaxRoutingKeys)
-    return MakeError(Reason::INVALID_MESSAGE, "with the headers CC and BCC, the message has ",
-                     keys.size(), " routing keys; the limit is ", kMaxRoutingKeys);
-  return keys;
-}
-
 // Numbers are equal whatever their width on the wire.
 bool SameValue(const pb::FieldValue& a, const pb::FieldValue& b) {
   if (a.kind_case() != b.kind_case()) return false;
@@ -197,6 +181,22 @@ class RouteWalk {
 };
 
 }  // namespace
+
+absl::StatusOr<std::vector<std::string_view>> RoutingKeysOf(const pb::QueueMessage& message) {
+  std::vector<std::string_view> keys{message.routing_key()};
+  for (const std::string_view header : {"CC", "BCC"}) {
+    const pb::FieldValue* more = queues::FindField(message.headers(), header);
+    if (more == nullptr) continue;
+    if (!more->has_array())
+      return MakeError(Reason::INVALID_MESSAGE, "the header ", header, " must be an array");
+    for (const pb::FieldValue& key : more->array().values())
+      if (key.has_text() && key.text().size() <= 255) keys.emplace_back(key.text());
+  }
+  if (keys.size() > kMaxRoutingKeys)
+    return MakeError(Reason::INVALID_MESSAGE, "with the headers CC and BCC, the message has ",
+                     keys.size(), " routing keys; the limit is ", kMaxRoutingKeys);
+  return keys;
+}
 
 absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
                               const HopBarrier& barrier, const queues::VirtualHost& host) {

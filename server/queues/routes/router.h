@@ -56,6 +56,9 @@ inline bool NeedsTable(std::string_view exchange) {
 // QUEUE_PRECONDITION_FAILED if x-match is not all, any, all-with-x or any-with-x.
 absl::Status CheckHeadersBinding(const pb::FieldTable& arguments);
 
+// The routing key, and those in the headers CC and BCC. They point into the message.
+absl::StatusOr<std::vector<std::string_view>> RoutingKeysOf(const pb::QueueMessage& message);
+
 }  // namespace varve::server::routes
 
 #endif  // VARVE_SERVER_QUEUES_ROUTES_ROUTER_H_

@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/security.h"
 #include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/move_rights.h"
@@ -54,7 +55,7 @@ void ChangeRoutes(const ScopeRef& scope, pb::RouteRequest request, QueueDone don
   scope->backend.routes().Change(std::move(request), std::move(audited));
 }
 
-void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
+void ChangeAllowedBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
   absl::Status refusal = AuthorizeBinding(*scope, spec);
   if (binds && spec.to_exchange)
     refusal.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, spec.destination,
@@ -84,6 +85,27 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
         (binds ? request.mutable_bind() : request.mutable_unbind())->set_queue_id(got.queue_id());
         ChangeRoutes(scope, std::move(request), std::move(done));
       });
+}
+
+// A topic permission applies only to a topic exchange, so a refusal needs the current routes.
+void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
+  const Security* security = scope->backend.parts().gate.security();
+  if (security == nullptr ||
+      security->AllowsRoutingKey(scope->connection->context(), Operation::kRead, spec.source,
+                                 spec.routing_key))
+    return ChangeAllowedBinding(scope, std::move(spec), binds, std::move(done));
+  scope->backend.routes().WhenCurrent([scope, spec = std::move(spec), binds,
+                                       done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok()) return done(status);
+    const std::string name = scope->virtual_host().Qualify(spec.source);
+    const auto* source = scope->backend.routes().table().Find(name);
+    if (source == nullptr) return done(binds ? routes::UnknownExchange(name) : absl::OkStatus());
+    if (source->definition.type() == pb::RouteExchange::TOPIC)
+      status =
+          scope->connection->AuthorizeRoutingKey(Operation::kRead, spec.source, spec.routing_key);
+    if (!status.ok()) return done(status);
+    ChangeAllowedBinding(scope, std::move(spec), binds, std::move(done));
+  });
 }
 
 absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,

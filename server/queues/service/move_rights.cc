@@ -235,8 +235,8 @@ DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& messag
       IsWriteDenied(*security, user, QueueResource(queue), &denied);
     return denied;
   }
-  if (known &&
-      security->AllowsUser(user.name(), user.address(), Operation::kWrite, QueueResource(queue)))
+  if (known && security->AllowsUser(user.name(), user.address(), Operation::kSendByName,
+                                    QueueResource(queue)))
     return denied;
   return {user, MakeError(Reason::PERMISSION_DENIED,
                           "a client may have written the x-death header that names queue ",

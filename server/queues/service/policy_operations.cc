@@ -14,9 +14,27 @@
 namespace varve::server::queueing {
 namespace {
 
+PolicyRight RightByTags(const ChannelScope& scope, std::string_view virtual_host) {
+  const Security* const security = scope.backend.parts().gate.security();
+  return security == nullptr ? PolicyRight::kNone
+                             : security->RightOnPolicies(scope.connection->context(), virtual_host);
+}
+
+// As in RabbitMQ, a policymaker needs no right on the queues and exchanges of its virtual hosts.
+bool IsPolicymaker(const ChannelScope& scope) {
+  return RightByTags(scope, scope.virtual_host().name()) == PolicyRight::kChange;
+}
+
+absl::Status AuthorizePolicyTarget(const ChannelScope& scope, std::string_view exchange,
+                                   std::optional<std::string_view> queue) {
+  if (!routes::TopicOfExchange(exchange) && IsPolicymaker(scope)) return absl::OkStatus();
+  return scope.connection->AuthorizeSending(exchange, queue);
+}
+
 // The pattern may match names that do not exist yet, so the right must cover all that it can match.
 absl::Status AuthorizeEveryMatch(const ChannelScope& scope, Operation operation,
                                  Resource::Kind kind, const queues::PolicyPattern& pattern) {
+  if (IsPolicymaker(scope)) return absl::OkStatus();
   const std::string& prefix = pattern.prefix();
   if (pattern.is_exact()) return scope.connection->Authorize(operation, kind, prefix);
   Security* const security = scope.backend.parts().gate.security();
@@ -59,10 +77,9 @@ absl::Status AuthorizeNewPolicy(const ChannelScope& scope, const pb::QueuePolicy
   const auto exchange = text("dead-letter-exchange");
   const auto key = text("dead-letter-routing-key");
   if (exchange || key)
-    VARVE_RETURN_IF_ERROR(scope.connection->AuthorizeSending(exchange.value_or(""), key));
+    VARVE_RETURN_IF_ERROR(AuthorizePolicyTarget(scope, exchange.value_or(""), key));
   const auto alternate = text("alternate-exchange");
-  return alternate ? scope.connection->AuthorizeSending(*alternate, std::nullopt)
-                   : absl::OkStatus();
+  return alternate ? AuthorizePolicyTarget(scope, *alternate, std::nullopt) : absl::OkStatus();
 }
 
 // An operator policy limits what the users who set policies can allow.
@@ -70,6 +87,7 @@ absl::Status AuthorizePolicyChange(const ChannelScope& scope, std::string_view n
   if (queues::IsOperatorPolicy(name))
     VARVE_RETURN_IF_ERROR(scope.backend.parts().gate.Authorize(
         scope.connection->context(), Operation::kAlter, kClusterResource));
+  if (IsPolicymaker(scope)) return absl::OkStatus();
   return scope.backend.parts().gate.Authorize(scope.connection->context(), Operation::kAlterConfigs,
                                               kClusterResource);
 }
@@ -155,13 +173,14 @@ void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> repl
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
                   QueueReply<std::vector<pb::QueuePolicy>> reply) {
   using Policies = std::vector<pb::QueuePolicy>;
-  if (!scope->backend.parts().gate.Allows(scope->connection->context(), Operation::kDescribeConfigs,
-                                          kClusterResource))
-    return reply(Policies());
-  auto list = [scope, request](const queues::PolicySet& policies, QueueReply<Policies> end) {
+  const bool sees_all = scope->backend.parts().gate.Allows(
+      scope->connection->context(), Operation::kDescribeConfigs, kClusterResource);
+  auto list = [scope, request, sees_all](const queues::PolicySet& policies,
+                                         QueueReply<Policies> end) {
     Policies listed;
     const Security* const security = scope->backend.parts().gate.security();
     const auto is_listed = [&](const queues::VirtualHost& host) {
+      if (!sees_all && RightByTags(*scope, host.name()) == PolicyRight::kNone) return false;
       if (!request.all_virtual_hosts) return host == scope->virtual_host();
       return security == nullptr || !security->WasDeleted(host);
     };

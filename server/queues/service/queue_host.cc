@@ -58,6 +58,9 @@ class LocalQueueHost final : public QueueHost, private QueueService {
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) override;
   void VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> visit) const override;
   [[nodiscard]] queues::DropCounts Drops() const override;
+  [[nodiscard]] std::map<std::string, ExchangeTraffic> Exchanges() const override {
+    return parts_.exchange_counts->Read();
+  }
 
   // On any thread.
   void Activate();

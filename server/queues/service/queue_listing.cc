@@ -65,6 +65,7 @@ class QueueListing : public std::enable_shared_from_this<QueueListing> {
   void EndRound() {
     const std::optional<std::string> through = std::exchange(complete_through_, std::nullopt);
     for (pb::QueueInfo& queue : std::exchange(round_, {})) {
+      queue.set_partition(PartitionOfQueue(queue.definition().name()));
       const std::string& name = queue.definition().name();
       if (Selects(name) && (!through || name <= *through) &&
           scope_->connection->MayDescribeStored(Resource::Kind::kQueue, name))

@@ -7,7 +7,7 @@
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
-#include "server/queues/service/feed_start.h"
+#include "server/queues/service/clients/queue_count_limit.h"
 #include "server/queues/service/queue_audit.h"
 #include "server/service/delegation.h"
 
@@ -84,17 +84,18 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
     scope->connection->exclusive_partitions().set(PartitionOfQueue(command.queue()));
   std::string audited = command.declare().passive() ? "" : AuditedDefinition(definition);
   *command.mutable_declare()->mutable_definition() = std::move(definition);
-  SubmitDeclare(scope->backend, std::move(command),
-                [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
-                    const absl::Status& status, pb::QueueReply& got) mutable {
-                  if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
-                    return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
-                                           "' contains reserved prefix 'amq.*'"));
-                  if (!audited.empty() && (!status.ok() || got.created()))
-                    scope->connection->Audit("CreateQueue", audited, status);
-                  if (!status.ok()) return reply(status);
-                  reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
-                });
+  SubmitWithinQueueLimit(
+      scope, std::move(command),
+      [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
+          const absl::Status& status, pb::QueueReply& got) mutable {
+        if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
+          return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
+                                 "' contains reserved prefix 'amq.*'"));
+        if (!audited.empty() && (!status.ok() || got.created()))
+          scope->connection->Audit("CreateQueue", audited, status);
+        if (!status.ok()) return reply(status);
+        reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
+      });
 }
 
 void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<uint64_t> reply) {

@@ -147,7 +147,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     if (!target)
       return MakeError(Reason::INVALID_MESSAGE,
                        "the message has no x-death header, so it needs a target queue");
-    VARVE_RETURN_IF_ERROR(scope_->AdmitQueue(Operation::kWrite, *target));
+    VARVE_RETURN_IF_ERROR(scope_->AdmitQueue(Operation::kSendByName, *target));
     target = scope_->virtual_host().Qualify(*target);
     if (request_.target.empty()) {
       const DeniedMove denied = CheckReturn(scope_->backend.parts(), message, verified, *target);
@@ -202,7 +202,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
 void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<RedriveReply> reply) {
   absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue);
   if (right.ok() && !request.target.empty())
-    right = scope->AdmitQueue(Operation::kWrite, request.target);
+    right = scope->AdmitQueue(Operation::kSendByName, request.target);
   if (!right.ok()) return reply(right);
   if (request.target.empty())
     return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();

@@ -19,6 +19,7 @@
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
 #include "server/queues/service/clients/connection_lease.h"
+#include "server/queues/service/clients/exchange_counts.h"
 #include "varve/state/v1/queue_link.pb.h"
 
 namespace varve::server {
@@ -73,6 +74,7 @@ struct ServiceParts {
   // Sends to any broker, this one included, as QueueLink describes. Thread-safe.
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
   std::shared_ptr<SessionLeases> leases = std::make_shared<SessionLeases>();
+  std::shared_ptr<ExchangeCounts> exchange_counts = std::make_shared<ExchangeCounts>();
 };
 
 // The context of a request that the broker makes for itself.

@@ -57,6 +57,10 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"DescribeBroker", "cluster:describe"},
     {"ListUsers", "cluster:describe"},
     {"ListAcls", "cluster:describe"},
+    {"AlterPermission", "cluster:alter"},
+    {"ListPermissions", "cluster:describe"},
+    {"AlterLimit", "cluster:alter"},
+    {"ListLimits", ""},
     {"AlterQuota", "cluster:alter_configs"},
     {"ListConnections", "cluster:describe"},
     {"CloseConnection", "cluster:alter"},
@@ -117,8 +121,8 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
     for (size_t i = 0; i < kResourceKindCount; ++i) {
       const auto kind = static_cast<Resource::Kind>(i);
       if (row.rights.On(kind) == Operation::kNone) continue;
-      needed.push_back(
-          AclFor("", row.rights.On(kind), kind, kind == kClusterResource.kind ? "" : "x"));
+      needed.push_back(AclFor("", AclOperationOf(row.rights.On(kind)), kind,
+                              kind == kClusterResource.kind ? "" : "x"));
       text += StrCat(text.empty() ? "" : " ", NameOf(kind), ":", NameOf(row.rights.On(kind)));
     }
     ASSERT_TRUE(kExpectedRights.contains(method));

@@ -199,6 +199,7 @@ void ToProto(const DescribeBrokerReply& in, v1::DescribeBrokerReply* out) {
   }
   for (const Condition& condition : in.conditions) ToProto(condition, out->add_conditions());
   out->set_conditions_total(in.conditions_total);
+  out->set_plaintext_passwords(in.plaintext_passwords);
 }
 
 void ToProto(const DescribePartitionsReply& in, v1::DescribePartitionsReply* out) {

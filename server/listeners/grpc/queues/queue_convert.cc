@@ -300,6 +300,7 @@ void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   out->set_name(ToValidUtf8(queues::PlainName(definition.name())));
   out->set_virtual_host(ToValidUtf8(queues::VirtualHostNameOf(definition.name())));
   out->set_created_ms(info.created_ms());
+  if (info.has_partition()) out->set_partition(info.partition());
   out->set_durable(definition.durable());
   out->set_exclusive(definition.exclusive());
   out->set_auto_delete(definition.auto_delete());

@@ -5,6 +5,8 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/permission_messages.h"
+#include "server/api/security.h"
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/message_level.h"
 #include "server/queues/service/move_rights.h"
@@ -54,6 +56,36 @@ void MarkAsDelayed(const ChannelScope& scope, pb::QueueMessage& message, RoutedM
   // Some clients read AMQP's 64-bit integer as unsigned.
   if (std::in_range<int32_t>(header->integer())) header->set_wire_type('I');
   message.SerializeToString(routed.publish.mutable_message());
+}
+
+bool MayImpersonate(const ChannelScope& scope) {
+  const Security* security = scope.backend.parts().gate.security();
+  return security != nullptr && security->HasTag(scope.connection->identity(), kImpersonatorTag);
+}
+
+// Topic permissions also apply to the keys in the headers CC and BCC.
+absl::Status AuthorizeRoutingKeys(const ChannelScope& scope, const pb::QueueMessage& message) {
+  const std::string& name = message.exchange();
+  if (!routes::NeedsTable(name) || scope.connection->identity().method == LoginMethod::kAnonymous)
+    return absl::OkStatus();
+  const auto* exchange = scope.backend.routes().table().Find(scope.virtual_host().Qualify(name));
+  if (exchange == nullptr || exchange->definition.type() != pb::RouteExchange::TOPIC)
+    return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto keys, routes::RoutingKeysOf(message));
+  for (const std::string_view key : keys)
+    VARVE_RETURN_IF_ERROR(scope.connection->AuthorizeRoutingKey(Operation::kWrite, name, key));
+  return absl::OkStatus();
+}
+
+void CountInExchange(const ChannelScope& scope, const std::string& exchange,
+                     const routes::Targets& targets) {
+  if (routes::TopicOfExchange(exchange)) return;
+  scope.backend.parts().exchange_counts->Add(
+      scope.virtual_host().Qualify(exchange), targets.queues.size() + targets.topics.size(),
+      [&scope](std::string_view stored) {
+        return queues::PlainName(stored).empty() ||
+               scope.backend.routes().table().Find(std::string(stored)) != nullptr;
+      });
 }
 
 }  // namespace
@@ -127,7 +159,7 @@ absl::Status ChannelPublisher::CheckMessage(pb::QueueMessage& message) const {
                      routes::kMaxRouteNameBytes, " bytes");
   const Identity& identity = scope_->connection->identity();
   if (message.has_user_id() && identity.method != LoginMethod::kAnonymous &&
-      message.user_id() != identity.user)
+      message.user_id() != identity.user && !MayImpersonate(*scope_))
     return MakeError(Reason::INVALID_MESSAGE, "user_id property set to '",
                      EscapeText(message.user_id(), 255), "' but authenticated user was '",
                      identity.user, "'");
@@ -195,6 +227,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(CheckMessage(message));
   if (!message.exchange().empty())
     VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(message.exchange(), std::nullopt));
+  VARVE_RETURN_IF_ERROR(AuthorizeRoutingKeys(*scope_, message));
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
   VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message));
@@ -210,6 +243,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   if (!routed.targets.queues.empty())
     RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),
                     scope_->connection->origin(), &routed.publish);
+  CountInExchange(*scope_, message.exchange(), routed.targets);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), message);
   pb::QueueMessage taken = std::move(message);
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));

@@ -139,8 +139,23 @@ absl::Status ClientConnection::AuthorizeSending(std::string_view exchange,
     return Authorize(Operation::kWrite, Resource::Kind::kTopic, *topic);
   if (!exchange.empty()) return Authorize(Operation::kWrite, Resource::Kind::kExchange, exchange);
   if (!queue) return Authorize(Operation::kWrite, Resource::Kind::kExchange, "amq.default");
-  return Authorize(Operation::kWrite, Resource::Kind::kQueue,
+  return Authorize(Operation::kSendByName, Resource::Kind::kQueue,
                    queue->starts_with(kDirectReplyTo) ? kDirectReplyTo : *queue);
+}
+
+absl::Status ClientConnection::AuthorizeRoutingKey(Operation operation, std::string_view exchange,
+                                                   std::string_view key) const {
+  Security* security = parts_.gate.security();
+  if (security == nullptr || security->AllowsRoutingKey(context_, operation, exchange, key))
+    return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(security->CheckIdentity(context_.identity));
+  const std::string what =
+      StrCat("routing key ", QuoteText(key), " of ",
+             DescribeResource({Resource::Kind::kExchange, exchange, virtual_host_.name()}));
+  security->Audit(AuditKind::kDenied, context_, NameOf(operation), what);
+  return MakeError(Reason::PERMISSION_DENIED, "a topic permission refuses user ",
+                   QuoteText(context_.identity.user), " the right ", NameOf(operation), " on ",
+                   what);
 }
 
 void ClientConnection::Audit(std::string_view action, const std::string& what,

@@ -74,6 +74,9 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   // write to the queue, or to the exchange amq.default if the queue is not known yet.
   [[nodiscard]] absl::Status AuthorizeSending(std::string_view exchange,
                                               std::optional<std::string_view> queue) const;
+  // The topic permission for publishing (Write) or binding (Read) on an exchange of the type topic.
+  [[nodiscard]] absl::Status AuthorizeRoutingKey(Operation operation, std::string_view exchange,
+                                                 std::string_view key) const;
   // Writes a change to the audit log as AuditChange does, if clients can log in. It adds the
   // virtual host to `what`.
   void Audit(std::string_view action, const std::string& what, const absl::Status& outcome) const;

@@ -1,0 +1,18 @@
+// What `varve doctor` says about risky settings that an operator has chosen.
+#ifndef VARVE_CLIENT_CLI_CLUSTER_SECURITY_NOTES_H_
+#define VARVE_CLIENT_CLI_CLUSTER_SECURITY_NOTES_H_
+
+#include <string>
+#include <vector>
+
+#include "client/cli/core/command.h"
+#include "varve/admin.h"
+
+namespace varve::cli {
+
+// One note for each answering broker that accepts passwords without TLS. It asks each of them.
+std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global);
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_CLUSTER_SECURITY_NOTES_H_

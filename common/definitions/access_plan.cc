@@ -1,0 +1,186 @@
+#include "common/definitions/access_plan.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "common/base/text.h"
+#include "common/definitions/users.h"
+
+namespace varve::definitions {
+namespace {
+
+std::string DescribeChange(const v1::AlterUserRequest& request) {
+  return Describe("user", "", request.user());
+}
+std::string DescribeChange(const v1::AlterPermissionRequest& request) {
+  const v1::Permission& permission = request.permission();
+  return Describe(permission.has_exchange() ? "topic permission of" : "permission of",
+                  permission.virtual_host(), permission.user());
+}
+std::string DescribeChange(const v1::AlterLimitRequest& request) {
+  const v1::Limit& limit = request.limit();
+  return Describe(limit.user().empty() ? limit.name() : limit.name() + " of", limit.virtual_host(),
+                  limit.user());
+}
+
+// What identifies a permission or a limit, without its values.
+std::string IdentityOf(v1::Permission permission) {
+  permission.clear_configure();
+  permission.clear_write();
+  permission.clear_read();
+  return permission.SerializeAsString();
+}
+std::string IdentityOf(v1::Limit limit) {
+  limit.clear_value();
+  return limit.SerializeAsString();
+}
+
+absl::Status NeitherDefinedNorPresent(std::string_view what) {
+  return MakeError(Reason::INVALID_REQUEST, what,
+                   " is neither in the definitions nor in the cluster");
+}
+
+// Returns the names of all users after the import.
+absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Definitions& wanted,
+                                                        ImportPlan& plan) {
+  VARVE_ASSIGN_OR_RETURN(const auto listed, calls.Call<v1::ListUsersReply>(v1::ListUsersRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto me, calls.Call<v1::WhoAmIReply>(v1::WhoAmIRequest()));
+  std::map<std::string, const v1::User*> current;
+  std::set<std::string> names;
+  for (const v1::User& user : listed.users()) current[*names.insert(user.name()).first] = &user;
+  for (v1::CreateUserRequest& request : wanted.users) {
+    if (names.insert(request.user()).second) {
+      plan.missing.users.push_back(std::move(request));
+      continue;
+    }
+    const v1::User& user = *current.at(request.user());
+    // A file must not lock out those who administer the cluster.
+    const bool kept = user.super_user() || user.name() == me.user();
+    const std::optional<v1::AlterUserRequest> change =
+        kept ? std::nullopt : ChangeOfUser(user, request);
+    ++(change && change->has_set_tags() ? plan.users_with_new_tags : plan.existing["users"]);
+    if (change) plan.missing.changed_users.push_back(*change);
+    if (kept && (request.has_password() || request.has_password_hash() ||
+                 ShownTags(user.tags(), user.super_user()) != ShownTags(request.tags(), false))) {
+      plan.missing.omissions.push_back(
+          {"user", "", user.name(),
+           "It keeps its password and tags, because it is a super user or the one who imports."});
+    }
+  }
+  return names;
+}
+
+absl::Status PlanImportedPermissions(ClusterCalls& calls, const std::set<std::string>& users,
+                                     const std::set<std::string>& virtual_hosts,
+                                     Definitions& wanted, ImportPlan& plan) {
+  if (wanted.permissions.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         calls.Call<v1::ListPermissionsReply>(v1::ListPermissionsRequest()));
+  std::map<std::string, std::string> current;
+  for (const v1::Permission& permission : listed.permissions())
+    current[IdentityOf(permission)] = permission.SerializeAsString();
+  for (v1::AlterPermissionRequest& request : wanted.permissions) {
+    const v1::Permission& permission = request.permission();
+    if (!users.contains(permission.user()))
+      return AddContext(NeitherDefinedNorPresent("the user"), DescribeChange(request));
+    if (!virtual_hosts.contains(permission.virtual_host()))
+      return AddContext(
+          NeitherDefinedNorPresent("virtual host " + QuoteText(permission.virtual_host())),
+          DescribeChange(request));
+    const auto found = current.find(IdentityOf(permission));
+    if (found != current.end() && found->second == permission.SerializeAsString()) {
+      ++plan.existing["permissions"];
+    } else {
+      if (found != current.end()) ++plan.replaced_permissions;
+      plan.missing.permissions.push_back(std::move(request));
+    }
+  }
+  // A topic permission restricts, so it must be there before the permission is.
+  std::stable_partition(plan.missing.permissions.begin(), plan.missing.permissions.end(),
+                        [](const auto& request) { return request.permission().has_exchange(); });
+  return absl::OkStatus();
+}
+
+absl::Status PlanImportedLimits(ClusterCalls& calls, const std::set<std::string>& virtual_hosts,
+                                Definitions& wanted, ImportPlan& plan) {
+  if (wanted.limits.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         calls.Call<v1::ListLimitsReply>(v1::ListLimitsRequest()));
+  std::map<std::string, std::string> current;
+  for (const v1::Limit& limit : listed.limits())
+    current[IdentityOf(limit)] = limit.SerializeAsString();
+  for (v1::AlterLimitRequest& request : wanted.limits) {
+    const std::string& host = request.limit().virtual_host();
+    if (!host.empty() && !virtual_hosts.contains(host))
+      return AddContext(NeitherDefinedNorPresent("the virtual host"), DescribeChange(request));
+    const auto found = current.find(IdentityOf(request.limit()));
+    if (found != current.end() && found->second == request.limit().SerializeAsString()) {
+      ++plan.existing["limits"];
+    } else {
+      if (found != current.end()) ++plan.replaced_limits;
+      plan.missing.limits.push_back(std::move(request));
+    }
+  }
+  return absl::OkStatus();
+}
+
+// A trial finds a missing right or too low a feature level before anything has changed.
+absl::Status TryAccessChange(ClusterCalls& calls, const Definitions& missing) {
+  if (missing.permissions.empty() && missing.limits.empty() && missing.changed_users.empty())
+    return absl::OkStatus();
+  v1::AlterPermissionRequest trial;
+  trial.mutable_permission()->set_user("guest");
+  trial.set_remove(true);
+  trial.set_validate_only(true);
+  return AddContext(calls.Perform(trial), "the users, permissions and limits");
+}
+
+std::vector<v1::AlterPermissionRequest> PlannedPermissions(const ImportPlan& plan,
+                                                           bool in_new_hosts) {
+  std::vector<v1::AlterPermissionRequest> requests = plan.missing.permissions;
+  std::erase_if(requests, [&](const v1::AlterPermissionRequest& request) {
+    return plan.new_hosts.contains(request.permission().virtual_host()) != in_new_hosts;
+  });
+  return requests;
+}
+
+template <class Request>
+absl::Status PerformChanges(ClusterCalls& calls, const std::vector<Request>& requests) {
+  for (size_t first = 0; first < requests.size(); first += kCallsAtOnce) {
+    std::vector<std::string> batch;
+    for (size_t i = first; i < std::min(first + kCallsAtOnce, requests.size()); ++i)
+      batch.push_back(requests[i].SerializeAsString());
+    const std::vector<ClusterCalls::Answer> answers =
+        calls.CallAll(MethodOf(requests[first]), batch);
+    for (size_t i = 0; i < answers.size(); ++i)
+      if (!answers[i].ok())
+        return AddContext(answers[i].status(), DescribeChange(requests[first + i]));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status PlanAccess(ClusterCalls& calls, const std::set<std::string>& virtual_hosts,
+                        Definitions& wanted, ImportPlan& plan) {
+  if (!wanted.users.empty() || !wanted.permissions.empty()) {
+    VARVE_ASSIGN_OR_RETURN(const auto users, PlanImportedUsers(calls, wanted, plan));
+    VARVE_RETURN_IF_ERROR(PlanImportedPermissions(calls, users, virtual_hosts, wanted, plan));
+  }
+  VARVE_RETURN_IF_ERROR(PlanImportedLimits(calls, virtual_hosts, wanted, plan));
+  return TryAccessChange(calls, plan.missing);
+}
+
+absl::Status InstallPermissionsOfNewHosts(ClusterCalls& calls, const ImportPlan& plan) {
+  return PerformChanges(calls, PlannedPermissions(plan, /*in_new_hosts=*/true));
+}
+
+absl::Status InstallAccess(ClusterCalls& calls, const ImportPlan& plan) {
+  VARVE_RETURN_IF_ERROR(PerformChanges(calls, plan.missing.changed_users));
+  VARVE_RETURN_IF_ERROR(PerformChanges(calls, PlannedPermissions(plan, /*in_new_hosts=*/false)));
+  return PerformChanges(calls, plan.missing.limits);
+}
+
+}  // namespace varve::definitions

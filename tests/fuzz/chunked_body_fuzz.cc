@@ -1,0 +1,21 @@
+// Any bytes as a chunked body. The outcome does not depend on how the network splits them.
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "common/base/check.h"
+#include "server/listeners/http/chunked_body.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  constexpr size_t kLimit = 300;
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  varve::server::ChunkedBody whole(kLimit), split(kLimit);
+  std::string of_whole, of_split;
+  whole.Decode(bytes, of_whole);
+  for (size_t i = 0; i < size; ++i) split.Decode(bytes.substr(i, 1), of_split);
+  VARVE_CHECK(of_whole.size() <= kLimit, "the body exceeds its limit");
+  VARVE_CHECK(
+      of_whole == of_split && whole.ended() == split.ended() && whole.status() == split.status(),
+      "the outcome depends on the reads");
+  return 0;
+}
