@@ -28,6 +28,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
 endif()
 if(VARVE_WERROR)
   add_compile_options(-Werror -Wno-error=invalid-pch)  # a target with other flags just compiles slower
+else()
+  add_compile_options($<$<CONFIG:Quick>:-w>)  # The analyses behind the warnings take time, and the tests run them.
 endif()
 if(VARVE_PLANTED_DEFECTS)
   add_compile_definitions(VARVE_PLANTED_DEFECTS)
@@ -52,7 +54,8 @@ endif()
 find_program(VARVE_CCACHE ccache)
 if(VARVE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # Precompiled headers need the sloppiness settings; the base directory lets checkouts share hits.
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
+  # The depend mode saves a run of the preprocessor for every miss.
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_DEPEND=1
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${VARVE_CCACHE})
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
