@@ -18,6 +18,15 @@ void ChunkEraser::Note(uint64_t queue, const MessageRef& message) {
   Arm(id);
 }
 
+void ChunkEraser::NoteIfPartial(uint64_t queue, const pb::QueueChunkIndex& index,
+                                uint64_t last_id) {
+  if (index.shared() == 0) return;
+  uint64_t bytes = 0;
+  for (const uint32_t size : index.sizes()) bytes += size;
+  if (bytes >= index.shared_bytes()) return;
+  Note(queue, {.chunk = last_id, .shared = index.shared(), .chunk_bytes = index.shared_bytes()});
+}
+
 void ChunkEraser::Forget(uint64_t queue, const MessageRef& message) {
   const auto found = candidates_.find(IdOf(queue, message));
   if (found == candidates_.end()) return;
@@ -70,6 +79,19 @@ void ChunkEraser::PlanReads(std::vector<StoreRead>* reads) {
            candidates_.at(id).references = count.references();
            return absl::OkStatus();
          }});
+    PlanIndexReads(candidates_.at(id), reads);
+  }
+}
+
+void ChunkEraser::PlanIndexReads(const Candidate& candidate, std::vector<StoreRead>* reads) {
+  for (const ChunkId& user : candidate.users) {
+    reads->push_back(
+        {ChunkKey(user.first, user.second), "", 1, [this, user](const std::vector<Row>& rows) {
+           if (rows.empty()) return absl::OkStatus();
+           absl::StatusOr<pb::QueueChunkIndex> index = ChunkIndexIn(rows.front());
+           if (index.ok()) indexes_[user] = *index;
+           return index.status();
+         }});
   }
 }
 
@@ -91,6 +113,7 @@ void ChunkEraser::Advance(ListKept list_kept, bool has_room) {
         break;
     }
   }
+  indexes_.clear();
 }
 
 // A user of a shared chunk that was never reported has lost no message, and may have any of them.
@@ -98,7 +121,11 @@ ChunkEraser::Outcome ChunkEraser::Examine(ChunkId id, Candidate& candidate, List
   std::vector<MessageRef> kept;
   for (auto user = candidate.users.begin(); user != candidate.users.end();) {
     const size_t before = kept.size();
-    if (!list_kept(user->first, user->second, &kept)) return Outcome::kLater;
+    if (!list_kept(user->first, user->second, &kept)) {
+      const auto stored = indexes_.find(*user);
+      if (stored == indexes_.end()) return Outcome::kLater;
+      ListMessages(stored->second, user->second, 0, &kept);
+    }
     user = kept.size() == before ? candidate.users.erase(user) : std::next(user);
   }
   if (kept.empty()) return Outcome::kDone;

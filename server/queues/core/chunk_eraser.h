@@ -37,6 +37,9 @@ class ChunkEraser {
 
   // The chunk of this message may have lost messages, and stays.
   void Note(uint64_t queue, const MessageRef& message);
+  // Reports a chunk that never had some messages of its shared chunk, because its queue refused
+  // them. Other chunks are ignored.
+  void NoteIfPartial(uint64_t queue, const pb::QueueChunkIndex& index, uint64_t last_id);
   // The chunk of this message is deleted.
   void Forget(uint64_t queue, const MessageRef& message);
   // Ends the step, after the shared chunks have been saved.
@@ -67,6 +70,7 @@ class ChunkEraser {
   void Remove(ChunkId id);
   Outcome Examine(ChunkId id, Candidate& candidate, ListKept list_kept);
   Outcome Rewrite(ChunkId id, uint32_t bytes, const std::vector<MessageRef>& kept);
+  void PlanIndexReads(const Candidate& candidate, std::vector<StoreRead>* reads);
 
   Step& step_;
   ChunkCache& cache_;
@@ -74,6 +78,8 @@ class ChunkEraser {
   std::map<ChunkId, Candidate> candidates_;
   std::set<std::pair<MonoTime, ChunkId>> timeline_;
   std::set<ChunkId> round_;
+  // What the round's users were stored with. A queue knows only the chunks near its head.
+  std::map<ChunkId, pb::QueueChunkIndex> indexes_;
   MonoTime next_round_;
   bool planned_ = false;  // The reads of this cycle include the round's reference counts.
   bool awaits_chunks_ = false;

@@ -30,6 +30,7 @@ void Lane::Seal() {
   const uint64_t first = progress_.next() - static_cast<uint64_t>(index.sizes_size());
   const uint64_t last = progress_.next() - 1;
   std::string key = ChunkKey(queue_, last);
+  context_.eraser.NoteIfPartial(queue_, index, last);
   if (window_end() == first && window_.size() < capacity_) {
     ListMessages(index, last, first, &window_);
     if (index.shared() == 0) context_.chunks.Add(key, value);
@@ -74,6 +75,7 @@ absl::Status Lane::AddToWindow(const std::vector<Row>& chunks) {
     if (last - window_end() >= messages_per_chunk_)
       return BadRecord(ChunkKey(queue_, window_end()));
     ListMessages(index, last, window_end(), &window_);
+    context_.eraser.NoteIfPartial(queue_, index, last);
   }
   return absl::OkStatus();
 }

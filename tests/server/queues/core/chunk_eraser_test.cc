@@ -114,6 +114,31 @@ TEST_F(ChunkEraserTest, ASharedMessageIsErasedWhenEveryQueueHasLostIt) {
   EXPECT_EQ(host_.CountKeys('s'), 0U);
 }
 
+// The queue that has refused the message never touches the chunk that keeps it stored.
+TEST_F(ChunkEraserTest, ASharedMessageThatOneQueueRefusedIsErasedWhenTheOthersHaveLostIt) {
+  for (const int backlog : {0, 100}) {
+    const std::string full = StrCat("full", backlog), other = StrCat("other", backlog);
+    session_.Call(DeclareOf(other));
+    session_.Call(DeclareOf(full, {{"x-max-length", StrCat("integer: ", backlog + 1)},
+                                   {"x-overflow", "text: 'reject-publish'"}}));
+    for (int i = 0; i < backlog; ++i) session_.Call(PublishOf(full, "earlier"));
+    std::vector<pb::QueueCommand> commands;
+    for (const char* body : {"for both", "was refused"})
+      AddFanOut(PublishOf("", body), {other, full}, &commands);
+    session_.Send(std::move(commands));
+    session_.Sync();
+    Wait();
+    EXPECT_THAT(Get(other, 9), ElementsAre("for both", "was refused"));
+    if (backlog == 0) FailOver();
+    Wait();
+    EXPECT_EQ(Copies("was refused"), 0);
+    Names rest;
+    for (Names got = Get(full, 999); !got.empty(); got = Get(full, 999)) rest = got;
+    ASSERT_FALSE(rest.empty());
+    EXPECT_EQ(rest.back(), "for both");
+  }
+}
+
 TEST_F(ChunkEraserTest, ManyChunksAreRewrittenAtALimitedRate) {
   for (int i = 0; i < 40; ++i) {
     Publish({StrCat(i)}, {"is gone", std::string(60'000, 'x')});
