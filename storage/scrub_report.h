@@ -17,6 +17,7 @@ struct ScrubStats {
   uint64_t damaged = 0;  // ranges found
   uint64_t errors = 0;   // reads that the disk refused
   Nanos last_pass = 0;   // time that the newest whole pass took
+  MonoTime last_damaged = {};  // when `damaged` last grew
 };
 
 struct ScrubFinding {

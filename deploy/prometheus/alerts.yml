@@ -9,7 +9,7 @@ groups:
       - alert: VarveCriticalCondition  # doctor: any
         expr: >-
           sum by (code) (last_over_time(varve_conditions{level="critical",
-          code!~"broker_unreachable|not_ready|leaderless|suspect|disk_failed|disk_nearly_full|disk_full"}[45s])) > 0
+          code!~"broker_unreachable|not_ready|leaderless|suspect|damaged|damage_found|disk_failed|disk_nearly_full|disk_full"}[45s])) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -18,7 +18,7 @@ groups:
       - alert: VarveCondition  # doctor: any
         expr: >-
           sum by (code) (last_over_time(varve_conditions{level="warning",
-          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|damaged|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -189,9 +189,9 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} stalls for seconds"
           runbook: "docs/operations/alerts.md#varvediskslow"
-      - alert: VarveDamagedSegment  # doctor: past event
-        expr: increase(varve_scrub_damaged_total[1h]) > 0
-        labels: {severity: warning}
+      - alert: VarveDamagedSegment  # doctor: damage_found
+        expr: increase(varve_scrub_damaged_total[1h]) > 0 and varve_scrub_damaged_total > 0
+        labels: {severity: critical}
         annotations:
           summary: "a segment of {{ $labels.instance }} has failed its checksum within the last hour"
           runbook: "docs/operations/alerts.md#varvedamagedsegment"
@@ -339,13 +339,21 @@ groups:
         annotations:
           summary: "nobody has taken a message from queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvequeuenotdrained"
-      - alert: VarveQueueStuck  # doctor: queue_feed_stopped queue_publishers_blocked queue_unacknowledged_limit queue_messages_unreadable queue_redelivery_loop
-        expr: max by (queue, vhost) (max_over_time(varve_queue_problems[1m])) > 0
+      - alert: VarveQueueStuck  # doctor: queue_feed_stopped queue_publishers_blocked queue_unacknowledged_limit queue_messages_unreadable
+        expr: max by (queue, vhost) (max_over_time(varve_queue_critical_problems[1m])) > 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: "clients of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot make progress"
           runbook: "docs/operations/alerts.md#varvequeuestuck"
+      - alert: VarveQueueLoops  # doctor: queue_redelivery_loop
+        expr: >-
+          max by (queue, vhost) (last_over_time(varve_queue_problems[1m]) - last_over_time(varve_queue_critical_problems[1m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} delivers the same message again and again"
+          runbook: "docs/operations/alerts.md#varvequeueloops"
       - alert: VarveQueueBehind  # doctor: trend
         expr: >-
           max by (queue, vhost) (last_over_time(varve_queue_oldest_age_seconds[2m])) > 1800
@@ -387,9 +395,9 @@ groups:
         annotations:
           summary: "dead letters of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot be published"
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersrefused"
-      - alert: VarveQueueLostRecords  # doctor: past event
+      - alert: VarveQueueLostRecords  # doctor: queue_lost_records
         expr: sum by (queue, vhost) (increase(varve_queue_topic_records_lost_total[1h])) > 0
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: "records were deleted from the topic of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} before the queue copied them"
           runbook: "docs/operations/alerts.md#varvequeuelostrecords"

@@ -133,6 +133,18 @@ void AddReadErrors(const LocalServiceParts& parts, std::vector<Condition>* out) 
        parts.self, GroupId{}});
 }
 
+// A repair ends the condition `damaged` within seconds, but the disk that has lost the data stays.
+void AddRecentDamage(const LocalServiceParts& parts, std::vector<Condition>* out) {
+  constexpr Nanos kReportedFor = 3600 * kSecond;  // as long as the alert VarveDamagedSegment fires
+  const storage::ScrubStats stats = parts.directory.scrub_stats();
+  const Nanos age = parts.clock.Now() - stats.last_damaged;
+  if (stats.damaged == 0 || age >= kReportedFor) return;
+  out->push_back({ConditionCode::kDamageFound, age,
+                  StrCat("data on the disk of node ", parts.self, " has failed its checksum (",
+                         stats.damaged, " times since the start)"),
+                  parts.self, GroupId{}});
+}
+
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
   std::multimap<GroupId, Condition*> unnamed;
   for (Condition& condition : *conditions)
@@ -257,6 +269,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     out->reply = DescribeSelf(sight);
     out->reply.conditions = parts_.watch.Look(sight);
     AddReadErrors(parts_, &out->reply.conditions);
+    AddRecentDamage(parts_, &out->reply.conditions);
     if (const Controller* controller = parts_.controller())
       for (Condition& lost : controller->DescribeLostReplicas())
         out->reply.conditions.push_back(std::move(lost));

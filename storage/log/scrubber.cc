@@ -262,6 +262,7 @@ void Scrubber::VerifyState() {
       ++stats_.errors;
     } else if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
       ++stats_.damaged;
+    stats_.last_damaged = clock_.Now();
     }
   }
   if (ReasonOf(read.status()) != Reason::DATA_LOSS) return;
@@ -312,6 +313,7 @@ void Scrubber::Report(const Place& place, const absl::Status& why) {
   if (!counted) {
     std::lock_guard lock(mutex_);
     ++stats_.damaged;
+    stats_.last_damaged = clock_.Now();
   }
   for (ScrubListener& listener : listeners_) listener(finding);
 }

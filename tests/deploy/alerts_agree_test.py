@@ -48,6 +48,18 @@ def every_condition_has_an_alert():
     assert {code for code in SEVERITY if code.startswith("queue")} <= named | PROBED
 
 
+def severities_agree():
+    for alert, rule in RULES.items():
+        severities = {SEVERITY[code] for code in conditions_of(alert)}
+        if rule["labels"]["severity"] == "critical":
+            assert severities <= {"critical"}, f"{alert} is critical, and doctor only warns"
+    critical = set().union(*(conditions_of(alert) for alert, rule in RULES.items()
+                             if rule["labels"]["severity"] == "critical"))
+    for code, severity in SEVERITY.items():
+        if code.startswith("queue") and severity == "critical" and code not in PROBED:
+            assert code in critical, f"{code} is critical, and its alert is not"
+
+
 def a_missing_value_restarts_no_wait():
     for alert, rule in RULES.items():
         wait = seconds(rule.get("for", "0s"))
@@ -61,4 +73,5 @@ def a_missing_value_restarts_no_wait():
 
 every_alert_has_a_condition_or_needs_history()
 every_condition_has_an_alert()
+severities_agree()
 a_missing_value_restarts_no_wait()

@@ -507,7 +507,7 @@ tests:
       - eval_time: 2m
         alertname: VarveDamagedSegment
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
               summary: 'a segment of b1:9644 has failed its checksum within the last hour'
               runbook: docs/operations/alerts.md#varvedamagedsegment
@@ -1003,22 +1003,44 @@ tests:
   - name: VarveQueueStuck fires
     interval: 1m
     input_series:
-      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x20'}
+      - {series: 'varve_queue_critical_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x20'}
     alert_rule_test:
       - eval_time: 10m
         alertname: VarveQueueStuck
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {queue: jobs, severity: critical}
             exp_annotations:
               summary: 'clients of queue jobs cannot make progress'
               runbook: docs/operations/alerts.md#varvequeuestuck
   - name: VarveQueueStuck is silent
     interval: 1m
     input_series:
-      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '0x7 1x3 0x10'}
+      - {series: 'varve_queue_critical_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '0x7 1x3 0x10'}
     alert_rule_test:
       - eval_time: 10m
         alertname: VarveQueueStuck
+        exp_alerts: []
+  - name: VarveQueueLoops fires
+    interval: 30s
+    input_series:
+      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x30'}
+      - {series: 'varve_queue_critical_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '0x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveQueueLoops
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'queue jobs delivers the same message again and again'
+              runbook: docs/operations/alerts.md#varvequeueloops
+  - name: VarveQueueLoops is silent
+    interval: 30s
+    input_series:
+      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x30'}
+      - {series: 'varve_queue_critical_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveQueueLoops
         exp_alerts: []
   - name: VarveQueueBehind fires
     interval: 1m
@@ -1094,7 +1116,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueLostRecords
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {queue: jobs, severity: critical}
             exp_annotations:
               summary: 'records were deleted from the topic of queue jobs before the queue copied them'
               runbook: docs/operations/alerts.md#varvequeuelostrecords

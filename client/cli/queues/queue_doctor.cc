@@ -37,10 +37,6 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
     for (const QueueProblem& problem : now.problems)
       AddQueueProblem({queue.name, problem.code, problem.cause, problem.age_ms, queue.virtual_host},
                       cluster.conditions);
-    if (now.topic_records_lost > 0)
-      Note(global, StrCat("note: since queue ", QuoteText(queue.name),
-                          " was created, its topic has deleted ", now.topic_records_lost,
-                          " of the records that it had not copied"));
     CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
                   std::chrono::milliseconds(now.stalled_ms), queue.virtual_host},
                  patience, cluster.conditions);

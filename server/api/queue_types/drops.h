@@ -27,6 +27,7 @@ enum class DropReason : uint8_t {
   kDeadLetterCycle,
   kDeadLetterAbandoned,
   kTopicRecordLost,
+  kDamaged,
   kPublishUnroutable,
   kPublishRefused,
 };
@@ -49,6 +50,7 @@ inline constexpr DropReasonInfo kDropReasons[] = {
     {"dead_letter_cycle", false, "dropped dead letters that were in a cycle"},
     {"dead_letter_abandoned", false, "dropped the unsent dead letters of a deleted queue"},
     {"topic_record_lost", false, "skipped records that the queue could not copy from its topic"},
+    {"damaged", false, "dropped messages that were damaged on every replica"},
     {"publish_unroutable", true, "dropped published messages that reached no queue"},
     {"publish_refused", false, "refused published messages"},
 };

@@ -223,6 +223,10 @@ bool Backlog::IsUnreadable(const MessageRef& message) const {
   return context_.chunks.has_unreadable() && context_.chunks.IsUnreadable(KeyOfBytes(message));
 }
 
+bool Backlog::IsLost(const MessageRef& message) const {
+  return context_.chunks.has_unreadable() && context_.chunks.IsLost(KeyOfBytes(message));
+}
+
 bool Backlog::PostponeIfUnreadable(Taken taken) {
   if (!IsUnreadable(taken.message) || !MayTake(taken.message)) return false;
   taken.state = taken.state == TakenState::kDead ? TakenState::kDeadWaiting : TakenState::kWaiting;

@@ -62,6 +62,7 @@ class Backlog {
   // The serialized message if its chunk is in memory.
   std::optional<std::string_view> BytesOf(const MessageRef& message);
   [[nodiscard]] bool IsUnreadable(const MessageRef& message) const;
+  [[nodiscard]] bool IsLost(const MessageRef& message) const;
   // If the chunk of this ready message or dead letter is damaged, makes it wait for another attempt
   // so that the messages behind it can pass. Returns whether it did.
   bool PostponeIfUnreadable(Taken taken);

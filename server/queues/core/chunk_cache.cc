@@ -75,7 +75,14 @@ void ChunkCache::AddUnreadable(const std::vector<std::string>& keys, int64_t now
 }
 
 void ChunkCache::ForgetUnreadable(int64_t now_ms) {
-  if (now_ms >= forget_unreadable_ms_) unreadable_.clear();
+  if (now_ms < forget_unreadable_ms_) return;
+  unreadable_.clear();
+  lost_.clear();
+}
+
+void ChunkCache::AddLost(const std::vector<std::string>& keys, int64_t now_ms) {
+  AddUnreadable(keys, now_ms);
+  lost_.insert(keys.begin(), keys.end());
 }
 
 }  // namespace varve::server::queues

@@ -43,6 +43,9 @@ class ChunkCache {
   // These chunks are damaged in the log. Want ignores them until ForgetUnreadable finds them due.
   void AddUnreadable(const std::vector<std::string>& keys, int64_t now_ms);
   void ForgetUnreadable(int64_t now_ms);
+  // No replica has these chunks any more. They count as unreadable too.
+  void AddLost(const std::vector<std::string>& keys, int64_t now_ms);
+  [[nodiscard]] bool IsLost(const std::string& key) const { return lost_.contains(key); }
   [[nodiscard]] bool has_unreadable() const { return !unreadable_.empty(); }
   [[nodiscard]] bool IsUnreadable(const std::string& key) const {
     return unreadable_.contains(key);
@@ -64,6 +67,7 @@ class ChunkCache {
   size_t wanted_bytes_ = 0;
   std::set<std::string> missing_;  // in the last fetch
   std::set<std::string> unreadable_;
+  std::set<std::string> lost_;
   int64_t forget_unreadable_ms_ = 0;
   absl::Status status_;
 };

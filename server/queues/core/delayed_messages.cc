@@ -42,7 +42,8 @@ void DelayedMessages::RetryUnreadable() {
   unreadable_.clear();
 }
 
-bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue) {
+bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue,
+ absl::FunctionRef<void()> on_lost) {
   Step& step = context_.step;
   RetryUnreadable();
   for (; !due_.empty() && step.has_room() && context_.room.ok(); due_.pop_front()) {
@@ -51,6 +52,11 @@ bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue
     const std::optional<std::string_view> bytes =
         index.shared() != 0 ? std::optional(std::string_view())
                             : context_.chunks.Find(key, 0, index.sizes(0));
+    if (!bytes && context_.chunks.IsLost(key)) {
+      on_lost();
+      Delete(key, index);
+      continue;
+    }
     if (!bytes && context_.chunks.IsUnreadable(key)) {
       unreadable_.insert(key);
       continue;
@@ -67,13 +73,18 @@ bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue
       message.shared = {index.shared(), index.shared_positions(0), index.sizes(0)};
     enqueue(message);
     context_.shared.Release(index.shared());
-    progress_.set_count(size() - 1);
-    progress_.set_body_bytes(body_bytes() - std::min<uint64_t>(body_bytes(), message.body_bytes));
-    progress_.set_stored_bytes(stored_bytes() - bytes->size() - kMessageOverheadBytes);
-    context_.chunks.Drop(key);
-    step.Delete(key);
+    Delete(key, index);
   }
   return true;
+}
+
+void DelayedMessages::Delete(const std::string& key, const pb::QueueChunkIndex& index) {
+  const size_t own_bytes = index.shared() == 0 ? index.sizes(0) : 0;
+  progress_.set_count(size() - 1);
+  progress_.set_body_bytes(body_bytes() - std::min<uint64_t>(body_bytes(), index.body_bytes(0)));
+  progress_.set_stored_bytes(stored_bytes() - own_bytes - kMessageOverheadBytes);
+  context_.chunks.Drop(key);
+  context_.step.Delete(key);
 }
 
 void DelayedMessages::Clear() {

@@ -23,7 +23,9 @@ class DelayedMessages {
 
   void Add(const NewMessage& message, int64_t due_ms);
   // Passes due messages to `enqueue` and deletes them. Returns false if it waits for chunks.
-  bool Release(absl::FunctionRef<void(const NewMessage&)> enqueue);
+  // Calls `on_lost` instead for a message that no replica has any more.
+  bool Release(absl::FunctionRef<void(const NewMessage&)> enqueue,
+               absl::FunctionRef<void()> on_lost);
   void Clear();
 
   [[nodiscard]] bool wants_read() const;
@@ -46,6 +48,7 @@ class DelayedMessages {
   };
   [[nodiscard]] std::string Prefix(uint64_t generation) const;
   void RetryUnreadable();
+  void Delete(const std::string& key, const pb::QueueChunkIndex& index);
   absl::Status AddDue(std::vector<Row> rows);
 
   QueueContext& context_;

@@ -309,7 +309,7 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
   for (; next && step_.has_room(); next = backlog_.Front()) {
     if (next->message.expires_ms < step_.clock_ms()) {
       if (!Kill(*next, DeathReason::kExpired)) return false;
-    } else if (!backlog_.PostponeIfUnreadable(*next)) {
+    } else if (!DropIfLost(*next) && !backlog_.PostponeIfUnreadable(*next)) {
       break;
     }
   }
@@ -414,6 +414,14 @@ bool Dispatcher::AbandonIfUnreadable(const Taken& letter) {
   return true;
 }
 
+bool Dispatcher::DropIfLost(const Taken& taken) {
+  if (!backlog_.IsLost(taken.message)) return false;
+  if (taken.state == TakenState::kDead) refused_.OnPublished(taken.message.id, step_.clock_ms());
+  CountDrop(DropReason::kDamaged);
+  backlog_.Erase(taken.message);
+  return true;
+}
+
 void Dispatcher::DropDeadLetters() {
   while (!backlog_.taken().dead().empty() && step_.has_room()) {
     const MessageRef letter = backlog_.taken().Find(*backlog_.taken().dead().begin())->message;
@@ -436,7 +444,8 @@ void Dispatcher::ForwardDeadLetters() {
     Taken taken = *backlog_.taken().Find(*backlog_.taken().dead().begin());
     const std::optional<std::string_view> bytes = backlog_.BytesOf(taken.message);
     if (!bytes) {
-      if (AbandonIfUnreadable(taken) || backlog_.PostponeIfUnreadable(taken)) continue;
+      if (DropIfLost(taken) || AbandonIfUnreadable(taken) || backlog_.PostponeIfUnreadable(taken))
+        continue;
       backlog_.WantDeadChunks();
       waits_.chunks = true;
       return;

@@ -108,6 +108,7 @@ class Dispatcher {
   bool ServeGet(const PendingGet& get);
   bool ServePeek(const PendingGet& peek);
   bool AbandonIfUnreadable(const Taken& letter);
+  bool DropIfLost(const Taken& taken);
   void DropDeadLetters();
   void ForwardDeadLetters();
 

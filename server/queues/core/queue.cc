@@ -42,6 +42,8 @@ absl::Status Queue::Restore(const Row& row) {
   delayed_.Restore(progress.delayed());
   window_.Restore(progress.deduplication());
   counters_ = progress.counters();
+  if (progress.has_topic_records_lost_ms())
+    topic_records_lost_ms_ = progress.topic_records_lost_ms();
   rates_.Reset(counters_);
   dispatcher_.set_active_ms(progress.active_ms());
   saved_progress_ = row.value;
@@ -236,6 +238,7 @@ absl::Status Queue::Feed(const pb::QueueFeed& feed) {
     if (!CountIfDuplicate(record)) Store({record});
   counters_.set_topic_records_lost(counters_.topic_records_lost() + feed.records_lost());
   context_.drops.Add(DropReason::kTopicRecordLost, name(), feed.records_lost());
+  if (feed.records_lost() > 0) topic_records_lost_ms_ = context_.step.clock_ms();
   SetCursor(feed.cursor());
   return absl::OkStatus();
 }
@@ -289,7 +292,10 @@ QueueWaits Queue::Advance() {
   if (had_pending_messages_ || has_pending_messages()) NoteUse();
   const bool consumed = consumers().size() > 0;
   const bool released =
-      delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); });
+      delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); }, [this] {
+    counters_.set_dropped(counters_.dropped() + 1);
+    context_.drops.Add(DropReason::kDamaged, name());
+  });
   backlog_.Seal();
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();
@@ -321,6 +327,8 @@ void Queue::Save() {
   *progress.mutable_counters() = counters_;
   rates_.Note(context_.step.clock_ms(), counters_);
   progress.set_active_ms(dispatcher_.active_ms());
+  if (context_.level_9 && topic_records_lost_ms_)
+    progress.set_topic_records_lost_ms(*topic_records_lost_ms_);
   std::string value = progress.SerializeAsString();
   if (value == saved_progress_) return;
   saved_progress_ = value;
@@ -386,7 +394,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
     info.set_active_session(active->session);
     info.set_active_consumer(active->consumer);
   }
-  DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_}, now_ms, statistics);
+  DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_, topic_records_lost_ms_}, now_ms, statistics);
   if (with_cursors)
     for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;
   return info;

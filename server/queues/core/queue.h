@@ -118,6 +118,7 @@ class Queue {
   Dispatcher dispatcher_;
   std::map<uint32_t, pb::QueueTopicCursor> cursors_;
   pb::QueueFeedStatus feed_status_;
+  std::optional<int64_t> topic_records_lost_ms_;
   std::string saved_progress_;
   MonoTime used_at_;
   bool had_pending_messages_ = false;  // at the end of the last Advance

@@ -79,6 +79,10 @@ class QueueCore {
   void AddUnreadableChunks(const std::vector<std::string>& keys) {
     context_.chunks.AddUnreadable(keys, context_.step.clock_ms());
   }
+  // The same for chunks that no replica has any more. Their messages are dropped.
+  void AddLostChunks(const std::vector<std::string>& keys) {
+    context_.chunks.AddLost(keys, context_.step.clock_ms());
+  }
 
   // Whether another cycle has work at once, and when it has at the latest.
   [[nodiscard]] bool has_work() const;

@@ -12,6 +12,8 @@ namespace {
 
 // A queue whose consumers acknowledge may touch the limit all the time without being stopped.
 constexpr int64_t kIdleAtTakenLimitMs = 1'000;
+// As long as the alert VarveQueueLostRecords fires.
+constexpr int64_t kLostRecordsReportedMs = 3'600'000;
 
 std::string TakenLimitCause(const ExaminedQueue& queue) {
   const TakenMessages& taken = queue.backlog.taken();
@@ -50,6 +52,12 @@ void DescribeProblems(const ExaminedQueue& queue, int64_t now_ms, pb::QueueStati
   statistics->set_topic_lag(queue.feed.lag());
   statistics->set_topic_lag_ms(queue.feed.lag_ms());
   if (queue.feed.has_problem()) *statistics->add_problems() = queue.feed.problem();
+  if (const std::optional<int64_t> lost_ms = queue.topic_records_lost_ms;
+      lost_ms && now_ms - *lost_ms < kLostRecordsReportedMs)
+    add(ConditionCode::kQueueLostRecords,
+        StrCat("its topic has deleted records before they were copied, ",
+               statistics->counters().topic_records_lost(), " since the queue was created"),
+        now_ms - *lost_ms);
   DescribePartitionProblems(queue.context, now_ms, statistics);
 
   const TakenMessages& taken = queue.backlog.taken();

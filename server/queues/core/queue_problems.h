@@ -3,6 +3,7 @@
 #define VARVE_SERVER_QUEUES_CORE_QUEUE_PROBLEMS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "common/base/condition.h"
@@ -20,6 +21,7 @@ struct ExaminedQueue {
   const Backlog& backlog;
   const DelayedMessages& delayed;
   const pb::QueueFeedStatus& feed;
+  std::optional<int64_t> topic_records_lost_ms;
 };
 // Adds the problems and the topic lag to statistics that have `idle_ms` already. Its cost does not
 // grow with the number of messages.

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/condition.h"
 #include "common/base/text.h"
 #include "server/api/named_cells.h"
 #include "server/api/queue_types/virtual_host.h"
@@ -19,7 +20,7 @@ constexpr char kTemporarySeries[] = "_temporary";
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
   double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
-  double topic_lag = 0, topic_lag_seconds = 0, problems = 0, dead_letters = 0;
+  double topic_lag = 0, topic_lag_seconds = 0, problems = 0, critical_problems = 0, dead_letters = 0;
   std::optional<state::v1::QueueCounters> counters;  // absent if queues share the series
 
   void Add(const state::v1::QueueInfo& queue) {
@@ -30,7 +31,12 @@ struct QueueSeries {
     delayed += static_cast<double>(now.delayed());
     dead_letters += static_cast<double>(now.outbound());
     consumers += now.consumers();
-    problems += now.problems_size();
+    for (const state::v1::QueueProblem& problem : now.problems()) {
+      const std::optional<ConditionCode> code = ConditionNamed(problem.code());
+      if (code == ConditionCode::kQueueLostRecords) continue;  // It stops no client.
+      ++problems;
+      if (code && InfoOf(*code).severity == Severity::kCritical) ++critical_problems;
+    }
     topic_lag += static_cast<double>(now.topic_lag());
     topic_lag_seconds = std::max(topic_lag_seconds, static_cast<double>(now.topic_lag_ms()) / 1e3);
     refused_dead_letters += static_cast<double>(now.refused_dead_letters());
@@ -106,6 +112,8 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
       &QueueSeries::topic_lag_seconds);
   add("varve_queue_problems", "Reasons why clients of the queue cannot make progress.",
       &QueueSeries::problems);
+  add("varve_queue_critical_problems", "Problems of the queue whose condition is critical.",
+      &QueueSeries::critical_problems);
   add("varve_queue_refused_dead_letters",
       "Dead letters that a target refuses, and that wait for another attempt.",
       &QueueSeries::refused_dead_letters);

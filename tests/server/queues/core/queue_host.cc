@@ -55,6 +55,10 @@ void QueueHost::Cycle(bool commit) {
     std::vector<Row> found;
     std::vector<std::string> missing;
     for (const std::string& key : core_->TakeWantedChunks()) {
+      if (lost.contains(key)) {
+        core_->AddLostChunks({key});
+        continue;
+      }
       if (damaged.contains(key)) {
         core_->AddUnreadableChunks({key});
         continue;

@@ -38,6 +38,7 @@ class QueueHost {
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
   std::set<std::string> damaged;  // the keys of chunks that cannot be read
+  std::set<std::string> lost;     // and of those that no replica has
   const bool stores_clock;
   bool level_6 = stores_clock;                 // takes effect at Restart
   bool level_7 = true;                         // as well, and only with level_6

@@ -76,6 +76,29 @@ TEST_F(QueueProblemsTest, ADamagedMessageLetsOthersPassAndComesAfterTheRepair) {
   }
 }
 
+TEST_F(QueueProblemsTest, ALostMessageIsDroppedAndCounted) {
+  session_.Call(DeclareOf("q"));
+  for (const int64_t delay_ms : {0, 500}) {
+    PublishWithDamage(delay_ms);
+    EXPECT_THAT(Drain(), ElementsAre("before", "after"));
+    host_.lost = std::exchange(host_.damaged, {});
+    Pass(31);
+    EXPECT_THAT(Drain(), ElementsAre());
+    EXPECT_EQ(Problems(), "");
+    EXPECT_EQ(std::exchange(host_.drops["damaged"], 0U), 1U);
+    EXPECT_EQ(host_.CountKeys('m'), 0U);
+  }
+}
+
+TEST_F(QueueProblemsTest, RecordsThatTheTopicHasDeletedAreReportedForAnHour) {
+  session_.Call(DeclareOf("q"));
+  session_.Call(CommandFrom("queue: 'q' feed { cursor { next_offset: 8 } records_lost: 7 }"));
+  Pass(3'590);
+  EXPECT_THAT(Problems(), testing::MatchesRegex("queue_lost_records: .* 7 since .*"));
+  Pass(11);
+  EXPECT_EQ(Problems(), "");
+}
+
 TEST_F(QueueProblemsTest, ADamagedDeadLetterLetsOthersPassAndCanBePurged) {
   session_.Call(
       DeclareOf("q", {{"x-message-ttl", "integer: 1"}, {"x-dead-letter-exchange", "text: 'x'"}}));
