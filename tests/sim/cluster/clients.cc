@@ -64,6 +64,8 @@ void World::Trim(const Place& place) {
       [this, place, node](absl::StatusOr<server::DeleteRecordsReply> reply) {
         const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
         Note("trimmed", static_cast<uint64_t>(ReasonOf(status)));
+        // A later, larger trim would otherwise cover up one that went too far.
+        if (status.ok()) oracle.CheckStart(place, reply->results.at(0).log_start);
         Learn(RouteOf(place), node, status);
       });
 }

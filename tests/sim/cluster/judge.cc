@@ -305,11 +305,12 @@ void Judge::ShowBatch(const Place& place, const Entry& entry, Offset log_start) 
   if (!view.ok())
     return world_.oracle.Violate("a batch does not parse: ", MessageOf(view.status()));
   RecordBatchReader reader(*view);
-  // The records below the log start may have been erased.
+  // The records below the log start may have been erased. CheckLogStarts checks that start.
   Offset offset = std::clamp(log_start, entry.header.base_offset, entry.header.next_offset());
   while (const RecordView* record = reader.Next()) {
-    if (record->offset < log_start) continue;
-    world_.oracle.Found(place, std::exchange(offset, offset + 1), record->value.value_or(""));
+    if (record->offset >= log_start && record->offset != std::exchange(offset, offset + 1))
+      return world_.oracle.Violate("a batch lacks the record before offset ", record->offset);
+    world_.oracle.Found(place, record->offset, record->value.value_or(""));
   }
   if (offset != entry.header.next_offset())
     world_.oracle.Violate("a batch ends at offset ", offset, " and its entry at ",
@@ -331,7 +332,7 @@ void Judge::ReadLog(size_t i, GroupId group, const std::optional<Place>& place) 
                                    " cannot read its log: ", MessageOf(read.status()));
     for (const Entry& entry : read->entries) {
       // The log start may lie within its first entry, or above it.
-      if (at->begins) at->end = entry.header.base_offset;
+      if (at->begins) at->end = std::min(at->start, entry.header.base_offset);
       at->begins = false;
       if (entry.header.first_index != at->next || entry.header.base_offset != at->end)
         world_.oracle.Violate("broker ", i + 1, ": entry ", entry.header.first_index, " at offset ",
@@ -394,7 +395,26 @@ void Judge::CheckTransactions() {
   if (!world_.oracle.broken()) world_.transactions.CheckComplete();
 }
 
+// Also of the internal and transactional logs, whose records the oracle does not have.
+void Judge::CheckLogStarts() {
+  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+    server::Broker& broker = world_.cluster.node(i).broker();
+    for (const server::TopicRef& topic : broker.catalogue().List("", 1000)) {
+      for (uint32_t p = 0; p < topic->partitions.size(); ++p) {
+        broker.partitions().With(
+            topic->partitions[p].group,
+            [&oracle = world_.oracle,
+             place = Place{topic->name, PartitionId(p)}](server::Partition* replica) {
+              if (replica != nullptr) oracle.CheckStart(place, replica->log().start().offset);
+            });
+      }
+    }
+  }
+  world_.cluster.scheduler.RunFor(kMillisecond);
+}
+
 void Judge::CompareLogs() {
+  CheckLogStarts();
   std::map<GroupId, Place> places;
   for (const server::TopicRef& topic : world_.cluster.node(0).broker().catalogue().List("", 1000))
     for (size_t p = 0; p < topic->partitions.size() && IsJudgedByOffset(topic->name); ++p)

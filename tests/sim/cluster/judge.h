@@ -61,6 +61,7 @@ class Judge {
   void ReadLog(size_t node, GroupId group, const std::optional<Place>& place);
   [[nodiscard]] bool IsJudgedByOffset(const std::string& topic) const;
   void ShowBatch(const Place& place, const Entry& entry, Offset log_start);
+  void CheckLogStarts();
 
   World& world_;
   Storm& storm_;

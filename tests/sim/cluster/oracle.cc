@@ -131,11 +131,14 @@ Offset Oracle::KnownEnd(const Place& place) const {
   return at == logs_.end() ? Offset{} : Offset(static_cast<int64_t>(at->second.seen.size()));
 }
 
-void Oracle::CheckComplete(const Place& place, Offset start, Offset end) {
-  const Log& log = logs_[place];
-  if (start > log.trimmed_to)
+void Oracle::CheckStart(const Place& place, Offset start) {
+  if (start > TrimmedTo(place))
     Violate(place.topic, "/", place.partition, " begins at offset ", start,
-            ", and nobody asked for more than ", log.trimmed_to);
+            ", and nobody asked for more than ", TrimmedTo(place));
+}
+
+void Oracle::CheckComplete(const Place& place, Offset start, Offset end) {
+  CheckStart(place, start);
   if (KnownEnd(place) > end)
     Violate(place.topic, "/", place.partition, " ends at offset ", end,
             ", and what was acknowledged or read at ", KnownEnd(place));

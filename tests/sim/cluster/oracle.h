@@ -58,6 +58,8 @@ class Oracle {
   [[nodiscard]] Offset TrimmedTo(const Place& place) const;
   // Exclusive bound of the offsets that were acknowledged or read.
   [[nodiscard]] Offset KnownEnd(const Place& place) const;
+  // A log must not start above what was asked for by now.
+  void CheckStart(const Place& place, Offset start);
   // The whole log was shown through Found from `start` to `end`.
   void CheckComplete(const Place& place, Offset start, Offset end);
 
