@@ -34,6 +34,11 @@ struct SegmentSpan {
   WallTime max_append_time;
 };
 
+// A span of time in which entries were appended.
+struct AppendSpan {
+  WallTime from, to;
+};
+
 // Entries that cannot be read any more, both ends included.
 struct DamagedRange {
   Index first, last;
@@ -163,6 +168,9 @@ class PartitionLog {
   virtual void SetTrimFloor(Index floor) = 0;
   // Age and place of the segments, oldest first, for the decision what to trim.
   [[nodiscard]] virtual std::vector<SegmentSpan> Segments() const = 0;
+  // Spans in which the log is known to have had no pause longer than `pause_ms`, oldest first. The
+  // index is sparse, so slow writes count as pauses. Blocks for one read; only for use at start-up.
+  [[nodiscard]] virtual std::vector<AppendSpan> AppendSpans(int64_t pause_ms) const = 0;
 
   // Removes records that later ones of their key have made superfluous, from closed segments. One
   // pass at a time; those of a directory take turns. Errors: what a read or a staged log says; what
@@ -193,6 +201,9 @@ class PartitionLog {
   // closed segments; or when one of the two logs was compacted, and they are not everything from
   // the log start to beyond that.
   virtual void Repair(std::unique_ptr<StagedLog> staged, Done done) = 0;
+  // Calls `found` with the index of the last entry that records a loss, if there is one. The index
+  // is a hint, which the caller must check by reading the entry.
+  virtual void FindLastPlaceholder(absl::AnyInvocable<void(Index)> found) = 0;
 
   // --- Derived state (docs/internals/formats.md, "Saved state")
   // Saves the state up to entry `at.index`, which the caller knows to be committed and durable

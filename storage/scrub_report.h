@@ -12,11 +12,11 @@
 namespace varve::storage {
 
 struct ScrubStats {
-  uint64_t bytes = 0;    // verified since the start
-  uint64_t passes = 0;   // over everything
-  uint64_t damaged = 0;  // ranges found
-  uint64_t errors = 0;   // reads that the disk refused
-  Nanos last_pass = 0;   // time that the newest whole pass took
+  uint64_t bytes = 0;          // verified since the start
+  uint64_t passes = 0;         // over everything
+  uint64_t damaged = 0;        // ranges found
+  uint64_t errors = 0;         // reads that the disk refused
+  Nanos last_pass = 0;         // time that the newest whole pass took
   MonoTime last_damaged = {};  // when `damaged` last grew
 };
 

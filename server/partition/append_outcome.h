@@ -22,6 +22,8 @@ struct AppendOptions {
   WallTime restored = {};
   // Set by a mirror: the batch is appended at this offset or not at all.
   std::optional<Offset> mirror_offset = {};
+  // The broker has chosen timestamps of the batch, so they do not show how old it is.
+  bool dated_by_broker = false;
 };
 
 struct AppendOutcome {

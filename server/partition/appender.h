@@ -22,6 +22,7 @@
 #include "server/partition/append_outcome.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/partition_metrics.h"
+#include "server/partition/producers/loss_horizon.h"
 #include "server/partition/producers/producer_budget.h"
 #include "server/partition/producers/producer_ledger.h"
 #include "server/partition/producers/state_keeper.h"
@@ -142,6 +143,8 @@ class Appender {
 
   // appender_producers.cc
   Admission AdmitProducer(Waiting* next);
+  // The argument of ProducerLedger::Judge; nullopt while it is not known.
+  std::optional<WallTime> LostUntil(const Waiting& next);
   Admission Act(const ProducerLedger::Verdict& verdict, Waiting* next);
   [[nodiscard]] std::optional<ProducerPair> FindStranded(const ProducerPair& later) const;
   void ResolveStranded(const std::string& transactional_id, const ProducerPair& stranded);
@@ -174,6 +177,7 @@ class Appender {
   std::optional<raft::ProposalId> roll_;  // a segment start under way
   std::optional<raft::ProposalId> expiry_;
   std::set<raft::ProposalId> state_changes_;
+  LossHorizon loss_horizon_{parts_.log, [this] { Admit(); }};
   ProducerBudget producer_budget_{parts_.client_limits};
   ShardTimer expiry_timer_{parts_.shard, parts_.clock};
   ReachedLimit reached_limit_{parts_.group, parts_.clock, parts_.client_limits};

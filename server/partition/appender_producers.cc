@@ -23,13 +23,25 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
     state_.Wake();
     return Admission::kWait;
   }
-  ProducerLedger::Verdict verdict =
-      ledger_.Judge(next->produced, next->options.any_first_sequence, next->options.restored);
+  const std::optional<WallTime> lost_until = LostUntil(*next);
+  if (!lost_until) return Admission::kWait;
+  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, next->options.any_first_sequence,
+                                                  next->options.restored, *lost_until);
   if (std::holds_alternative<ProducerLedger::Append>(verdict) && !next->produced.is_marker() &&
       ledger_.IsNew(next->produced.producer)) {
     if (absl::Status admitted = AdmitNewProducer(); !admitted.ok()) verdict = std::move(admitted);
   }
   return Act(verdict, next);
+}
+
+std::optional<WallTime> Appender::LostUntil(const Waiting& next) {
+  const std::optional<WallTime> horizon = loss_horizon_.Find(state_.items());
+  if (!horizon || *horizon == WallTime{}) return horizon;
+  const auto batch = RecordBatchView::Parse(next.batch.payload_view());
+  const bool newer =
+      batch.ok() && !next.options.dated_by_broker && batch->max_timestamp() > *horizon;
+  const bool recent = parts_.clock_watch.BestWall() - *horizon < LossHorizon::kRetryWindowMs;
+  return recent && !newer ? *horizon : WallTime{};
 }
 
 absl::Status Appender::AdmitNewProducer() {

@@ -9,19 +9,20 @@ void ResumeClockFromLogs(storage::DataDirectory& directory, Executor& executor, 
                          ClockWatch& watch) {
   if (newest <= WallTime{}) return;
   const WallTime last = std::min(newest, watch.Record().report.time);
-  std::vector<WallTime> times = {last};
+  std::vector<storage::AppendSpan> spans = {{last, last}};
   for (const GroupId group : directory.groups()) {
     const auto log = directory.OpenLog(group, executor);
     if (!log.ok()) continue;
-    for (const storage::SegmentSpan& segment : (*log)->Segments())
-      for (const WallTime time : {segment.begin_time, segment.max_append_time})
-        if (time > WallTime{} && time < last) times.push_back(time);
+    for (const storage::AppendSpan& span : (*log)->AppendSpans(ClockHistory::kLeastGapMs))
+      if (span.from < last) spans.push_back(span);
   }
-  std::ranges::sort(times);
+  std::ranges::sort(spans, {}, &storage::AppendSpan::from);
   ClockRecord record{.report = {last}};
-  for (size_t i = 1; i < times.size(); ++i)
-    if (times[i] - times[i - 1] > ClockWatch::kMostGapMs)
-      record.report.history.NoteGap(times[i - 1], times[i]);
+  WallTime covered = spans.front().from;
+  for (const storage::AppendSpan& span : spans) {
+    record.report.history.NoteGap(covered, span.from);  // It ignores a short one.
+    covered = std::max(covered, span.to);
+  }
   watch.Resume(record, /*same_boot=*/false);
 }
 

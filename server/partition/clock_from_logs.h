@@ -8,9 +8,9 @@
 
 namespace varve::server {
 
-// Makes the watch doubt the time since `newest`, and each earlier span of over a day in which no
-// segment began or ended, because a jump that an earlier process followed looks the same. All logs
-// must be closed, and the watch must not have heard a peer. `executor` runs nothing.
+// Makes the watch doubt the time since `newest`, and each earlier span of over a minute in which
+// no log shows an append, because a jump that an earlier process followed looks the same. All logs
+// must be closed, and the watch must not have heard a peer. `executor` runs nothing. Blocks.
 void ResumeClockFromLogs(storage::DataDirectory& directory, Executor& executor, WallTime newest,
                          ClockWatch& watch);
 

@@ -122,9 +122,14 @@ void LogStoreAdapter::Read(ReplicaId reader, Index from, size_t max_bytes, Entri
       std::find(now.learners.begin(), now.learners.end(), reader) != now.learners.end();
   if (learns && throttle_ != nullptr) done = Throttled(reader.node, std::move(done));
   log_.Read(from, log_.end().last_index, max_bytes,
-            [done = std::move(done), &shard = shard_,
+            [self = self_, from, done = std::move(done), &shard = shard_,
              pace = learns ? pace_ : nullptr](absl::StatusOr<storage::ReadResult> read) mutable {
               if (!read.ok()) return done(read.status());
+              // A repair may have thinned entries above the compaction floor. Only a snapshot tells
+              // the follower from where on they give a true state.
+              if (*self != nullptr && from <= (*self)->log_.consistent_from() &&
+                  from <= (*self)->log_.commit_index())
+                return done(std::vector<Entry>());
               if (pace == nullptr) return done(std::move(read->entries));
               const MonoTime due = pace->Take(BytesOf(read->entries));
               shard.RunAt(due,

@@ -323,6 +323,11 @@ void Partition::WriteCommitIndex() {
   }));
 }
 
+void Partition::RecordCommitIndex() {
+  const Index committed = std::min(commit_index(), raft_->core().durable_index());
+  if (!replica_->stopped() && committed > log_->commit_index()) TellLogOfCommit(*log_, committed);
+}
+
 void Partition::OnRoleChange(const raft::RoleChange& change) {
   const NodeId leader = change.leader.node;
   role_since_ = replica_->clock().Now();
@@ -421,6 +426,9 @@ uint64_t Partition::apply_lag() const { return cleaner_->compactor().apply_lag()
 
 void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }
 void Partition::RepairDamage() { repair_->RepairDamage(); }
+void Partition::SetAppliedValues(std::weak_ptr<AppliedValues> values) {
+  repair_->SetAppliedValues(std::move(values));
+}
 void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) {
   repair_->OnPrepareInstall(prepare);
 }

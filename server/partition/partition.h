@@ -22,6 +22,7 @@
 namespace varve::server {
 
 class Appender;
+class AppliedValues;
 class Archive;
 class Archiver;
 class ClockWatch;
@@ -112,6 +113,8 @@ class Partition final : private raft::GroupListener {
   void MakeSuspect();
   // Damage was found: segments that hold it are closed, and fetched from another replica.
   void RepairDamage();
+  // Before a clean stop. Recovery can pass damage only in entries that it knows to be committed.
+  void RecordCommitIndex();
   void Stop();
 
   // Proposes one validated batch of `records` records. NOT_LEADER and LEADER_UNKNOWN when another
@@ -241,6 +244,8 @@ class Partition final : private raft::GroupListener {
   // Why the log's owner cannot fold it here; OK when it has everything again. Until then another
   // replica is to lead.
   void NoteFoldFailure(absl::Status why);
+  // From these values, entries that no replica has are written again.
+  void SetAppliedValues(std::weak_ptr<AppliedValues> values);
   [[nodiscard]] const raft::Core& core() const { return raft_->core(); }
   [[nodiscard]] bool asleep() const { return raft_->asleep(); }
   [[nodiscard]] ReplicaId self() const { return options_.self; }

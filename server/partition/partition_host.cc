@@ -405,7 +405,10 @@ void PartitionHost::StopAll(Task done) {
   for (auto& shard : shards_) {
     shard->executor->Post([this, &shard = *shard, left, finish] {
       for (auto& [group, coordinator] : shard.coordinators) coordinator->Stop();
-      for (auto& [group, partition] : shard.partitions) partition->Stop();
+      for (auto& [group, partition] : shard.partitions) {
+        partition->RecordCommitIndex();
+        partition->Stop();
+      }
       // Answers that Stop posted run before the logs go.
       shard.executor->Post([this, &shard, left, finish] {
         size_.fetch_sub(shard.partitions.size(), std::memory_order_relaxed);

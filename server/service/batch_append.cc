@@ -27,6 +27,7 @@ struct ValidBatch {
   FrameBuffer frame;
   uint32_t records = 0;
   bool may_resume = false;
+  bool dated_by_broker = false;
 };
 
 bool IsLargeRecord(const PlainRecord& record) {
@@ -70,7 +71,9 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
 
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
                                         ProduceItem item, uint64_t sticky, WallTime now) {
-  if (!std::holds_alternative<FrameBuffer>(item.data)) {
+  bool dated_by_broker = false;
+  if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data)) {
+    dated_by_broker = std::ranges::count(*records, 0, &PlainRecord::timestamp_ms) > 0;
     VARVE_ASSIGN_OR_RETURN(item, EncodePlainItem(target, item, sticky, now));
   }
   FrameBuffer* const frame = &std::get<FrameBuffer>(item.data);
@@ -92,7 +95,7 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
   return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count),
-                    item.may_resume};
+                    item.may_resume, dated_by_broker};
 }
 
 // On the partition's shard.
@@ -103,7 +106,8 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
       .any_first_sequence = batch.may_resume,
       .verify_only = target->verify_only,
       .log_append_time = UsesLogAppendTime(target->topic->config),
-      .restored = target->topic->partitions[batch.partition.value()].created};
+      .restored = target->topic->partitions[batch.partition.value()].created,
+      .dated_by_broker = batch.dated_by_broker};
   AppendDone done =
       [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
        records = batch.records, bytes = batch.frame.payload_bytes(),

@@ -7,7 +7,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/limits.h"
-#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -118,6 +117,14 @@ absl::StatusOr<FrameCursor> SoundPlaceBefore(const Segment& segment, FrameFinder
   return FrameCursor{kFileHeaderBytes, segment.first_index(), segment.base_offset()};
 }
 
+absl::StatusOr<FrameCursor> EndOfGap(const DamagedSegment& damaged, FrameFinder& finder,
+                                     const FrameCursor& at) {
+  VARVE_ASSIGN_OR_RETURN(const MaybeFrame frame, finder.Behind(at.position, at.index, at.offset));
+  if (!frame) return FrameCursor{damaged.end, damaged.next_index, damaged.next_offset};
+  return FrameCursor{frame->position, frame->entry.header.first_index,
+                     frame->entry.header.base_offset};
+}
+
 }  // namespace
 
 absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damaged, Index from,
@@ -136,11 +143,7 @@ absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damage
     VARVE_ASSIGN_OR_RETURN(MaybeFrame frame, finder.At(at.position));
     if (!frame || frame->entry.header.first_index != at.index) {
       if (!entries.empty()) break;
-      VARVE_ASSIGN_OR_RETURN(frame, finder.Behind(at.position, at.index, at.offset));
-      const FrameCursor next =
-          frame ? FrameCursor{frame->position, frame->entry.header.first_index,
-                              frame->entry.header.base_offset}
-                : FrameCursor{damaged.end, damaged.next_index, damaged.next_offset};
+      VARVE_ASSIGN_OR_RETURN(const FrameCursor next, EndOfGap(damaged, finder, at));
       if (is_wanted(next.index, next.offset))
         return GapError({at.index, next.index, at.offset, next.offset}, damaged.cause);
       at = next;
@@ -157,6 +160,26 @@ absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damage
     at = {at.position + header.frame_bytes(), header.last_index + 1, header.next_offset()};
   }
   return entries;
+}
+
+absl::Status ScanAroundDamage(const DamagedSegment& damaged,
+                              absl::FunctionRef<void(const Entry&, uint64_t)> on_entry,
+                              absl::FunctionRef<void(const LogGap&, uint64_t)> on_gap) {
+  FrameFinder finder(damaged);
+  FrameCursor at{kFileHeaderBytes, damaged.segment.first_index(), damaged.segment.base_offset()};
+  while (at.index < damaged.next_index) {
+    VARVE_ASSIGN_OR_RETURN(const MaybeFrame frame, finder.At(at.position));
+    if (frame && frame->entry.header.first_index == at.index) {
+      const EntryHeader& header = frame->entry.header;
+      on_entry(frame->entry, at.position);
+      at = {at.position + header.frame_bytes(), header.last_index + 1, header.next_offset()};
+      continue;
+    }
+    VARVE_ASSIGN_OR_RETURN(const FrameCursor next, EndOfGap(damaged, finder, at));
+    on_gap({at.index, next.index, at.offset, next.offset}, next.position);
+    at = next;
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace varve::storage

@@ -6,7 +6,9 @@
 #include <optional>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "storage/lost_entries.h"
 #include "storage/segment/segment.h"
 
 namespace varve::storage {
@@ -28,6 +30,12 @@ struct DamagedSegment {
 absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damaged, Index from,
                                                     Index through, std::optional<Offset> skip_to,
                                                     size_t max_bytes);
+
+// Reports every sound frame of the segment with its position, and every gap with the position
+// behind it, in order. Its errors are those of the disk. Blocks.
+absl::Status ScanAroundDamage(const DamagedSegment& damaged,
+                              absl::FunctionRef<void(const Entry&, uint64_t)> on_entry,
+                              absl::FunctionRef<void(const LogGap&, uint64_t)> on_gap);
 
 }  // namespace varve::storage
 

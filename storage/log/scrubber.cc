@@ -262,7 +262,7 @@ void Scrubber::VerifyState() {
       ++stats_.errors;
     } else if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
       ++stats_.damaged;
-    stats_.last_damaged = clock_.Now();
+      stats_.last_damaged = clock_.Now();
     }
   }
   if (ReasonOf(read.status()) != Reason::DATA_LOSS) return;

@@ -13,7 +13,6 @@
 #include "storage/log/scrubber.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
-#include "storage/placeholder_lookup.h"
 #include "storage/segment/entry_cache.h"
 #include "storage/segment/reference_writer.h"
 #include "storage/segment/segment_writer.h"
@@ -39,7 +38,7 @@ struct LogParts {
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what
 // it wrote is carried out.
-class SegmentLog final : public PartitionLog, public PlaceholderLookup {
+class SegmentLog final : public PartitionLog {
  public:
   SegmentLog(const LogParts& parts, std::shared_ptr<ReplicaFiles> files, Executor& shard);
   ~SegmentLog() override;
@@ -71,6 +70,7 @@ class SegmentLog final : public PartitionLog, public PlaceholderLookup {
   void NoteMissedTrim(Offset log_start) override;
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
+  [[nodiscard]] std::vector<AppendSpan> AppendSpans(int64_t pause_ms) const override;
 
   void Compact(const CompactionOptions& options, CompactionDone done) override;
   [[nodiscard]] Index consistent_from() const override { return files_->scalars.consistent_from; }

@@ -104,4 +104,30 @@ std::vector<SegmentSpan> SegmentLog::Segments() const {
   return out;
 }
 
+std::vector<AppendSpan> SegmentLog::AppendSpans(int64_t pause_ms) const {
+  const std::vector<PlacedSegment> segments = [this] {
+    const std::lock_guard lock(files_->mutex);
+    return files_->segments;
+  }();
+  std::vector<AppendSpan> spans;
+  const auto add = [&](WallTime time) {
+    if (time <= WallTime{}) return;
+    if (spans.empty() || time - spans.back().to > pause_ms) spans.push_back({time, time});
+    spans.back().to = std::max(spans.back().to, time);
+  };
+  if (segments.empty()) return spans;
+  // No row of the index has the time of the first entry.
+  Segment& first = *segments.front().segment;
+  first
+      .WalkHeaders(first.Before(first.first_index()), segments.front().written_end,
+                   [&](const EntryHeader& header, uint64_t) {
+                     add(header.append_time);
+                     return spans.empty();
+                   })
+      .IgnoreError();
+  for (const PlacedSegment& placed : segments)
+    for (const WallTime time : placed.segment->IndexedAppendTimes()) add(time);
+  return spans;
+}
+
 }  // namespace varve::storage

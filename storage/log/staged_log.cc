@@ -9,6 +9,7 @@
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
 #include "storage/lost_entries.h"
+#include "storage/restated_entries.h"
 #include "storage/segment/replica_files.h"
 #include "storage/segment/segment_writer.h"
 
@@ -105,7 +106,8 @@ absl::Status StagedLog::Plan(std::vector<Entry> entries, std::vector<Piece>* pie
       epochs_.push_back({header.term, header.first_index, header.base_offset});
     }
     end_ = {header.last_index, header.term, header.next_offset(), header.append_time};
-    if (IsPlaceholder(entry)) placeholders_.push_back(header.first_index);
+    if (IsPlaceholder(entry) || RecordsLostMessages(entry))
+      placeholders_.push_back(header.first_index);
     pieces->back().entries.push_back(std::move(entry));
   }
   return absl::OkStatus();

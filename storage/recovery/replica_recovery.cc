@@ -166,7 +166,9 @@ absl::StatusOr<SegmentSeen> ReplicaRecovery::Observe(const SegmentRef& ref, uint
   } else if (const auto found = segment->LoadUpTo(record_.scalars.end, trace_); found.ok()) {
     *end = *found;
   } else {
-    *why = found.status();
+    VARVE_ASSIGN_OR_RETURN(const bool passed, PassDamage(found.status()));
+    *why = passed ? absl::OkStatus() : found.status();
+    if (passed) *end = scan_->tail.back().position;
   }
   VARVE_ASSIGN_OR_RETURN(const DirectoryEntry stat, context_.files.Stat(segment->path()));
   switch (ReasonOf(*why)) {

@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "storage/data_directory.h"
+#include "storage/recovery/active_segment_scan.h"
 #include "storage/recovery_table.h"
 #include "storage/segment/replica_files.h"
 
@@ -70,6 +71,9 @@ class ReplicaRecovery {
   absl::Status Cut(Segment& segment, uint64_t end);
   absl::Status AddDamaged(const SegmentRef& ref, const absl::Status& why);
   absl::Status LoadTail();
+  absl::Status ReadTail();
+  // Whether the replica can go on although `why` was found in its active segment.
+  absl::StatusOr<bool> PassDamage(const absl::Status& why);
   absl::Status LoadEpochs();
   absl::StatusOr<std::vector<EpochStart>> EpochsIn(PlacedSegment* placed, Term last);
   absl::Status LoadEnds();
@@ -85,6 +89,7 @@ class ReplicaRecovery {
   const std::shared_ptr<ReplicaFiles> files_;
   std::map<FileNumber, std::shared_ptr<Segment>> segments_;  // of the set
   std::string suspect_why_;
+  std::optional<ActiveSegmentScan> scan_;  // if PassDamage has succeeded
   std::string beyond_journal_;
   std::set<FileNumber> present_;  // files that exist
   bool names_unsynced_ = false;

@@ -46,12 +46,9 @@ absl::StatusOr<std::optional<EpochStart>> NextEpoch(const PlacedSegment& placed,
 // What the last entries say is needed to go on writing. Reading them once more may find damage that
 // the load did not.
 absl::Status ReplicaRecovery::LoadTail() {
-  absl::Status status = LoadEpochs();
-  if (status.ok()) {
-    DropEpochsBefore(files_->scalars.start.index, &files_->epochs);
-    status = LoadEnds();
-  }
-  if (status.ok()) status = LoadPendingTrims();
+  absl::Status status = ReadTail();
+  VARVE_ASSIGN_OR_RETURN(const bool passed, PassDamage(status));
+  if (passed) status = ReadTail();
   if (!status.ok() && ReasonOf(status) != Reason::DATA_LOSS) return status;
   if (!status.ok() && files_->suspicion.ok()) {
     const RecoveryRowInfo& row =
@@ -62,6 +59,41 @@ absl::Status ReplicaRecovery::LoadTail() {
   if (!status.ok()) VARVE_RETURN_IF_ERROR(EndActiveAtDamage());
   if (!files_->suspicion.ok()) StandInForEnds();
   return absl::OkStatus();
+}
+
+absl::Status ReplicaRecovery::ReadTail() {
+  VARVE_RETURN_IF_ERROR(LoadEpochs());
+  DropEpochsBefore(files_->scalars.start.index, &files_->epochs);
+  if (scan_) {
+    files_->tail = scan_->tail;
+    files_->pending_trims = scan_->pending_trims;
+    return absl::OkStatus();
+  }
+  VARVE_RETURN_IF_ERROR(LoadEnds());
+  return LoadPendingTrims();
+}
+
+absl::StatusOr<bool> ReplicaRecovery::PassDamage(const absl::Status& why) {
+  if (ReasonOf(why) != Reason::DATA_LOSS || scan_ || !files_->suspicion.ok() ||
+      record_.segments.empty())
+    return false;
+  std::optional<std::vector<EpochStart>> earlier;
+  if (const size_t closed = record_.segments.size() - 1; closed == 0) {
+    earlier.emplace();
+  } else if (closed <= files_->segments.size() && files_->segments[closed - 1].damage.ok()) {
+    auto epochs = EpochsIn(&files_->segments[closed - 1], record_.scalars.end.last_term);
+    if (epochs.ok()) earlier = *std::move(epochs);
+  }
+  VARVE_ASSIGN_OR_RETURN(
+      scan_, ScanActiveSegment(*segments_[record_.segments.back().file], record_, earlier));
+  if (!scan_) return false;
+  ++report_->damaged;
+  for (const LogGap& gap : scan_->gaps) {
+    files_->damaged.push_back({gap.first_index, gap.next_index - 1, std::string(MessageOf(why))});
+    report_->notes.push_back(StrCat("group ", record_.group, ", entries ", gap.first_index, " to ",
+                                    gap.next_index - 1, ": ", MessageOf(why)));
+  }
+  return true;
 }
 
 // As if its load had found it: who accepts the loss then goes on from what verifies.
@@ -104,8 +136,12 @@ void ReplicaRecovery::StandInForEnds() {
 absl::Status ReplicaRecovery::LoadEpochs() {
   ReplicaFiles& files = *files_;
   if (files.segments.empty()) return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(files.epochs,
-                         EpochsIn(&files.segments.back(), files.scalars.end.last_term));
+  if (scan_) {
+    files.epochs = scan_->epochs;
+  } else {
+    VARVE_ASSIGN_OR_RETURN(files.epochs,
+                           EpochsIn(&files.segments.back(), files.scalars.end.last_term));
+  }
   for (size_t i = files.segments.size() - 1; i > 0; --i) {
     const EpochStart known = files.epochs.front();
     if (known.index <= files.scalars.start.index) break;

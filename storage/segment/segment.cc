@@ -51,6 +51,15 @@ WallTime Segment::max_append_time() const {
   return max_append_time_;
 }
 
+std::vector<WallTime> Segment::IndexedAppendTimes() const {
+  std::lock_guard lock(mutex_);
+  std::vector<WallTime> times;
+  times.reserve(rows_.size() + 1);
+  for (const IndexRow& row : rows_) times.push_back(row.max_append_time);
+  times.push_back(max_append_time_);
+  return times;
+}
+
 WalkStart Segment::LastOf(const std::vector<IndexRow>& rows, size_t count) const {
   if (count == 0) return {kFileHeaderBytes, ref_.first_index};
   return {rows[count - 1].position, rows[count - 1].first_index};

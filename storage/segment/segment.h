@@ -73,6 +73,8 @@ class Segment {
   void Forget(uint64_t position);
   // Largest append time noted.
   [[nodiscard]] WallTime max_append_time() const;
+  // The largest append time before each row, and then max_append_time.
+  [[nodiscard]] std::vector<WallTime> IndexedAppendTimes() const;
   // Nearest row at or before what is sought; the segment's first frame when there is none.
   [[nodiscard]] WalkStart Before(Index index) const;
   [[nodiscard]] WalkStart Before(Offset offset) const;
@@ -89,6 +91,8 @@ class Segment {
   absl::Status Create();
   // Again, into a file that exists.
   absl::Status WriteHeader();
+  // Whether the file begins with this segment's header.
+  absl::Status CheckHeader();
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
   // `uncached`: see File::WriteUncached.
@@ -140,7 +144,6 @@ class Segment {
   [[nodiscard]] const SegmentContext& context() const { return context_; }
 
  private:
-  absl::Status CheckHeader();
   absl::Status RemoveIndex();
   // kIntact: the file holds exactly these rows.
   std::vector<IndexRow> ReadIndexFile(uint64_t end, IndexSeen* seen);

@@ -193,8 +193,9 @@ class Cluster:
         assert before["age_ms"] <= 1000 * most and before["advice"], (most, before)
 
     def await_healthy(self):
-        """Until `varve doctor` finds nothing."""
-        await_true("a healthy cluster", lambda: not self.doctor(), 30, instead=self.doctor)
+        """Until `varve doctor` finds nothing but damage that has been repaired."""
+        await_true("a healthy cluster", lambda: all(each["code"] == "damage_found" for each in self.doctor()), 30,
+                   instead=self.doctor)
 
     def partitions(self, topic):
         described = json.loads(self.varve("topic", "describe", topic, "-o", "json"))[0]

@@ -387,6 +387,28 @@ TEST(ConditionsOfOneBrokerTest, Damaged) {
   EXPECT_LT(reply->conditions[0].age, 12 * kSecond);
 }
 
+TEST(ConditionsOfDamageTest, RepairedDamageIsReportedForAnHour) {
+  SimCluster cluster(33, 1, {.scrub_period = 60 * kSecond});
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.MakeSegments("t", 40);
+  const auto describe = [&](Nanos after) {
+    cluster.scheduler.RunFor(after);
+    return cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{}).value();
+  };
+  const GroupId group = cluster.node(0).broker().catalogue().FindGroup("t", {}).value();
+  DiskImage image;
+  TakeImage(cluster.node(0).disk(), JoinPath("data/groups", storage::GroupDirectoryName(group)),
+            &image);
+  const auto first = std::ranges::find_if(
+      image.files, [](const auto& file) { return file.first.ends_with(".log"); });
+  // The segment start holds no record, so nothing is lost.
+  ASSERT_TRUE(cluster.node(0).disk().Corrupt(first->first, 4096, "????????").ok());
+  const DescribeBrokerReply repaired = describe(600 * kSecond);
+  ASSERT_EQ(repaired.conditions.size(), 1U) << Causes(repaired);
+  EXPECT_EQ(repaired.conditions[0].code, ConditionCode::kDamageFound);
+  EXPECT_EQ(Causes(describe(3200 * kSecond)), "");
+}
+
 TEST(ConditionsOfOneBrokerTest, ARefusedReadIsReportedUntilTheRestart) {
   SimCluster cluster(32, 1, {.scrub_period = 5 * kSecond});
   ASSERT_TRUE(cluster.AwaitReady());

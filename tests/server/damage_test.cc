@@ -11,6 +11,7 @@
 #include "common/base/error_detail.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/partition/producers/state_rebuilder.h"
+#include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -24,7 +25,7 @@ using Offsets = std::set<int64_t>;
 class DamagedCluster {
  public:
   static constexpr int kRecords = 22;  // The last four are in the active segment.
-  static constexpr int kInRecords = 100, kInHeader = -130;
+  static constexpr int kInRecords = 100, kInHeader = -130, kInSegmentStart = 0;
   static constexpr Nanos kUntilLossIsRecorded = 200 * kSecond;
 
   struct Shape {
@@ -33,11 +34,13 @@ class DamagedCluster {
     bool idempotent = false;
     bool compacted = false;
     uint32_t level = kMaxFeatureLevel;
+    Nanos scrub_period = 0;
   };
   explicit DamagedCluster(const Shape& shape)
-      : cluster(
-            shape.seed, shape.brokers,
-            {.directory = {.journal = {.file_bytes = 1 << 20}}, .max_feature_level = shape.level}) {
+      : cluster(shape.seed, shape.brokers,
+                {.scrub_period = shape.scrub_period,
+                 .directory = {.journal = {.file_bytes = 1 << 20}},
+                 .max_feature_level = shape.level}) {
     EXPECT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
     CreateTopicRequest request;
@@ -52,15 +55,18 @@ class DamagedCluster {
     EXPECT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
     group = *cluster.node(*cluster.Controller()).broker().catalogue().FindGroup("t", {});
     cluster.scheduler.RunFor(2 * kSecond);
-    if (shape.idempotent)
-      producer_ = cluster.Ask(0, &BrokerService::InitProducer, InitProducerRequest{})->producer_id;
+    if (shape.idempotent) NewProducer();
     for (int i = 0; i < kRecords; ++i) Write(StrCat(i));
     cluster.scheduler.RunFor(12 * kSecond);
   }
 
+  void NewProducer() {
+    producer_ = cluster.Ask(0, &BrokerService::InitProducer, InitProducerRequest{})->producer_id;
+  }
   // Sends the record with this number, which is also its sequence.
   ProduceResult Send(const std::string& key, int32_t number) {
     PlainRecord record;
+    record.timestamp_ms = timestamp.value();
     record.key = key;
     record.value = NameOf(number) + std::string(10'000, 'x');
     ProduceRequest request;
@@ -90,7 +96,13 @@ class DamagedCluster {
         for (const int64_t offset : of_broker[i])
           if (const size_t at = bytes.find(NameOf(offset));
               at != bytes.npos && path.ends_with(".log"))
-            ASSERT_TRUE(cluster.node(i).disk().Corrupt(path, at + distance, "????????").ok());
+            ASSERT_TRUE(cluster.node(i)
+                            .disk()
+                            .Corrupt(path,
+                                     distance == kInSegmentStart ? storage::kFileHeaderBytes
+                                                                 : at + distance,
+                                     "????????")
+                            .ok());
     }
     for (size_t i = 0; i < cluster.size(); ++i) cluster.node(i).Start();
     ASSERT_TRUE(cluster.AwaitReady());
@@ -199,6 +211,7 @@ class DamagedCluster {
   GroupId group;
   int32_t written = 0;
   std::vector<WallTime> times;
+  WallTime timestamp;  // of the records that are sent; 0: the broker chooses it
 
  private:
   static std::string NameOf(int64_t offset) { return StrCat("record ", offset, ":"); }
@@ -226,6 +239,45 @@ TEST(DamageTest, ADamagedFrameHeaderHidesNoNeighbour) {
     DamagedCluster world({.brokers = brokers});
     world.Damage(std::vector<Offsets>(brokers, {2, 3, 8}), DamagedCluster::kInHeader);
     world.ExpectOnlyLost({2, 3, 8});
+  }
+}
+
+// Offset 2 is in the log's first segment, and 19 in the active one.
+TEST(DamageTest, ALostSegmentStartCostsNoRecordAndIsReplaced) {
+  for (const int64_t offset : {2, 8, 19}) {
+    SCOPED_TRACE(offset);
+    DamagedCluster world({.idempotent = true, .scrub_period = 5 * kSecond});
+    world.Damage({{offset}, {offset}, {offset}}, DamagedCluster::kInSegmentStart);
+    world.ExpectOnlyLost({});
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    for (size_t i = 0; i < 3; ++i) EXPECT_EQ(world.Findings(i), "");
+    world.Write("later");
+    world.Restart();
+    world.ExpectOnlyLost({});
+  }
+}
+
+TEST(DamageTest, TwoLostSegmentStartsWithTheBatchBetweenThemCostThatBatch) {
+  DamagedCluster world({.brokers = 1, .scrub_period = 5 * kSecond});
+  world.Damage({{11}});
+  world.Damage({{11, 12}}, DamagedCluster::kInSegmentStart);
+  world.cluster.scheduler.RunFor(2 * DamagedCluster::kUntilLossIsRecorded);
+  EXPECT_THAT(world.Findings(0), testing::Not(HasSubstr("do not verify")));
+  world.ExpectOnlyLost({11});
+}
+
+// Offset 17 is the last one of a closed segment, and 21 the last one of the log.
+TEST(DamageTest, TheLastFrameHeaderOfASegmentCostsOnlyItsBatch) {
+  for (const int64_t offset : {17, 21}) {
+    SCOPED_TRACE(offset);
+    DamagedCluster world({});
+    world.Damage({{offset}, {offset}, {offset}}, DamagedCluster::kInHeader);
+    world.ExpectOnlyLost({offset});
+    world.Write("later");
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    world.Restart();
+    world.ExpectOnlyLost({offset});
+    EXPECT_EQ(ErrorDetail("lost", world.Fetch(offset).status), "true");
   }
 }
 
@@ -313,6 +365,41 @@ TEST(DamageTest, NoRetryIsStoredAgainAfterALoss) {
   EXPECT_EQ(ReasonOf(world.Send("0", 0).status), Reason::DUPLICATE_SEQUENCE);
   EXPECT_EQ(ReasonOf(world.Send("21", 21).status), Reason::PRODUCER_STATE_LOST);
   world.ExpectOnlyLost({21});
+}
+
+TEST(DamageTest, TheRetryOfALostFirstBatchIsRefusedAndNewProducersAreNot) {
+  DamagedCluster world({.idempotent = true});
+  world.NewProducer();
+  world.timestamp = world.cluster.scheduler.clock().Wall();
+  ASSERT_EQ(world.Send("first", 0).status, absl::OkStatus());
+  world.cluster.scheduler.RunFor(12 * kSecond);
+  world.Damage({{0}, {0}, {0}});  // Both producers have a "record 0:".
+  const auto send = [&] { return world.Insist([&] { return world.Send("first", 0); }).status; };
+  EXPECT_EQ(ReasonOf(send()), Reason::PRODUCER_STATE_LOST);
+  world.timestamp = {};
+  EXPECT_EQ(ReasonOf(send()), Reason::PRODUCER_STATE_LOST);
+  world.NewProducer();
+  world.timestamp = world.cluster.scheduler.clock().Wall();
+  EXPECT_EQ(send(), absl::OkStatus());
+}
+
+// Without a saved state and a readable first entry, the state is rebuilt from the log's start.
+TEST(DamageTest, ARebuiltStateAsksTheOtherReplicasForEveryGap) {
+  DamagedCluster world({.idempotent = true});
+  DeleteRecordsRequest trim;
+  trim.items.push_back({"t", PartitionId(0), Offset{6}});
+  ASSERT_TRUE(world.cluster.Ask(world.Leader(), &BrokerService::DeleteRecords, trim).ok());
+  world.cluster.scheduler.RunFor(12 * kSecond);
+  world.Damage({{14}, {15}, {16}});
+  for (size_t i = 0; i < 3; ++i) world.RemoveSavedStates(i);
+  world.Damage({{6}, {6}, {6}}, DamagedCluster::kInSegmentStart);
+  for (size_t i = 0; i < 3; ++i) world.WakeState(i);
+  world.cluster.scheduler.RunFor(20 * kSecond);
+  for (size_t i = 0; i < 3; ++i) {
+    world.cluster.OnReplica(i, world.group,
+                            [](Partition* one) { EXPECT_TRUE(one->state().current()); });
+    EXPECT_FALSE(world.Skipped(i));
+  }
 }
 
 TEST(DamageTest, SeveralLostEntriesAreNeverTakenForOneBatch) {

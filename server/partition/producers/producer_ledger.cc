@@ -32,14 +32,16 @@ absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
                    " were used before the current transaction");
 }
 
-// A consumer may have read the lost batch, so its retry must not be appended unnoticed. A
-// transaction's retry does no harm: read-committed consumers cannot have seen the original.
+// A consumer may have read the lost batch, so its retry must not be appended unnoticed. A producer
+// that is refused starts a new epoch or transaction, so such a batch is judged by its age instead.
 absl::Status CheckNotLost(const StateItems& items, const std::optional<ProducerState>& state,
-                          const ProducedBatch& batch) {
-  if (batch.transactional || !SkippedEntries(items)) return absl::OkStatus();
+                          const ProducedBatch& batch, WallTime lost_until) {
+  if (!SkippedEntries(items)) return absl::OkStatus();
   const bool known = state && !state->batches.empty();
-  // Nothing tells the first batch of a new producer from its retry.
-  if (!known && batch.first_sequence == 0) return absl::OkStatus();
+  const bool continues =
+      !batch.transactional && (known ? batch.epoch == state->epoch : batch.first_sequence != 0);
+  const bool old = lost_until != WallTime{} && (!state || state->last_append <= lost_until);
+  if (!continues && !old) return absl::OkStatus();
   const int64_t records = int64_t{SequenceDistance(batch.first_sequence, batch.last_sequence)} + 1;
   if (!MayBeLostBatch(items, known ? state->batches.back().base_offset : Offset{-1}, records))
     return absl::OkStatus();
@@ -174,7 +176,7 @@ ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch
 }
 
 ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool any_first_sequence,
-                                              WallTime restored) const {
+                                              WallTime restored, WallTime lost_until) const {
   if (batch.is_marker()) return JudgeMarker(batch);
   const Items* items = Planted(Defect::kRepetitionsAppended) ? nullptr : ItemsOf(batch.producer);
   const std::optional<ProducerState> state = FindProducer(folded_, batch.producer);
@@ -184,8 +186,10 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
                      " is at work");
   if (absl::Status status = CheckTransaction(batch, now); !status.ok()) return status;
   const int32_t next = SequencePlus(now.last_sequence, 1);
-  if (items == nullptr && (!state || (batch.epoch == now.epoch && batch.first_sequence == next))) {
-    if (absl::Status status = CheckNotLost(folded_, state, batch); !status.ok()) return status;
+  if (items == nullptr &&
+      (!state || batch.first_sequence == (batch.epoch == now.epoch ? next : 0))) {
+    if (absl::Status status = CheckNotLost(folded_, state, batch, lost_until); !status.ok())
+      return status;
   }
   if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence);
   const bool may_skip = any_first_sequence && items == nullptr && state->last_append < restored;

@@ -9,7 +9,6 @@
 #include "common/log/meta_entry.h"
 #include "common/log/producer_state.h"
 #include "server/api/defect.h"
-#include "server/partition/producers/state_rebuilder.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -66,7 +65,7 @@ void StateKeeper::Wake() {
   Load(committed_);
 }
 
-void StateKeeper::BeginWithWhatIsLeft() {
+void StateKeeper::BeginWithWhatIsLeft(StateRebuilder::AskOthers ask_others) {
   VARVE_CHECK(!failure_.ok());
   ++round_;
   failure_ = absl::OkStatus();
@@ -79,7 +78,8 @@ void StateKeeper::BeginWithWhatIsLeft() {
   VARVE_CHECK(end != ends.rend());
   rebuilder_ = std::make_unique<StateRebuilder>(
       log_, std::exchange(sound_so_far_, false) ? state_ : StateRebuilder::EmptyAtLogStart(log_),
-      *end, [this](absl::StatusOr<DerivedState> rebuilt) { OnRebuilt(std::move(rebuilt)); });
+      *end, std::move(ask_others),
+      [this](absl::StatusOr<DerivedState> rebuilt) { OnRebuilt(std::move(rebuilt)); });
 }
 
 void StateKeeper::OnRebuilt(absl::StatusOr<DerivedState> rebuilt) {

@@ -14,11 +14,10 @@
 #include "absl/status/status.h"
 #include "common/env/executor.h"
 #include "common/log/derived_state.h"
+#include "server/partition/producers/state_rebuilder.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {
-
-class StateRebuilder;
 
 // Folds every committed entry, compares the state with what segment starts say of it, saves it
 // beside the segments, and lets trims remove only what lies before a state that is durable.
@@ -48,7 +47,7 @@ class StateKeeper {
   void KeepFiles(bool keep);
   // After a failure, when there is no better copy of the log: rebuilds the state from the readable
   // entries, as StateRebuilder describes.
-  void BeginWithWhatIsLeft();
+  void BeginWithWhatIsLeft(StateRebuilder::AskOthers ask_others = {});
 
   // Whether all that is committed is folded.
   [[nodiscard]] bool current() const {

@@ -43,11 +43,14 @@ void SkipPlaceholder(const EntryHeader& header, Offset log_start, DerivedState* 
   SkipLostEntries(PositionBehind(header), log_start, state);
 }
 
+bool SkippedEntries(const StateItems& items) { return EndOfSkipped(items) > Offset{}; }
+
 // Ranges of unknown outcomes have no producer, and so come last in their table.
-bool SkippedEntries(const StateItems& items) {
+Offset EndOfSkipped(const StateItems& items) {
   const StateItems::Table& ranges = items.table(StateSection::kAbortedRanges);
-  return !ranges.empty() &&
-         !DecodeAbortedRange(ranges.rbegin()->first, ranges.rbegin()->second).pair.exists();
+  if (ranges.empty()) return Offset{};
+  const AbortedRange last = DecodeAbortedRange(ranges.rbegin()->first, ranges.rbegin()->second);
+  return last.pair.exists() ? Offset{} : last.marker + 1;
 }
 
 bool MayBeLostBatch(const StateItems& items, Offset after, int64_t records) {
@@ -76,10 +79,11 @@ DerivedState StateRebuilder::EmptyAtLogStart(const storage::PartitionLog& log) {
 }
 
 StateRebuilder::StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end,
-                               Done done)
+                               AskOthers ask_others, Done done)
     : log_(log),
       state_(std::move(state)),
       end_(end),
+      ask_others_(std::move(ask_others)),
       done_(std::move(done)),
       next_(state_.position().index + 1),
       self_(std::make_shared<StateRebuilder*>(this)) {
@@ -97,16 +101,38 @@ void StateRebuilder::ReadNext() {
 
 void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
   if (absl::IsResourceExhausted(read.status())) return Finish(read.status());
+  const std::optional<storage::LogGap> gap = storage::GapOf(read.status());
   if (read.ok() && !read->entries.empty()) {
     for (const Entry& entry : read->entries)
       if (entry.header.last_index >= next_) Take(entry);
-  } else if (const std::optional<storage::LogGap> gap = storage::GapOf(read.status())) {
+  } else if (ask_others_ && next_ <= end_.last_index && (gap || single_bytes_ > 0)) {
+    const Index gap_end = gap ? std::max(next_ + 1, gap->next_index) : next_ + 1;
+    return ask_others_(next_, std::min(gap_end - 1, end_.last_index),
+                       [self = self_, gap_end](const Found& found) {
+                         if (*self != nullptr) (*self)->OnFound(found, gap_end);
+                       });
+  } else if (gap) {
     next_ = std::max(next_ + 1, gap->next_index);
   } else if (single_bytes_ == 0) {
     single_bytes_ = kRebuildReadBytes;
   } else {
     SkipUnreadable();
   }
+  Continue();
+}
+
+// Another replica's damage may end earlier. A compacted frame can cover very many indices.
+void StateRebuilder::OnFound(const Found& found, Index gap_end) {
+  if (!found) return ReadNext();
+  const Index asked = next_;
+  for (const Entry& entry : *found)
+    if (entry.header.first_index >= next_ && entry.header.last_index <= end_.last_index)
+      Take(entry);
+  if (next_ == asked) next_ = std::clamp(log_.consistent_from() + 1, next_ + 1, gap_end);
+  Continue();
+}
+
+void StateRebuilder::Continue() {
   if (next_ <= end_.last_index) return ReadNext();
   if (state_.position().index < end_.last_index)
     ResumeBehindGap({log_.group(), end_.last_index, end_.last_term, end_.next_offset});

@@ -5,7 +5,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -20,6 +23,8 @@ void SkipLostEntries(const StatePosition& at, Offset log_start, DerivedState* st
 void SkipPlaceholder(const EntryHeader& header, Offset log_start, DerivedState* state);
 // Whether the state lacks what some entries said, so that it may differ between replicas.
 bool SkippedEntries(const StateItems& items);
+// The offset behind the last of those entries; 0 if there are none.
+Offset EndOfSkipped(const StateItems& items);
 // Whether a batch of so many records fits the skipped entries behind the offset `after`.
 bool MayBeLostBatch(const StateItems& items, Offset after, int64_t records);
 // Makes such a state exact again if this segment start says that the true state is empty.
@@ -36,10 +41,15 @@ class StateRebuilder {
  public:
   // Fails only when descriptors or memory ran out, which says nothing about the log.
   using Done = absl::AnyInvocable<void(absl::StatusOr<DerivedState>)>;
+  // Asks the other replicas for entries. It answers with none if no replica has entry `from`, and
+  // with nullopt, after a pause, if that is not known yet.
+  using Found = std::optional<std::vector<Entry>>;
+  using AskOthers = std::function<void(Index from, Index through, std::function<void(Found)>)>;
 
   // Continues `state` up to the committed entry `end`. `done` does not run within the call, and may
-  // destroy the rebuilder.
-  StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end, Done done);
+  // destroy the rebuilder. `ask_others` is empty if there are no other replicas.
+  StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end,
+                 AskOthers ask_others, Done done);
   ~StateRebuilder() { *self_ = nullptr; }
   StateRebuilder(const StateRebuilder&) = delete;
   StateRebuilder& operator=(const StateRebuilder&) = delete;
@@ -50,6 +60,8 @@ class StateRebuilder {
  private:
   void ReadNext();
   void OnRead(const absl::StatusOr<storage::ReadResult>& read);
+  void OnFound(const Found& found, Index gap_end);
+  void Continue();
   void SkipUnreadable();
   void Take(const Entry& entry);
   void TakeCompacted(const Entry& entry);
@@ -59,6 +71,7 @@ class StateRebuilder {
   storage::PartitionLog& log_;
   DerivedState state_;
   const LogEnd end_;
+  const AskOthers ask_others_;
   Done done_;
   Index next_;
   // After a failed read, so many bytes are read entry by entry to find the first unreadable one.

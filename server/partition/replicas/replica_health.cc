@@ -61,6 +61,16 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
   return StrCat(replica.lag_entries, " entries behind");
 }
 
+// A state machine cannot continue behind a gap, as a consumer can.
+std::string WithoutAdviceToSkip(const absl::Status& why) {
+  std::string text(MessageOf(why));
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  if (!gap) return text;
+  const std::string advice = StrCat("; continue at offset ", gap->next_offset);
+  if (const size_t at = text.find(advice); at != std::string::npos) text.erase(at, advice.size());
+  return text;
+}
+
 // No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
 // partition's state loaded.
 void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
@@ -113,10 +123,16 @@ void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere) {
   unreadable_.clear();
   if (!gap || !gap->has_records()) return;
   unreadable_ = StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1);
-  unreadable_ += everywhere
-                     ? StrCat(" are damaged on every replica, and consumers can continue at ",
-                              "offset ", gap->next_offset, "; ")
-                     : std::string(" are damaged; ");
+  if (!everywhere) {
+    unreadable_ += " are damaged; ";
+  } else if (replica_.group() >= kFirstTopicGroup) {
+    unreadable_ += StrCat(" are damaged on every replica, and consumers can continue at offset ",
+                          gap->next_offset, "; ");
+  } else {
+    unreadable_ +=
+        " of this internal log are damaged on every replica, and a broker that has applied them "
+        "writes them again after two minutes; ";
+  }
 }
 
 void ReplicaHealth::NoteLoss(const absl::Status& why) {
@@ -309,12 +325,14 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
         replica_.self().node);
   }
   if (const std::optional<storage::LogGap> lost = storage::GapOf(loss_);
-      lost && lost->next_offset > replica_.log_start() && now - loss_seen_ < kLossReportedFor)
-    add(ConditionCode::kDamaged, loss_seen_, std::string(MessageOf(loss_)), replica_.self().node);
+      !loss_.ok() && (!lost || lost->next_offset > replica_.log_start()) &&
+      now - loss_seen_ < kLossReportedFor)
+    add(ConditionCode::kRecordsLost, loss_seen_, std::string(MessageOf(loss_)),
+        replica_.self().node);
   if (fold_failed_since_)
     add(ConditionCode::kFoldFailed, *fold_failed_since_,
         StrCat("node ", replica_.self().node,
-               " lacks part of its producer and transaction state: ", MessageOf(fold_failure_)),
+               " cannot apply this log: ", WithoutAdviceToSkip(fold_failure_)),
         replica_.self().node);
   if (replica_.stopped()) return;
   if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)

@@ -32,7 +32,7 @@ class ReplicaHealth {
   void NoteDamage(bool damaged);
   // `why` is what a read of the first damaged entry gives; `everywhere`: no replica has it.
   void NoteUnreadable(const absl::Status& why, bool everywhere);
-  // `why` is the error of a placeholder that was written or read.
+  // `why` is the error of a placeholder that was written or read, or counts lost queue messages.
   void NoteLoss(const absl::Status& why);
   // `why` is OK when the state machine has recovered.
   void NoteFoldFailure(const absl::Status& why);

@@ -10,11 +10,11 @@
 #include "common/base/limits.h"
 #include "server/cluster/catalogue.h"
 #include "server/partition/appender.h"
+#include "server/partition/log_compactor.h"
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/partition_metrics.h"
 #include "server/partition/replicas/replica_health.h"
 #include "storage/lost_entries.h"
-#include "storage/placeholder_lookup.h"
 
 namespace varve::server {
 namespace {
@@ -55,6 +55,7 @@ void ReplicaRepair::Stop() {
   retry_timer_.Cancel();
   finder_.Cancel();
   rescue_.Stop();
+  restater_.reset();
   mender_.reset();
   if (puller_) puller_->Cancel();
 }
@@ -192,14 +193,19 @@ void ReplicaRepair::ArmRepair() {
 
 // A loss must be reported without a reader, also after a restart.
 void ReplicaRepair::FindPlaceholder() {
-  auto* const lookup = dynamic_cast<storage::PlaceholderLookup*>(&replica_.log());
-  if (lookup == nullptr) return;
-  lookup->FindLastPlaceholder(replica_.Guard([this](Index index) {
+  replica_.log().FindLastPlaceholder(replica_.Guard([this](Index index) {
     replica_.log().Read(index, index, 1, replica_.Guard([this](const auto& read) {
-      if (read.ok() && !read->entries.empty() && storage::IsPlaceholder(read->entries.front()))
-        parts_.health.NoteLoss(storage::PlaceholderError(read->entries.front()));
+      if (read.ok()) NoteLoss(read->entries);
     }));
   }));
+}
+
+void ReplicaRepair::NoteLoss(const std::vector<Entry>& entries) {
+  if (entries.empty()) return;
+  const absl::Status loss = storage::IsPlaceholder(entries.front())
+                                ? storage::PlaceholderError(entries.front())
+                                : storage::LostMessagesIn(entries);
+  if (!loss.ok()) parts_.health.NoteLoss(loss);
 }
 
 void ReplicaRepair::RepairDamage() {
@@ -210,12 +216,15 @@ void ReplicaRepair::RepairDamage() {
     unreadable_since_.reset();
     missing_.reset();
     gave_way_ = false;
+    restated_.reset();
   }
   if (replica_.stopped() || damaged.empty() || !replica_.log().suspicion().ok()) return;
   // Transfer leadership only once, because the next leader may be damaged as well.
   if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true))
     replica_.HandOver();
-  if (surveying_ || mender_ != nullptr || (puller_ && puller_->pulling())) return ArmRepair();
+  if (surveying_ || restater_ != nullptr || mender_ != nullptr || (puller_ && puller_->pulling()))
+    return ArmRepair();
+  if (restated_ != nullptr) return MendRestated();
   surveying_ = true;
   const Index index = std::max(damaged.front().first, replica_.log().start().index);
   replica_.log().Read(index, index, 1, [this, index](const auto& read) {
@@ -240,16 +249,15 @@ void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
   if (missing && !missing_) missing_ = {index, now};
   parts_.health.NoteUnreadable(local, /*everywhere=*/missing);
   if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
-  if (missing_ && now - missing_->since >= kLossPatience && (local.ok() || MayRecordLoss()))
+  if (missing_ && now - missing_->since >= kLossPatience &&
+      (local.ok() || parts_.policy.is_folded || MayRecordLoss()))
     return BeginRepair(index, MayRecordLoss());
   ArmRepair();
 }
 
-// A state machine that skipped a lost update would go on with a wrong state.
 bool ReplicaRepair::MayRecordLoss() const {
   const Catalogue* catalogue = CatalogueOf(replica_);
-  return !parts_.policy.is_folded && catalogue != nullptr &&
-         catalogue->feature_level() >= kFeatureLevel9;
+  return catalogue != nullptr && catalogue->feature_level() >= kFeatureLevel9;
 }
 
 // Tries the copy of each other member in turn, and then to combine all copies.
@@ -260,20 +268,43 @@ void ReplicaRepair::BeginRepair(Index index, bool accepts_loss) {
   if (!range || (puller_ && puller_->pulling())) return ArmRepair();
   const std::vector<ReplicaId> others = OtherMembers(replica_);
   const size_t turn = repair_attempts_++ % (others.size() + 1);
-  if (missing_ || !puller_ || turn == others.size()) return Mend(*range, accepts_loss);
+  if (missing_ || !puller_ || turn == others.size()) {
+    if (parts_.policy.is_folded) return Restate(*range, accepts_loss);
+    return Mend(*range, {&finder_, accepts_loss, /*mixes_compacted=*/true});
+  }
   puller_->Pull(others[turn], range->first, range->last, /*with_state=*/false,
                 replica_.log().Stage(), [this](auto staged) { FinishRepair(std::move(staged)); });
   ArmRepair();  // A snapshot cancels the pull without an answer.
 }
 
-void ReplicaRepair::Mend(ClosedSegments range, bool accepts_loss) {
+// An internal log gets no placeholder, because its state machine would go on with a wrong state. If
+// the state machine has not applied the damaged entries, only other replicas can supply them.
+void ReplicaRepair::Restate(ClosedSegments range, bool accepts_loss) {
+  restater_ = std::make_unique<RecordRestater>(
+      replica_, values_, finder_, accepts_loss, [this, range](absl::StatusOr<RestatedGaps> made) {
+        restater_.reset();
+        if (!made.ok() || made->gaps.empty()) return Mend(range, {&finder_});
+        restated_ = std::make_shared<const RestatedGaps>(*std::move(made));
+        MendRestated();
+      });
+}
+
+void ReplicaRepair::MendRestated() {
+  const Index through = restated_->consistent_from;
+  const auto range = SegmentsToReplace(replica_.log(), through, /*whole=*/true);
+  if (!range) RequestClose(through);
+  if (!range || range->last >= replica_.foldable_index()) return ArmRepair();
+  // A snapshot of this log must reach `through`.
+  if (replica_.log().commit_index() < through) TellLogOfCommit(replica_.log(), through);
+  Mend(*range, {.restated = std::exchange(restated_, nullptr)});
+}
+
+void ReplicaRepair::Mend(ClosedSegments range, const SegmentMender::Options& options) {
   if (range.last >= replica_.foldable_index()) return ArmRepair();
-  const SegmentMender::Options options{&finder_, accepts_loss, !parts_.policy.is_folded};
   mender_ = std::make_unique<SegmentMender>(
       replica_, range, options, [this](const absl::StatusOr<std::vector<Entry>>& placeholders) {
         mender_.reset();
-        if (placeholders.ok() && !placeholders->empty())
-          parts_.health.NoteLoss(storage::PlaceholderError(placeholders->front()));
+        if (placeholders.ok()) NoteLoss(*placeholders);
         OnRepaired(placeholders.status());
       });
 }
@@ -318,15 +349,16 @@ absl::Status ReplicaRepair::WhyUnreadable(absl::Status why) {
 void ReplicaRepair::FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged) {
   if (!staged.ok()) return ArmRepair();
   repairs_whole_ = (*staged)->consistent_from() > Index{};
-  replica_.log().Repair(*std::move(staged),
-                        replica_.Guard([this](const absl::Status& status) { OnRepaired(status); }));
+  replica_.log().Repair(*std::move(staged), replica_.Guard([this](const absl::Status& status) {
+    sought_placeholder_ = false;
+    OnRepaired(status);
+  }));
 }
 
 void ReplicaRepair::OnRepaired(const absl::Status& status) {
   if (!status.ok() || replica_.stopped()) return ArmRepair();
   if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
   repair_attempts_ = 0;
-  sought_placeholder_ = false;
   if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
   RepairDamage();  // continues with the next damaged segment
 }

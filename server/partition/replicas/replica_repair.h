@@ -5,12 +5,15 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/partition_types.h"
 #include "server/partition/replicas/entry_finder.h"
 #include "server/partition/replicas/log_puller.h"
+#include "server/partition/replicas/record_restater.h"
 #include "server/partition/replicas/segment_mender.h"
 #include "server/partition/replicas/state_rescue.h"
 #include "server/partition/shard_timer.h"
@@ -46,6 +49,7 @@ class ReplicaRepair {
   void OnStageInstall(const raft::StageInstall& stage);
   // Repairs the first damaged range, and continues until none is left.
   void RepairDamage();
+  void SetAppliedValues(std::weak_ptr<AppliedValues> values) { values_ = std::move(values); }
   // Call when the derived state has changed.
   void ReviewState() { rescue_.Review(); }
   // Names the partition in a DATA_LOSS, or turns it into a retriable error for as long as a repair
@@ -61,7 +65,10 @@ class ReplicaRepair {
   void AskForDamaged(Index index, const absl::Status& local);
   void OnSurveyed(Index index, const absl::Status& local, const EntryFinder::Found& found);
   void BeginRepair(Index index, bool accepts_loss);
-  void Mend(ClosedSegments range, bool accepts_loss);
+  void Restate(ClosedSegments range, bool accepts_loss);
+  void MendRestated();
+  void Mend(ClosedSegments range, const SegmentMender::Options& options);
+  void NoteLoss(const std::vector<Entry>& entries);
   [[nodiscard]] bool MayRecordLoss() const;
   void RequestClose(Index index);
   void OnRepaired(const absl::Status& status);
@@ -75,8 +82,11 @@ class ReplicaRepair {
   EntryFinder finder_;
   StateRescue rescue_;
   std::unique_ptr<SegmentMender> mender_;
+  std::weak_ptr<AppliedValues> values_;
+  std::unique_ptr<RecordRestater> restater_;
+  std::shared_ptr<const RestatedGaps> restated_;  // until its segments are closed
   bool surveying_ = false;
-  bool sought_placeholder_ = false;  // since the start or the last repair
+  bool sought_placeholder_ = false;  // since the start or the last copy from another replica
   // The first damaged entry, if no replica has had it since `since`.
   struct Missing {
     Index index;

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_thin.h"
 #include "storage/lost_entries.h"
@@ -42,8 +43,26 @@ SegmentMender::SegmentMender(const LocalReplica& replica, ClosedSegments range, 
       done_(std::move(done)),
       probing_(options.erase_below.has_value()),
       next_(range.first),
+      configuration_(replica.log().configurations().committed),
       staged_(replica.log().Stage()) {
-  ReadNext();
+  for (const storage::SegmentSpan& segment : replica.log().Segments()) {
+    if (segment.first_index < range.first) last_time_ = segment.max_append_time;
+    if (segment.first_index == range.first) next_offset_ = segment.base_offset;
+  }
+  options.accepts_loss ? ReadConfiguration() : ReadNext();
+}
+
+// The segment start behind the range names the last configuration before it.
+void SegmentMender::ReadConfiguration() {
+  replica_.log().Read(
+      range_.last + 1, range_.last + 1, 1, lifetime_.Guard([this](const auto& read) {
+        if (read.ok() && !read->entries.empty()) {
+          const absl::StatusOr<MetaBody> body = DecodeMeta(read->entries.front().payload());
+          if (const auto* start = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr)
+            configuration_ = {start->config_index, start->config};
+        }
+        ReadNext();
+      }));
 }
 
 // Placeholders need the entry behind them, even if that lies behind the range.
@@ -57,7 +76,29 @@ void SegmentMender::ReadNext() {
 void SegmentMender::OnRead(absl::StatusOr<storage::ReadResult> read) {
   if (read.ok()) return Take(std::move(read->entries));
   const std::optional<storage::LogGap> gap = storage::GapOf(read.status());
-  if (!gap || options_.finder == nullptr || next_ > range_.last) return Finish(read.status());
+  gap ? OnGap(*gap, read.status()) : Finish(read.status());
+}
+
+void SegmentMender::OnGap(const storage::LogGap& gap, const absl::Status& why) {
+  if (next_ > range_.last) {
+    // The next segment's start is damaged too. The log knows its place.
+    EntryHeader behind;
+    behind.group = replica_.group();
+    behind.first_index = behind.last_index = next_;
+    behind.term = replica_.log().TermAt(next_).value_or(replica_.log().end().last_term);
+    behind.base_offset = gap.first_offset;
+    behind.last_offset = gap.first_offset - 1;
+    behind.append_time = last_time_;
+    return Take({storage::MakePlaceholder(behind, last_time_)});
+  }
+  if (options_.restated != nullptr) {
+    const std::vector<storage::LogGap>& gaps = options_.restated->gaps;
+    if (restated_gaps_ == gaps.size() || gaps[restated_gaps_++] != gap) return Finish(why);
+    lost_from_ = lost_from_.value_or(next_);
+    next_ = gap.next_index;
+    return ReadNext();
+  }
+  if (options_.finder == nullptr) return Finish(why);
   // Only damage that two reads find alike may be given up.
   if (options_.accepts_loss && last_gap_ != gap) {
     if (last_gap_ && last_gap_->next_index > next_)
@@ -65,7 +106,7 @@ void SegmentMender::OnRead(absl::StatusOr<storage::ReadResult> read) {
     last_gap_ = gap;
     return ReadNext();
   }
-  damaged_until_ = gap->next_index;
+  damaged_until_ = gap.next_index;
   AskOthers();
 }
 
@@ -98,7 +139,12 @@ void SegmentMender::Take(std::vector<Entry> entries) {
   if (lost_from_) {
     if (const absl::Status why = CheckLossAllowed(entries.front().header); !why.ok())
       return Finish(why);
-    AddPlaceholders(entries.front(), &out);
+    out = MakeStandIns(replica_.log(), {*lost_from_, next_offset_, entries.front(), configuration_},
+                       options_.restated.get());
+    lost_from_.reset();
+    for (const Entry& entry : out)
+      if (storage::IsPlaceholder(entry) || storage::RecordsLostMessages(entry))
+        placeholders_.push_back(entry);
   }
   for (Entry& entry : entries) {
     if (entry.header.first_index > range_.last) break;
@@ -110,6 +156,7 @@ void SegmentMender::Take(std::vector<Entry> entries) {
     }
     next_ = entry.header.last_index + 1;
     next_offset_ = entry.header.next_offset();
+    last_time_ = entry.header.append_time;
     out.push_back(std::move(entry));
   }
   if (probing_) return next_offset_ < options_.erase_below ? ReadNext() : Finish(absl::OkStatus());
@@ -118,50 +165,22 @@ void SegmentMender::Take(std::vector<Entry> entries) {
   }));
 }
 
-// A placeholder must not hide a segment start, a configuration or the list of remote segments.
+// A placeholder must not hide a configuration or the list of remote segments. Restated entries
+// count as compacted, and compaction drops configurations too.
 absl::Status SegmentMender::CheckLossAllowed(const EntryHeader& behind) const {
   const Index from = lost_from_.value_or(next_);
-  const storage::PartitionLog& log = replica_.log();
-  for (const storage::SegmentSpan& segment : log.Segments())
-    if (segment.first_index >= from && segment.first_index < next_)
-      return CannotMend(segment.first_index, "it begins a segment");
   const int64_t offsets = behind.base_offset - next_offset_;
   if (offsets < 0 || offsets > std::numeric_limits<int32_t>::max())
     return CannotMend(from, "the offsets around it do not fit a batch");
-  const bool one_batch = next_ == from + 1 && offsets > 0;
-  const bool may_be_vital =
-      replica_.tiered() || replica_.archived() != nullptr ||
-      (log.configurations().committed.index >= from && next_ - 1 > log.consistent_from());
-  return one_batch || !may_be_vital ? absl::OkStatus() : CannotMend(from, "it may be no batch");
-}
-
-// Only a compacted frame may cover several indices, because followers ask for single entries
-// elsewhere. The derived state takes one entry with several offsets for a batch. Several lost
-// entries may include a transaction marker, so their first placeholder gets one offset, like a
-// marker, and the second gets the rest of the term's offsets.
-void SegmentMender::AddPlaceholders(const Entry& behind, std::vector<Entry>* out) {
-  const storage::PartitionLog& log = replica_.log();
-  WallTime max_timestamp = behind.header.append_time;
-  if (const auto batch = RecordBatchView::Parse(behind.payload()); batch.ok())
-    max_timestamp = batch->max_timestamp();
-  EntryHeader header = behind.header;
-  Index term_end;
-  for (Index index = lost_from_.value_or(next_); index < next_; index = header.last_index + 1) {
-    EpochStart end{Term{}, next_, behind.header.base_offset};
-    for (const EpochStart& epoch : log.epochs())
-      if (epoch.index > index && epoch.index < end.index) end = epoch;
-    header.first_index = index;
-    header.last_index = std::max(index, std::min(end.index - 1, log.consistent_from()));
-    header.term = log.TermAt(index).value_or(behind.header.term);
-    header.base_offset = next_offset_;
-    if (std::exchange(term_end, end.index) != end.index && header.last_index + 1 < end.index)
-      end.offset = std::min(end.offset, next_offset_ + 1);
-    next_offset_ = std::clamp(end.offset, next_offset_, behind.header.base_offset);
-    header.last_offset = next_offset_ - 1;
-    out->push_back(storage::MakePlaceholder(header, max_timestamp));
-    if (!header.zero_width()) placeholders_.push_back(out->back());
-  }
-  lost_from_.reset();
+  uint64_t unknown = next_ - from;  // entries other than segment starts
+  for (const storage::SegmentSpan& segment : replica_.log().Segments())
+    if (segment.first_index >= from && segment.first_index < next_) --unknown;
+  if (options_.restated != nullptr || unknown == 0 || (unknown == 1 && offsets > 0))
+    return absl::OkStatus();
+  const bool may_be_vital = replica_.tiered() || replica_.archived() != nullptr ||
+                            (configuration_.index >= std::max(from, Index{2}) &&
+                             next_ - 1 > replica_.log().consistent_from());
+  return may_be_vital ? CannotMend(from, "it may be no batch") : absl::OkStatus();
 }
 
 // Transaction markers stay, because the derived state is folded from them.
@@ -185,6 +204,11 @@ absl::StatusOr<bool> SegmentMender::Erase(Entry* entry) const {
 }
 
 void SegmentMender::Replace() {
+  if (options_.restated != nullptr) {
+    if (restated_gaps_ != options_.restated->gaps.size())
+      return Finish(CannotMend(range_.first, "two reads of its segment differ"));
+    staged_->SetConsistentFrom(options_.restated->consistent_from);
+  }
   staged_->Finish(lifetime_.Guard([this](const absl::Status& status) {
     if (!status.ok()) return Finish(status);
     if (replica_.log().Edition(range_.last) != edition_)

@@ -11,6 +11,7 @@
 #include "server/partition/lifetime.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/replicas/entry_finder.h"
+#include "server/partition/replicas/stand_ins.h"
 #include "storage/log/staged_log.h"
 #include "storage/lost_entries.h"
 
@@ -37,21 +38,25 @@ class SegmentMender {
     // Records before this offset are left out. If it is set and there are none, nothing is written.
     std::optional<Offset> erase_below = std::nullopt;
     WallTime delete_horizon = {};  // for the tombstones of a batch that loses some records
+    // If set, it stands in for all damage. The range must reach its `consistent_from`.
+    std::shared_ptr<const RestatedGaps> restated = {};
   };
-  // Gets the placeholders that were written. Never runs within the call; may destroy the mender.
+  // Gets the written entries that record a loss. Never runs within the call; may destroy the
+  // mender.
   using Done = absl::AnyInvocable<void(absl::StatusOr<std::vector<Entry>>)>;
 
   // The entry behind `range` must be committed and durable.
   SegmentMender(const LocalReplica& replica, ClosedSegments range, Options options, Done done);
 
  private:
+  void ReadConfiguration();
   void ReadNext();
   void OnRead(absl::StatusOr<storage::ReadResult> read);
+  void OnGap(const storage::LogGap& gap, const absl::Status& why);
   void AskOthers();
   void OnFound(EntryFinder::Found found);
   void Take(std::vector<Entry> entries);
   [[nodiscard]] absl::Status CheckLossAllowed(const EntryHeader& behind) const;
-  void AddPlaceholders(const Entry& behind, std::vector<Entry>* out);
   // Returns whether the entry has changed.
   absl::StatusOr<bool> Erase(Entry* entry) const;
   void Replace();
@@ -65,6 +70,9 @@ class SegmentMender {
   bool probing_;  // for a record to erase
   Index next_;
   Offset next_offset_;
+  WallTime last_time_;                       // of the entry before `next_`
+  ConfigurationAt configuration_;            // No later one lies within the range.
+  size_t restated_gaps_ = 0;                 // that were met
   Index damaged_until_;                      // the first local entry behind the current damage
   std::optional<Index> lost_from_;           // no replica has the entries from here up to `next_`
   std::optional<storage::LogGap> last_gap_;  // as the first of two reads found it

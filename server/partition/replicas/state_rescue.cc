@@ -6,7 +6,6 @@
 #include "common/base/error.h"
 #include "common/log/producer_state.h"
 #include "server/partition/producers/state_keeper.h"
-#include "server/partition/producers/state_rebuilder.h"
 
 namespace varve::server {
 namespace {
@@ -40,16 +39,41 @@ void StateRescue::Review() {
   Search(*gap, from, from);
 }
 
-// No other copy exists, but a read error may pass.
+// No other voter can replace this replica, but a read error may pass.
 void StateRescue::ReviewSoleVoter() {
   StateKeeper& state = replica_.state();
-  if (ReasonOf(state.failure()) != Reason::DISK_FAILED) return state.BeginWithWhatIsLeft();
+  if (ReasonOf(state.failure()) != Reason::DISK_FAILED) return Rebuild();
   const MonoTime now = replica_.clock().Now();
   read_errors_since_ = read_errors_since_.value_or(now);
-  if (now - *read_errors_since_ >= kReadErrorPatience) return state.BeginWithWhatIsLeft();
+  if (now - *read_errors_since_ >= kReadErrorPatience) return Rebuild();
   if (timer_.armed()) return;
   timer_.Arm(kRescueRetry, [this] {
     if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
+  });
+}
+
+void StateRescue::Rebuild() {
+  if (OtherMembers(replica_).empty()) return replica_.state().BeginWithWhatIsLeft();
+  replica_.state().BeginWithWhatIsLeft(
+      [this](Index from, Index through, std::function<void(StateRebuilder::Found)> answer) {
+        if (!replica_.stopped()) AskForRebuild(from, through, std::move(answer));
+      });
+}
+
+// The rebuilder may be gone by the time of the answer, and the state may have failed again.
+void StateRescue::AskForRebuild(Index from, Index through,
+                                std::function<void(StateRebuilder::Found)> answer) {
+  finder_.Find(from, through, [this, from, answer = std::move(answer)](EntryFinder::Found found) {
+    // A compacted entry no longer says who produced it, so the state must wait for the repair.
+    const bool thinner = found.consistent_from >= from && replica_.log().consistent_from() < from;
+    if (found.silent || thinner) {
+      return timer_.Arm(kRescueRetry, [this, answer] {
+        answer(std::nullopt);
+        Review();
+      });
+    }
+    answer(std::move(found.entries));
+    Review();
   });
 }
 
@@ -71,7 +95,7 @@ void StateRescue::OnFound(const storage::LogGap& gap, Index from, Index index,
   }
   if (index + 1 < gap.next_index) return Search(gap, from, index + 1);
   // This fails if there is no state to continue, or if the gap reaches beyond the commit index.
-  if (!Continue(gap, from, {})) replica_.state().BeginWithWhatIsLeft();
+  if (!Continue(gap, from, {})) Rebuild();
 }
 
 // The keeper then stops at the next damaged entry, about which the replicas are asked in turn.

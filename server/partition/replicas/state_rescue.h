@@ -2,10 +2,12 @@
 #ifndef VARVE_SERVER_PARTITION_REPLICAS_STATE_RESCUE_H_
 #define VARVE_SERVER_PARTITION_REPLICAS_STATE_RESCUE_H_
 
+#include <functional>
 #include <optional>
 #include <vector>
 
 #include "server/partition/local_replica.h"
+#include "server/partition/producers/state_rebuilder.h"
 #include "server/partition/replicas/entry_finder.h"
 #include "server/partition/shard_timer.h"
 #include "storage/lost_entries.h"
@@ -29,6 +31,9 @@ class StateRescue {
 
  private:
   void ReviewSoleVoter();
+  // Derives the state from all that any replica has.
+  void Rebuild();
+  void AskForRebuild(Index from, Index through, std::function<void(StateRebuilder::Found)> answer);
   // No replica has the entries of the gap from `from` up to, but without, `index`.
   void Search(const storage::LogGap& gap, Index from, Index index);
   void OnFound(const storage::LogGap& gap, Index from, Index index,

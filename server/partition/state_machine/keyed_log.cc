@@ -49,6 +49,32 @@ absl::StatusOr<std::vector<KeyedChange>> DecodeKeyedEntry(const Entry& entry) {
   return out;
 }
 
+class KeyedLog::Values final : public AppliedValues {
+ public:
+  explicit Values(KeyedLog& log) : log_(log) {}
+
+  [[nodiscard]] Index applied() const override {
+    return log_.open_ ? log_.state_.position().applied : Index{};
+  }
+  absl::Status Scan(const std::string& from, const std::string& to, Visit visit) override {
+    const GroupId group = log_.partition_.group();
+    VARVE_RETURN_IF_ERROR(log_.state_.Store());
+    VARVE_ASSIGN_OR_RETURN(const auto fold, log_.store_.FindFold(group));
+    if (!fold || fold->position != log_.state_.position())
+      return MakeError(Reason::STARTING, log_.what_, " is being read");
+    const auto each = [&](std::string_view key, std::string_view value) {
+      if (key >= from) visit(key, value);
+      return true;
+    };
+    return to.empty() ? log_.store_.Scan(group, fold->generation, "", each)
+                      : log_.store_.ScanRange(group, fold->generation, from, to, each);
+  }
+  [[nodiscard]] const ValueMapping& mapping() const override { return log_.state_; }
+
+ private:
+  KeyedLog& log_;
+};
+
 KeyedLog::KeyedLog(std::string what, Partition& partition, storage::StateStore& store,
                    KeyedState& state, const Clock& clock, Executor& flusher, Nanos flush_interval)
     : what_(std::move(what)),
@@ -108,6 +134,8 @@ absl::Status KeyedLog::BeginAnew() {
 }
 
 void KeyedLog::Start() {
+  values_ = std::make_shared<Values>(*this);
+  partition_.SetAppliedValues(values_);
   partition_.SetCommitListener([self = self_](Index) {
     if (*self != nullptr) (*self)->Pump();
   });
@@ -331,6 +359,7 @@ void KeyedLog::ArmFlush() {
 void KeyedLog::Stop() {
   if (std::exchange(stopped_, true)) return;
   partition_.SetCommitListener({});
+  values_.reset();
   partition_.shard().Cancel(store_timer_);
   partition_.shard().Cancel(flush_timer_);
   partition_.shard().Cancel(retry_timer_);

@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/partition/partition.h"
+#include "server/partition/replicas/applied_values.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
@@ -24,9 +25,8 @@ absl::StatusOr<std::string> EncodeKeyedBatch(const std::vector<KeyedChange>& cha
 absl::StatusOr<std::vector<KeyedChange>> DecodeKeyedEntry(const Entry& entry);
 
 // What a keyed log stands for, and who acts on it. Called on the partition's shard.
-class KeyedState {
+class KeyedState : public ValueMapping {
  public:
-  virtual ~KeyedState() = default;
   // Opens the fold, or begins an empty one; again after an error of Apply or Store, and FailState.
   virtual absl::Status Load() = 0;
   // Throws the fold away and begins an empty one at index 0.
@@ -95,6 +95,8 @@ class KeyedLog {
   void ProposeAndFold(const std::vector<KeyedChange>& changes, Term decided_in, Done done);
 
  private:
+  class Values;
+
   absl::Status OpenFold();
   absl::Status BeginAnewIfBehind();
   absl::Status BeginAnew();
@@ -131,6 +133,7 @@ class KeyedLog {
   std::multimap<Index, Done> folded_;  // waits until the fold has applied so much
   TimerId store_timer_;
   TimerId flush_timer_;
+  std::shared_ptr<AppliedValues> values_;  // for the partition's repairs, while this runs
   std::shared_ptr<KeyedLog*> self_;
 };
 

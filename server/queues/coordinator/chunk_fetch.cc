@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "server/queues/core/chunk.h"
+#include "storage/restated_entries.h"
 
 namespace varve::server {
 
@@ -59,7 +60,11 @@ absl::Status ChunkFetch::Take(const ReadOutcome& read) {
     while (const RecordView* record = reader.Next()) {
       const auto found = wanted_.find(record->offset);
       if (found == wanted_.end() || record->key != found->second || !record->value) continue;
-      found_.push_back({std::move(found->second), std::string(*record->value)});
+      if (storage::LacksMessages(*record)) {
+        lost_.push_back(std::move(found->second));
+      } else {
+        found_.push_back({std::move(found->second), std::string(*record->value)});
+      }
       wanted_.erase(found);
     }
     VARVE_RETURN_IF_ERROR(reader.status());

@@ -31,6 +31,8 @@ class ChunkFetch {
   [[nodiscard]] const std::vector<std::string>& missing() const { return missing_; }
   // The chunks whose batches are damaged.
   [[nodiscard]] const std::vector<std::string>& unreadable() const { return unreadable_; }
+  // The chunks whose messages were damaged on every replica.
+  [[nodiscard]] const std::vector<std::string>& lost() const { return lost_; }
 
  private:
   void ReadNext();
@@ -41,6 +43,7 @@ class ChunkFetch {
   std::vector<queues::Row> found_;
   std::vector<std::string> missing_;
   std::vector<std::string> unreadable_;
+  std::vector<std::string> lost_;
   bool met_damage_ = false;
   Done done_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();

@@ -53,6 +53,15 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   absl::Status Apply(const Entry& entry) override { return store_.Apply(entry); }
   absl::Status Store() override { return store_.Store(); }
   void OnDeciding() override { Schedule(); }
+  [[nodiscard]] absl::StatusOr<std::string> StoredValue(std::string_view key,
+                                                        std::string_view value,
+                                                        Offset offset) const override {
+    return queues::StoredValueOf(key, value, offset);
+  }
+  [[nodiscard]] absl::StatusOr<Restatement> Restate(const std::string& key,
+                                                    const std::string& stored) const override {
+    return store_.Restate(key, stored);
+  }
 
   [[nodiscard]] queues::QueueTimes Times() const {
     return {parts_.clock.Now(), parts_.wall(), parts_.unproven_ms};
@@ -240,6 +249,7 @@ void QueueLeader::StartFetch() {
   fetch_->Start([this](const absl::Status& status) {
     if (status.ok()) {
       core_->AddUnreadableChunks(fetch_->unreadable());
+      core_->AddLostChunks(fetch_->lost());
       core_->AddChunks(fetch_->TakeFound(), fetch_->missing());
       fetch_.reset();
     } else {

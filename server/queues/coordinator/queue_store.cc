@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/findings.h"
 #include "common/record/record_batch.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/chunk.h"
 #include "server/queues/core/stored_keys.h"
 
@@ -87,6 +89,32 @@ absl::Status QueueStore::Apply(const Entry& entry) {
   if (deletes_messages) partition_.NoteLiveBytes(live_bytes_ + 1);
   partition_.NoteLiveBytes(live_bytes_);
   return state_.Apply(entry, std::move(changes));
+}
+
+absl::StatusOr<ValueMapping::Restatement> QueueStore::Restate(const std::string& key,
+                                                              const std::string& stored) const {
+  ValueMapping::Restatement out{{key, stored}};
+  if (!queues::IsChunkKey(key)) return out;
+  const queues::Row row{key, stored};
+  VARVE_ASSIGN_OR_RETURN(const state::v1::QueueChunkIndex index, queues::ChunkIndexIn(row));
+  VARVE_ASSIGN_OR_RETURN(out.offset, queues::ChunkOffsetIn(row));
+  out.record.value = queues::ChunkWithoutBytes(row);
+  if (index.shared() != 0) return out;  // Its messages are in the shared chunk.
+  out.record.lost_messages = static_cast<uint32_t>(index.sizes_size());
+  VARVE_ASSIGN_OR_RETURN(out.record.owner, DescribeOwner(key));
+  return out;
+}
+
+absl::StatusOr<std::string> QueueStore::DescribeOwner(const std::string& chunk_key) const {
+  if (chunk_key.starts_with(static_cast<char>(queues::KeyKind::kSharedChunk)))
+    return std::string("several queues");
+  const std::string key = queues::Key(queues::KeyKind::kDefinition, queues::NumberAt(chunk_key, 1));
+  VARVE_ASSIGN_OR_RETURN(const auto stored,
+                         store_.Get(partition_.group(), state_.generation(), key));
+  state::v1::QueueDefinitionValue queue;
+  if (!stored || !queue.ParseFromString(*stored)) return std::string("a deleted queue");
+  const std::string& name = queue.definition().name();
+  return QueueInFinding(queues::PlainName(name), queues::VirtualHostNameOf(name));
 }
 
 void QueueStore::Read(const std::vector<queues::StoreRead>& reads, ReadDone done) {

@@ -29,6 +29,8 @@ class QueueStore {
   [[nodiscard]] storage::FoldPosition position() const { return state_.position(); }
   absl::Status Apply(const Entry& entry);
   absl::Status Store() { return state_.Store(); }
+  [[nodiscard]] absl::StatusOr<ValueMapping::Restatement> Restate(const std::string& key,
+                                                                  const std::string& stored) const;
 
   // Makes the next Load rebuild the state from the log.
   void MarkDamaged() { damaged_ = true; }
@@ -38,6 +40,7 @@ class QueueStore {
 
  private:
   void TakeTotals(std::string_view value);
+  [[nodiscard]] absl::StatusOr<std::string> DescribeOwner(const std::string& chunk_key) const;
 
   Partition& partition_;
   storage::StateStore& store_;

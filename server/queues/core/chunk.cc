@@ -60,6 +60,13 @@ absl::StatusOr<Offset> ChunkOffsetIn(const Row& stored) {
   return Offset{LoadLittle<int64_t>(stored.value.data())};
 }
 
+std::string ChunkWithoutBytes(const Row& stored) {
+  std::string value = stored.value.substr(sizeof(int64_t));
+  const auto index_bytes = static_cast<uint32_t>(value.size());
+  ByteWriter(&value).Put(index_bytes);
+  return value;
+}
+
 absl::StatusOr<pb::QueueChunkIndex> ChunkIndexIn(const Row& stored) {
   pb::QueueChunkIndex index;
   const bool parsed = stored.value.size() >= sizeof(int64_t) &&

@@ -113,6 +113,8 @@ void ListMessages(const pb::QueueChunkIndex& index, uint64_t last_id, uint64_t f
 absl::StatusOr<std::string> StoredValueOf(std::string_view key, std::string_view value,
                                           Offset offset);
 absl::StatusOr<Offset> ChunkOffsetIn(const Row& stored);
+// The value of a chunk that has this index and no messages. ChunkOffsetIn must accept `stored`.
+std::string ChunkWithoutBytes(const Row& stored);
 absl::StatusOr<pb::QueueChunkIndex> ChunkIndexIn(const Row& stored);
 
 }  // namespace varve::server::queues

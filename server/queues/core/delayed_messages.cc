@@ -43,7 +43,7 @@ void DelayedMessages::RetryUnreadable() {
 }
 
 bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue,
- absl::FunctionRef<void()> on_lost) {
+                              absl::FunctionRef<void()> on_lost) {
   Step& step = context_.step;
   RetryUnreadable();
   for (; !due_.empty() && step.has_room() && context_.room.ok(); due_.pop_front()) {

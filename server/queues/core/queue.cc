@@ -292,10 +292,11 @@ QueueWaits Queue::Advance() {
   if (had_pending_messages_ || has_pending_messages()) NoteUse();
   const bool consumed = consumers().size() > 0;
   const bool released =
-      delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); }, [this] {
-    counters_.set_dropped(counters_.dropped() + 1);
-    context_.drops.Add(DropReason::kDamaged, name());
-  });
+      delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); },
+                       [this] {
+                         counters_.set_dropped(counters_.dropped() + 1);
+                         context_.drops.Add(DropReason::kDamaged, name());
+                       });
   backlog_.Seal();
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();
@@ -394,7 +395,8 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
     info.set_active_session(active->session);
     info.set_active_consumer(active->consumer);
   }
-  DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_, topic_records_lost_ms_}, now_ms, statistics);
+  DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_, topic_records_lost_ms_},
+                   now_ms, statistics);
   if (with_cursors)
     for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;
   return info;

@@ -222,5 +222,24 @@ TEST_F(ProducerLedgerTest, TheDigestAheadIsThatOfTheFold) {
   EXPECT_EQ(ledger.DigestAhead(), folded.digest());
 }
 
+TEST_F(ProducerLedgerTest, TheRetryOfALostTransactionalOrFirstBatchIsRefused) {
+  const auto refused = [this](const ProducedBatch& batch, int64_t lost_until) {
+    const auto verdict = ledger.Judge(batch, false, {}, WallTime{lost_until});
+    const auto* status = std::get_if<absl::Status>(&verdict);
+    return status != nullptr && ReasonOf(*status) == Reason::PRODUCER_STATE_LOST;
+  };
+  Fold(kProducer, 0, 0, 4, 10);
+  AddUnknownOutcomes(Offset{15}, Offset{17}, &folded);
+  for (const ProducedBatch& batch :
+       {ProducedBatch{kProducer, 0, 5, 6, true}, ProducedBatch{kProducer, 1, 0, 1, true},
+        ProducedBatch{kProducer, 1, 0, 1}, ProducedBatch{kProducer + 1, 0, 0, 1}}) {
+    EXPECT_TRUE(refused(batch, 5));
+    EXPECT_FALSE(refused(batch, 0)) << "it was created after the loss";
+  }
+  EXPECT_FALSE(refused({kProducer, 0, 5, 7, true}, 5)) << "it is larger than the loss";
+  Fold(kProducer, 0, 5, 6, 17);
+  EXPECT_FALSE(refused({kProducer, 0, 7, 8, true}, 5)) << "the producer has written since";
+}
+
 }  // namespace
 }  // namespace varve::server

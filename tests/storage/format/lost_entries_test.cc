@@ -5,7 +5,9 @@
 #include <string>
 
 #include "absl/strings/escaping.h"
+#include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "storage/restated_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -22,6 +24,24 @@ TEST(LostEntriesTest, TheStoredFormatStaysReadable) {
   EXPECT_EQ(GapOf(PlaceholderError(stored)), (LogGap{Index{7}, Index{8}, Offset{10}, Offset{13}}));
   EXPECT_EQ(ErrorDetail("next_offset", PlaceholderError(stored)), "13");
   EXPECT_EQ(MakePlaceholder(*header, WallTime{2000}).frame.view(), frame);
+}
+
+TEST(LostEntriesTest, ARestatedBatchStaysReadable) {
+  EntryHeader header;
+  header.group = GroupId{200};
+  header.first_index = Index{7};
+  header.last_index = Index{8};
+  header.term = Term{3};
+  header.base_offset = Offset{10};
+  header.last_offset = Offset{15};
+  header.append_time = WallTime{1000};
+  const Entry made = MakeRestatedEntry(header, {{Offset{9}, {"earlier", "v"}},
+                                                {Offset{11}, {"chunk", "i", 2, "queue \"q\""}},
+                                                {Offset{14}, {"gone", std::nullopt}}});
+  const std::string frame = absl::HexStringToBytes("00");
+  EXPECT_EQ(absl::BytesToHexString(std::string(made.frame.view())), absl::BytesToHexString(frame));
+  const Entry stored{VerifyEntryFrame(frame).value(), SharedBytes::Copy(frame)};
+  EXPECT_TRUE(MessageOf(LostMessagesIn({stored, stored})).ends_with(": 4 of queue \"q\""));
 }
 
 }  // namespace

@@ -34,6 +34,9 @@ class DamageGradesTest : public OneLogTest {
   void Zero(const std::string& path) {
     ASSERT_TRUE(host.disk.Corrupt(path, kFileHeaderBytes, std::string(200, '\0')).ok());
   }
+  void ZeroFileHeader(const std::string& path) {
+    ASSERT_TRUE(host.disk.Corrupt(path, 0, std::string(200, '\0')).ok());
+  }
   void ExpectOtherGoesOn() {
     ASSERT_NO_FATAL_FAILURE(other.Check());
     other.NewTerm();
@@ -51,7 +54,7 @@ class DamageGradesTest : public OneLogTest {
 };
 
 TEST_F(DamageGradesTest, ASuspectReplicaStopsAloneAndStaysSo) {
-  Zero(GroupFiles(".log").at(1));
+  ZeroFileHeader(GroupFiles(".log").at(1));
   for (int start = 0; start < 3; ++start) {
     ASSERT_TRUE(host.Open().ok());
     EXPECT_EQ(ReasonOf(log().suspicion()), Reason::REPLICA_SUSPECT);
@@ -75,7 +78,7 @@ TEST_F(DamageGradesTest, ASuspectReplicaStopsAloneAndStaysSo) {
 }
 
 TEST_F(DamageGradesTest, TheBudgetOfARefusedWriteComesBack) {
-  Zero(GroupFiles(".log").at(1));
+  ZeroFileHeader(GroupFiles(".log").at(1));
   ASSERT_TRUE(host.Open().ok());
   LogWrite write;
   write.entries.push_back(
@@ -138,6 +141,33 @@ TEST_F(DamageGradesTest, ADamagedReplicaVotesAndAcknowledges) {
   host.Crash(true);
   ASSERT_TRUE(host.Open().ok());
   EXPECT_EQ(log().damaged_ranges().size(), 1u);
+}
+
+TEST_F(DamageGradesTest, ACommittedEntryOfTheActiveSegmentCostsOnlyItself) {
+  const std::string path = GroupFiles(".log").at(1);
+  const std::string sound = ReadWholeFile(host.disk, path, 1 << 20).value();
+  const auto& entries = script.image().entries;
+  size_t tried = 0;
+  for (const Entry& damaged : entries) {
+    const size_t at = sound.find(damaged.frame.view());
+    if (at == std::string::npos) continue;
+    SCOPED_TRACE(damaged.header.first_index.value());
+    ++tried;
+    ASSERT_TRUE(host.disk.Corrupt(path, at, std::string(kEntryHeaderBytes, '\0')).ok());
+    ASSERT_TRUE(host.Open().ok());
+    ASSERT_EQ(log().suspicion(), absl::OkStatus());
+    EXPECT_EQ(log().ends().back(), script.image().end());
+    ASSERT_EQ(log().damaged_ranges().size(), 1U);
+    EXPECT_EQ(log().damaged_ranges()[0].first, damaged.header.first_index);
+    for (const Entry& entry : entries) {
+      const Index index = entry.header.first_index;
+      EXPECT_EQ(log().TermAt(index), entry.header.term);
+      EXPECT_EQ(host.Read(kGroup, index, index, 1).ok(), &entry != &damaged) << index;
+    }
+    ASSERT_TRUE(host.Close().ok());
+    ASSERT_TRUE(host.disk.Corrupt(path, at, sound.substr(at, kEntryHeaderBytes)).ok());
+  }
+  EXPECT_EQ(tried, 6U);
 }
 
 TEST_F(DamageGradesTest, DamageLeavesWithItsSegment) {

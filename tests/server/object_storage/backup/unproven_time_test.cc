@@ -72,6 +72,24 @@ TEST_P(UnprovenTimeTest, AJumpBeforeTheLastStartIsNoAge) {
   ExpectRecordsToLastTheirRetention(live_);
 }
 
+TEST_P(UnprovenTimeTest, AJumpOfLessThanADayBeforeTheLastStartIsNoAge) {
+  RestartWithoutClockFiles(live_, 600'000);
+  ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
+  ASSERT_TRUE(live_.Write({"other", "x"}).ok());
+  RestartWithoutClockFiles(live_, 0);
+  ExpectRecordsToLastTheirRetention(live_);
+}
+
+TEST_P(UnprovenTimeTest, SteadyWritesProveTheTimeBetweenThem) {
+  ASSERT_EQ(live_.CreateTopic("other", {{"segment.bytes", "1000000000"}}), absl::OkStatus());
+  for (int i = 0; i < 6; ++i) {
+    ASSERT_TRUE(live_.Write({"other", std::string(70'000, 'x')}).ok());
+    live_.RunFor(30 * kSecond);
+  }
+  RestartWithoutClockFiles(live_, 0);
+  EXPECT_EQ(live_.sim.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1}), 0);
+}
+
 TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
   RestartWithoutClockFiles(live_, kMonthMs);
   ASSERT_TRUE(live_.Backup().ok());
