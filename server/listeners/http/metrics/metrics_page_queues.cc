@@ -20,7 +20,8 @@ constexpr char kTemporarySeries[] = "_temporary";
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
   double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
-  double topic_lag = 0, topic_lag_seconds = 0, problems = 0, critical_problems = 0, dead_letters = 0;
+  double topic_lag = 0, topic_lag_seconds = 0, problems = 0, critical_problems = 0,
+         dead_letters = 0;
   std::optional<state::v1::QueueCounters> counters;  // absent if queues share the series
 
   void Add(const state::v1::QueueInfo& queue) {
