@@ -516,6 +516,12 @@ void Broker::NoteConditions() {
   if (catalogue_.feature_level() >= kFeatureLevel9) clock_file_->SaveIfDue();
   const bool paused = !host_->clock_watch().Check().empty();
   if (std::exchange(deletion_was_paused_, paused) && !paused) host_->ReviewRetention();
+  if (clock_.Now() >= next_commit_record_) {
+    constexpr Nanos kCommitRecordInterval = 300 * kSecond;
+    // The first call has nothing to record yet.
+    if (std::exchange(next_commit_record_, clock_.Now() + kCommitRecordInterval) != MonoTime{})
+      host_->ForEach([](Partition& partition) { partition.RecordCommitIndex(); });
+  }
   if (clock_.Now() < next_condition_count_)
     return Look([this](const BrokerSight& sight) { watch_->Look(sight); });
   next_condition_count_ = clock_.Now() + kConditionCountInterval;

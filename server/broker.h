@@ -244,6 +244,7 @@ class Broker {
   std::unique_ptr<ClockFile> clock_file_;
   bool deletion_was_paused_ = false;  // at the previous NoteConditions
   MonoTime next_condition_count_;
+  MonoTime next_commit_record_;
   // Touched on the metadata partition's shard only.
   std::unique_ptr<Controller> controller_;
   std::unique_ptr<ProducerIds> producer_ids_;

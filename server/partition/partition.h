@@ -113,7 +113,8 @@ class Partition final : private raft::GroupListener {
   void MakeSuspect();
   // Damage was found: segments that hold it are closed, and fetched from another replica.
   void RepairDamage();
-  // Before a clean stop. Recovery can pass damage only in entries that it knows to be committed.
+  // Call before a clean stop, and from time to time. Recovery can pass damage only in entries that
+  // it knows to be committed, and an idle log does not record its last commit.
   void RecordCommitIndex();
   void Stop();
 

@@ -9,6 +9,7 @@
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_thin.h"
+#include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -18,6 +19,17 @@ constexpr size_t kMenderReadBytes = 1 * limits::kMiB;
 
 absl::Status CannotMend(Index index, std::string_view why) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "entry ", index, " cannot be replaced: ", why);
+}
+
+// Each list is complete, so only the newest one matters. A derived state that has read the entries
+// knows where that is. A skip leaves a trace in the state only if the entries had offsets.
+bool MayHideArchiveList(const LocalReplica& replica, Index from, Index next, int64_t offsets) {
+  if (!replica.tiered() && replica.archived() == nullptr) return false;
+  StateKeeper& state = replica.state();
+  state.Wake();
+  if (!state.current()) return true;
+  const Index newest = replica.archive_stated_at();
+  return newest < next && (newest >= from || offsets == 0 || SkippedEntries(state.items()));
 }
 
 }  // namespace
@@ -177,7 +189,7 @@ absl::Status SegmentMender::CheckLossAllowed(const EntryHeader& behind) const {
     if (segment.first_index >= from && segment.first_index < next_) --unknown;
   if (options_.restated != nullptr || unknown == 0 || (unknown == 1 && offsets > 0))
     return absl::OkStatus();
-  const bool may_be_vital = replica_.tiered() || replica_.archived() != nullptr ||
+  const bool may_be_vital = MayHideArchiveList(replica_, from, next_, offsets) ||
                             (configuration_.index >= std::max(from, Index{2}) &&
                              next_ - 1 > replica_.log().consistent_from());
   return may_be_vital ? CannotMend(from, "it may be no batch") : absl::OkStatus();

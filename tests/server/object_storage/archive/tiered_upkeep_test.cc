@@ -134,6 +134,25 @@ TEST_F(TieredTopicTest, AnOutageEvictsNothingAndIsReported) {
             "");
 }
 
+TEST_F(TieredTopicTest, UploadsPassSeveralLostBatches) {
+  Start(1);
+  live_->bucket().faults().down = true;
+  WriteAndSettle(20);
+  live_->sim.node(0).Stop();
+  for (const auto& [path, bytes] : live_->sim.node(0).TakeImage().files)
+    for (const char* value : {"8xxxxxxxx", "9xxxxxxxx"})
+      if (path.ends_with(".log") && bytes.find("6xxxxxxxx") != bytes.npos &&
+          bytes.find("11xxxxxxxx") != bytes.npos)
+        ASSERT_TRUE(live_->sim.node(0).disk().Corrupt(path, bytes.find(value) + 100, "??").ok());
+  live_->sim.node(0).Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  live_->bucket().faults().down = false;
+  live_->RunFor(200 * kSecond);
+  EXPECT_EQ(live_->LocalStart("t"), Offset(18));
+  EXPECT_EQ(ReasonOf(FetchOnce(Offset(8)).status), Reason::DATA_LOSS);
+  EXPECT_EQ(live_->Values("t", Offset(10)), ValuesFrom(Offset(10)));
+}
+
 TEST_F(TieredTopicTest, NothingIsUploadedToAStoreThatTheControllerDoesNotSee) {
   Start(1);
   live_->bucket().objects().clear();
