@@ -19,7 +19,8 @@ PARTITIONS = 8
 FILL_RATE = 50_000  # records per second
 LIVE_RATE = 15_000_000 // RECORD_BYTES
 # Starts copying a topic into a cluster, and yields the ids of its own processes.
-Copier = Callable[[Cluster, System, str], contextlib.AbstractContextManager[list[int]]]
+Copying = contextlib.AbstractContextManager[list[int]]  # check-allow(vocabulary): a name of the standard library
+Copier = Callable[[Cluster, System, str], Copying]
 
 
 @contextlib.contextmanager

@@ -80,7 +80,7 @@ def test_two_replicas_are_reported_with_the_cure(three, name):
     cure = f"varve topic alter {name} --replication 3"
     assert cure in three.cli.attempt("topic", "create", name, "--replication", 2).stderr
     assert cure in three.cli.attempt("topic", "describe", name).stderr
-    wait_for(lambda: "two_replicas" in three.cli.attempt("doctor").stdout, "the condition", pause=0.3)
+    three.await_conditions("two_replicas")
     assert cure not in three.cli.attempt(*cure.split()[1:]).stderr
     three.await_healthy()
 

@@ -56,7 +56,8 @@ def test_every_client_writes_and_reads_the_largest_record(shared_cluster, name):
     assert digests(kafka_record(cluster, name, 3).value()) == digests(LARGEST)
     assert digests(cluster.api.fetch(name, 0).records[0].value) == digests(LARGEST)
     assert digests(*cluster.varve("consume", name, "-e").split()) == digests(LARGEST, "small", LARGEST, LARGEST)
-    assert str(LIMIT) in cluster.cli.attempt("topic", "alter", name, "--set", f"max.message.bytes={LIMIT + 1}").stderr
+    altered = cluster.cli.json("topic", "alter", name, "--set", f"max.message.bytes={LIMIT + 1}")
+    assert altered[0]["settings"]["max.message.bytes"] == str(LIMIT)
 
 
 def test_a_large_record_is_replicated_recovered_and_relayed(make_cluster):

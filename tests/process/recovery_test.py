@@ -128,6 +128,6 @@ def test_the_removed_first_broker_learns_of_its_removal(make_cluster):
 def test_a_decommissioning_can_be_awaited_through_the_broker_that_leaves(make_cluster):
     cluster = make_cluster(3)
     cluster.create_topic("orders", partitions=3, replicas=2)
-    cluster.await_healthy()
+    cluster.await_conditions("two_replicas")
     cluster.command_line(node=3).run("broker", "decommission", 3, "--wait", "--for", "45s")
     wait_for(lambda: [each.node for each in cluster[1].call("GetCluster").brokers] == [1, 2], "the removal")

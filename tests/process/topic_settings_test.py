@@ -132,7 +132,7 @@ def test_only_a_topic_that_allows_unclean_elections_continues_after_a_loss(make_
     producer = cluster.api.init_producer()
     for partition in range(3):
         cluster.api.produce("unclean", ["before"], partition, producer=producer)
-    cluster.await_healthy()
+    cluster.await_conditions("two_replicas")
     cluster[3].wipe()
     cluster[3].start()
     for partition in range(3):

@@ -1,6 +1,7 @@
 """Brokers that form a cluster, and the clients that tests use with them."""
 import contextlib
 import functools
+import json
 import pathlib
 import subprocess
 import sys
@@ -129,6 +130,14 @@ class Cluster:
 
     def await_healthy(self, seconds: float = 60) -> None:
         self.cli.await_success("doctor", seconds=seconds)
+
+    def await_conditions(self, *codes: str) -> None:
+        """Waits until doctor reports these conditions and no others."""
+        def reported() -> set[str]:
+            report = self.cli.attempt("doctor", "-o", "json").stdout
+            return {each["code"] for each in json.loads(report)["conditions"]} if report else set()
+
+        wait_for(lambda: reported() == set(codes), f"the conditions {codes}", pause=0.3)
 
     def cut(self, node: int, other: int) -> None:
         """Holds back all traffic between two brokers until `heal`. Clients still reach both."""
