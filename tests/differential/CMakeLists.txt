@@ -4,5 +4,6 @@ varve_pytest(differential.operations_test operations_test.py LABELS differential
 varve_pytest(differential.mirror_test mirror_test.py LABELS differential TIMEOUT 1200)
 varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.rabbitmq_move_test rabbitmq_move_test.py LABELS differential TIMEOUT 1800)
+varve_pytest(differential.permissions_test permissions_test.py LABELS differential TIMEOUT 900)
 # This one needs neither of them.
 varve_pytest(differential.comparison_test comparison_test.py LABELS process)

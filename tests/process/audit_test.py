@@ -119,6 +119,9 @@ def test_grpc(secured):
     audit.call("CreateUser", 'user "ann"', user="ann")
     audit.call("AlterUser", 'user "ann", set password', user="ann", set_password="her secret")
     audit.call("AlterQuota", "connections=3", user="ann", connections=3)
+    audit.call("AlterPermission", 'user "ann" in virtual host "/", configure "", write "^a", read ""',
+               permission={"user": "ann", "write": "^a"})
+    audit.call("AlterLimit", 'user "ann", max-channels=2', limit={"user": "ann", "name": "max-channels", "value": 2})
     audit.run("CreateAcls", 'deny user "ann" from * to read topic "t"', "acl deny ann --topic t --read")
     audit.call("DeleteAcls", 'deny user "ann" from * to read topic "t"', filters=[{"user": "ann"}])
     audit.call("DeleteUser", 'user "ann"', user="ann")

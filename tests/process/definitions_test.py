@@ -3,7 +3,7 @@ import json
 import pathlib
 
 import pytest
-from varve_harness.management import Management
+from varve_harness.management import Management, hashed
 
 SAMPLES = pathlib.Path(__file__).with_name("definitions")
 BROKER, SHOP = SAMPLES / "rabbitmq-4.2.json", SAMPLES / "rabbitmq-4.2-shop.json"
@@ -37,16 +37,13 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
 
     report = cluster.cli.json("definitions", "import", BROKER)
     assert report == planned | {"dry_run": False}
-    assert report["created"] | {"acls": 0} == {"virtual_hosts": 2, "users": 4, "acls": 0, "exchanges": 4, "queues": 6,
-                                               "bindings": 5, "policies": 3}
-    assert left_out(report) == {
-        ("user", "alice"), ("user", "bob"), ("user", "c"), ("user", "guest"),
-        ("queue", "stream"), ("policy", "mixed"), ("parameter", "limits"), ("parameter", "up"),
-        ("permission of", "alice"), ("permission of", "bob")}
+    assert report["created"] == {"virtual_hosts": 2, "users": 4, "acls": 0, "permissions": 6, "limits": 2,
+                                 "exchanges": 4, "queues": 6, "bindings": 5, "policies": 3}
+    assert left_out(report) == {("user", "guest"), ("queue", "stream"), ("policy", "mixed"), ("parameter", "up")}
     jobs = api.get("queues/shop/jobs")
     assert (jobs["arguments"]["x-message-ttl"], jobs["policy"]) == (600000, "ttl")
     assert api.get("vhosts/q")["default_queue_type"] == "quorum"
-    assert [user["name"] for user in api.get("users") if user["tags"]] == ["admin"]
+    assert [user.name for user in cluster[1].call("ListUsers").users if user.super_user] == ["admin"]
     assert not any(cluster.cli.json("definitions", "import", BROKER)["created"].values())
 
     exported, original = json.loads(cluster.varve("definitions", "export")), json.loads(BROKER.read_text())
@@ -54,9 +51,11 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
     for kind in ("exchanges", "queues", "bindings", "policies"):
         kept = [each for each in original[kind] if each.get("name") != "stream"]
         assert len(exported[kind]) == len(kept) and all(each in kept for each in exported[kind])
+    for kind in ("permissions", "topic_permissions"):
+        assert all(each in exported[kind] for each in original[kind])
 
 
-def test_permissions_allow_no_more_than_in_rabbitmq(make_cluster):
+def test_permissions_allow_what_they_do_in_rabbitmq(make_cluster):
     cluster = make_cluster(1, login=True)
     patterns = {"any": ".*", "own": r"^app\.", "both": r"^(app\..*|amq\.default)$", "star": r"^\*$",
                 "odd": "^(?!secret)", "keys": ".*"}
@@ -68,7 +67,7 @@ def test_permissions_allow_no_more_than_in_rabbitmq(make_cluster):
         "topic_permissions": [{"user": "keys", "vhost": "/", "exchange": "app.x", "write": "^a$", "read": ""}],
         "queues": [{"name": name, "vhost": "/"} for name in ("app.q", "secret")],
         "exchanges": [{"name": "app.x", "vhost": host, "type": "topic"} for host in ("/", "other")]})
-    assert {name for kind, name in left_out(report) if kind == "permission of"} == set(patterns) - {"any"} | {"*"}
+    assert {name for kind, name in left_out(report) if kind == "permission of"} == {"*"}
 
     def reaches(user):
         api = Management.of(cluster[1], (user, "secret"))
@@ -79,24 +78,26 @@ def test_permissions_allow_no_more_than_in_rabbitmq(make_cluster):
             for exchange, key in targets]
 
     assert {user: reaches(user) for user in patterns} == {
-        "any": [True, False, True, True], "own": [True, False, False, False], "both": [True, False, True, False],
-        "star": [False] * 4, "odd": [False] * 4, "keys": [False, False, True, True]}
+        "any": [True, False, True, True], "own": [True, False, False, False], "both": [True, False, True, True],
+        "star": [False] * 4, "odd": [True, False, True, True], "keys": [False, False, True, True]}
 
 
-def test_a_permission_that_exists_is_not_widened(secured, name):
-    def granting(host, read, write=""):
-        return {"vhosts": [{"name": host}], "users": [{"name": name}],
-                "permissions": [{"user": name, "vhost": host, "configure": "", "write": write, "read": read}]}
+def test_a_second_import_changes_users_and_permissions(secured, name):
+    def granting(read, password, tags):
+        return {"vhosts": [{"name": name}],
+                "users": [{"name": user, "tags": tags} | hashed(password) for user in (name, "admin")],
+                "permissions": [{"user": name, "vhost": name, "configure": "", "write": "", "read": read}]}
 
-    api = Management.of(secured[1])
-    load(secured, granting(name, "^a$"))
-    before = api.get(f"permissions/{name}/{name}")
-    assert not left_out(load(secured, granting(name, "^a$")))
-    for other in (granting(name, "^b$"), granting(name, "^a$", ".*")):
-        assert left_out(load(secured, other)) == {("permission of", name)}
-        assert api.get(f"permissions/{name}/{name}") == before
-    assert not left_out(load(secured, granting("/", "^b$")))
-    assert api.get(f"permissions/%2F/{name}")["read"] == "^b$"
+    def who(password):
+        return Management.of(secured[1], (name, password)).send("GET", "whoami").json.get("tags")
+
+    load(secured, granting("^a$", "first", []))
+    assert who("first") == []
+    report = load(secured, granting("^b$", "second", ["monitoring"]))
+    assert (report["changed"]["users"], report["changed"]["permissions"]) == (1, 1)
+    assert left_out(report) == {("user", "admin")}
+    assert (who("first"), who("second")) == (None, ["monitoring"])
+    assert Management.of(secured[1]).get(f"permissions/{name}/{name}")["read"] == "^b$"
 
 
 def test_guest_gets_no_password_that_works_from_other_machines(secured):

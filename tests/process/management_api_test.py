@@ -3,9 +3,10 @@ import contextlib
 import json
 import socket
 
+import pika
 import pytest
 from varve_harness import wait_for
-from varve_harness.management import Management, unexpected_answers
+from varve_harness.management import ACCESS_CONVERSATION, Management, hashed, unexpected_answers
 
 BROWSER = {"User-Agent": "Mozilla/5.0 Gecko/20100101 Firefox/140.0", "Accept-Language": "en"}
 
@@ -66,12 +67,12 @@ def test_logins_rights_and_the_audit_log_apply(secured):
     admin.call("PUT", "queues/rights/other")
     admin.call("PUT", "users/ann", {"password": "secret", "tags": ""})
     granted = admin.send("PUT", "permissions/rights/ann/", {key: r"^ann\." for key in ("configure", "write", "read")})
-    assert granted.status == 201 and "cannot bind" in granted.headers["Varve-Warning"]
+    assert granted.status == 201 and "Varve-Warning" not in granted.headers
 
     ann.call("PUT", "queues/rights/ann.jobs")
-    assert [queue["name"] for queue in ann.get("queues")] == ["ann.jobs"]
+    assert [queue["name"] for queue in ann.get("queues")] == ["ann.jobs", "other"]
     assert ann.get("whoami") == {"name": "ann", "tags": []}
-    assert ann.get("overview")["object_totals"]["queues"] == 1
+    assert ann.get("overview")["object_totals"]["queues"] == 2
     for method, path, body in [("DELETE", "queues/rights/other", None), ("PUT", "queues/%2F/ann.jobs", {}),
                                ("GET", "users", None), ("GET", "nodes", None), ("GET", "definitions", None),
                                ("PUT", "users/ann", {"tags": "administrator"}), ("PUT", "vhosts/mine", None),
@@ -86,8 +87,8 @@ def test_logins_rights_and_the_audit_log_apply(secured):
 
 
 def test_a_change_of_a_permission_warns_of_the_rights_that_remain(shared_cluster, api, name):
-    def warning(method, read=".*"):
-        answer = api.send(method, f"permissions/{name}/{name}", {"configure": "", "write": "", "read": read})
+    def warning(method):
+        answer = api.send(method, f"permissions/{name}/{name}", {"configure": "", "write": "", "read": ".*"})
         assert answer.status < 300, answer.body
         return answer.headers.get("Varve-Warning", "")
 
@@ -96,7 +97,6 @@ def test_a_change_of_a_permission_warns_of_the_rights_that_remain(shared_cluster
     api.call("PUT", f"vhosts/{name}")
     api.call("PUT", f"users/{name}", {"tags": ""})
     assert (warning("PUT"), warning("DELETE")) == ("", "")
-    assert "not stored" in warning("PUT", read="")
     for whose, host in ((name, "*"), ("*", name)):
         shared_cluster.varve("acl", "allow", whose, "--vhost", host, "--queue", name, "--read")
         assert "further rights" in warning("PUT") and "further rights" in warning("DELETE")
@@ -133,13 +133,107 @@ def test_guest_stands_for_no_login_while_logins_are_optional(make_cluster):
 
 
 def test_missing_features_have_empty_lists_and_refuse_writes(api):
-    for path in ("shovels", "federation-links", "parameters", "operator-policies", "vhost-limits", "topic-permissions"):
+    for path in ("shovels", "federation-links", "parameters", "global-parameters"):
         assert api.get(path) == []
-    for path, word in (("parameters/shovel/%2F/x", "shovels"),
-                       ("vhost-limits/%2F/max-queues", "limits"), ("topic-permissions/%2F/x", "topic permissions")):
+    for path, word in (("parameters/shovel/%2F/x", "shovels"), ("parameters/federation-upstream/%2F/x", "federation"),
+                       ("global-parameters/x", "global parameters")):
         answer = api.send("PUT", path, {"value": 1})
         assert answer.status == 400 and word in answer.json["reason"]
-    assert "SCRAM" in api.send("PUT", "users/x", {"password_hash": "abc", "tags": ""}).json["reason"]
+    md5 = hashed("secret") | {"hashing_algorithm": "rabbit_password_hashing_md5", "tags": ""}
+    assert "only SHA-256 and SHA-512" in api.send("PUT", "users/x", md5).json["reason"]
+
+
+def test_tools_read_back_users_rights_and_limits(api):
+    assert unexpected_answers(api, ACCESS_CONVERSATION) == []
+
+
+def test_a_hashed_user_logs_in_and_keeps_its_connection(secured, name):
+    admin = Management.of(secured[1])
+    admin.call("PUT", f"users/{name}", hashed("secret", 512) | {"tags": ""})
+    admin.call("PUT", f"permissions/%2F/{name}", {"configure": "^amq.gen", "write": "", "read": ""})
+    assert Management.of(secured[1], (name, "wrong")).send("GET", "whoami").status == 401
+    with secured.amqp(credentials=pika.PlainCredentials(name, "secret")) as connection:
+        channel = connection.channel()
+        inbox = channel.queue_declare("", exclusive=True).method.queue
+        wait_for(lambda: secured[2].call("ListUsers", users=[name]).users[0].credentials[0].mechanisms, "SCRAM")
+        for again in ({"password": "secret"}, hashed("secret", salt=b"else")):
+            admin.call("PUT", f"users/{name}", again | {"tags": "management"})
+            channel.queue_declare(inbox, passive=True)
+        admin.call("PUT", f"users/{name}", {"password": "another", "tags": ""})
+        with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
+            connection.sleep(20)
+
+
+def test_a_broker_that_does_not_answer_is_named_and_a_starting_one_blames_no_password(make_cluster):
+    cluster = make_cluster(3, {"security.authentication": "optional", "security.allow_plaintext_passwords": "true"})
+    api = Management.of(cluster[1])
+    api.call("PUT", "users/app", {"password": "secret", "tags": ""})
+    api.call("PUT", "queues/%2F/jobs")
+    assert cluster.cli.attempt("doctor").stderr.count("allow_plaintext_passwords") == 3
+    wait_for(lambda: api.send("GET", "health/checks/node-is-quorum-critical").status == 200, "replicas in sync")
+    cluster[3].kill()
+    wait_for(lambda: api.send("GET", "health/checks/node-is-quorum-critical").status == 503, "the check to fail")
+    for path in ("connections", "channels", "exchanges", "overview"):
+        wait_for(lambda path=path: "varve@3" in api.send("GET", path).headers.get("Varve-Warning", ""), path)
+
+    cluster[1].kill()
+    cluster[2].kill()
+    cluster[1].launch()
+
+    def refusal():
+        try:
+            pika.BlockingConnection(pika.URLParameters(f"amqp://app:secret@{cluster[1].amqp}/%2F")).close()
+        except pika.exceptions.AMQPConnectionError as error:
+            assert not isinstance(error, pika.exceptions.ProbableAuthenticationError)
+            return "(320)" in str(error)
+        return True
+
+    wait_for(refusal, "the broker to refuse connection.open")
+
+
+def test_it_has_what_the_exporter_reads(shared_cluster, api, name):
+    api.call("PUT", f"vhosts/{name}")
+    with shared_cluster.amqp(virtual_host=name) as connection:
+        channel, _idle = connection.channel(), connection.channel()
+        channel.confirm_delivery()
+        for queue in ("a", "b"):
+            channel.queue_declare(queue, durable=True)
+            channel.queue_bind(queue, "amq.fanout")
+        for _ in range(3):
+            channel.basic_publish("amq.fanout", "", b"12345")
+        channel.basic_get("a")
+        assert api.get(f"exchanges/{name}/amq.fanout")["message_stats"] == {"publish_in": 3, "publish_out": 6}
+        queue = api.get(f"queues/{name}")[0]
+        assert [queue[f"message_bytes{kind}"] for kind in ("", "_ready", "_unacknowledged")] == [15, 10, 5]
+        assert queue["node"] in queue["online"] and queue["online"] == queue["members"]
+        [listed] = api.get(f"vhosts/{name}/connections")
+        assert listed["channels"] == len(api.get(f"vhosts/{name}/channels")) == 2 and listed["recv_cnt"] > 3
+    for node in api.get("nodes"):
+        assert 0 < node["mem_used"] < node["mem_limit"] and 0 < node["fd_used"] < node["fd_total"]
+        assert node["disk_free"] > 0 and node["sockets_total"] > 0
+
+
+def test_a_list_takes_lookaheads_and_refuses_a_pattern_that_it_cannot_finish(api, name):
+    api.call("POST", "definitions", {"vhosts": [{"name": name}], "queues": [
+        {"vhost": name, "name": queue} for queue in ("jobs.mail", "jobs.dead", "a" * 99 + "!")]})
+    below = f"queues/{name}?page=1&use_regex=true&name="
+    assert [queue["name"] for queue in api.get(below + "%5EJOBS.(?!dead)")["items"]] == ["jobs.mail"]
+    assert "too many steps" in api.send("GET", below + "%5E(a%2B)%2B$").json["reason"]
+
+
+def test_a_body_may_come_in_chunks(api, name):
+    def status(*parts):
+        host, port = api.address.rsplit(":", 1)
+        with socket.create_connection((host, int(port)), timeout=30) as client:
+            client.sendall(f"PUT /api/queues/%2F/{name} HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n".encode())
+            for part in parts:
+                api.get("whoami")  # Gives the broker time to find the body incomplete.
+                client.sendall(part)
+            return int(client.makefile("rb").readline().split()[1])
+
+    assert status(b'5;x=1\r\n{"dur\r\nC', b'\r\nable": true}\r', b"\n0\r\nTrailer: 1\r\n\r\n") == 201
+    assert api.get(f"queues/%2F/{name}")["durable"]
+    assert [status(part) for part in (b"zz\r\n", b"1\r\n{}\r\n", b"200000\r\n")] == [400, 400, 413]
 
 
 def test_bad_requests_name_their_cause(api):

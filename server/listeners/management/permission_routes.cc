@@ -132,11 +132,14 @@ HttpResult PutPermission(ApiCall& call) {
   *request.mutable_permission() =
       definitions::ReadPermission(call.names[1], call.names[0], kTopic, fields);
   VARVE_RETURN_IF_ERROR(fields.status());
+  // As in RabbitMQ, the topic permissions of a user in a virtual host are one resource.
+  VARVE_ASSIGN_OR_RETURN(const auto others,
+                         kTopic ? PermissionsInPath(call, kTopic) : std::vector<v1::Permission>());
   const auto reply = call.cluster->Call<v1::AlterPermissionReply>(request);
   if (absl::IsNotFound(reply.status()) || ReasonOf(reply.status()) == Reason::INVALID_CREDENTIAL)
     return MakeError(Reason::INVALID_REQUEST, "vhost_or_user_not_found");
   VARVE_RETURN_IF_ERROR(reply.status());
-  return PermissionChanged(call, !reply->existed());
+  return PermissionChanged(call, !reply->existed() && others.empty());
 }
 
 template <bool kTopic>

@@ -27,6 +27,9 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   if (!with_statistics) return json;
   json["consumers"] = statistics.consumers();
   json["message_bytes_ready"] = statistics.ready_bytes();
+  json["message_bytes_unacknowledged"] = statistics.unacknowledged_bytes();
+  json["message_bytes"] = statistics.ready_bytes() + statistics.unacknowledged_bytes();
+  json["message_bytes_persistent"] = statistics.ready_bytes() + statistics.unacknowledged_bytes();
   json["messages_delayed"] = statistics.delayed();
   json["messages_dlx"] = statistics.dead_letters();
   json["messages_persistent"] = json["messages"];  // Every message is stored.

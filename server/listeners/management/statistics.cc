@@ -22,6 +22,8 @@ Json MessageStatsJson(const v1::QueueStatistics& statistics) {
   const v1::QueueRates& rates = statistics.rates();
   add("publish", statistics.published(), rates.published());
   add("deliver_get", statistics.delivered(), rates.delivered());
+  // A queue does not count gets and deliveries without acknowledgement apart.
+  add("deliver", statistics.delivered(), rates.delivered());
   add("ack", statistics.acknowledged(), rates.acknowledged());
   add("redeliver", statistics.redelivered(), rates.redelivered());
   return json;

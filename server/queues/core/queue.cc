@@ -383,6 +383,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_ready(ready());
   statistics->set_ready_bytes(backlog_.ready_bytes());
   statistics->set_unacknowledged(backlog_.taken().count(TakenState::kHeld));
+  statistics->set_unacknowledged_bytes(backlog_.taken().bytes(TakenState::kHeld));
   statistics->set_delayed(delayed());
   statistics->set_outbound(backlog_.taken().outbound());
   statistics->set_consumers(static_cast<uint32_t>(dispatcher_.consumers().size()));

@@ -1,6 +1,7 @@
 """A client of RabbitMQ's management API, and requests that RabbitMQ 4.2 and varve answer alike."""
 import base64
 import dataclasses
+import hashlib
 import http.client
 import json
 import ssl
@@ -177,6 +178,65 @@ CONVERSATION: list[tuple[str, str, Any, int, Any]] = [
 ]
 
 
+def hashed(password: str, bits: int = 256, salt: bytes = b"salt") -> dict[str, str]:
+    """The members with which RabbitMQ stores a password."""
+    digest = hashlib.new(f"sha{bits}", salt + password.encode()).digest()
+    return {"password_hash": base64.b64encode(salt + digest).decode(),
+            "hashing_algorithm": f"rabbit_password_hashing_sha{bits}"}
+
+
+_ODD = {"configure": "^$", "write": "^(a|b)$", "read": r"^app\.(?!secret)"}
+_KEYS = {"exchange": "amq.topic", "write": r"^{username}\.", "read": ""}
+_WHOSE, _OK = {"user": "tool", "vhost": "tools"}, {"status": "ok"}
+
+# What Terraform's provider, the topology operator and load balancers ask about users, rights, limits and health.
+ACCESS_CONVERSATION: list[tuple[str, str, Any, int, Any]] = [
+    ("PUT", "vhosts/tools", {"description": "", "tags": None, "tracing": False}, 201, None),
+    ("PUT", "users/tool", {"name": "tool", "tags": "policymaker,own"} | hashed("secret", 512), 201, None),
+    ("GET", "users/tool", None, 200, {"name": "tool", "tags": ["policymaker", "own"], "limits": {}}),
+    ("PUT", "users/tool", {"password": "secret", "tags": ["monitoring"]}, 204, None),
+    ("GET", "users/tool", None, 200, {"tags": ["monitoring"]}),
+    ("PUT", "permissions/tools/tool", _ODD, 201, None),
+    ("GET", "permissions/tools/tool", None, 200, _ODD | _WHOSE),
+    ("PUT", "permissions/tools/tool", dict.fromkeys(_ODD, ""), 204, None),
+    ("GET", "users/tool/permissions", None, 200, [dict.fromkeys(_ODD, "") | _WHOSE]),
+    ("GET", "topic-permissions/tools/tool", None, 404, _ABSENT),
+    ("PUT", "topic-permissions/tools/tool", _KEYS, 201, None),
+    ("PUT", "topic-permissions/tools/tool", _KEYS | {"exchange": "other"}, 204, None),
+    ("PUT", "topic-permissions/tools/none", _KEYS, 400, {"reason": "vhost_or_user_not_found"}),
+    ("DELETE", "topic-permissions/tools/tool/other", None, 204, None),
+    ("GET", "topic-permissions/tools/tool", None, 200, [_KEYS | _WHOSE]),
+    ("GET", "vhosts/tools/topic-permissions", None, 200, [_KEYS | _WHOSE]),
+    ("DELETE", "topic-permissions/tools/tool", None, 204, None),
+    ("DELETE", "topic-permissions/tools/tool", None, 404, _ABSENT),
+    ("PUT", "vhost-limits/tools/max-queues", {"value": 5}, 204, None),
+    ("PUT", "vhost-limits/tools/max-connections", {"value": -1}, 204, None),
+    ("PUT", "vhost-limits/tools/other", {"value": 1}, 400, _BAD),
+    ("PUT", "vhost-limits/none/max-queues", {"value": 1}, 404, None),
+    ("GET", "vhost-limits/tools", None, 200, [{"vhost": "tools", "value": {"max-queues": 5, "max-connections": -1}}]),
+    ("DELETE", "vhost-limits/tools/max-queues", None, 204, None),
+    ("DELETE", "vhost-limits/tools/max-connections", None, 204, None),
+    ("DELETE", "vhost-limits/tools/max-connections", None, 204, None),
+    ("GET", "vhost-limits/tools", None, 200, []),
+    ("PUT", "user-limits/tool/max-channels", {"value": 3}, 204, None),
+    ("GET", "user-limits/tool", None, 200, [{"user": "tool", "value": {"max-channels": 3}}]),
+    ("GET", "users/tool", None, 200, {"limits": {"max-channels": 3}}),
+    ("DELETE", "user-limits/tool/max-channels", None, 204, None),
+    ("GET", "user-limits/tool", None, 200, []),
+    ("GET", "user-limits/none", None, 404, _ABSENT),
+    *(("GET", f"health/checks/{check}", None, 200, _OK) for check in (
+        "is-in-service", "ready-to-serve-clients", "below-node-connection-limit", "node-is-quorum-critical",
+        "certificate-expiration/1/days", "protocol-listener/amqp091,http", "metadata-store/initialized",
+        "quorum-queues-without-elected-leaders/all-vhosts", "quorum-queues-without-elected-leaders/vhost/tools")),
+    ("GET", "health/checks/protocol-listener/mqtt", None, 503, {"status": "failed", "missing": ["mqtt"]}),
+    ("GET", "health/checks/port-listener/1", None, 503, {"status": "failed", "missing": 1}),
+    ("GET", "health/checks/certificate-expiration/1/hours", None, 400, _BAD),
+    ("POST", "users/bulk-delete", {"users": ["tool"]}, 204, None),
+    ("GET", "users/tool", None, 404, _ABSENT),
+    ("DELETE", "vhosts/tools", None, 204, None),
+]
+
+
 def _contains(found: Any, wanted: Any) -> bool:
     if isinstance(wanted, dict):
         return isinstance(found, dict) and all(key in found and _contains(found[key], wanted[key]) for key in wanted)
@@ -185,10 +245,10 @@ def _contains(found: Any, wanted: Any) -> bool:
     return bool(found == wanted)
 
 
-def unexpected_answers(api: Management) -> list[str]:
+def unexpected_answers(api: Management, conversation: list[tuple[str, str, Any, int, Any]] = CONVERSATION) -> list[str]:
     """Holds the conversation, and describes each answer that differs."""
     unexpected = []
-    for method, path, body, status, content in CONVERSATION:
+    for method, path, body, status, content in conversation:
         answer = api.send(method, path, body)
         if answer.status != status or (content is not None and not _contains(answer.json, content)):
             unexpected.append(f"{method} {path} {body}: {answer.status} {answer.body[:600]!r}")

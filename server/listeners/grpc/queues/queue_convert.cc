@@ -188,6 +188,7 @@ void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueS
   out->set_ready(from.ready());
   out->set_ready_bytes(from.ready_bytes());
   out->set_unacknowledged(from.unacknowledged());
+  out->set_unacknowledged_bytes(from.unacknowledged_bytes());
   out->set_delayed(from.delayed());
   out->set_dead_letters(from.outbound());
   out->set_consumers(from.consumers());
