@@ -34,6 +34,9 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   json["messages_dlx"] = statistics.dead_letters();
   json["messages_persistent"] = json["messages"];  // Every message is stored.
   json["message_stats"] = MessageStatsJson(statistics);
+  if (statistics.ready() > 0)
+    json["head_message_timestamp"] =
+        absl::ToUnixSeconds(absl::Now() - absl::Milliseconds(statistics.oldest_age_ms()));
   if (statistics.idle_ms() >= kIdleQueueMs && statistics.rates().published() == 0)
     json["idle_since"] = absl::FormatTime("%Y-%m-%dT%H:%M:%E3S+00:00",
                                           absl::Now() - absl::Milliseconds(statistics.idle_ms()),
