@@ -52,6 +52,6 @@ def test_a_consumer_learns_only_that_the_store_fails(make_cluster, s3):
 
     place = {"topic": "events", "partition": 0}
     for text in (answer("Fetch", partitions=[{**place, "offset": 0}]),
-                 answer("ListOffsets", items=[{**place, "timestamp": 1}])):
+                 answer("ListOffsets", items=[{**place, "position": {"append_time_ms": 1}}])):
         assert "object store" in text and not any(word in text for word in (KEY_ID, "bucket", "AccessDenied")), text
     wait_for(lambda: KEY_ID in cluster.cli.attempt("doctor").stdout, "the cause in the doctor's report")
