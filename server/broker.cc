@@ -14,6 +14,8 @@
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/restore/inheriting_store.h"
+#include "server/object_storage/backup/restore/share_plan.h"
 #include "server/partition/clock_file.h"
 #include "server/partition/clock_from_logs.h"
 #include "server/security/broker_security.h"
@@ -22,6 +24,7 @@
 #include "server/service/local_security_service.h"
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
+#include "varve/state/v1/queue_session.pb.h"
 
 namespace varve::server {
 namespace {
@@ -173,8 +176,10 @@ void Broker::MakeQueues() {
 
 void Broker::MakeBackup() {
   VARVE_CHECK(options_.backup.store == nullptr || executors_.backup != nullptr);
+  BackupOptions options = options_.backup;
+  options.store = inheriting_store_.get();
   backup_ = std::make_unique<BrokerBackup>(
-      BackupParts{.options = options_.backup,
+      BackupParts{.options = std::move(options),
                   .home = executors_.backup != nullptr ? *executors_.backup
                                                        : host_->ShardOf(kMetadataGroup),
                   .clock = host_->clock_watch().best_clock(),
@@ -184,7 +189,11 @@ void Broker::MakeBackup() {
                   .view = view_,
                   .archive = archive_.get(),
                   .client = options_.peer_client,
-                  .controller = [this] { return controller_.get(); }},
+                  .controller = [this] { return controller_.get(); },
+                  .own_store = options_.backup.store,
+                  .free_bytes = [this] { return FreeBytesAt(*files_, options_.directory.path); },
+                  .queues = &queues_->service(),
+                  .refill_queue = std::bind_front(&QueueHost::Refill, queues_.get())},
       gate_, metrics_);
   if (peers_ != nullptr)
     peers_->SetBackupHandler(std::bind_front(&BrokerBackup::Serve, backup_.get()));
@@ -194,8 +203,9 @@ void Broker::MakeArchive() {
   const BackupOptions& options = options_.backup;
   if (options.store == nullptr) return;
   VARVE_CHECK(executors_.archive != nullptr);
+  inheriting_store_ = InheritingStore(options, catalogue_);
   archive_ = std::make_unique<BrokerArchive>(
-      ArchiveParts{*options.store, *executors_.archive, clock_, *host_, catalogue_,
+      ArchiveParts{*inheriting_store_, *executors_.archive, clock_, *host_, catalogue_,
                    archive_metrics_, options.cache_bytes, options.part_bytes,
                    options.report_archive},
       [this] { return files_->Space(options_.directory.path); });

@@ -238,6 +238,8 @@ class Broker {
   TopicTables topic_tables_{catalogue_};
   std::unique_ptr<TransactionLinks> transaction_links_;  // partitions ask it until they are gone
   ArchiveMetrics archive_metrics_;
+  std::unique_ptr<ObjectStore>
+      inheriting_store_;  // wraps the object store for the next one and the backup
   std::unique_ptr<BrokerArchive> archive_;  // likewise; null without an object store
   std::unique_ptr<PartitionHost> host_;
   std::unique_ptr<BrokerWatch> watch_;

@@ -41,18 +41,71 @@ Result<varve::RestorePoint> AskForPoint(ClientCore& core, CallKind kind, std::st
                         [](const Reply& reply) { return ReadPoint(reply.point()); });
 }
 
-Result<RestoredTopic> AskForTopic(ClientCore& core, const TopicToRestore& topic, bool accept_loss) {
+Status WriteSource(const varve::RestoreSource& source, wire::RestoreSource* out) {
+  out->set_store_url(source.store_url);
+  out->set_generation(source.generation);
+  out->set_branch(source.branch);
+  return CheckUtf8("the source of the restore",
+                   source.store_url + " " + source.generation + " " + source.branch);
+}
+
+Status WriteOptions(const TopicRestoreOptions& options, wire::RestoreTopicRequest* request) {
+  for (const auto& [name, value] : options.settings) {
+    if (Status status = CheckUtf8("a setting", StrCat(name, "=", value)); !status.ok())
+      return status;
+    auto& setting = *request->add_settings();
+    setting.set_name(name);
+    setting.set_value(value);
+  }
+  if (options.offsets)
+    request->set_offsets(*options.offsets ? wire::RestoreTopicRequest::OFFSETS_RESTORE
+                                          : wire::RestoreTopicRequest::OFFSETS_NONE);
+  request->set_offset_gap(options.offset_gap);
+  request->set_accept_loss(options.accept_loss);
+  Status status = WriteSource(options.source, request->mutable_source());
+  // An older broker would ignore these.
+  if (request->source().ByteSizeLong() > 0 || !options.settings.empty() ||
+      options.offsets.value_or(false) || options.offset_gap != 0)
+    request->add_required_features("partial_restore");
+  return status;
+}
+
+Result<RestoredTopic> AskForTopic(ClientCore& core, const TopicToRestore& topic,
+                                  const TopicRestoreOptions& options) {
   if (Status status = CheckUtf8("the new topic name", topic.new_name); !status.ok()) return status;
   wire::RestoreTopicRequest request;
   request.set_topic(topic.topic);
   request.set_new_name(topic.new_name);
   request.set_time_ms(topic.time_ms);
-  request.set_accept_loss(accept_loss);
+  if (Status status = WriteOptions(options, &request); !status.ok()) return status;
   return Perform<wire::RestoreTopicReply>(
       core, CallKind::kWrite, "RestoreTopic", std::move(request),
       [](const wire::RestoreTopicReply& reply) {
         return RestoredTopic{ReadPoint(reply.point()),
-                             {reply.losses().begin(), reply.losses().end()}};
+                             {reply.losses().begin(), reply.losses().end()},
+                             reply.groups(),
+                             {reply.warnings().begin(), reply.warnings().end()}};
+      });
+}
+
+Result<RestoredQueue> AskForQueue(ClientCore& core, const QueueToRestore& queue) {
+  for (const std::string& name : {queue.queue, queue.new_name, queue.virtual_host})
+    if (Status status = CheckUtf8("the name of a queue or virtual host", name); !status.ok())
+      return status;
+  wire::RestoreQueueRequest request;
+  request.set_queue(queue.queue);
+  request.set_new_name(queue.new_name);
+  request.set_virtual_host(queue.virtual_host);
+  request.set_time_ms(queue.time_ms);
+  if (Status status = WriteSource(queue.source, request.mutable_source()); !status.ok())
+    return status;
+  return Perform<wire::RestoreQueueReply>(
+      core, CallKind::kWrite, "RestoreQueue", std::move(request),
+      [](const wire::RestoreQueueReply& reply) {
+        return RestoredQueue{ReadPoint(reply.point()),
+                             reply.messages(),
+                             reply.bindings(),
+                             {reply.warnings().begin(), reply.warnings().end()}};
       });
 }
 
@@ -123,13 +176,18 @@ Result<RestorePoint> BackupAdmin::VerifyRestorePoint(int64_t time_ms) {
 }
 
 Result<RestorePoint> BackupAdmin::RestoreTopic(const TopicToRestore& topic) {
-  const Result<RestoredTopic> restored = client::backup_wire::AskForTopic(*core_, topic, false);
+  const Result<RestoredTopic> restored = client::backup_wire::AskForTopic(*core_, topic, {});
   if (!restored.ok()) return restored.status();
   return restored->point;
 }
 
-Result<RestoredTopic> BackupAdmin::RestoreTopicAcceptingLoss(const TopicToRestore& topic) {
-  return client::backup_wire::AskForTopic(*core_, topic, true);
+Result<RestoredTopic> BackupAdmin::RestoreTopicWith(const TopicToRestore& topic,
+                                                    const TopicRestoreOptions& options) {
+  return client::backup_wire::AskForTopic(*core_, topic, options);
+}
+
+Result<RestoredQueue> BackupAdmin::RestoreQueue(const QueueToRestore& queue) {
+  return client::backup_wire::AskForQueue(*core_, queue);
 }
 
 }  // namespace varve

@@ -4,6 +4,7 @@
 #define VARVE_SERVER_API_BACKUP_SERVICE_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,11 @@ struct RestorePointInfo {
   uint64_t bytes = 0;
   std::vector<std::string> stale_partitions = {};
   std::vector<std::string> losses = {};  // only of a restored topic
+  // These are only of a restored topic or queue.
+  uint64_t groups = 0;
+  uint64_t messages = 0;
+  uint64_t bindings = 0;
+  std::vector<std::string> warnings = {};
 };
 
 struct CreateRestorePointRequest {
@@ -50,11 +56,32 @@ struct VerifyRestorePointRequest {
   WallTime time;
   std::vector<std::string> required_features = {};
 };
+// The most offsets that a restore may leave unused in a partition.
+inline constexpr int64_t kMaxRestoreOffsetGap = 1'000'000'000;
+
+struct RestoreSource {
+  std::string store_url = {};
+  std::string generation = {};
+  std::string branch = {};
+  bool operator==(const RestoreSource&) const = default;
+};
+struct RestoreQueueRequest {
+  std::string queue;
+  std::string new_name = {};
+  std::string virtual_host = {};
+  WallTime time = {};
+  RestoreSource source = {};
+  std::vector<std::string> required_features = {};
+};
 struct RestoreTopicRequest {
   std::string topic;
   std::string new_name = {};
   WallTime time = {};
   bool accept_loss = false;
+  RestoreSource source = {};
+  std::vector<TopicSetting> settings = {};
+  std::optional<bool> offsets = {};
+  int64_t offset_gap = 0;
   std::vector<std::string> required_features = {};
 };
 
@@ -69,6 +96,8 @@ class BackupService {
   virtual void VerifyRestorePoint(RequestContext context, VerifyRestorePointRequest request,
                                   Reply<RestorePointInfo> reply) = 0;
   virtual void RestoreTopic(RequestContext context, RestoreTopicRequest request,
+                            Reply<RestorePointInfo> reply) = 0;
+  virtual void RestoreQueue(RequestContext context, RestoreQueueRequest request,
                             Reply<RestorePointInfo> reply) = 0;
 };
 

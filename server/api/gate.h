@@ -110,6 +110,7 @@ enum class Rpc : uint8_t {
   kListRestorePoints,
   kVerifyRestorePoint,
   kRestoreTopic,
+  kRestoreQueue,
   kListConnections,
   kCloseConnection,
   kCheckMirror,

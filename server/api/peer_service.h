@@ -43,6 +43,7 @@ struct HelloReply {
   bool directory_empty = false;  // no file of varve's at all
   NodeId controller;             // 0: not known
   std::vector<BrokerInfo> brokers;
+  std::string restore = {};  // as given to Formation::AnnounceRestore
 };
 
 // Asks the controller for a place in the cluster, or tells it the addresses of now. Idempotent.

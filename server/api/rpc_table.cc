@@ -159,6 +159,7 @@ constexpr auto kRows = std::to_array<RpcRow>({
      kLookUp},
     {Rpc::kVerifyRestorePoint, "varve.v1.BackupService/VerifyRestorePoint", {.cluster = kAlter}},
     {Rpc::kRestoreTopic, "varve.v1.BackupService/RestoreTopic", {.cluster = kAlter}, kChange},
+    {Rpc::kRestoreQueue, "varve.v1.BackupService/RestoreQueue", {.cluster = kAlter}, kChange},
     {Rpc::kListConnections,
      "varve.v1.SecurityService/ListConnections",
      {.cluster = kDescribe},

@@ -138,6 +138,16 @@ DirectoryId Catalogue::generation() const {
   return generation_;
 }
 
+std::shared_ptr<const InheritedHistory> Catalogue::inherited_history() const {
+  const std::shared_lock lock(mutex_);
+  return inherited_history_;
+}
+
+void Catalogue::SetInheritedHistory(std::shared_ptr<const InheritedHistory> history) {
+  const std::unique_lock lock(mutex_);
+  inherited_history_ = std::move(history);
+}
+
 void Catalogue::SetGeneration(DirectoryId generation) {
   const std::unique_lock lock(mutex_);
   generation_ = generation;

@@ -75,6 +75,13 @@ struct TopicEntry {
 using TopicRef = std::shared_ptr<const TopicEntry>;
 using MirrorRef = std::shared_ptr<const varve::state::v1::MirrorValue>;
 
+// The remote segments that a restored cluster has not copied from its source yet. Immutable.
+struct InheritedHistory {
+  std::string store_url;
+  std::string point_key;  // of the restored point's manifest
+  std::set<GroupId> groups;
+};
+
 // What the topics place on one broker.
 struct NodeLoad {
   int64_t replicas = 0;   // in target assignments, without the internal topics
@@ -146,6 +153,9 @@ class Catalogue {
   [[nodiscard]] std::map<std::string, MirrorRef> Mirrors() const;
   // Null removes the mirror.
   void PutMirror(const std::string& name, MirrorRef mirror);
+  // Null if there is none.
+  [[nodiscard]] std::shared_ptr<const InheritedHistory> inherited_history() const;
+  void SetInheritedHistory(std::shared_ptr<const InheritedHistory> history);
 
   // Around the changes of one entry.
   void BeginChange();
@@ -170,6 +180,7 @@ class Catalogue {
   Index revision_;
   DirectoryId generation_;
   TopicConfig topic_defaults_;
+  std::shared_ptr<const InheritedHistory> inherited_history_;
   std::atomic<uint32_t> store_token_{0};
   bool changing_ = true;
   std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};

@@ -535,6 +535,24 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "false",
      .description = "Whether the restore goes on without objects that are missing or damaged. It "
                     "logs each loss, with the partition and its offsets."},
+    {.key = "restore.offset_gap",
+     .type = SettingType::kCount,
+     .initial = "0",
+     .min = 0,
+     .max = 1'000'000'000,
+     .description =
+         "Offsets that each restored partition leaves unused. A gap larger than the number of lost "
+         "records keeps consumers without leader epochs from skipping new ones."},
+    {.key = "restore.check_space",
+     .type = SettingType::kFlag,
+     .initial = "true",
+     .description = "Whether the restore first checks that the brokers have the disk space. Turn "
+                    "it off on a file system that compresses."},
+    {.key = "restore.sources",
+     .type = SettingType::kList,
+     .description =
+         "URLs of other object stores from which a topic or a queue may be restored. They are "
+         "read with the other object_store settings. Give every broker the same list."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

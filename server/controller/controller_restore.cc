@@ -24,6 +24,7 @@ absl::Status Controller::CheckNewTopic(const TopicEntry& topic) const {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
   CreateTopicRequest request;
   request.name = topic.name;
+  request.config = topic.config;
   request.partitions = static_cast<uint32_t>(topic.partitions.size());
   uint32_t promised = 0;
   return CheckCreate(&request, &promised);

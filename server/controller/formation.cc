@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "varve/state/v1/backup.pb.h"
 
 namespace varve::server {
 namespace {
@@ -167,6 +168,7 @@ void Formation::OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply>
 
 // All other seeds have answered, or failed to.
 void Formation::Judge() {
+  if (AcceptShare()) return;
   std::string silent;
   for (const SeedNode& seed : asked_) {
     const auto at = answers_.find(seed.node);
@@ -200,6 +202,30 @@ void Formation::Judge() {
   Again(StrCat("node ", options_.seeds.front().node, " has not created the cluster yet"));
 }
 
+bool Formation::AcceptShare() {
+  if (!options_.restores || options_.seeds.empty()) return false;
+  const auto first = answers_.find(options_.seeds.front().node);
+  state::v1::RestorePlan plan;
+  Formed formed;
+  formed.known = BrokersOf(options_.seeds);
+  formed.loads_share = true;
+  if (first == answers_.end() || !first->second.ok() ||
+      !plan.ParseFromString(first->second->restore) ||
+      plan.cluster_id().size() != formed.cluster.bytes.size() ||
+      std::ranges::count(plan.shares(), options_.self.node.value(),
+                         &state::v1::RestoreShare::node) == 0)
+    return false;
+  std::ranges::copy(plan.cluster_id(), formed.cluster.bytes.begin());
+  if (!RefuseIfForeign(formed.cluster)) std::exchange(done_, nullptr)(std::move(formed));
+  return true;
+}
+
+void Formation::AnnounceRestore(std::string note) {
+  home_.Post([self = self_, note = std::move(note)]() mutable {
+    if (*self != nullptr) (*self)->restore_note_ = std::move(note);
+  });
+}
+
 void Formation::FoundUnlessCalled() {
   if (!callers_.empty() || clock_.Now() < founds_from_)
     return Again("a running cluster may still call this broker as one of its members");
@@ -208,7 +234,9 @@ void Formation::FoundUnlessCalled() {
   for (const auto& [node, answer] : answers_) {
     if (!AwaitsRestore(*answer)) {
       formed.without_restore.push_back(node);
-    } else if (!options_.restores) {
+    } else if (options_.restores) {
+      formed.with_restore.push_back(node);
+    } else {
       return std::exchange(done_, nullptr)(
           MakeError(Reason::CONFIG_FILE_INVALID, "node ", node,
                     " was started with --restore, but this broker, the first of bootstrap.nodes, "
@@ -275,7 +303,10 @@ void Formation::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   out.node = options_.self.node;
   out.directory_empty = options_.directory_empty && !options_.restores;
   if (options_.directory_empty && options_.restores) out.directory = options_.self.directory;
-  home_.Post([reply = std::move(reply), out = std::move(out)]() mutable { reply(std::move(out)); });
+  home_.Post([self = self_, reply = std::move(reply), out = std::move(out)]() mutable {
+    if (*self != nullptr) out.restore = (*self)->restore_note_;
+    reply(std::move(out));
+  });
 }
 
 void Formation::Join(JoinRequest request, Reply<JoinReply> reply) {

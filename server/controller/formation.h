@@ -63,8 +63,11 @@ struct Formed {
   ReplicaEpoch metadata_epoch{1};
   std::vector<BrokerInfo> known;  // those in the cluster, and the seeds
   uint64_t recovery_number = 0;   // of the cluster
-  // For a founder: the other seeds that were not told to restore a backup.
+  // For a founder: the other seeds that were not told to restore a backup, and those that were.
   std::vector<NodeId> without_restore = {};
+  std::vector<NodeId> with_restore = {};
+  // The first seed is restoring `cluster`, and this broker is to load a share before that runs.
+  bool loads_share = false;
 };
 
 // Without seeds a node founds a cluster by itself. With seeds only the first of
@@ -86,6 +89,10 @@ class Formation final : public PeerService {
   ~Formation() override;
 
   void Run(Progress progress, Done done);
+  // Sets HelloReply::restore for all later answers. Thread-safe.
+  void AnnounceRestore(std::string note);
+  [[nodiscard]] const FormationOptions& options() const { return options_; }
+  [[nodiscard]] PeerClient& client() const { return client_; }
 
   void Hello(HelloRequest request, Reply<HelloReply> reply) override;
   // STARTING: nobody decides here yet. The caller of Join is remembered.
@@ -109,6 +116,7 @@ class Formation final : public PeerService {
   void Ask();
   void OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply> answer);
   void Judge();
+  bool AcceptShare();
   void FoundUnlessCalled();
   void NoteCaller(const BrokerInfo& caller);
   bool RefuseIfForeign(const ClusterId& cluster);
@@ -129,6 +137,7 @@ class Formation final : public PeerService {
   size_t missing_ = 0;
   std::map<NodeId, absl::StatusOr<HelloReply>> answers_;
   std::string waiting_for_;
+  std::string restore_note_;
   std::optional<MonoTime> foreign_since_;  // refused as another directory's node
   std::shared_ptr<Formation*> self_;
 };

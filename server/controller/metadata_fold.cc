@@ -188,6 +188,10 @@ absl::Status MetadataFold::ReadObjectStore(std::string_view value) {
     return MakeError(Reason::DATA_LOSS, "the value for the object store does not parse");
   object_store_ = value;
   catalogue_.SetStoreToken(store.token());
+  InheritedHistory history{store.inherited().store_url(), store.inherited().point_key(), {}};
+  for (const uint64_t group : store.inherited().group_ids()) history.groups.emplace(group);
+  catalogue_.SetInheritedHistory(
+      store.has_inherited() ? std::make_shared<InheritedHistory>(std::move(history)) : nullptr);
   return absl::OkStatus();
 }
 

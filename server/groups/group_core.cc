@@ -301,6 +301,30 @@ void GroupCore::Resolve(GroupMember* member) const {
       member->topics.insert(topic);
 }
 
+size_t GroupCore::StartSubscribers(const GroupTimes& times, const std::string& topic,
+                                   const std::vector<OffsetToCommit>& offsets) {
+  const auto subscribes = [&topic](const auto& member) {
+    const Subscription& wants = member.second.subscription;
+    return wants.topics.contains(topic) ||
+           (!wants.pattern.empty() && RE2::FullMatch(topic, RE2(wants.pattern, PatternOptions())));
+  };
+  size_t started = 0;
+  for (auto& [name, group] : groups_) {
+    const ClassicGroup* classic = FindClassic(group);
+    const auto listed = classic != nullptr ? classic->SubscribedTopics() : std::nullopt;
+    if (!(listed && listed->contains(topic)) && std::ranges::none_of(group.members, subscribes))
+      continue;
+    size_t added = 0;
+    for (const OffsetToCommit& item : offsets) {
+      if (!group.offsets.emplace(item.partition, NewOffset(item, times.wall)).second) continue;
+      changed_[group.id].offsets.insert(item.partition);
+      ++added;
+    }
+    if (added == offsets.size()) ++started;
+  }
+  return started;
+}
+
 std::map<TopicId, uint32_t> GroupCore::SubscribedTopics(const Group& group) const {
   std::map<TopicId, uint32_t> out;
   for (const auto& [name, member] : group.members)

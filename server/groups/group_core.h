@@ -165,6 +165,14 @@ class GroupCore {
   // Sets offsets as nobody's. Errors: those of CheckReset.
   absl::Status Reset(const GroupTimes& times, const std::string& group,
                      const std::vector<OffsetToCommit>& offsets);
+  // These set offsets of a topic that is being restored, and that no member can hold yet. The first
+  // creates the group if necessary; OVERLOADED.
+  absl::Status RestoreOffsets(const GroupTimes& times, const std::string& group, bool expires,
+                              const std::vector<OffsetToCommit>& offsets);
+  // Gives each group with a member that subscribes to `topic` those offsets that it lacks. Returns
+  // the number of groups that lacked all of them.
+  size_t StartSubscribers(const GroupTimes& times, const std::string& topic,
+                          const std::vector<OffsetToCommit>& offsets);
   // UNKNOWN_GROUP, GROUP_NOT_EMPTY.
   absl::Status Delete(const std::string& group);
 

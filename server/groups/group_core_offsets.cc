@@ -185,6 +185,16 @@ absl::Status GroupCore::Reset(const GroupTimes& times, const std::string& group,
   return absl::OkStatus();
 }
 
+absl::Status GroupCore::RestoreOffsets(const GroupTimes& times, const std::string& group,
+                                       bool expires, const std::vector<OffsetToCommit>& offsets) {
+  VARVE_ASSIGN_OR_RETURN(NamedGroup* const named, FindOrCreate(group, times.wall, expires));
+  for (const OffsetToCommit& item : offsets) {
+    named->second.offsets[item.partition] = NewOffset(item, times.wall);
+    changed_[named->second.id].offsets.insert(item.partition);
+  }
+  return absl::OkStatus();
+}
+
 // --- Groups
 // ---------------------------------------------------------------------------------------
 

@@ -40,6 +40,12 @@ bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term) {
   return term - known > (restored ? kTermsLeftForLostElections : kMostUnknownElections);
 }
 
+std::optional<Offset> FindLatestRestore(const std::vector<EpochStart>& epochs) {
+  for (size_t i = epochs.size(); i-- > 1 && epochs[i].term.value() >= kTermsSkippedWithoutClock;)
+    if (epochs[i].term - epochs[i - 1].term > kTermsLeftForLostElections) return epochs[i].offset;
+  return std::nullopt;
+}
+
 absl::Status NoArchiveHere(const LocalReplica& replica) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "the records are in the object store, and node ",
                    replica.self().node, " has no object_store.url");

@@ -18,6 +18,8 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
 // Whether `term` lies so far behind the log's last earlier epoch that another restore must have
 // begun it. The log then cannot tell how much of it a reader of that epoch has seen.
 bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term);
+// The first offset that was assigned after the log's latest restore, if the epochs show one.
+std::optional<Offset> FindLatestRestore(const std::vector<EpochStart>& epochs);
 // The error for archived records on a broker without an object store.
 absl::Status NoArchiveHere(const LocalReplica& replica);
 // What a client may learn of a failed read of the archive. The store's own error names its bucket,

@@ -54,6 +54,15 @@ absl::Status DivergedAt(Offset first, const ReadPoint& point) {
   return why;
 }
 
+absl::Status RestoredAt(Offset first, Offset asked) {
+  absl::Status why = MakeError(Reason::LOG_DIVERGED, "offset ", asked,
+                               " is beyond the end of the log, which was restored from a backup "
+                               "and has new records from offset ",
+                               first, " on");
+  SetErrorDetail("divergent_offset", StrCat(first), &why);
+  return why;
+}
+
 }  // namespace
 
 void PartitionReader::Stop() {
@@ -82,10 +91,14 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
   if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed))
     return replica_.WhyNotServing();
   VARVE_RETURN_IF_ERROR(CheckHistory(point));
-  if (from > now.high_watermark)
-    return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is beyond the high watermark ",
-                     now.high_watermark);
-  return absl::OkStatus();
+  if (from <= now.high_watermark) return absl::OkStatus();
+  // Without an epoch, only an offset that this history has not assigned shows a reader of the lost
+  // one.
+  const std::optional<Offset> restored = FindLatestRestore(replica_.core().log().epochs());
+  if (point.leader_epoch == Term{} && restored && *restored >= now.log_start)
+    return RestoredAt(*restored, from);
+  return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is beyond the high watermark ",
+                   now.high_watermark);
 }
 
 // The log lacks committed entries while they wait for a slow disk.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <future>
+#include <map>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -9,6 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/cluster_restore.h"
 #include "server/object_storage/s3/open_object_store.h"
@@ -20,16 +23,27 @@ namespace {
 
 constexpr Nanos kRestoreProgressInterval = 2 * kSecond;
 
+absl::StatusOr<std::unique_ptr<ObjectStore>> OpenOtherStore(ObjectStoreSettings settings,
+                                                            const std::string& url) {
+  settings.url = url;
+  // A claim in a bucket follows the same policy as the backup, but a directory has no encryption.
+  if (!url.starts_with("s3://")) {
+    settings.encryption = "default";
+    settings.kms_key.clear();
+  }
+  return OpenObjectStore(settings);
+}
+
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenRestoreStore(const Config& config) {
-  ObjectStoreSettings settings = ObjectStoreSettingsOf(config);
-  settings.url = config.Text("restore.url");
-  if (settings.url.empty()) return std::unique_ptr<ObjectStore>();
-  settings.encryption = "default";
-  settings.kms_key.clear();
-  auto store = OpenObjectStore(settings);
+  if (config.Text("restore.url").empty()) return std::unique_ptr<ObjectStore>();
+  auto store = OpenOtherStore(ObjectStoreSettingsOf(config), config.Text("restore.url"));
   if (!store.ok())
     return AddContext(store.status(), "restore.url, which is read like object_store.url");
   return store;
+}
+
+std::vector<std::string> RestoreSourcesOf(const Config& config) {
+  return absl::StrSplit(config.Text("restore.sources"), absl::ByAnyChar(", "), absl::SkipEmpty());
 }
 
 absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
@@ -37,9 +51,15 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
        {"restore.point", "restore.generation", "restore.branch", "restore.without_topics"})
     if (config.Text("restore.url").empty() && !config.Text(key).empty())
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs restore.url");
-  if (config.Text("restore.url").empty() && config.Flag("restore.accept_loss"))
-    return MakeError(Reason::CONFIG_FILE_INVALID, "restore.accept_loss needs restore.url");
   RestoreOptions options;
+  options.offset_gap = config.Number("restore.offset_gap");
+  options.check_space = config.Flag("restore.check_space");
+  const char* const option = config.Flag("restore.accept_loss") ? "restore.accept_loss"
+                             : options.offset_gap != 0          ? "restore.offset_gap"
+                             : !options.check_space             ? "restore.check_space"
+                                                                : nullptr;
+  if (config.Text("restore.url").empty() && option != nullptr)
+    return MakeError(Reason::CONFIG_FILE_INVALID, option, " needs restore.url");
   if (const std::string& text = config.Text("restore.point"); !text.empty()) {
     const std::optional<WallTime> time = ParsePointTime(text);
     if (!time)
@@ -94,10 +114,26 @@ absl::Status ExplainRestoreError(const absl::Status& status) {
     return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
                      "; put the object back, choose another restore.point, or set "
                      "restore.accept_loss=true to restore the rest and log what is missing");
-  if (ReasonOf(status) == Reason::UNAVAILABLE)
-    return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
-                     "; the next start continues the restore");
-  return status;
+  absl::Status why =
+      StoreFaultOf(status) == StoreFault::kNone ? status : FinalStoreError(status, "restore");
+  std::string advice = ErrorDetail("advice", why);
+  // Only the code of a bad configuration keeps a service manager from starting the broker again.
+  if (ReasonOf(why) == Reason::INVALID_CONFIG)
+    why = MakeErrorText(Reason::CONFIG_FILE_INVALID, MessageOf(why));
+  if (ReasonOf(why) == Reason::STORE_UNAVAILABLE)
+    advice += StrCat(advice.empty() ? "" : " ",
+                     "Start the broker again when the store works; the restore then continues.");
+  SetErrorDetail("advice", advice, &why);
+  return why;
+}
+
+void LogReports(RestoreOptions* options) {
+  options->report_wait = [](const std::string& what) {
+    Log(LogLevel::kInfo, "restore", "waiting", {{"for", what}});
+  };
+  options->warn = [](const std::string& what, const absl::Status& why) {
+    Log(LogLevel::kWarn, "restore", what, {{"because", MessageOf(why)}});
+  };
 }
 
 }  // namespace
@@ -105,6 +141,9 @@ absl::Status ExplainRestoreError(const absl::Status& status) {
 absl::Status CheckBackupSettings(const Config& config) {
   VARVE_RETURN_IF_ERROR(OpenBackupStore(config).status());
   VARVE_RETURN_IF_ERROR(OpenRestoreStore(config).status());
+  for (const std::string& url : RestoreSourcesOf(config))
+    VARVE_RETURN_IF_ERROR(AddContext(OpenOtherStore(ObjectStoreSettingsOf(config), url).status(),
+                                     "restore.sources, which are read like object_store.url"));
   return RestoreOptionsOf(config).status();
 }
 
@@ -114,10 +153,27 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& confi
     return OpenObjectStore(ObjectStoreSettingsOf(config));
   }
   for (const char* key : {"backup.interval", "backup.retention", "backup.verify_period",
-                          "archive.collection_interval"})
+                          "archive.collection_interval", "restore.sources"})
     if (!config.IsDefault(key))
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");
   return std::unique_ptr<ObjectStore>();
+}
+
+// The URLs come from restore.sources and from the restore of this cluster, so there are few.
+SourceOpener MakeSourceOpener(const Config& config) {
+  struct Opened {
+    std::mutex mutex;
+    std::map<std::string, std::unique_ptr<ObjectStore>> stores;
+  };
+  return [opened = std::make_shared<Opened>(), settings = ObjectStoreSettingsOf(config)](
+             const std::string& url) -> absl::StatusOr<ObjectStore*> {
+    const std::lock_guard lock(opened->mutex);
+    std::unique_ptr<ObjectStore>& store = opened->stores[url];
+    if (store == nullptr) {
+      VARVE_ASSIGN_OR_RETURN(store, OpenOtherStore(settings, url));
+    }
+    return store.get();
+  };
 }
 
 BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory) {
@@ -136,18 +192,19 @@ BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const Me
           .cache_bytes = memory.object_store / 2,
           .collection_interval = config.Number("archive.collection_interval"),
           .report = report,
-          .report_archive = LogArchiveFailure};
+          .report_archive = LogArchiveFailure,
+          .restore_sources = RestoreSourcesOf(config)};
 }
 
 absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
                             FileSystem& files, const std::optional<Formed>& formed,
-                            Executor& executor) {
+                            Formation* formation, Executor& executor) {
   VARVE_ASSIGN_OR_RETURN(RestoreOptions options, RestoreOptionsOf(config));
   VARVE_ASSIGN_OR_RETURN(const std::unique_ptr<ObjectStore> store, OpenRestoreStore(config));
   std::optional<MonoTime> logged;
   options.store = store.get();
   options.own_store = own_store;
-  if (formed) options.brokers_without_restore = formed->without_restore;
+  LogReports(&options);
   size_t losses = 0;
   if (config.Flag("restore.accept_loss"))
     options.accept_loss = [&losses](const std::string& loss) {
@@ -161,7 +218,7 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
   options.progress = [&logged](const RestoreProgress& now) { LogRestoreProgress(now, &logged); };
   auto restore = std::make_unique<ClusterRestore>(
       RestoreParts{files, config.Text("data_dir"), broker.directory(),
-                   broker.partitions().clock_watch(), RealClock(), executor},
+                   broker.partitions().clock_watch(), RealClock(), executor, formation},
       std::move(options));
   std::promise<absl::Status> outcome;
   const auto finish = [&](const absl::Status& status) {
@@ -174,7 +231,7 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
     });
   };
   std::future<absl::Status> result = outcome.get_future();
-  executor.Post([&] { restore->Run(formed && !formed->founds, finish); });
+  executor.Post([&] { restore->Run(formed ? &*formed : nullptr, finish); });
   return ExplainRestoreError(result.get());
 }
 

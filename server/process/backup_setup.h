@@ -2,8 +2,10 @@
 #ifndef VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
 #define VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "common/object_store/object_store.h"
 #include "server/api/memory_plan.h"
@@ -18,13 +20,16 @@ absl::Status CheckBackupSettings(const Config& config);
 
 // Null without object_store.url.
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config);
+// For BackupOptions::open_source. The stores live as long as the result and its copies.
+using SourceOpener = std::function<absl::StatusOr<ObjectStore*>(const std::string& url)>;
+SourceOpener MakeSourceOpener(const Config& config);
 BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory);
 
 // Blocks until the directory of the broker, which is open and not started, has what restore.url
-// asks for. `formed` is set if this start has looked for a cluster.
+// asks for. `formed` and `formation` are set if this start has looked for a cluster.
 absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
                             FileSystem& files, const std::optional<Formed>& formed,
-                            Executor& executor);
+                            Formation* formation, Executor& executor);
 
 }  // namespace varve::server
 

@@ -49,8 +49,9 @@ std::map<std::string, std::string> Environment() {
 // One line on standard error; the exit code is that of the error table.
 int Fail(const absl::Status& status) {
   const ErrorInfo& info = InfoOf(ReasonOf(status));
-  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". " << info.advice
-            << std::endl;
+  const std::string advice = ErrorDetail("advice", status);
+  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". "
+            << (advice.empty() ? std::string(info.advice) : advice) << std::endl;
   return info.exit_code;
 }
 

@@ -157,6 +157,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");
   options.backup = BackupOptionsOf(config_, object_store_.get(), memory_);
+  options.backup.open_source = open_source_;
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
@@ -289,7 +290,7 @@ absl::Status BrokerProcess::OpenBroker() {
   VARVE_RETURN_IF_ERROR(opened);
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
   VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, formed_,
-                                       *executors_.background));
+                                       formation_.get(), *executors_.background));
   broker_->gate().security()->connections().Attach(
       broker_->directory().identity().node,
       std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);
@@ -392,6 +393,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   }
   VARVE_RETURN_IF_ERROR(CheckBackupSettings(config_));
   VARVE_ASSIGN_OR_RETURN(object_store_, OpenBackupStore(config_));
+  open_source_ = MakeSourceOpener(config_);
   VARVE_RETURN_IF_ERROR(tls_.Open(config_));
   view_.tls = tls_.get();
   VARVE_RETURN_IF_ERROR(OpenHttp());

@@ -133,7 +133,8 @@ class BrokerProcess {
   std::vector<std::unique_ptr<Executor>> threads_;
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
-  std::unique_ptr<ObjectStore> object_store_;  // null: no backup
+  std::unique_ptr<ObjectStore> object_store_;         // null: no backup
+  decltype(BackupOptions::open_source) open_source_;  // owns the other stores
   std::optional<Formed> formed_;  // if this start has found a cluster to join, or founds one
   AdminView view_;
   const std::unique_ptr<BrokerCalls> calls_ = BrokerCalls::Create();

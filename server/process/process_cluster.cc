@@ -204,7 +204,10 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   absl::StatusOr<Formed> formed = promise.get_future().get();
   if (!formed.ok()) return formed;
   formed_ = *formed;
-  Log(LogLevel::kInfo, "cluster", formed->founds ? "this broker creates the cluster" : "joined",
+  Log(LogLevel::kInfo, "cluster",
+      formed->founds        ? "this broker creates the cluster"
+      : formed->loads_share ? "taking part in a restore"
+                            : "joined",
       {{"cluster", formed->founds ? "" : formed->cluster.ToString()},
        {"metadata_epoch", formed->metadata_epoch.value()}});
   return formed;

@@ -11,6 +11,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/consumer_output.h"
 #include "client/cli/queues/queue_output.h"
+#include "client/cli/topics/restore_commands.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -291,6 +292,7 @@ void AddQueueCommands(CLI::App& root, CommandContext& context) {
   AddQueueRemovals(*queue, context);
   AddQueueRedrive(*queue, context);
   AddQueueMove(*queue, context);
+  AddQueueRestore(*queue, context);
   for (CLI::App* command : queue->get_subcommands([](CLI::App*) { return true; })) {
     CLI::Option* option = AddVirtualHostOption(*command, context.options.virtual_host);
     if (CLI::Option* all = command->get_option_no_throw("--all-vhosts")) option->excludes(all);

@@ -15,7 +15,6 @@
 #include "client/cli/topics/store_commands.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
-#include "varve/admin.h"
 #include "varve/backup_admin.h"
 
 namespace varve::cli {
@@ -23,9 +22,6 @@ namespace {
 
 struct PointOptions {
   std::string point;
-  TopicToRestore topic;
-  bool accept_loss = false;
-  std::vector<std::string> losses;  // that the restore has accepted
   std::string branch;
   bool yes = false;
   bool dry_run = false;
@@ -72,16 +68,13 @@ nlohmann::ordered_json RestorePointJson(const RestorePoint& point) {
           {"complete", point.complete}};
 }
 
-CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point,
-                            const PointOptions& options) {
+CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point) {
   if (!point.ok()) return point.status();
   nlohmann::ordered_json json = RestorePointJson(*point);
   json["partitions"] = point->partitions;
   json["bytes"] = point->bytes;
   json["stale_partitions"] = point->stale_partitions;
-  if (options.accept_loss) json["losses"] = options.losses;
-  const bool complete = point->complete && options.losses.empty();
-  json["complete"] = complete;
+  const bool complete = point->complete;
   Table table({{"POINT"}, {"STATE"}, {"PARTITIONS", Align::kRight}, {"SIZE", Align::kRight}});
   table.AddRow({FormatTime(point->time_ms), complete ? "complete" : "partial",
                 std::to_string(point->partitions), HumanSize(point->bytes)});
@@ -89,7 +82,6 @@ CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoi
       WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
                                                      : DumpBackupJson(json));
   if (!written.ok() || complete) return written;
-  for (const std::string& loss : options.losses) WriteErr(EscapeText(loss) + "\n");
   for (const std::string& stale : point->stale_partitions)
     WriteErr("lacks records: " + EscapeText(stale) + "\n");
   return {kExitPartial, Status()};
@@ -177,54 +169,7 @@ CommandEnd DropBranch(const GlobalOptions& global, const PointOptions& options) 
   const auto drop = [&](BackupAdmin& admin, int64_t /*time*/) {
     return admin.DropBranch(options.branch);
   };
-  return ShowRestorePoint(global, CallAboutPoint(global, "", drop), options);
-}
-
-// The groups with a member that subscribes to the topic. Sets `unsure` if there may be more.
-std::vector<std::string> RunningGroupsOf(const GlobalOptions& global, const std::string& topic,
-                                         bool* unsure) {
-  *unsure = true;
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return {};
-  Admin admin(*client);
-  const Result<GroupSurvey> listed = admin.ListGroups();
-  if (!listed.ok()) return {};
-  *unsure = !listed->unanswered.empty();
-  std::vector<std::string> names;
-  for (const GroupSummary& summary : listed->groups) {
-    if (summary.members == 0) continue;
-    const Result<GroupDescription> group = admin.DescribeGroup(summary.group);
-    *unsure = *unsure || !group.ok();
-    if (!group.ok()) continue;
-    const auto subscribes = [&](const GroupMember& member) {
-      return std::ranges::count(member.topics, topic) > 0;
-    };
-    const auto has_pattern = [](const GroupMember& member) { return !member.pattern.empty(); };
-    if (std::ranges::any_of(group->members, subscribes)) {
-      names.push_back(summary.group);
-    } else if (std::ranges::any_of(group->members, has_pattern)) {
-      *unsure = true;
-    }
-  }
-  return names;
-}
-
-// The deletion of a topic deletes its offsets. This is printed even with --quiet.
-void WarnOfLostOffsets(const GlobalOptions& global, const TopicToRestore& restored) {
-  if (!restored.new_name.empty() && restored.new_name != restored.topic) return;
-  const auto reset = [&](const std::string& group) {
-    return "varve group reset " + group + " --topic " + ShellQuote(restored.topic) + " --to start";
-  };
-  bool unsure = false;
-  for (const std::string& group : RunningGroupsOf(global, restored.topic, &unsure))
-    WriteErrLine("warning: the running group " + ShellQuote(group) +
-                 " has lost its offsets, and skips the restored records if its reset policy is "
-                 "latest; stop its consumers and run: " +
-                 reset(ShellQuote(group)));
-  WriteErrLine(std::string("warning: committed offsets are not restored") +
-               (unsure ? ", and not all running groups could be checked" : "") +
-               "; before a group with the reset policy latest reads the topic again, run: " +
-               reset("GROUP"));
+  return ShowRestorePoint(global, CallAboutPoint(global, "", drop));
 }
 
 template <class Call>
@@ -234,7 +179,7 @@ void RunAboutPoint(CLI::App& command, CommandContext& context,
   command.callback([&context, options, call] {
     context.action = [&context, options, call] {
       return ShowRestorePoint(context.options,
-                              CallAboutPoint(context.options, options->point, call), *options);
+                              CallAboutPoint(context.options, options->point, call));
     };
   });
 }
@@ -282,7 +227,7 @@ void AddReadingCommands(CLI::App& backup, CommandContext& context) {
   set_action(verify, [&global, options, store](int64_t time) {
     if (!store->url.empty()) return VerifyStoredPoint(global, *store, time);
     const auto call = [](BackupAdmin& admin, int64_t at) { return admin.VerifyRestorePoint(at); };
-    return ShowRestorePoint(global, CallAboutPoint(global, options->point, call), *options);
+    return ShowRestorePoint(global, CallAboutPoint(global, options->point, call));
   });
 }
 
@@ -318,35 +263,6 @@ void AddBackupCommands(CLI::App& root, CommandContext& context) {
                 [](BackupAdmin& admin, int64_t /*time*/) { return admin.CreateRestorePoint(); });
   AddReadingCommands(*backup, context);
   AddStoreCommands(*backup, context);
-}
-
-void AddTopicRestore(CLI::App& topic, CommandContext& context) {
-  const auto options = std::make_shared<PointOptions>();
-  CLI::App* command =
-      AddCommand(topic, "restore", "Bring a topic back from the backup",
-                 {"varve topic restore orders",
-                  "varve topic restore orders --as orders-old --point 2026-03-01T12:00:00Z"});
-  command->add_option("NAME", options->topic.topic, "The topic's name in the backup")->required();
-  command->add_option("--as", options->topic.new_name, "Restore it under this name");
-  command->add_option(
-      "--point", options->point,
-      "The newest point at or before this time (default: the last before its deletion)");
-  command->add_flag("--accept-loss", options->accept_loss,
-                    "Leave out the records whose objects are missing or damaged, and list them");
-  const auto restore = [options](BackupAdmin& admin, int64_t time) -> Result<RestorePoint> {
-    options->topic.time_ms = time;
-    if (!options->accept_loss) return admin.RestoreTopic(options->topic);
-    const Result<RestoredTopic> restored = admin.RestoreTopicAcceptingLoss(options->topic);
-    if (!restored.ok()) return restored.status();
-    options->losses = restored->losses;
-    return restored->point;
-  };
-  RunAboutPoint(*command, context, options,
-                [&context, options, restore](BackupAdmin& admin, int64_t time) {
-                  Result<RestorePoint> point = restore(admin, time);
-                  if (point.ok()) WarnOfLostOffsets(context.options, options->topic);
-                  return point;
-                });
 }
 
 }  // namespace varve::cli

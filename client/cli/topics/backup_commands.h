@@ -1,4 +1,4 @@
-// varve backup now | list | verify | adopt | drop-branch, and varve topic restore.
+// varve backup now | list | verify | adopt | drop-branch.
 #ifndef VARVE_CLIENT_CLI_TOPICS_BACKUP_COMMANDS_H_
 #define VARVE_CLIENT_CLI_TOPICS_BACKUP_COMMANDS_H_
 
@@ -7,7 +7,6 @@
 namespace varve::cli {
 
 void AddBackupCommands(CLI::App& root, CommandContext& context);
-void AddTopicRestore(CLI::App& topic, CommandContext& context);
 
 }  // namespace varve::cli
 

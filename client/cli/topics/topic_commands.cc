@@ -6,7 +6,7 @@
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
-#include "client/cli/topics/backup_commands.h"
+#include "client/cli/topics/restore_commands.h"
 #include "client/cli/topics/topic_output.h"
 #include "varve/admin.h"
 #include "varve/topic_defaults.h"

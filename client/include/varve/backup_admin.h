@@ -1,10 +1,12 @@
-// BackupAdmin: the restore points of a cluster, and restoring single topics.
+// BackupAdmin: the restore points of a cluster, and restoring single topics and queues.
 #ifndef VARVE_BACKUP_ADMIN_H_
 #define VARVE_BACKUP_ADMIN_H_
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "varve/api.h"
@@ -55,10 +57,44 @@ struct TopicToRestore {
   int64_t time_ms = 0;
 };
 
+// Another backup than the cluster's own.
+struct RestoreSource {
+  std::string store_url = {};   // empty: object_store.url; else one of the setting restore.sources
+  std::string generation = {};  // empty: the cluster's own, or the only one in another store
+  std::string branch = {};      // if several copies of one cluster have written to it
+};
+
+struct TopicRestoreOptions {
+  RestoreSource source = {};
+  bool accept_loss = false;  // Leaves out the records whose objects are missing or damaged.
+  std::vector<std::pair<std::string, std::string>> settings = {};  // replace those of the point
+  // Whether consumer groups get their offsets of the point. By default they do if the topic keeps
+  // its name and comes from the cluster's own backup.
+  std::optional<bool> offsets = {};
+  int64_t offset_gap = 0;  // New records begin so many offsets after the restored ones.
+};
+
 struct RestoredTopic {
   RestorePoint point;  // with the partitions and bytes of the topic
   // "orders/3: offsets 100 to 199 are lost (object K is missing)"; empty if nothing is.
   std::vector<std::string> losses;
+  uint64_t groups = 0;  // that got offsets
+  std::vector<std::string> warnings = {};
+};
+
+struct QueueToRestore {
+  std::string queue;
+  std::string new_name = {};      // empty: the same, and only then the bindings return
+  std::string virtual_host = {};  // empty: "/"
+  int64_t time_ms = 0;            // the newest point at or before this time; 0: the newest
+  RestoreSource source = {};
+};
+
+struct RestoredQueue {
+  RestorePoint point;  // with the bytes of the messages
+  uint64_t messages = 0;
+  uint64_t bindings = 0;
+  std::vector<std::string> warnings = {};
 };
 
 // Thread-safe. All calls block, for at most ClientOptions::request_timeout, which should be long
@@ -81,8 +117,10 @@ class VARVE_API BackupAdmin {
   Result<RestorePoint> VerifyRestorePoint(int64_t time_ms = 0);
   // Returns the point, with the partitions and bytes of the topic. UNKNOWN_TOPIC, TOPIC_EXISTS.
   Result<RestorePoint> RestoreTopic(const TopicToRestore& topic);
-  // The same, but it leaves out the records whose objects are missing or damaged, and lists them.
-  Result<RestoredTopic> RestoreTopicAcceptingLoss(const TopicToRestore& topic);
+  Result<RestoredTopic> RestoreTopicWith(const TopicToRestore& topic,
+                                         const TopicRestoreOptions& options);
+  // Also requires the rights to declare and bind the queue. UNKNOWN_QUEUE, ALREADY_EXISTS.
+  Result<RestoredQueue> RestoreQueue(const QueueToRestore& queue);
 
  private:
   std::shared_ptr<client::ClientCore> core_;

@@ -19,8 +19,21 @@ ListRestorePointsRequest Read(const v1::ListRestorePointsRequest& in) { return {
 VerifyRestorePointRequest Read(const v1::VerifyRestorePointRequest& in) {
   return {WallTime(in.time_ms())};
 }
+RestoreSource Read(const v1::RestoreSource& in) {
+  return {in.store_url(), in.generation(), in.branch()};
+}
 RestoreTopicRequest Read(const v1::RestoreTopicRequest& in) {
-  return {in.topic(), in.new_name(), WallTime(in.time_ms()), in.accept_loss()};
+  RestoreTopicRequest out{in.topic(), in.new_name(), WallTime(in.time_ms()), in.accept_loss(),
+                          Read(in.source())};
+  for (const auto& setting : in.settings())
+    out.settings.push_back({setting.name(), setting.value()});
+  if (in.offsets() != v1::RestoreTopicRequest::OFFSETS_UNSPECIFIED)
+    out.offsets = in.offsets() == v1::RestoreTopicRequest::OFFSETS_RESTORE;
+  out.offset_gap = in.offset_gap();
+  return out;
+}
+RestoreQueueRequest Read(const v1::RestoreQueueRequest& in) {
+  return {in.queue(), in.new_name(), in.virtual_host(), WallTime(in.time_ms()), Read(in.source())};
 }
 
 void WritePoint(const RestorePointInfo& in, v1::RestorePoint* out) {
@@ -37,6 +50,14 @@ void Write(const RestorePointInfo& in, ProtoReply* out) {
 void Write(const RestorePointInfo& in, v1::RestoreTopicReply* out) {
   WritePoint(in, out->mutable_point());
   for (const std::string& loss : in.losses) out->add_losses(loss);
+  out->set_groups(in.groups);
+  for (const std::string& warning : in.warnings) out->add_warnings(warning);
+}
+void Write(const RestorePointInfo& in, v1::RestoreQueueReply* out) {
+  WritePoint(in, out->mutable_point());
+  out->set_messages(in.messages);
+  out->set_bindings(in.bindings);
+  for (const std::string& warning : in.warnings) out->add_warnings(warning);
 }
 void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
   for (const RestorePointInfo& point : in.points) WritePoint(point, out->add_points());
@@ -76,6 +97,8 @@ void AddAll(UnaryService& api, BackupService& service) {
                                                                   service, &S::VerifyRestorePoint);
   Add<v1::RestoreTopicRequest, v1::RestoreTopicReply>(api, Rpc::kRestoreTopic, service,
                                                       &S::RestoreTopic);
+  Add<v1::RestoreQueueRequest, v1::RestoreQueueReply>(api, Rpc::kRestoreQueue, service,
+                                                      &S::RestoreQueue);
 }
 
 }  // namespace

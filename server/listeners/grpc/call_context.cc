@@ -91,7 +91,7 @@ absl::StatusOr<bool> AsksForForwarding(const grpc::CallbackServerContext& call) 
 
 Nanos LongestCall(Rpc rpc) {
   const bool moves_backup = rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
-                            rpc == Rpc::kRestoreTopic;
+                            rpc == Rpc::kRestoreTopic || rpc == Rpc::kRestoreQueue;
   return moves_backup ? kLongestBackupCall : kDefaultDeadline;
 }
 

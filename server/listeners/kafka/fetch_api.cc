@@ -210,7 +210,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
           !SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, route->leader_epoch)))
         return;
       int64_t end = 0;
-      if (absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
+      // A client that has named no epoch does not look for a diverging one.
+      if (slot.asked.leader_epoch != Term{} &&
+          absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
         slot.out->diverging_epoch = {static_cast<int32_t>(slot.asked.leader_epoch.value()), end};
         return;
       }

@@ -125,6 +125,7 @@ void ToProto(const HelloReply& in, pb::HelloReply* out) {
   out->set_directory_id(BytesOf(in.directory));
   out->set_process_epoch(in.process_epoch);
   out->set_directory_empty(in.directory_empty);
+  out->set_restore(in.restore);
   out->set_controller_node(in.controller.value());
   for (const BrokerInfo& broker : in.brokers) ToProto(broker, out->add_brokers());
 }
@@ -136,6 +137,7 @@ absl::StatusOr<HelloReply> FromProto(const pb::HelloReply& in) {
   VARVE_RETURN_IF_ERROR(ReadId(in.directory_id(), "directory_id", &out.directory));
   out.process_epoch = in.process_epoch();
   out.directory_empty = in.directory_empty();
+  out.restore = in.restore();
   out.controller = NodeId(in.controller_node());
   VARVE_RETURN_IF_ERROR(ReadBrokers(in.brokers(), &out.brokers));
   return out;

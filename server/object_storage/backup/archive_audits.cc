@@ -46,6 +46,11 @@ ArchivedRange WholeArchiveOf(const Partition& partition) {
 
 void AuditArchives(const BackupParts& parts, const stored::BackupCall& call,
                    std::vector<ArchivedRange> ranges, Reply<stored::BackupAnswer> reply) {
+  // These segments are not all in the store yet, and NoteUncopiedHistory makes the point say so.
+  if (const auto inherited = parts.catalogue.inherited_history())
+    std::erase_if(ranges, [&](const ArchivedRange& range) {
+      return inherited->groups.contains(range.group);
+    });
   parts.archive->Audit(
       std::move(ranges), {call.unreadable_keys().begin(), call.unreadable_keys().end()},
       [reply = std::move(reply)](const absl::StatusOr<ArchiveFindings>& findings) mutable {

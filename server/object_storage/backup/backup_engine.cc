@@ -10,6 +10,7 @@
 #include "server/controller/entity_key.h"
 #include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/audit/point_reports.h"
+#include "server/object_storage/backup/restore/restore_requests.h"
 
 namespace varve::server {
 namespace {
@@ -143,6 +144,9 @@ void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
                              lifetime_.GuardOn(parts_.home, std::move(reply)));
     case stored::BackupCall::KIND_CHECK_HISTORY:
       return CheckHistory(parts_.host, call, lifetime_.GuardOn(parts_.home, std::move(reply)));
+    case stored::BackupCall::KIND_RESTORE_OFFSETS:
+      return StoreRestoredOffsets(parts_.host, call,
+                                  lifetime_.GuardOn(parts_.home, std::move(reply)));
     case stored::BackupCall::KIND_AUDIT_ARCHIVES:
       return Audit(call, lifetime_.GuardOn(parts_.home, std::move(reply)));
     default:
@@ -174,6 +178,7 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
   Review();
   if (leader_ == nullptr)
     return reply(MakeError(Reason::NOT_LEADER, "this broker is not the controller"));
+  if (SourceOf(call) != RestoreSource()) return RestoreTopic(std::nullopt, call, std::move(reply));
   switch (call.kind()) {
     case stored::BackupCall::KIND_CREATE:
     case stored::BackupCall::KIND_ADOPT_STORE:
@@ -283,20 +288,35 @@ void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, ab
                             parts_.home, lifetime_.Guard(std::move(note)));
 }
 
-void BackupEngine::RestoreTopic(Manifest point, const stored::BackupCall& call, BackupReply reply) {
+void BackupEngine::RestoreTopic(std::optional<Manifest> point, const stored::BackupCall& call,
+                                BackupReply reply) {
   if (topic_restore_ != nullptr)
     return reply(MakeError(Reason::OVERLOADED, "another topic is being restored"));
-  const PointName name = NameOf(point);
-  topic_restore_ = std::make_unique<TopicRestore>(parts_, std::move(point), call);
-  topic_restore_->Run(
-      [this, name, reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
-        topic_restore_.reset();
-        const absl::Status why = answer.status();
-        if (!IsUnreadable(why) || KeyNamedIn(why, name.generation).empty())
-          return reply(std::move(answer));
-        NoteVerification(name, {{GroupId{}, why}},
-                         [why, done = std::move(reply)]() mutable { done(why); });
-      });
+  const PointName name = point ? NameOf(*point) : PointName{};
+  topic_restore_ =
+      std::make_unique<TopicRestore>(parts_, std::bind_front(&BackupEngine::Call, this), call);
+  topic_restore_->Run(std::move(point), [this, name, reply = std::move(reply)](
+                                            absl::StatusOr<stored::BackupAnswer> answer) mutable {
+    topic_restore_.reset();
+    const absl::Status why = answer.status();
+    if (!IsUnreadable(why) || KeyNamedIn(why, name.generation).empty())
+      return reply(std::move(answer));
+    NoteVerification(name, {{GroupId{}, why}},
+                     [why, done = std::move(reply)]() mutable { done(why); });
+  });
+}
+
+void BackupEngine::RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
+                                Reply<RestorePointInfo> reply) {
+  if (queue_restore_ != nullptr)
+    return reply(MakeError(Reason::OVERLOADED, "this broker is restoring another queue"));
+  queue_restore_ = std::make_unique<QueueRestore>(parts_, context, request);
+  queue_restore_->Run(lifetime_.GuardOn(
+      parts_.home,
+      [this, reply = std::move(reply)](absl::StatusOr<RestorePointInfo> restored) mutable {
+        queue_restore_.reset();
+        reply(std::move(restored));
+      }));
 }
 
 }  // namespace varve::server

@@ -4,17 +4,20 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 
 #include "server/object_storage/backup/audit/point_verifier.h"
 #include "server/object_storage/backup/backup_leader.h"
 #include "server/object_storage/backup/cut_taker.h"
+#include "server/object_storage/backup/restore/queue_restore.h"
 #include "server/object_storage/backup/topic_restore.h"
 #include "server/object_storage/backup/uploader.h"
 
 namespace varve::server {
 
 // Exists on every broker with a store. Confined to the backup's executor. It runs at most one
-// upload, one verification and one restore of a topic at a time. Destroying it drops their replies.
+// upload, one verification and one restore of a topic or a queue at a time. Destroying it drops
+// their replies.
 class BackupEngine {
  public:
   BackupEngine(BackupParts parts, BackupStatus& status);
@@ -25,6 +28,8 @@ class BackupEngine {
   void Serve(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   // Sends the call to the controller, and again while there is none, until the deadline.
   void AskController(stored::BackupCall call, MonoTime deadline, Reply<stored::BackupAnswer> reply);
+  void RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
+                    Reply<RestorePointInfo> reply);
 
  private:
   // Begins or ends the leadership, as the metadata log has it.
@@ -39,7 +44,8 @@ class BackupEngine {
   void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
   void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
   void NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors, Task done);
-  void RestoreTopic(Manifest point, const stored::BackupCall& call,
+  // Without a `point`, the restore finds it in the call's source.
+  void RestoreTopic(std::optional<Manifest> point, const stored::BackupCall& call,
                     Reply<stored::BackupAnswer> reply);
 
   const BackupParts parts_;
@@ -51,6 +57,7 @@ class BackupEngine {
   std::unique_ptr<BackupLeader> leader_;
   std::unique_ptr<PointVerifier> verification_;
   std::unique_ptr<TopicRestore> topic_restore_;
+  std::unique_ptr<QueueRestore> queue_restore_;
   ShardTimer timer_;
   Lifetime lifetime_;
 };

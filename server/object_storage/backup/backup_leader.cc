@@ -173,7 +173,9 @@ void BackupLeader::OnSurvey() {
     });
   for (Waiter& waiter : served_)
     if (!waiter.request.dropped_branch.empty()) return DropBranch(waiter);
-  if (cleaner_.IsDue(/*urgent=*/failures_ > 0)) cleaner_.CollectPoints(PlanCollection());
+  // The point that a topic is being restored from must not expire.
+  if (!restores_topic_() && cleaner_.IsDue(/*urgent=*/failures_ > 0))
+    cleaner_.CollectPoints(PlanCollection());
   schedule_.Start();
   memory_.Adopt(inventory_.identities(), [this](const absl::Status& status) {
     if (!status.ok()) return Fail(status);
@@ -354,6 +356,7 @@ void BackupLeader::EndAttempt(Nanos longest_pause) {
 // The round in flight may reach the store, and so may a head whose Put has failed.
 std::optional<ArchiveCollector::Options> BackupLeader::ArchiveOptions() const {
   if (!chain_ || !memory_.MayUse(inventory_.identities())) return std::nullopt;
+  if (parts_.catalogue.inherited_history() != nullptr) return std::nullopt;
   ArchiveCollector::Options options;
   options.is_own = [this](RoundId round) { return InLineage(memory_.lineage(), round); };
   options.restores_topic = restores_topic_;
@@ -407,7 +410,8 @@ void BackupLeader::ShowHealth() {
     ++health_.damaged_objects;
     health_.damaged_key = damage.key();
   }
-  health_.archive_failure = cleaner_.archive_failure();
+  health_.archive_failure =
+      history_.failure().empty() ? cleaner_.archive_failure() : history_.failure();
   const std::string before = std::exchange(health_.failure, FindFailure());
   status_.Set(health_);
   if (health_.failure != before && parts_.options.report) parts_.options.report(health_.failure);

@@ -11,6 +11,7 @@
 #include "server/object_storage/backup/audit/verification_schedule.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/point_publisher.h"
+#include "server/object_storage/backup/restore/history_copy.h"
 #include "server/object_storage/backup/store_cleaner.h"
 
 namespace varve::server {
@@ -94,6 +95,7 @@ class BackupLeader {
   PointChecker checker_{parts_, call_, memory_, inventory_, [this] { ShowHealth(); }};
   VerificationSchedule schedule_{parts_, memory_, inventory_, checker_, [this] { ShowHealth(); }};
   StoreCleaner cleaner_;
+  HistoryCopy history_{parts_, call_, memory_, [this] { ShowHealth(); }};
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;
   std::unique_ptr<PointPublisher> publisher_;

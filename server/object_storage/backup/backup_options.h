@@ -5,8 +5,9 @@
 #include <cstddef>
 #include <functional>
 #include <string>
+#include <vector>
 
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
 
@@ -33,6 +34,11 @@ struct BackupOptions {
   std::function<void(const std::string& failure)> report = {};
   // For the log, at a limited rate: a read or an upload of archived segments has failed.
   std::function<void(GroupId group, const absl::Status& why)> report_archive = {};
+  // The other stores from which a request may restore a topic or a queue.
+  std::vector<std::string> restore_sources = {};
+  // Opens another store for reading, which then lives as long as `store`. Thread-safe; may be
+  // empty.
+  std::function<absl::StatusOr<ObjectStore*>(const std::string& url)> open_source = {};
 };
 
 }  // namespace varve::server

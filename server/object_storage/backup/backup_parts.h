@@ -2,12 +2,19 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_PARTS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_PARTS_H_
 
+#include <cstdint>
 #include <functional>
+#include <string>
+#include <vector>
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "server/object_storage/backup/backup_options.h"
 #include "server/partition/lifetime.h"
+
+namespace varve::state::v1 {
+class QueuePublish;
+}  // namespace varve::state::v1
 
 namespace varve::storage {
 class DataDirectory;
@@ -21,6 +28,7 @@ class ClusterView;
 class Controller;
 class PartitionHost;
 class PeerClient;
+class QueueService;
 
 // All references outlive the backup.
 struct BackupParts {
@@ -34,6 +42,14 @@ struct BackupParts {
   BrokerArchive* archive = nullptr;         // null only without a store
   PeerClient* client = nullptr;             // null: this broker is alone
   std::function<Controller*()> controller;  // on the metadata partition's shard; may return null
+  // `options.store` also reads the history that a restore has not copied yet. This one does not.
+  ObjectStore* own_store = nullptr;
+  std::function<uint64_t()> free_bytes = {};  // of the data directory's file system; it may block
+  QueueService* queues = nullptr;
+  // As QueueHost::Refill.
+  std::function<void(std::string queue, std::vector<state::v1::QueuePublish> messages,
+                     absl::AnyInvocable<void(absl::Status)> done)>
+      refill_queue = {};
 };
 
 }  // namespace varve::server

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/cluster/broker_watch.h"
 #include "server/object_storage/backup/backup_engine.h"
+#include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -14,11 +15,6 @@ namespace varve::server {
 static RequestScope ScopeOf(const CreateRestorePointRequest& /*request*/) { return {}; }
 static RequestScope ScopeOf(const ListRestorePointsRequest& /*request*/) { return {}; }
 static RequestScope ScopeOf(const VerifyRestorePointRequest& /*request*/) { return {}; }
-static RequestScope ScopeOf(const RestoreTopicRequest& request) {
-  RequestScope scope;
-  scope.AddTopic(request.topic).AddTopic(request.new_name);
-  return scope;
-}
 
 namespace {
 
@@ -46,6 +42,8 @@ RestorePointInfo OnlyPointIn(const stored::BackupAnswer& answer) {
   point.partitions = answer.partitions();
   point.bytes = answer.bytes();
   point.losses.assign(answer.losses().begin(), answer.losses().end());
+  point.groups = answer.groups();
+  point.warnings.assign(answer.warnings().begin(), answer.warnings().end());
   for (const stored::StalePartition& stale : answer.stale())
     point.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
   point.stale_partitions.insert(point.stale_partitions.end(), answer.lost_records().begin(),
@@ -141,8 +139,7 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
   if (!pending) return;
   absl::Status valid = CheckEnabled();
   if (call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC)
-    for (const std::string& name : {call.topic(), call.new_name()})
-      valid.Update(CheckTopicName(name));
+    valid.Update(CheckTopicRestore(call, parts_.catalogue));
   parts_.home.Post([weak = engine_, valid, pending, call, convert, deadline = context.deadline] {
     if (!valid.ok()) return pending->Answer(valid);
     const auto engine = weak.lock();
@@ -200,11 +197,25 @@ void BrokerBackup::VerifyRestorePoint(RequestContext context, VerifyRestorePoint
 
 void BrokerBackup::RestoreTopic(RequestContext context, RestoreTopicRequest request,
                                 Reply<RestorePointInfo> reply) {
-  stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_RESTORE_TOPIC, request.time);
-  call.set_topic(request.topic);
-  call.set_accept_loss(request.accept_loss);
-  call.set_new_name(request.new_name.empty() ? request.topic : request.new_name);
-  Ask(context, Rpc::kRestoreTopic, request, call, std::move(reply), &OnlyPointIn);
+  Ask(context, Rpc::kRestoreTopic, request, TopicRestoreCall(request), std::move(reply),
+      &OnlyPointIn);
+}
+
+// Any broker can fill a queue, and this one has the caller's identity for the declaration.
+void BrokerBackup::RestoreQueue(RequestContext context, RestoreQueueRequest request,
+                                Reply<RestorePointInfo> reply) {
+  context.virtual_host = request.virtual_host;
+  const auto pending = admission_.Admit(context, Rpc::kRestoreQueue, request, std::move(reply));
+  if (!pending) return;
+  parts_.home.Post([weak = engine_, enabled = CheckEnabled(), pending, context, request] {
+    if (!enabled.ok()) return pending->Answer(enabled);
+    const auto engine = weak.lock();
+    if (engine == nullptr)
+      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    engine->RestoreQueue(context, request, [pending](absl::StatusOr<RestorePointInfo> restored) {
+      pending->Answer(std::move(restored));
+    });
+  });
 }
 
 }  // namespace varve::server

@@ -43,6 +43,8 @@ class BrokerBackup final : public BackupService {
                           Reply<RestorePointInfo> reply) override;
   void RestoreTopic(RequestContext context, RestoreTopicRequest request,
                     Reply<RestorePointInfo> reply) override;
+  void RestoreQueue(RequestContext context, RestoreQueueRequest request,
+                    Reply<RestorePointInfo> reply) override;
 
  private:
   // Admits the request, passes `call` to the controller, and answers with `convert(answer)`.

@@ -1,22 +1,16 @@
 #include "server/object_storage/backup/cluster_restore.h"
 
 #include <algorithm>
-#include <map>
-#include <memory>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/backup/restore/restored_groups.h"
-#include "server/object_storage/backup/restore/restored_ids.h"
+#include "server/controller/formation.h"
+#include "server/object_storage/backup/restore/source_age.h"
 #include "server/partition/clock_from_logs.h"
 
 namespace varve::server {
 namespace {
-
-// Retention would delete much of an old restore point before anybody has looked at it.
-constexpr int64_t kOldPointMs = int64_t{3600} * 1000;
-constexpr int64_t kRestorePauseMs = 24 * kOldPointMs;
 
 absl::Status CheckOmitted(const std::set<std::string>& names, const Manifest& point) {
   for (const std::string& name : names) {
@@ -29,302 +23,260 @@ absl::Status CheckOmitted(const std::set<std::string>& names, const Manifest& po
   return absl::OkStatus();
 }
 
-// Tells a joining broker how old the restored data may be. The store may hold the new cluster's own
-// backup by now, so unlike PointFinder it accepts several generations, and takes the oldest answer.
-// It skips what it cannot read. Its pending call owns it.
-class SourceAge : public std::enable_shared_from_this<SourceAge> {
- public:
-  using Done = absl::AnyInvocable<void(WallTime)>;
-  SourceAge(StoreCalls& calls, PointChoice choice, ClusterId cluster, WallTime now, Done done)
-      : calls_(calls),
-        choice_(choice),
-        cluster_(cluster),
-        now_(now),
-        oldest_(now),
-        done_(std::move(done)) {}
-
-  // Answers with the time of the point, or with the present if no pause is needed.
-  void Run() {
-    calls_.ListGenerations(
-        [self = shared_from_this()](absl::StatusOr<std::vector<DirectoryId>> generations) {
-          if (generations.ok()) self->unlisted_ = *std::move(generations);
-          self->ListNext();
-        });
-  }
-
- private:
-  using Points = std::vector<PointName>;
-
-  void ListNext() {
-    if (unlisted_.empty()) return done_(oldest_);
-    calls_.ListPoints(unlisted_.back(), [self = shared_from_this()](absl::StatusOr<Points> points) {
-      self->unlisted_.pop_back();
-      points.ok() && !points->empty() ? self->ReadOwner(*std::move(points)) : self->ListNext();
-    });
-  }
-
-  void ReadOwner(Points points) {
-    const PointName newest = points.back();
-    calls_.ReadManifest(newest, [self = shared_from_this(), points = std::move(points)](
-                                    const absl::StatusOr<Manifest>& manifest) {
-      self->Note(points, manifest.ok() && manifest->cluster_id() == StoredId(self->cluster_));
-    });
-  }
-
-  void Note(const Points& points, bool own) {
-    // The cluster has run for so long that the pause of its first brokers is over.
-    if (own && now_ - points.front().time > kRestorePauseMs) return done_(now_);
-    const bool chosen =
-        choice_.generation.empty() || choice_.generation == points.front().generation;
-    if (const auto point = FindPoint(points, choice_.time); !own && chosen && point.ok())
-      oldest_ = std::min(oldest_, point->time);
-    ListNext();
-  }
-
-  StoreCalls& calls_;
-  const PointChoice choice_;
-  const ClusterId cluster_;
-  const WallTime now_;
-  WallTime oldest_;
-  Done done_;
-  std::vector<DirectoryId> unlisted_;
-};
-
 }  // namespace
 
 ClusterRestore::ClusterRestore(RestoreParts parts, RestoreOptions options)
-    : parts_(std::move(parts)),
-      options_(std::move(options)),
-      self_{parts_.directory.identity().node, ReplicaEpoch(1)} {
+    : parts_(std::move(parts)), options_(std::move(options)) {
   if (options_.store == nullptr) return;
-  finder_.emplace(*options_.store, parts_.home, options_.choice);
-  calls_.emplace(*options_.store, parts_.home);
+  const auto report = [this](const absl::Status& why) {
+    options_.warn("a call to the object store has failed, and is repeated", why);
+  };
+  source_.emplace(*options_.store, parts_.home, parts_.clock, options_.store_patience, report);
+  if (options_.own_store != nullptr)
+    own_store_.emplace(*options_.own_store, parts_.home, parts_.clock, options_.store_patience,
+                       report);
+  finder_.emplace(*source_, parts_.home, options_.choice);
 }
 
-void ClusterRestore::Run(bool joins, ObjectStore::Done done) {
+template <class Step>
+auto ClusterRestore::Then(Step step) {
+  return [this, step](const absl::Status& status) { status.ok() ? step() : done_(status); };
+}
+
+void ClusterRestore::Run(const Formed* formed, ObjectStore::Done done) {
   done_ = std::move(done);
   const auto read = ReadRestoreMarker(parts_.files, parts_.path);
   if (!read.ok()) return done_(read.status());
-  const std::optional<RestoreMarker>& marker = *read;
-  if (marker && marker->unfinished) {
-    if (options_.store != nullptr && !joins) return ReadPoint(*marker->unfinished);
+  const RestoreMarker marker = read->value_or(RestoreMarker());
+  const bool follows = formed != nullptr && formed->loads_share;
+  const bool joins = formed != nullptr && !formed->founds && !follows;
+  // The cluster has begun to run, which it does only after this directory has reported its share.
+  if (marker.unfinished && joins && formed->metadata_epoch == ReplicaEpoch(1))
+    return Finish(marker.unfinished->time, /*has_logs=*/true);
+  if (marker.unfinished && (joins || !source_))
     return done_(MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
                            " holds an unfinished restore: start with --restore to continue it, or "
                            "empty the directory"));
-  }
-  if (marker) ApplyPause(*marker);
-  if (marker || options_.store == nullptr) return done_(absl::OkStatus());
-  if (!parts_.directory.groups().empty())
+  ApplyPause(marker);
+  if (!source_ || (read->has_value() && !marker.unfinished)) return done_(absl::OkStatus());
+  if (!marker.unfinished && !parts_.directory.groups().empty())
     return done_(MakeError(Reason::CONFIG_FILE_INVALID,
                            "restore requires an empty data directory, and ", parts_.path,
                            " holds a cluster"));
-  if (joins) return Join();
+  // The point only decides about the pause. A broker that is replaced much later may not find it.
+  if (joins)
+    return FindSourceAge(calls_.emplace(*options_.store, parts_.home), options_.choice,
+                         parts_.directory.identity().cluster, parts_.clock.Wall(),
+                         [this](WallTime time) { Finish(time, /*has_logs=*/false); });
+  calls_.emplace(*source_, parts_.home);
+  share_ = exchange_.OwnShare();
+  point_time_ = marker.unfinished.value_or(PointName{{}, {}, parts_.clock.Wall()}).time;
+  if (follows) return Follow();
+  if (formed != nullptr) {
+    without_restore_ = formed->without_restore;
+    with_restore_ = formed->with_restore;
+  }
+  if (marker.unfinished) return Lead(*marker.unfinished);
   finder_->Run([this](const absl::StatusOr<PointName>& point) {
-    point.ok() ? ReadPoint(*point) : done_(point.status());
+    point.ok() ? Lead(*point) : done_(point.status());
   });
 }
 
-// The point only decides about the pause. A broker that is replaced much later may not find it.
-void ClusterRestore::Join() {
-  std::make_shared<SourceAge>(*calls_, options_.choice, parts_.directory.identity().cluster,
-                              parts_.clock.Wall(), [this](WallTime time) { Finish(time); })
-      ->Run();
+void ClusterRestore::ReadPoint(const PointName& point, Task next) {
+  source_->Watch(point);
+  calls_->ReadManifest(
+      point, [this, next = std::move(next)](absl::StatusOr<Manifest> manifest) mutable {
+        if (!manifest.ok()) return done_(manifest.status());
+        loader_.reset();
+        point_ = *std::move(manifest);
+        loader_.emplace(parts_, options_, *source_, own_store_ ? &*own_store_ : nullptr, point_);
+        next();
+      });
 }
 
-void ClusterRestore::ReadPoint(const PointName& point) {
+// --- The first broker
+
+void ClusterRestore::Lead(const PointName& point) {
   const PointChoice& choice = options_.choice;
   if ((choice.time != WallTime{} && choice.time < point.time) ||
       (!choice.generation.empty() && choice.generation != point.generation))
     return done_(MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
                            " holds a part of restore point ", FormatPointTime(point.time),
                            ": empty it to restore another one"));
-  calls_->ReadManifest(point, [this, point](absl::StatusOr<Manifest> manifest) {
-    if (!manifest.ok()) return done_(manifest.status());
-    point_ = *std::move(manifest);
-    absl::Status status = CheckOmitted(options_.without_topics, point_);
-    if (point_.cluster_id() == StoredId(parts_.directory.identity().cluster))
-      status = MakeError(Reason::CONFIG_FILE_INVALID,
-                         "a restored cluster needs a new id, which keeps the former brokers out: "
-                         "change or remove cluster_id, and empty the data directory");
-    if (status.ok()) status = CheckOtherBrokers(point.time);
+  ReadPoint(point, [this, point] {
+    absl::Status status = CheckPoint();
     if (status.ok()) status = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
-    status.ok() ? ReadUsedTerms() : done_(status);
+    if (!status.ok()) return done_(status);
+    loader_->Read(options_.without_topics, Then([this] { ReserveTerms(); }));
   });
 }
 
-// Each broker pauses retention by itself, so one that knows nothing of the restore would not.
-absl::Status ClusterRestore::CheckOtherBrokers(WallTime point_time) const {
-  if (options_.brokers_without_restore.empty() || parts_.clock.Wall() - point_time <= kOldPointMs)
+absl::Status ClusterRestore::CheckPoint() const {
+  if (point_.cluster_id() == StoredId(parts_.directory.identity().cluster))
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "a restored cluster needs a new id, which keeps the former brokers out: "
+                     "change or remove cluster_id, and empty the data directory");
+  VARVE_RETURN_IF_ERROR(CheckOmitted(options_.without_topics, point_));
+  // Each broker pauses retention by itself, so one that knows nothing of the restore would not.
+  if (without_restore_.empty() || parts_.clock.Wall() - WallTime(point_.time_ms()) <= kOldPointMs)
     return absl::OkStatus();
-  return MakeError(Reason::CONFIG_FILE_INVALID, "node ", options_.brokers_without_restore.front(),
+  return MakeError(Reason::CONFIG_FILE_INVALID, "node ", without_restore_.front(),
                    " was started without --restore, so its retention would delete the old records "
                    "of this restore point at once: give every broker the same restore settings");
 }
 
-// An earlier restore may have written to the new cluster's store, which need not work yet.
-void ClusterRestore::ReadUsedTerms() {
-  source_terms_.emplace(*options_.store, parts_.home).Read([this](const absl::Status& status) {
-    if (!status.ok()) return done_(status);
-    const Term used = std::max(source_terms_->highest(), HighestTermIn(point_));
-    if (options_.own_store == nullptr || options_.own_store->url() == options_.store->url())
-      return ReadStateMachines(used);
-    own_terms_.emplace(*options_.own_store, parts_.home)
-        .Read([this, used](const absl::Status& /*read*/) {
-          ReadStateMachines(std::max(used, own_terms_->highest()));
-        });
-  });
+// An earlier restore may have written to the new cluster's store, which need not work yet. Only a
+// point of feature level 9 has a lineage, and only its store gets the objects of that level.
+void ClusterRestore::ReserveTerms() {
+  const bool claims = point_.has_lineage();
+  TermReservation::Options options{{{&*source_, claims ? options_.store : nullptr}},
+                                   HighestTermIn(point_),
+                                   kTermsOfRestoredCluster,
+                                   parts_.directory.identity().directory};
+  if (options_.own_store != nullptr && options_.own_store->url() != options_.store->url())
+    options.sites.push_back(
+        {options_.own_store, claims ? options_.own_store : nullptr, /*required=*/false});
+  terms_.emplace(parts_.home, parts_.clock, std::move(options)).Run(Then([this] {
+    GatherShares();
+  }));
 }
 
-void ClusterRestore::ReadStateMachines(Term used) {
-  jobs_.emplace(parts_.home, PartitionNames(point_));
-  const RestoredTerm next = ChooseRestoredTerm(used, parts_.clock.Wall());
-  term_ = next.term;
-  serves_from_ = parts_.clock.Now() + next.wait;
-  state_.emplace(*options_.store, parts_.home, point_, LossesOf(kMetadataGroup));
-  state_->Read([this](absl::Status status) {
-    if (status.ok()) status = PlanTopics();
-    status.ok() ? LoadPartitions() : done_(status);
-  });
-}
-
-absl::Status ClusterRestore::PlanTopics() {
-  VARVE_ASSIGN_OR_RETURN(topics_, state_->Topics());
-  std::erase_if(topics_, [this](const TopicEntry& topic) {
-    return options_.without_topics.contains(topic.name);
-  });
-  const std::map<GroupId, std::string> covered = PartitionNames(point_);
-  for (TopicEntry& topic : topics_) {
-    PlaceRestoredTopic(self_, options_.brokers, &topic);
-    for (const PartitionPlacement& placement : topic.partitions) {
-      if (!covered.contains(placement.group))
-        return MakeError(Reason::DATA_LOSS, "the restore point lacks topic \"", topic.name, "\"");
-      const stored::LogImage* image = FindImage(point_, placement.group);
-      if (image == nullptr) continue;
-      total_bytes_ += HistoryBytes(*image);
-      if (image->cut().archive_bytes() > 0 && options_.own_store == nullptr)
-        return AddContext(NoStoreForArchive(), StrCat("topic \"", topic.name, "\""));
-    }
-  }
-  return absl::OkStatus();
-}
-
-LoaderParts ClusterRestore::loader_parts() const {
-  return {*options_.store,
-          NameOf(point_),
-          parts_.directory,
-          parts_.home,
-          term_,
-          options_.own_store,
-          parts_.directory.identity().directory};
-}
-
-// A stale partition that was never uploaded has no image, and begins like a new one.
-void ClusterRestore::LoadPartitions() {
-  const auto note = [this](uint64_t bytes) {
-    bytes_ = std::min(bytes_ + bytes, total_bytes_);
-    if (options_.progress) options_.progress({point_, bytes_, total_bytes_});
+void ClusterRestore::GatherShares() {
+  if (!terms_->unrecorded().ok())
+    options_.warn(
+        "the source cannot record the new leader epochs, so only the clock keeps a later restore "
+        "from using them again",
+        terms_->unrecorded());
+  plan_.set_cluster_id(StoredId(parts_.directory.identity().cluster));
+  plan_.set_generation(StoredId(parts_.directory.identity().directory));
+  plan_.set_point_key(PointKey(NameOf(point_)));
+  plan_.set_term(terms_->term().value());
+  plan_.set_offset_gap(options_.offset_gap);
+  // To accept a loss, the restore must read every object before it writes the list that names them.
+  plan_.set_defers_history(point_.has_lineage() && !options_.accept_loss);
+  *plan_.add_shares() = share_;
+  for (const NodeId node : with_restore_) plan_.add_shares()->set_node(node.value());
+  if (const absl::Status resumed = exchange_.Resume(&plan_); !resumed.ok()) return done_(resumed);
+  // An earlier run's assignment may name a damaged topic that is now left out.
+  const auto assign = [this, nodes = plan_.nodes()] {
+    *plan_.mutable_nodes() = nodes;
+    LoadFirstShare();
   };
-  note(0);
-  const std::map<GroupId, std::string> names = PartitionNames(point_);
-  for (TopicEntry& topic : topics_) {
-    for (PartitionPlacement& placement : topic.partitions) {
-      const GroupId group = placement.group;
-      LogLoad load{.group = group,
-                   .replica = placement.founders.front(),
-                   .image = FindImage(point_, group),
-                   .report_loss = AboutPartition(LossesOf(group), names.at(group)),
-                   .report_placeholder = AboutPartition(
-                       [this, group](const std::string& loss) { losses_.Note(group, loss); },
-                       names.at(group)),
-                   .on_loaded = note,
-                   .on_complete = [&placement](WallTime time) { placement.created = time; },
-                   .before_install = [this, group] { return losses_.Save(group); }};
-      if (load.image == nullptr) continue;
-      PlanTail(&load);
-      jobs_->Add(group, LogLoader::AsJob(loader_parts(), std::move(load)));
-    }
-  }
-  jobs_->Run([this](const absl::Status& status) { status.ok() ? LoadMetadata() : done_(status); });
+  plan_.clear_nodes();
+  exchange_.AwaitShares(
+      &plan_, "the free space of the other brokers",
+      [](const stored::RestoreShare&) { return true; }, Then(assign));
 }
 
-void ClusterRestore::PlanTail(LogLoad* load) const {
-  const GroupId group = load->group;
-  const auto is_among = [group](GroupId first, uint32_t count) {
-    return group >= first && group < first + count;
-  };
-  if (is_among(kFirstTransactionsPartition, kTransactionsPartitions)) {
-    load->keeps_key = [](std::string_view /*key*/) { return true; };
-    load->add_tail = [this, group](LogTail& tail, const LoadedImage& loaded) {
-      return FenceProducers(parts_.directory.identity().directory, loaded.values,
-                            static_cast<uint32_t>(group - kFirstTransactionsPartition), &tail);
-    };
-  } else if (is_among(kFirstGroupsPartition, kGroupsPartitions)) {
-    load->keeps_key = IsMembershipKey;
-    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
-      return FenceGroupMembers(loaded.values, parts_.clock.Wall(),
-                               loaded.damaged || state_->strands_transactions(), &tail);
-    };
-  } else if (group >= kFirstTopicGroup && state_->strands_transactions()) {
-    load->needs_state = true;
-    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
-      EndTransactions(loaded.state, state_->markers(), &tail);
-      return absl::OkStatus();
-    };
-  }
+absl::Status ClusterRestore::AssignShares() {
+  VARVE_RETURN_IF_ERROR(AssignLogs(point_, options_.without_topics, options_.check_space, &plan_));
+  uint64_t usable = 0;
+  for (const stored::RestoreShare& share : plan_.shares())
+    usable += UsableBytes(share.free_bytes());
+  const bool knows_all = std::cmp_equal(plan_.shares_size(), options_.brokers);
+  if (options_.check_space && knows_all && loader_->ReplicatedBytes() > usable)
+    return LackOfSpace("with all its replicas, the restore point", loader_->ReplicatedBytes(),
+                       "all brokers together", usable);
+  return exchange_.Save(plan_);
 }
 
-// It comes last, because a directory with a metadata log counts as a member of its cluster.
+// The others load meanwhile.
+void ClusterRestore::LoadFirstShare() {
+  if (const absl::Status assigned = AssignShares(); !assigned.ok()) return done_(assigned);
+  exchange_.AnnouncePlan(plan_);
+  loader_->Load(plan_, plan_.mutable_shares(0), Then([this] {
+                  exchange_.AwaitShares(
+                      &plan_, "the shares of the other brokers",
+                      [nodes = NodesOfLogs(point_, plan_)](const stored::RestoreShare& share) {
+                        return HasLoadedAll(share, nodes);
+                      },
+                      Then([this] { LoadMetadata(); }));
+                }));
+}
+
 void ClusterRestore::LoadMetadata() {
-  LogLoad load{kMetadataGroup, self_, FindImage(point_, kMetadataGroup), /*copies_entries=*/false};
-  const NewMetadata next{parts_.directory.identity(), self_, Index(load.image->cut().last_index()),
-                         std::min(WallTime(point_.time_ms()), parts_.clock.Wall())};
-  load.add_tail = [this, next](LogTail& tail, const LoadedImage& /*loaded*/) {
-    return WriteMetadata(state_->metadata(), topics_, next, &tail);
-  };
-  load.before_install = [this] { return losses_.Save(kMetadataGroup); };
-  jobs_->Add(kMetadataGroup, LogLoader::AsJob(loader_parts(), std::move(load)));
-  jobs_->Run([this](absl::Status status) {
-    if (status.ok()) status = ReportLosses();
-    status.ok() ? Finish(WallTime(point_.time_ms())) : done_(status);
+  if (const absl::Status saved = exchange_.Save(plan_); !saved.ok()) return done_(saved);
+  loader_->LoadMetadata(plan_, Then([this] {
+                          const absl::Status reported = loader_->ReportLosses();
+                          reported.ok() ? Finish(WallTime(point_.time_ms()), /*has_logs=*/true)
+                                        : done_(reported);
+                        }));
+}
+
+// --- The other brokers
+
+void ClusterRestore::Follow() {
+  exchange_.Announce(share_.SerializeAsString());
+  exchange_.Poll([this](const ShareExchange::Answers& answers) { return TakeAnswers(answers); });
+}
+
+bool ClusterRestore::TakeAnswers(const ShareExchange::Answers& answers) {
+  const storage::DirectoryIdentity& self = parts_.directory.identity();
+  for (const auto& [node, answer] : answers) {
+    const auto listed = std::ranges::find(answer.brokers, self.node, &BrokerInfo::node);
+    if (answer.cluster != self.cluster || listed == answer.brokers.end()) continue;
+    if (listed->directory != self.directory) {
+      done_(MakeError(Reason::FOREIGN_DIRECTORY,
+                      "the cluster has started with another data directory of node ", self.node,
+                      ", which holds its share of the restore"));
+    } else {
+      Finish(point_time_, /*has_logs=*/true);
+    }
+    return true;
+  }
+  const NodeId first = parts_.formation->options().seeds.front().node;
+  const auto answer = answers.find(first);
+  RestorePlan plan;
+  const bool plans = answer != answers.end() && plan.ParseFromString(answer->second.restore) &&
+                     !plan.cluster_id().empty();
+  if (plans && plan.cluster_id() != StoredId(self.cluster)) {
+    done_(MakeError(Reason::FOREIGN_DIRECTORY, "node ", first, " has begun another restore: empty ",
+                    parts_.path));
+    return true;
+  }
+  if (!plans || plan.nodes().empty() || std::ranges::equal(plan.nodes(), plan_.nodes())) {
+    exchange_.NoteWait(StrCat("node ", first,
+                              answer == answers.end() ? " (no answer; see its log)" : "",
+                              loaded() ? " to start the cluster" : " to assign the shares"));
+    return false;
+  }
+  plan_ = std::move(plan);
+  LoadShare();
+  return true;
+}
+
+void ClusterRestore::LoadShare() {
+  const std::optional<PointName> point = ParsePointKey(plan_.point_key());
+  if (!point)
+    return done_(MakeError(Reason::NEWER_FORMAT,
+                           "the first broker names a restore point in an unknown form"));
+  const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
+  if (!written.ok()) return done_(written);
+  point_time_ = point->time;
+  ReadPoint(*point, [this] {
+    loader_->Read(TopicsLeftOut(point_, plan_), Then([this] {
+                    loader_->Load(plan_, &share_, Then([this] {
+                                    const absl::Status reported = loader_->ReportLosses();
+                                    reported.ok() ? Follow() : done_(reported);
+                                  }));
+                  }));
   });
 }
 
-LossReport ClusterRestore::LossesOf(GroupId group) {
-  if (!options_.accept_loss) return {};
-  return [this, group](const std::string& loss) { losses_.Note(group, loss); };
-}
+// --- The end
 
-// The list includes the logs that an earlier run has loaded.
-absl::Status ClusterRestore::ReportLosses() {
-  std::vector<GroupId> groups = {kMetadataGroup};
-  for (const TopicEntry& topic : topics_)
-    for (const PartitionPlacement& placement : topic.partitions) groups.push_back(placement.group);
-  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> losses, losses_.Read(groups));
-  for (const std::string& loss : losses) {
-    if (options_.accept_loss) {
-      options_.accept_loss(loss);
-    } else if (loss.ends_with(StrCat("(", kLostBeforePoint, ")"))) {
-      if (options_.report_placeholder) options_.report_placeholder(loss);
-    } else {
-      return MakeError(Reason::CONFIG_FILE_INVALID,
-                       "an earlier run of this restore has accepted a loss (", loss,
-                       "): set restore.accept_loss=true again, or empty ", parts_.path);
-    }
-  }
-  return absl::OkStatus();
-}
-
-void ClusterRestore::Finish(WallTime point_time) {
+void ClusterRestore::Finish(WallTime point_time, bool has_logs) {
   const WallTime now = parts_.clock.Wall();
   const RestoreMarker marker{std::nullopt,
                              now - point_time > kOldPointMs ? now + kRestorePauseMs : WallTime{}};
   ApplyPause(marker);
-  // The brokers that join learn of the unproven time with the first heartbeat.
-  if (loaded()) ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
+  // The brokers that join later learn of the unproven time with the first heartbeat.
+  if (has_logs) ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
-  if (!written.ok() || !loaded()) return done_(written);
-  const auto serve = [this](const absl::Status& /*put*/) {
-    parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
+  if (!written.ok() || !terms_) return done_(written);
+  exchange_.Forget();
+  const auto serve = [this, from = terms_->serves_from()](const absl::Status& /*put*/) {
+    parts_.home.RunAt(from, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
   };
   if (point_.has_lineage() || options_.own_store == nullptr) return serve({});
   // Metadata below feature level 9 cannot say that the new cluster never had a store. If this Put

@@ -1,98 +1,76 @@
-// ClusterRestore: fills the data directory of a new cluster's first broker from a restore point.
+// ClusterRestore: fills the data directory of a new cluster's broker from a restore point.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
 
-#include <functional>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
-#include "server/cluster/catalogue.h"
-#include "server/object_storage/backup/log_loader.h"
-#include "server/object_storage/backup/point_finder.h"
-#include "server/object_storage/backup/restore/accepted_losses.h"
-#include "server/object_storage/backup/restore/point_state.h"
-#include "server/object_storage/backup/restore/used_terms.h"
+#include "server/object_storage/backup/restore/restore_options.h"
+#include "server/object_storage/backup/restore/share_exchange.h"
+#include "server/object_storage/backup/restore/share_loader.h"
+#include "server/object_storage/backup/restore/source_store.h"
+#include "server/object_storage/backup/restore/term_reservation.h"
 #include "server/object_storage/backup/restore_marker.h"
 
 namespace varve::server {
 
-class ClockWatch;
-
-struct RestoreProgress {
-  const Manifest& point;
-  uint64_t bytes = 0;
-  uint64_t total_bytes = 0;
-};
-
-struct RestoreOptions {
-  ObjectStore* store = nullptr;      // null: no restore is asked for; it is only read
-  ObjectStore* own_store = nullptr;  // of the new cluster; it gets the archived segments
-  PointChoice choice;
-  std::set<std::string> without_topics;
-  size_t brokers = 1;                                    // that the new cluster will have
-  std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece
-  LossReport accept_loss;         // empty: a missing or damaged object ends the restore
-  LossReport report_placeholder;  // without accept_loss, gets the batches lost before the point
-  std::vector<NodeId> brokers_without_restore;  // that will join, and were not told of the restore
-};
-
-struct RestoreParts {
-  FileSystem& files;
-  std::string path;
-  storage::DataDirectory& directory;
-  ClockWatch& clock_watch;
-  const Clock& clock;
-  Executor& home;
-};
+struct Formed;
 
 // Runs at every start of a broker, after its directory is open and before any partition is. It does
-// nothing for a directory that is complete. The other brokers of the new cluster load nothing, and
-// copy their replicas from the first one. Confined to `home`.
+// nothing for a directory that is complete. The first broker chooses the point and gives each
+// broker a share of the logs. It writes the metadata when all shares are loaded, and only then does
+// any broker start. Confined to `home`.
 class ClusterRestore {
  public:
   ClusterRestore(RestoreParts parts, RestoreOptions options);
 
-  // `joins`: this start has found a cluster to join. With OK everything is durable, and all logs
-  // are closed. After an error or a crash, the next run continues with the same point.
-  void Run(bool joins, ObjectStore::Done done);
-  // Whether this run has loaded the point.
-  [[nodiscard]] bool loaded() const { return jobs_.has_value(); }
+  // `formed` is null unless this start has looked for a cluster. With OK everything is durable, and
+  // all logs are closed. After an error or a crash, the next run continues with the same point.
+  void Run(const Formed* formed, ObjectStore::Done done);
+  // Whether this run has loaded a share of the point.
+  [[nodiscard]] bool loaded() const { return loader_.has_value(); }
 
  private:
-  void Join();
-  void ReadPoint(const PointName& point);
-  void ReadUsedTerms();
-  void ReadStateMachines(Term used);
-  absl::Status PlanTopics();
-  [[nodiscard]] absl::Status CheckOtherBrokers(WallTime point_time) const;
-  void LoadPartitions();
-  void PlanTail(LogLoad* load) const;
+  // Wraps the next step so that an error ends the restore instead.
+  template <class Step>
+  auto Then(Step step);
+  void ReadPoint(const PointName& point, Task next);
+
+  // The steps of the first broker.
+  void Lead(const PointName& point);
+  [[nodiscard]] absl::Status CheckPoint() const;
+  void ReserveTerms();
+  void GatherShares();
+  absl::Status AssignShares();
+  void LoadFirstShare();
   void LoadMetadata();
-  [[nodiscard]] LossReport LossesOf(GroupId group);
-  absl::Status ReportLosses();
-  [[nodiscard]] LoaderParts loader_parts() const;
-  void Finish(WallTime point_time);
+
+  // The steps of the others.
+  void Follow();
+  // Returns whether this broker has something to do.
+  bool TakeAnswers(const ShareExchange::Answers& answers);
+  void LoadShare();
+
+  void Finish(WallTime point_time, bool has_logs);
   void ApplyPause(const RestoreMarker& marker);
 
   const RestoreParts parts_;
   const RestoreOptions options_;
-  const ReplicaId self_;  // in the metadata log
   ObjectStore::Done done_;
+  std::vector<NodeId> with_restore_;  // the other seeds, on the first broker
+  std::vector<NodeId> without_restore_;
+  std::optional<SourceStore> source_;
+  std::optional<SourceStore> own_store_;
   std::optional<PointFinder> finder_;
   std::optional<StoreCalls> calls_;
   Manifest point_;
-  std::optional<PointState> state_;
-  std::vector<TopicEntry> topics_;
-  uint64_t bytes_ = 0;
-  uint64_t total_bytes_ = 0;
-  std::optional<PartitionJobs> jobs_;
-  std::optional<UsedTerms> source_terms_;
-  std::optional<UsedTerms> own_terms_;
-  AcceptedLosses losses_{parts_.files, parts_.path};
-  Term term_;
-  MonoTime serves_from_;
+  WallTime point_time_;  // only on the other brokers, which may finish without the manifest
+  std::optional<TermReservation> terms_;  // only on the first broker
+  RestorePlan plan_;
+  stored::RestoreShare share_;
+  ShareExchange exchange_{parts_, options_};
+  std::optional<ShareLoader> loader_;
   Lifetime lifetime_;
 };
 

@@ -37,9 +37,9 @@ LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
       load_(std::move(load)),
       term_(parts.term),
       reader_(parts.store, parts.home, parts.point.generation, *load_.image),
-      patcher_(*load_.image,
-               {load_.group, SoleVoter(load_.replica), parts.point.time,
-                load_.needs_state || load_.report_loss != nullptr, load_.report_loss}) {
+      patcher_(*load_.image, {load_.group, SoleVoter(load_.replica), parts.point.time,
+                              load_.needs_state || load_.report_loss != nullptr || has_offset_gap(),
+                              load_.report_loss}) {
   if (load_.report_loss)
     reader_.SkipDamage([this](const stored::LogExtent* extent, const absl::Status& why) {
       OnDamage(extent, why);
@@ -165,9 +165,14 @@ void LogLoader::CopyArchive() {
   if (patched() && load_.image->cut().archive_bytes() > 0) ReportUnlistedArchive(list);
   if (!list) return AppendTail();
   if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
+  const ArchiveSite source{&parts_.store,
+                           {parts_.point.generation, GroupId(load_.image->cut().group_id())}};
+  if (parts_.defers_archive) {
+    presence_ = std::make_unique<ArchivePresence>(parts_.home, *list, source);
+    return presence_->Run(Then([this] { AppendTail(); }));
+  }
   archive_ = std::make_unique<ArchiveCopy>(
-      parts_.home, *list,
-      ArchiveSite{&parts_.store, {parts_.point.generation, GroupId(load_.image->cut().group_id())}},
+      parts_.home, *list, source,
       ArchiveSite{parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded);
   if (load_.report_loss) archive_->AcceptLoss(load_.report_loss);
   archive_->Run(Then([this] { AppendTail(); }));
@@ -188,6 +193,17 @@ void LogLoader::AppendTail() {
   staged_->Append(*std::move(tail), Then([this] { staged_->Finish(Then([this] { Install(); })); }));
 }
 
+// The image lacks the segments that were archived and still on disk, so an audit must not count on
+// their local copy. The metadata index means nothing for a new group, and may be another cluster's.
+ArchiveList LogLoader::RestoredList() const {
+  ArchiveList list =
+      archive_ != nullptr ? archive_->list() : reader_.archived().value_or(ArchiveList());
+  list.local_start =
+      std::max(list.local_start, std::min(Offset(load_.image->cut().start_offset()), list.end()));
+  if (load_.group != GroupId(load_.image->cut().group_id())) list.settings_index = Index{};
+  return list;
+}
+
 absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
   LogEnd end = staged_->end();
   ++end.append_time;
@@ -197,12 +213,13 @@ absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
     start.config = SoleVoter(load_.replica);
     tail.Add(EntryKind::kMeta, EncodeMeta(start));
   }
-  if (archive_ != nullptr && (patched() || archive_->list() != *reader_.archived()))
-    tail.Add(EntryKind::kMeta, EncodeMeta(archive_->list()));
+  if (archive_ != nullptr || presence_ != nullptr)
+    tail.Add(EntryKind::kMeta, EncodeMeta(RestoredList()));
   if (load_.add_tail)
     VARVE_RETURN_IF_ERROR(load_.add_tail(tail, {patcher_.items(), values_, !truncation_.ok()}));
+  if (has_offset_gap()) tail.AddGap(parts_.offset_gap);
   tail.Add(EntryKind::kConfig, EncodeConfiguration(SoleVoter(load_.replica)));
-  if (patched() && truncation_.ok()) tail.MarkCompacted();
+  if ((patched() || has_offset_gap()) && truncation_.ok()) tail.MarkCompacted();
   staged_->SetConsistentFrom(std::max(staged_->consistent_from(), tail.consistent_from()));
   return tail.TakeEntries();
 }
@@ -211,7 +228,7 @@ absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
 // counts as compacted up to its end, where its state is saved.
 absl::Status LogLoader::StageState(const std::vector<Entry>& tail) {
   if (!truncation_.ok()) return absl::OkStatus();
-  if (!patched())
+  if (!patched() && !has_offset_gap())
     return patcher_.saved_state().empty() ? absl::OkStatus()
                                           : staged_->SetState(patcher_.saved_state());
   for (const Entry& entry : tail) VARVE_RETURN_IF_ERROR(patcher_.Follow(entry));

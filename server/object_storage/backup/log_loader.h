@@ -13,6 +13,7 @@
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/log_tail.h"
 #include "server/object_storage/backup/partition_jobs.h"
+#include "server/object_storage/backup/restore/archive_presence.h"
 #include "server/object_storage/backup/restore/log_patcher.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
@@ -59,6 +60,8 @@ struct LoaderParts {
   // Where the running cluster keeps its archived segments. Null: it has no object store.
   ObjectStore* own_store = nullptr;
   DirectoryId own_generation = {};
+  bool defers_archive = false;  // Archived segments are only looked for; HistoryCopy copies them.
+  int64_t offset_gap = 0;       // unused offsets behind the image of a topic's log
 };
 
 // The error of a load that has archived segments and no `own_store`.
@@ -92,6 +95,10 @@ class LogLoader {
   template <class Step>
   auto Then(Step step);
   [[nodiscard]] bool patched() const { return state_lost_ || patcher_.has_gaps(); }
+  [[nodiscard]] bool has_offset_gap() const {
+    return parts_.offset_gap > 0 && load_.group >= kFirstTopicGroup;
+  }
+  [[nodiscard]] ArchiveList RestoredList() const;
 
   const LoaderParts parts_;
   const LogLoad load_;
@@ -99,6 +106,7 @@ class LogLoader {
   ImageReader reader_;
   LogPatcher patcher_;
   std::unique_ptr<ArchiveCopy> archive_;
+  std::unique_ptr<ArchivePresence> presence_;
   KeyedValues values_;
   absl::Status truncation_;  // why an internal log ends early
   bool state_lost_ = false;

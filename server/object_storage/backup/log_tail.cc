@@ -1,8 +1,10 @@
 #include "server/object_storage/backup/log_tail.h"
 
 #include <string>
+#include <utility>
 
 #include "common/base/error.h"
+#include "server/object_storage/backup/restore/lost_records.h"
 
 namespace varve::server {
 namespace {
@@ -24,6 +26,20 @@ void LogTail::Add(EntryKind kind, std::string_view payload, uint32_t records, ui
   header.append_time = end_.append_time;
   entries_.push_back(FrameBuffer::Copy(payload).Seal(header));
   end_ = {header.last_index, term_, header.next_offset(), header.append_time};
+}
+
+void LogTail::AddGap(int64_t offsets) {
+  EntryHeader range;
+  range.group = group_;
+  range.first_index = range.last_index = end_.last_index + 1;
+  range.term = term_;
+  range.base_offset = end_.next_offset;
+  range.last_offset = end_.next_offset + offsets - 1;
+  range.append_time = end_.append_time;
+  for (Entry& entry : FillerEntries(range)) {
+    end_ = {entry.header.last_index, term_, entry.header.next_offset(), end_.append_time};
+    entries_.push_back(std::move(entry));
+  }
 }
 
 absl::Status LogTail::AddChanges(const std::vector<KeyedChange>& changes) {

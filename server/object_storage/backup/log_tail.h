@@ -19,6 +19,8 @@ class LogTail {
   void Add(EntryKind kind, std::string_view payload, uint32_t records = 0, uint64_t indices = 1);
   // Adds as many batches as the changes need.
   absl::Status AddChanges(const std::vector<KeyedChange>& changes);
+  // Adds a batch without records that covers so many offsets. The log must then count as compacted.
+  void AddGap(int64_t offsets);
   // The entries so far count as compacted: no state between them is shown to anybody.
   void MarkCompacted() { consistent_from_ = end_.last_index; }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
+#include "server/object_storage/backup/restore/history_copy.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
@@ -26,6 +27,7 @@ PointLosses RemoteLossesOf(const Manifest& point, const SegmentFindings& finding
 
 void PointPublisher::Run(RoundResult result, bool may_repeat, Reply<Outcome> reply) {
   result_ = std::move(result);
+  NoteUncopiedHistory(parts_.catalogue, &result_);
   may_repeat_ = may_repeat;
   reply_ = std::move(reply);
   AskForAudits(call_, result_.archiving, memory_.last_round(), memory_.UnreadableKeys(),

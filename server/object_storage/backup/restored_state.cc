@@ -116,6 +116,12 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
       FirstRestoredGroupId(GroupId(cluster.next_group_id()), directory).value());
   cluster.set_next_producer_id(FirstFencingId(directory, kTransactionsPartitions));
   std::vector<EntityChange> entities = {{ClusterKey(), cluster.SerializeAsString()}};
+  for (const BrokerRecord& broker : next.brokers) entities.push_back(BrokerChange(broker));
+  if (!next.inherited.group_ids().empty()) {
+    stored::ObjectStoreValue store;
+    *store.mutable_inherited() = next.inherited;
+    entities.push_back({ObjectStoreKey(), store.SerializeAsString()});
+  }
   for (const TopicEntry& topic : topics) {
     entities.push_back(TopicChange(topic));
     for (uint32_t i = 0; i < topic.partitions.size(); ++i)

@@ -7,6 +7,7 @@
 
 #include "common/log/transaction_state.h"
 #include "server/cluster/catalogue.h"
+#include "server/controller/entity_values.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/log_tail.h"
 #include "storage/data_directory.h"
@@ -26,6 +27,8 @@ struct NewMetadata {
   ReplicaId replica;
   Index last_index;
   WallTime time;
+  std::vector<BrokerRecord> brokers = {};  // the others, whose directories hold shares
+  stored::InheritedHistoryValue inherited = {};
 };
 absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicEntry>& topics,
                            const NewMetadata& next, LogTail* tail);

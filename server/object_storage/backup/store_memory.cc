@@ -111,6 +111,12 @@ void StoreMemory::PutIdentities(std::vector<std::string> keys, uint32_t token,
       }));
 }
 
+void StoreMemory::NoteHistoryCopied(GroupId group) {
+  auto& groups = *value_.mutable_inherited()->mutable_group_ids();
+  groups.erase(std::remove(groups.begin(), groups.end(), group.value()), groups.end());
+  if (groups.empty()) value_.clear_inherited();
+}
+
 // The rounds of one history must ascend, also if a term has had another BackupLeader.
 RoundId StoreMemory::NextRound() {
   if (durable() && SaltOf(last_round_) == 0) {

@@ -60,6 +60,9 @@ class StoreMemory {
     return *value_.mutable_verification();
   }
 
+  // Notes that a partition's remote segments have been copied from the source of the restore.
+  void NoteHistoryCopied(GroupId group);
+
  private:
   [[nodiscard]] uint32_t Draw() const;
   void PutIdentities(std::vector<std::string> keys, uint32_t token, ObjectStore::Done done);

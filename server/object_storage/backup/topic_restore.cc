@@ -4,17 +4,22 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/log/archive_state.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_lineage.h"
+#include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
-#include "server/object_storage/backup/restore/restored_ids.h"
+#include "server/object_storage/backup/restore/restore_requests.h"
+#include "server/object_storage/backup/restore/share_plan.h"
 
 namespace varve::server {
 namespace {
 
-constexpr uint64_t kMostListedLosses = 10'000;
+constexpr uint64_t kMostLossesOfTopic = 10'000;
 constexpr int kMostListedPlaceholders = 100;
+constexpr Nanos kOwnStorePatience = 60 * kSecond;
 
 Term ControllerTerm(const ClusterView& view) {
   return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
@@ -24,64 +29,109 @@ absl::Status NoController() { return MakeError(Reason::SHUTTING_DOWN, "the broke
 
 }  // namespace
 
-TopicRestore::TopicRestore(const BackupParts& parts, Manifest point, const stored::BackupCall& call)
+TopicRestore::TopicRestore(const BackupParts& parts, CallBroker call_broker,
+                           const stored::BackupCall& call)
     : parts_(parts),
-      point_(std::move(point)),
-      source_(call.topic()),
-      name_(call.new_name()),
+      call_(call),
       report_loss_(call.accept_loss()
                        ? LossReport([this](const std::string& loss) { NoteLoss(loss); })
                        : LossReport()),
-      state_(*parts.options.store, parts.home, point_, report_loss_),
-      jobs_(parts.home, PartitionNames(point_)) {}
+      source_(parts, SourceOf(call)),
+      own_store_(*parts.options.store, parts.home, parts.clock, kOwnStorePatience),
+      offsets_(parts, std::move(call_broker)) {}
 
-void TopicRestore::NoteLoss(const std::string& loss) {
-  if (++losses_ <= kMostListedLosses) answer_.add_losses(loss);
-}
-
-void TopicRestore::Run(Reply<stored::BackupAnswer> reply) {
-  reply_ = std::move(reply);
-  controller_term_ = ControllerTerm(parts_.view);
-  used_terms_.Read(
-      [this](const absl::Status& status) { status.ok() ? ReadState() : Finish(status); });
-}
-
-void TopicRestore::ReadState() {
-  const RestoredTerm next = ChooseRestoredTerm(
-      std::max(used_terms_.highest(), HighestTermIn(point_)), parts_.clock.Wall());
-  term_ = next.term;
-  serves_from_ = parts_.clock.Now() + next.wait;
-  state_.Read([this](absl::Status status) {
-    if (status.ok()) status = FindTopic();
-    status.ok() ? ReserveGroups() : Finish(status);
+// The step is a task of its own, because the end of the restore destroys whoever has called back.
+template <class Step>
+auto TopicRestore::Then(Step step) {
+  return lifetime_.GuardOn(parts_.home, [this, step](const absl::Status& status) {
+    status.ok() ? step() : Finish(status);
   });
 }
 
+void TopicRestore::NoteLoss(const std::string& loss) {
+  if (++losses_ <= kMostLossesOfTopic) answer_.add_losses(loss);
+}
+
+void TopicRestore::Run(std::optional<Manifest> point, Reply<stored::BackupAnswer> reply) {
+  reply_ = std::move(reply);
+  controller_term_ = ControllerTerm(parts_.view);
+  if (const absl::Status opened = source_.Open(); !opened.ok()) return Then([] {})(opened);
+  if (point) return ReadState(*std::move(point));
+  source_.Find(WallTime(call_.point_ms()), call_.topic(),
+               lifetime_.GuardOn(parts_.home, [this](absl::StatusOr<Manifest> found) {
+                 found.ok() ? ReadState(*std::move(found)) : Finish(found.status());
+               }));
+}
+
+void TopicRestore::ReadState(Manifest point) {
+  point_ = std::move(point);
+  source_.store().Watch(NameOf(point_));
+  jobs_.emplace(parts_.home, PartitionNames(point_));
+  state_.emplace(source_.store(), parts_.home, point_, report_loss_).Read(Then([this] {
+    const absl::Status found = FindTopic();
+    found.ok() ? ReadOffsets() : Finish(found);
+  }));
+}
+
 absl::Status TopicRestore::FindTopic() {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<TopicEntry> topics, state_.Topics(source_));
+  VARVE_ASSIGN_OR_RETURN(const std::vector<TopicEntry> topics, state_->Topics(call_.topic()));
   if (topics.empty())
     return MakeError(Reason::UNKNOWN_TOPIC, "restore point ",
-                     FormatPointTime(WallTime(point_.time_ms())), " has no topic \"", source_,
+                     FormatPointTime(WallTime(point_.time_ms())), " has no topic \"", call_.topic(),
                      "\"");
   topic_ = topics.front();
-  topic_.name = name_;
+  topic_.name = call_.new_name();
+  uint64_t local_bytes = 0;
   for (const PartitionPlacement& placement : topic_.partitions) {
     const stored::LogImage* image = FindImage(point_, placement.group);
     answer_.set_bytes(answer_.bytes() + (image != nullptr ? HistoryBytes(*image) : 0));
+    local_bytes += image != nullptr ? ImageBytes(*image) : 0;
     for (const stored::StalePartition& stale : point_.stale())
       if (GroupId(stale.group_id()) == placement.group) *answer_.add_stale() = stale;
   }
   answer_.add_times_ms(point_.time_ms());
   answer_.add_complete(answer_.stale().empty());
   answer_.set_partitions(topic_.partitions.size());
-  return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(ChangeSettings());
+  const uint64_t usable = UsableBytes(parts_.free_bytes());
+  if (local_bytes <= usable) return absl::OkStatus();
+  absl::Status why = MakeErrorText(
+      Reason::INVALID_REQUEST,
+      MessageOf(LackOfSpace("the topic", local_bytes,
+                            StrCat("the controller, node ", parts_.directory.identity().node, ","),
+                            usable)));
+  SetErrorDetail("advice", "Free space on that broker, or enlarge its disk.", &why);
+  return why;
+}
+
+absl::Status TopicRestore::ChangeSettings() {
+  const stored::TopicRestoreOptions& options = call_.restore();
+  AlterTopicRequest change;
+  for (int i = 0; i < std::min(options.setting_names_size(), options.setting_values_size()); ++i)
+    change.set.push_back({options.setting_names(i), options.setting_values(i)});
+  if (change.set.empty()) return absl::OkStatus();
+  const TopicConfig before = topic_.config;
+  VARVE_RETURN_IF_ERROR(ApplySettings(change, &topic_.config));
+  return CheckTierSettings(before, topic_.config);
+}
+
+bool TopicRestore::SetsOffsets() const {
+  return call_.restore().has_offsets() ? call_.restore().offsets()
+                                       : call_.topic() == call_.new_name();
+}
+
+// The groups of another cluster are not this one's, unless the request says so.
+void TopicRestore::ReadOffsets() {
+  if (!SetsOffsets() || (source_.foreign() && !call_.restore().offsets())) return ReserveGroups();
+  offsets_.Read(source_.store(), point_, topic_.id, state_->markers(), report_loss_,
+                Then([this] { ReserveGroups(); }));
 }
 
 void TopicRestore::ReserveGroups() {
-  auto next = lifetime_.GuardOn(parts_.home,
-                                [this](ReplicaId broker, const absl::StatusOr<GroupId>& first) {
-                                  first.ok() ? Load(broker, *first) : Finish(first.status());
-                                });
+  auto next = lifetime_.GuardOn(
+      parts_.home, [this](ReplicaId broker, const absl::StatusOr<GroupId>& first) {
+        first.ok() ? ReserveTerms(broker, *first) : Finish(first.status());
+      });
   parts_.host.With(kMetadataGroup, [find = parts_.controller, topic = topic_,
                                     next = std::move(next)](Partition* metadata) mutable {
     Controller* controller = find();
@@ -93,43 +143,85 @@ void TopicRestore::ReserveGroups() {
   });
 }
 
+void TopicRestore::ReserveTerms(ReplicaId broker, GroupId first) {
+  const bool claims = parts_.catalogue.feature_level() >= kFeatureLevel9;
+  TermReservation::Options options{{{&own_store_, claims ? &own_store_ : nullptr}},
+                                   HighestTermIn(point_),
+                                   kTermsOfRestoredTopic,
+                                   parts_.catalogue.generation()};
+  if (source_.store().url() != own_store_.url()) options.sites.push_back({&source_.store()});
+  terms_.emplace(parts_.home, parts_.clock, std::move(options)).Run(Then([this, broker, first] {
+    Load(broker, first);
+  }));
+}
+
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
-  const DirectoryId generation = NameOf(point_).generation;
-  const LoaderParts loader{
-      *parts_.options.store, NameOf(point_), parts_.directory, parts_.home, term_,
-      parts_.options.store,  generation};
+  const DirectoryId generation = parts_.catalogue.generation();
+  const LoaderParts loader{source_.store(), NameOf(point_),           parts_.directory,
+                           parts_.home,     terms_->term(),           &own_store_,
+                           generation,      /*defers_archive=*/false, call_.restore().offset_gap()};
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
+  bounds_.resize(topic_.partitions.size());
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) continue;
-    load.report_loss = AboutPartition(report_loss_, StrCat(source_, "/", i));
-    load.report_placeholder = load.report_loss;
-    if (!load.report_placeholder)
-      load.report_placeholder = [this, source, i](const std::string& loss) {
-        answer_.set_complete(0, false);
-        if (answer_.stale_size() >= kMostListedPlaceholders) return;
-        stored::StalePartition& stale = *answer_.add_stale();
-        stale.set_group_id(source.value());
-        stale.set_name(StrCat(source_, "/", i));
-        stale.set_cause(loss);
-      };
-    load.needs_state = true;
-    load.add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
-      EndTransactions(loaded.state, state_.markers(), &tail);
-      // The topic has a new id, so its producers begin again.
-      tail.Add(EntryKind::kMeta, EncodeMeta(ProducerExpiry{tail.end().append_time + 1}));
-      return absl::OkStatus();
-    };
+    PlanLoad(i, source, &load);
     created_.push_back(placement.group);
-    jobs_.Add(source, LogLoader::AsJob(loader, std::move(load)));
+    jobs_->Add(source, LogLoader::AsJob(loader, std::move(load)));
   }
-  jobs_.Run([this](const absl::Status& status) {
-    if (!status.ok()) return Finish(status);
-    parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { Create(); }));
-  });
+  jobs_->Run(Then([this] {
+    parts_.home.RunAt(terms_->serves_from(), lifetime_.Guard([this] { CommitOffsets(); }));
+  }));
+}
+
+void TopicRestore::PlanLoad(size_t partition, GroupId source, LogLoad* load) {
+  const std::string name = StrCat(call_.topic(), "/", partition);
+  load->report_loss = AboutPartition(report_loss_, name);
+  load->report_placeholder = load->report_loss;
+  if (!load->report_placeholder)
+    load->report_placeholder = [this, source, name](const std::string& loss) {
+      answer_.set_complete(0, false);
+      if (answer_.stale_size() >= kMostListedPlaceholders) return;
+      stored::StalePartition& stale = *answer_.add_stale();
+      stale.set_group_id(source.value());
+      stale.set_name(name);
+      stale.set_cause(loss);
+    };
+  load->needs_state = true;
+  load->add_tail = [this, partition, start = Offset(load->image->cut().start_offset())](
+                       LogTail& tail, const LoadedImage& loaded) {
+    const std::optional<ArchiveState> archive = FindArchive(loaded.state);
+    bounds_[partition] = {archive ? archive->list.start : start, tail.end().next_offset};
+    if (bounds_[partition].start < bounds_[partition].end)
+      newest_append_ = std::max(newest_append_, tail.end().append_time);
+    EndTransactions(loaded.state, state_->markers(), &tail);
+    // The topic has a new id, so its producers begin again.
+    tail.Add(EntryKind::kMeta, EncodeMeta(ProducerExpiry{tail.end().append_time + 1}));
+    return absl::OkStatus();
+  };
+}
+
+void TopicRestore::CommitOffsets() {
+  const int64_t retention = EffectiveSetting("retention.ms", topic_.config);
+  if (PolicyIn(topic_.config) != CleanupPolicy::kCompact && retention != kUnlimited &&
+      newest_append_ != WallTime{} && parts_.clock.Wall() - newest_append_ > retention)
+    answer_.add_warnings(
+        "all restored records are older than the topic's retention.ms, which deletes them now; to "
+        "read them, restore the topic with --set retention.ms=unlimited");
+  if (!SetsOffsets()) return Create();
+  if (parts_.catalogue.feature_level() < kFeatureLevel9) {
+    answer_.add_warnings(
+        StrCat("committed offsets return only from feature level ", kFeatureLevel9,
+               " on, so reset the groups whose policy is latest with 'varve group reset'"));
+    return Create();
+  }
+  offsets_.Commit(topic_, bounds_, Then([this] {
+                    answer_.set_groups(offsets_.groups());
+                    Create();
+                  }));
 }
 
 void TopicRestore::Create() {
@@ -148,13 +240,13 @@ void TopicRestore::Create() {
 
 // If the outcome is unknown, the topic may exist and own the logs.
 void TopicRestore::Finish(const absl::Status& status) {
-  if (losses_ > kMostListedLosses)
-    answer_.add_losses(StrCat("and ", losses_ - kMostListedLosses, " more losses"));
+  if (losses_ > kMostLossesOfTopic)
+    answer_.add_losses(StrCat("and ", losses_ - kMostLossesOfTopic, " more losses"));
   if (status.ok()) return std::exchange(reply_, nullptr)(std::move(answer_));
   if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
     for (const GroupId group : created_)
       parts_.host.Remove(group, ReplicaEpoch(UINT32_MAX), [](const absl::Status&) {});
-  std::exchange(reply_, nullptr)(status);
+  std::exchange(reply_, nullptr)(PointSource::Explain(status));
 }
 
 }  // namespace varve::server

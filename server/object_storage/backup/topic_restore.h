@@ -2,12 +2,15 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_TOPIC_RESTORE_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_TOPIC_RESTORE_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "server/object_storage/backup/log_loader.h"
+#include "server/object_storage/backup/restore/point_source.h"
 #include "server/object_storage/backup/restore/point_state.h"
-#include "server/object_storage/backup/restore/used_terms.h"
+#include "server/object_storage/backup/restore/term_reservation.h"
+#include "server/object_storage/backup/restore/topic_offsets.h"
 
 namespace varve::server {
 
@@ -16,36 +19,48 @@ namespace varve::server {
 // added afterwards. A crash before the creation leaves the logs behind unused.
 class TopicRestore {
  public:
-  TopicRestore(const BackupParts& parts, Manifest point, const stored::BackupCall& call);
+  TopicRestore(const BackupParts& parts, CallBroker call_broker, const stored::BackupCall& call);
 
-  // `reply` may destroy this object.
-  void Run(Reply<stored::BackupAnswer> reply);
+  // Without a `point`, it finds one in the call's source. `reply` may destroy this object.
+  void Run(std::optional<Manifest> point, Reply<stored::BackupAnswer> reply);
 
  private:
+  // Wraps the next step so that an error ends the restore instead.
+  template <class Step>
+  auto Then(Step step);
   void NoteLoss(const std::string& loss);
-  void ReadState();
+  void ReadState(Manifest point);
   absl::Status FindTopic();
+  absl::Status ChangeSettings();
+  // Whether groups get any offsets.
+  [[nodiscard]] bool SetsOffsets() const;
+  void ReadOffsets();
   void ReserveGroups();
+  void ReserveTerms(ReplicaId broker, GroupId first);
   void Load(ReplicaId broker, GroupId first);
+  void PlanLoad(size_t partition, GroupId source, LogLoad* load);
+  void CommitOffsets();
   void Create();
   void Finish(const absl::Status& status);
 
   const BackupParts& parts_;
-  const Manifest point_;
-  const std::string source_;
-  const std::string name_;
+  const stored::BackupCall call_;
+  Manifest point_;
   Reply<stored::BackupAnswer> reply_;
   stored::BackupAnswer answer_;
   Term controller_term_;
   uint64_t losses_ = 0;
   const LossReport report_loss_;
-  PointState state_;
+  PointSource source_;
+  SourceStore own_store_;
+  std::optional<PointState> state_;
   TopicEntry topic_;
+  std::vector<TopicOffsets::Bounds> bounds_;
+  WallTime newest_append_;
   std::vector<GroupId> created_;
-  PartitionJobs jobs_;
-  UsedTerms used_terms_{*parts_.options.store, parts_.home};
-  Term term_;
-  MonoTime serves_from_;
+  std::optional<PartitionJobs> jobs_;
+  std::optional<TermReservation> terms_;
+  TopicOffsets offsets_;
   Lifetime lifetime_;
 };
 

@@ -15,6 +15,7 @@
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_coordinator.h"
 #include "server/queues/core/drop_summary.h"
+#include "server/queues/service/clients/client_connection.h"
 #include "server/queues/service/clients/client_handles.h"
 #include "server/queues/service/local_consumers.h"
 #include "server/queues/service/route_coordinator.h"
@@ -51,6 +52,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   QueueService& service() override { return *this; }
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition) override;
   void RemoveVirtualHost(queues::VirtualHost host, Removed done) override;
+  void Refill(std::string queue, std::vector<pb::QueuePublish> messages, QueueDone done) override;
   void Stop(Task done) override;
 
  private:
@@ -140,6 +142,26 @@ void LocalQueueHost::RemoveVirtualHost(queues::VirtualHost host, Removed done) {
   parts_.home.Post([this, host = std::move(host), done = std::move(done)]() mutable {
     registry_.Reauthorize();
     cleaner_.Remove(host, std::move(done));
+  });
+}
+
+void LocalQueueHost::Refill(std::string queue, std::vector<pb::QueuePublish> messages,
+                            QueueDone done) {
+  Activate();
+  parts_.home.Post([this, queue = std::move(queue), messages = std::move(messages),
+                    done = std::move(done)]() mutable {
+    const Join join(std::move(done));
+    for (pb::QueuePublish& message : messages) {
+      RoutedMessage routed;
+      routed.publish = std::move(message);
+      routed.targets.queues.push_back({queue, 0});
+      backend_.dispatcher().Send(
+          std::move(routed), nullptr,
+          [queue, part = join.Add()](const absl::Status& error, bool stored) mutable {
+            part(!error.ok() || stored ? error : UnknownQueue(queue));
+          });
+    }
+    join.Seal();
   });
 }
 

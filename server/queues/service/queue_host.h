@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
@@ -18,6 +19,9 @@
 
 namespace varve {
 class FileSystem;
+}
+namespace varve::state::v1 {
+class QueuePublish;
 }
 namespace varve::storage {
 class StateStore;
@@ -72,6 +76,10 @@ class QueueHost {
   // Removes the queues and routes of a deleted virtual host. `done` runs on a shard, unless the
   // service has stopped.
   virtual void RemoveVirtualHost(queues::VirtualHost host, Removed done) = 0;
+  // Appends restored messages to the queue of this stored name, without routing or authorisation.
+  // `done` gets the first refusal, and runs on a shard unless the service has stopped.
+  virtual void Refill(std::string queue, std::vector<state::v1::QueuePublish> messages,
+                      absl::AnyInvocable<void(absl::Status)> done) = 0;
   // Disconnects the clients and gives their deliveries back, for at most two seconds. The Gate must
   // be closed, and the partitions must still run. `done` runs on a shard or within the call.
   virtual void Stop(Task done) = 0;

@@ -44,6 +44,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"ListRestorePoints", "cluster:describe"},
     {"VerifyRestorePoint", "cluster:alter"},
     {"RestoreTopic", "cluster:alter"},
+    {"RestoreQueue", "cluster:alter"},
     {"MovePartition", "cluster:alter"},
     {"TransferLeader", "cluster:alter"},
     {"SetBrokerDuty", "cluster:alter"},

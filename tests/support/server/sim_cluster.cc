@@ -257,14 +257,13 @@ void SimNode::OpenBroker(const Formed* formed) {
     return;
   }
   broker_ = std::move(*opened);
-  if (formed != nullptr || broker_->in_cluster())
-    return RestoreAndStart(formed != nullptr && !formed->founds);
+  if (formed != nullptr || broker_->in_cluster()) return RestoreAndStart(formed);
   // The process before died between making its directory and entering the cluster.
   const storage::DirectoryIdentity& made = broker_->directory().identity();
   self_.directory = made.directory;
   Form(made.cluster, [this](const Formed& entry) {
     broker_->SetEntry({entry.founds, entry.metadata_epoch, entry.known});
-    RestoreAndStart(!entry.founds);
+    RestoreAndStart(&entry);
   });
 }
 
@@ -288,7 +287,7 @@ void SimNode::GiveUpDirectory() {
   });
 }
 
-void SimNode::RestoreAndStart(bool joins) {
+void SimNode::RestoreAndStart(const Formed* formed) {
   if (options_.restore == nullptr) return StartBroker();
   waits_for_ = "the restore";
   RestoreOptions options = *options_.restore;
@@ -297,10 +296,10 @@ void SimNode::RestoreAndStart(bool joins) {
   options.own_store = store_.get();
   restore_ = std::make_unique<ClusterRestore>(
       RestoreParts{*disk_, "data", broker_->directory(), broker_->partitions().clock_watch(),
-                   clock_, *home_},
+                   clock_, *home_, formed != nullptr ? formation_.get() : nullptr},
       std::move(options));
-  home_->Post([this, joins] {
-    restore_->Run(joins, [this](const absl::Status& status) {
+  home_->Post([this, entry = formed != nullptr ? std::optional(*formed) : std::nullopt] {
+    restore_->Run(entry ? &*entry : nullptr, [this](const absl::Status& status) {
       failure_ = status;
       if (status.ok()) StartBroker();
     });

@@ -151,8 +151,8 @@ class SimNode {
   void Form(ClusterId wanted, std::function<void(const Formed&)> then);
   void OpenBroker(const Formed* formed);
   void GiveUpDirectory();
-  // `joins`: this process has found a cluster to join.
-  void RestoreAndStart(bool joins);
+  // `formed` is null unless this process has looked for a cluster.
+  void RestoreAndStart(const Formed* formed);
   void StartBroker();
   Executor* Make(const std::string& name);
 

@@ -1,7 +1,11 @@
 #include "server/object_storage/backup/restore/restored_ids.h"
 
 #include <algorithm>
+#include <vector>
 
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
+#include "common/base/strings.h"
 #include "server/cluster/restored_terms.h"
 
 namespace varve::server {
@@ -11,6 +15,7 @@ namespace {
 constexpr int64_t kTermClockOriginMs = 1'735'689'600'000;
 constexpr int64_t kMsPerTerm = 500;
 constexpr uint64_t kLastClockTerm = kMaxTerm.value() - (uint64_t{1} << 26);
+constexpr Nanos kLead = 2 * kSecond;
 
 uint64_t RandomWordOf(const DirectoryId& directory, size_t word) {
   uint64_t value = 0;
@@ -21,7 +26,6 @@ uint64_t RandomWordOf(const DirectoryId& directory, size_t word) {
 }  // namespace
 
 RestoredTerm ChooseRestoredTerm(Term used, WallTime now) {
-  constexpr Nanos kLead = 2 * kSecond;
   // A time before the origin wraps around to a value above kLastClockTerm.
   const auto by_clock = static_cast<uint64_t>((now.value() - kTermClockOriginMs) / kMsPerTerm);
   const uint64_t term = std::max(by_clock, used.value() + kTermsLeftForLostElections + 1);
@@ -32,6 +36,41 @@ RestoredTerm ChooseRestoredTerm(Term used, WallTime now) {
   constexpr uint64_t kTermsOfWrongClock = uint64_t{1} << 22;
   return {std::min(used + kTermsSkippedWithoutClock + by_clock % kTermsOfWrongClock, kMaxTerm),
           kLead};
+}
+
+uint64_t ClockInTerms(WallTime now) {
+  const auto terms = static_cast<uint64_t>((now.value() - kTermClockOriginMs) / kMsPerTerm);
+  return terms >= kTermsSkippedWithoutClock && terms <= kLastClockTerm ? terms : 0;
+}
+
+// Restores that cannot write their claim, or that read copies of one store, still need the clock to
+// tell them apart. The term rises a little more slowly than the clock, which so catches up.
+RestoredTerm ChooseRestoredTerm(Term used, const TermClaim& top, WallTime now) {
+  if (used.value() + kTermsLeftForLostElections >= top.end) return ChooseRestoredTerm(used, now);
+  constexpr uint64_t kTermsAfterWrongClock = uint64_t{1} << 16;
+  const uint64_t clock = ClockInTerms(now);
+  uint64_t term = top.end + static_cast<uint64_t>(now.value() / kMsPerTerm) % kTermsAfterWrongClock;
+  if (top.clock != 0 && clock >= top.clock)
+    term = std::min(top.end + (clock - top.clock) * 7 / 8, std::max(top.end, kLastClockTerm));
+  return {Term(std::min(std::max(term, clock), kMaxTerm.value())), kLead};
+}
+
+std::string TermClaimKey(const TermClaim& claim) {
+  return StrCat(kTermClaimsPrefix, claim.first, "_", claim.end, "_", claim.clock, "_",
+                claim.owner.ToString());
+}
+
+std::optional<TermClaim> ParseTermClaimKey(std::string_view key) {
+  if (!key.starts_with(kTermClaimsPrefix)) return std::nullopt;
+  const std::vector<std::string> fields =
+      absl::StrSplit(std::string(key.substr(kTermClaimsPrefix.size())), '_');
+  TermClaim claim;
+  const bool valid = fields.size() == 4 && absl::SimpleAtoi(fields[0], &claim.first) &&
+                     absl::SimpleAtoi(fields[1], &claim.end) &&
+                     absl::SimpleAtoi(fields[2], &claim.clock) &&
+                     DirectoryId::Parse(fields[3], &claim.owner) && claim.first < claim.end &&
+                     claim.end <= kMaxTerm.value();
+  return valid ? std::optional(claim) : std::nullopt;
 }
 
 // Clusters that were never restored count from 0, and earlier releases skipped 2^36 and 2^34 ids.

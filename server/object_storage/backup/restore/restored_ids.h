@@ -4,6 +4,9 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_IDS_H_
 
 #include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
@@ -20,6 +23,22 @@ struct RestoredTerm {
 // clients ignore a leader epoch that falls, and it has only 31 bits, so it follows the clock: two
 // terms for each second.
 RestoredTerm ChooseRestoredTerm(Term used, WallTime now);
+
+// The terms [first, end) that a restore has reserved in a store.
+struct TermClaim {
+  uint64_t first = 0;
+  uint64_t end = 0;
+  uint64_t clock = 0;  // the restore's time, in terms; 0 if the clock was plainly wrong
+  DirectoryId owner;
+  bool operator==(const TermClaim&) const = default;
+};
+inline constexpr std::string_view kTermClaimsPrefix = "restores/";
+std::string TermClaimKey(const TermClaim& claim);
+std::optional<TermClaim> ParseTermClaimKey(std::string_view key);
+uint64_t ClockInTerms(WallTime now);
+// The same as above, if `top` is the claim with the highest end. The result follows that claim
+// whatever the clock says.
+RestoredTerm ChooseRestoredTerm(Term used, const TermClaim& top, WallTime now);
 
 // These derive from the random id of the directory that is being restored, so a restore that is
 // resumed gets the same. The results stay below 2^53, which JSON readers represent exactly.

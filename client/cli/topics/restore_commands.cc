@@ -1,0 +1,190 @@
+#include "client/cli/topics/restore_commands.h"
+
+#include <unistd.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+#include "varve/admin.h"
+#include "varve/backup_admin.h"
+
+namespace varve::cli {
+namespace {
+
+struct RestoreArguments {
+  std::string name;
+  std::string new_name;
+  std::string point;
+  RestoreSource source;
+  std::vector<std::string> set;
+  bool accept_loss = false;
+  bool offsets = false;
+  bool no_offsets = false;
+  int64_t offset_gap = 0;
+};
+
+// A count that the output shows beside the point.
+struct RestoreFigure {
+  std::string key;
+  std::string heading;
+  uint64_t value = 0;
+};
+
+Result<int64_t> RestoreTime(const std::string& point) {
+  if (point.empty()) return int64_t{0};
+  const Result<int64_t> time = ParseTime(point);
+  if (!time.ok()) return InContext("--point", time.status());
+  if (*time <= 0) return UsageError("--point must be after 1970", "See 'varve backup list'.");
+  return *time;
+}
+
+// A restore takes as long as its data does, but an unreachable cluster is reported in the usual
+// time.
+Result<Client> ConnectForRestore(GlobalOptions global) {
+  const Result<Client> probe = Connect(global);
+  if (!probe.ok()) return probe.status();
+  if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
+    return listed.status();
+  if (!global.timeout_given) global.timeout = std::chrono::hours(1);
+  return Connect(global);
+}
+
+// Losses and warnings are printed even with --quiet.
+CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
+                        const std::vector<RestoreFigure>& figures,
+                        const std::vector<std::string>& losses,
+                        const std::vector<std::string>& warnings) {
+  const bool complete = point.complete && losses.empty();
+  nlohmann::ordered_json json = {
+      {"point", FormatTime(point.time_ms)}, {"time_ms", point.time_ms}, {"complete", complete}};
+  for (const RestoreFigure& figure : figures) json[figure.key] = figure.value;
+  json["bytes"] = point.bytes;
+  json["stale_partitions"] = point.stale_partitions;
+  json["losses"] = losses;
+  json["warnings"] = warnings;
+  Table table({{"POINT"},
+               {"STATE"},
+               {figures[0].heading, Align::kRight},
+               {"SIZE", Align::kRight},
+               {figures[1].heading, Align::kRight}});
+  table.AddRow({FormatTime(point.time_ms), complete ? "complete" : "partial",
+                std::to_string(figures[0].value), HumanSize(point.bytes),
+                std::to_string(figures[1].value)});
+  const Status written = WriteOut(
+      global.output == OutputFormat::kTable
+          ? table.Render(UseColour(STDOUT_FILENO))
+          : json.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n");
+  for (const std::string& warning : warnings) WriteErr("warning: " + EscapeText(warning) + "\n");
+  if (!written.ok() || complete) return written;
+  for (const std::string& loss : losses) WriteErr(EscapeText(loss) + "\n");
+  for (const std::string& stale : point.stale_partitions)
+    WriteErr("lacks records: " + EscapeText(stale) + "\n");
+  return {kExitPartial, Status()};
+}
+
+CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& arguments) {
+  const Result<int64_t> time = RestoreTime(arguments.point);
+  if (!time.ok()) return time.status();
+  const Result<std::vector<TopicSetting>> settings = ParseTopicSettings(arguments.set);
+  if (!settings.ok()) return settings.status();
+  TopicRestoreOptions options{.source = arguments.source,
+                              .accept_loss = arguments.accept_loss,
+                              .offset_gap = arguments.offset_gap};
+  for (const TopicSetting& setting : *settings)
+    options.settings.emplace_back(setting.name, setting.value);
+  if (arguments.offsets || arguments.no_offsets) options.offsets = arguments.offsets;
+  const Result<Client> client = ConnectForRestore(global);
+  if (!client.ok()) return client.status();
+  const Result<RestoredTopic> topic =
+      BackupAdmin(*client).RestoreTopicWith({arguments.name, arguments.new_name, *time}, options);
+  if (!topic.ok()) return topic.status();
+  return ShowRestored(
+      global, topic->point,
+      {{"partitions", "PARTITIONS", topic->point.partitions}, {"groups", "GROUPS", topic->groups}},
+      topic->losses, topic->warnings);
+}
+
+CommandEnd RestoreOneQueue(const GlobalOptions& global, const RestoreArguments& arguments) {
+  const Result<int64_t> time = RestoreTime(arguments.point);
+  if (!time.ok()) return time.status();
+  const Result<Client> client = ConnectForRestore(global);
+  if (!client.ok()) return client.status();
+  const Result<RestoredQueue> queue = BackupAdmin(*client).RestoreQueue(
+      {arguments.name, arguments.new_name, global.virtual_host, *time, arguments.source});
+  if (!queue.ok()) return queue.status();
+  return ShowRestored(
+      global, queue->point,
+      {{"messages", "MESSAGES", queue->messages}, {"bindings", "BINDINGS", queue->bindings}}, {},
+      queue->warnings);
+}
+
+RestoreArguments& AddRestoreArguments(CLI::App& command, CommandContext& context,
+                                      const std::string& default_point,
+                                      CommandEnd (*restore)(const GlobalOptions&,
+                                                            const RestoreArguments&)) {
+  const auto arguments = std::make_shared<RestoreArguments>();
+  command.add_option("NAME", arguments->name, "Its name in the backup")->required();
+  command.add_option("--as", arguments->new_name, "Restore it under this name");
+  command.add_option("--point", arguments->point,
+                     "The newest point at or before this time (default: " + default_point + ")");
+  command
+      .add_option("--store", arguments->source.store_url,
+                  "Read another store, which restore.sources must list")
+      ->type_name("URL");
+  command
+      .add_option("--generation", arguments->source.generation,
+                  "Read the backup of another cluster")
+      ->type_name("ID");
+  command
+      .add_option("--branch", arguments->source.branch, "Choose among the copies of that cluster")
+      ->type_name("ID");
+  AddCommonOptions(command, context.options, {"table", "json"});
+  command.callback([&context, arguments, restore] {
+    context.action = [&context, arguments, restore] {
+      return restore(context.options, *arguments);
+    };
+  });
+  return *arguments;
+}
+
+}  // namespace
+
+void AddTopicRestore(CLI::App& topic, CommandContext& context) {
+  CLI::App* command =
+      AddCommand(topic, "restore", "Bring a topic back from the backup",
+                 {"varve topic restore orders",
+                  "varve topic restore orders --as orders-old --point 2026-03-01T12:00:00Z",
+                  "varve topic restore orders --as rescued --set retention.ms=unlimited"});
+  RestoreArguments& arguments =
+      AddRestoreArguments(*command, context, "the last before its deletion", RestoreOneTopic);
+  command
+      ->add_option("--set", arguments.set,
+                   "Replace a setting, such as retention.ms=7d; may be repeated")
+      ->type_name("NAME=VALUE");
+  command->add_flag("--offsets", arguments.offsets,
+                    "Restore the groups' offsets also under a new name or from another backup");
+  command->add_flag("--no-offsets", arguments.no_offsets, "Give no group an offset")
+      ->excludes("--offsets");
+  command
+      ->add_option("--offset-gap", arguments.offset_gap,
+                   "Leave this many offsets unused after the restored records")
+      ->type_name("N");
+  command->add_flag("--accept-loss", arguments.accept_loss,
+                    "Leave out the records whose objects are missing or damaged, and list them");
+}
+
+void AddQueueRestore(CLI::App& queue, CommandContext& context) {
+  CLI::App* command = AddCommand(queue, "restore", "Bring a queue back from the backup",
+                                 {"varve queue restore jobs --point 2026-03-01T12:00:00Z",
+                                  "varve queue restore jobs --as jobs-old"});
+  AddRestoreArguments(*command, context, "the newest", RestoreOneQueue);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,59 @@
+// HistoryCopy: copies the remote segments of a restored cluster into its own store while it serves.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_HISTORY_COPY_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_HISTORY_COPY_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/cluster/catalogue.h"
+#include "server/object_storage/backup/archive_copy.h"
+#include "server/object_storage/backup/backup_round.h"
+#include "server/object_storage/backup/store_memory.h"
+
+namespace varve::server {
+
+// Makes the round's point partial while it needs segments that only the restore's source has.
+void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result);
+
+// Runs on the controller, confined to the backup's executor. It copies what each partition's leader
+// names now, so a trim or a deletion also ends the need for an object. It does nothing in a cluster
+// without an inherited history.
+class HistoryCopy {
+ public:
+  // `changed` is called when failure() changes.
+  HistoryCopy(const BackupParts& parts, CallBroker call, StoreMemory& memory,
+              std::function<void()> changed);
+
+  // Of the latest pass; empty if it met no error.
+  [[nodiscard]] const std::string& failure() const { return failure_; }
+
+ private:
+  void BeginPass();
+  void NextPartition();
+  void Copy(const stored::BackupAnswer& described);
+  void OnCopied(const absl::Status& status);
+  void Fail(const absl::Status& why);
+  void EndPass();
+  // A directory that is not mounted would take the copies, and then lose them.
+  void RequireOwnStore(Task next);
+
+  const BackupParts& parts_;
+  const CallBroker call_;
+  StoreMemory& memory_;
+  const std::function<void()> changed_;
+  std::shared_ptr<const InheritedHistory> history_;
+  std::vector<GroupId> left_;
+  GroupId group_;
+  std::unique_ptr<ArchiveCopy> copy_;
+  std::string failure_;
+  bool pass_failed_ = false;
+  int failed_passes_ = 0;
+  ShardTimer timer_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_HISTORY_COPY_H_

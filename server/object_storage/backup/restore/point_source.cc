@@ -1,0 +1,97 @@
+#include "server/object_storage/backup/restore/point_source.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/cluster/catalogue.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kRequestStorePatience = 60 * kSecond;
+
+std::string_view WithoutEndSlashes(std::string_view url) {
+  while (url.ends_with('/')) url.remove_suffix(1);
+  return url;
+}
+
+}  // namespace
+
+void ReadEntries(ImageReader& reader, std::function<absl::Status(const std::vector<Entry>&)> take,
+                 ObjectStore::Done done) {
+  reader.Next([&reader, take = std::move(take),
+               done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
+    if (!entries.ok() || entries->empty()) return done(entries.status());
+    if (const absl::Status taken = take(*entries); !taken.ok()) return done(taken);
+    ReadEntries(reader, std::move(take), std::move(done));
+  });
+}
+
+// The URL that is opened is the setting's, and never the request's.
+absl::Status PointSource::Open() {
+  ObjectStore* store = parts_.options.store;
+  const std::string_view url = WithoutEndSlashes(source_.store_url);
+  if (!source_.store_url.empty() && url != WithoutEndSlashes(store->url())) {
+    const std::vector<std::string>& allowed = parts_.options.restore_sources;
+    const auto listed = std::ranges::find(allowed, url, WithoutEndSlashes);
+    if (listed == allowed.end())
+      return MakeError(Reason::INVALID_CONFIG,
+                       "the broker setting restore.sources does not list the store ",
+                       QuoteText(source_.store_url));
+    VARVE_ASSIGN_OR_RETURN(store, OpenSource(parts_.options, *listed));
+  }
+  const DirectoryId own = parts_.catalogue.generation();
+  if (store == parts_.options.store) choice_.generation = own;
+  if (!source_.generation.empty() && !DirectoryId::Parse(source_.generation, &choice_.generation))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "the generation must be an id as 'varve backup list' shows it");
+  choice_.branch = absl::AsciiStrToLower(source_.branch);
+  foreign_ = choice_.generation != own;
+  store_.emplace(*store, parts_.home, parts_.clock, kRequestStorePatience);
+  calls_.emplace(*store_, parts_.home);
+  return foreign_
+             ? parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a restore from another backup")
+             : absl::OkStatus();
+}
+
+void PointSource::Find(WallTime time, std::string topic, Reply<Manifest> reply) {
+  choice_.time = time;
+  finder_.emplace(*store_, parts_.home, choice_)
+      .Run([this, time, topic = std::move(topic),
+            reply = std::move(reply)](const absl::StatusOr<PointName>& name) mutable {
+        if (!name.ok()) return reply(name.status());
+        store_->Watch(*name);
+        calls_->ReadManifest(*name, [this, time, topic, done = std::move(reply)](
+                                        absl::StatusOr<Manifest> point) mutable {
+          OnManifest(time, topic, std::move(point), std::move(done));
+        });
+      });
+}
+
+void PointSource::OnManifest(WallTime time, const std::string& topic,
+                             absl::StatusOr<Manifest> point, Reply<Manifest> reply) {
+  WallTime last;
+  if (point.ok() && time == WallTime{} &&
+      std::ranges::count(point->topics(), topic, &stored::ManifestTopic::name) == 0)
+    for (const stored::DeletedTopic& deleted : point->deleted())
+      if (deleted.name() == topic) last = WallTime(deleted.last_point_ms());
+  last == WallTime{} ? reply(std::move(point)) : Find(last, topic, std::move(reply));
+}
+
+// PointFinder names the settings of a cluster's restore.
+absl::Status PointSource::Explain(const absl::Status& status) {
+  if (ReasonOf(status) == Reason::CONFIG_FILE_INVALID)
+    return MakeErrorText(
+        Reason::INVALID_CONFIG,
+        absl::StrReplaceAll(std::string(MessageOf(status)), {{"restore.generation", "--generation"},
+                                                             {"restore.branch", "--branch"},
+                                                             {"restore.point", "--point"}}));
+  if (StoreFaultOf(status) == StoreFault::kNone || IsUnreadable(status)) return status;
+  return FinalStoreError(status, "the restore has failed");
+}
+
+}  // namespace varve::server

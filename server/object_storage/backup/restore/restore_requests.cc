@@ -1,0 +1,79 @@
+#include "server/object_storage/backup/restore/restore_requests.h"
+
+#include "common/base/error.h"
+#include "server/cluster/catalogue.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kMostSourceBytes = 1024;
+constexpr size_t kMostSettingBytes = 64 << 10;
+constexpr int kMostRestoreSettings = 100;
+
+RequestScope ScopeOfSource(const RestoreSource& source) {
+  return {.texts = {{"the store's URL", source.store_url, kMostSourceBytes},
+                    {"the generation", source.generation, kMostSourceBytes},
+                    {"the branch", source.branch, kMostSourceBytes}}};
+}
+
+}  // namespace
+
+RequestScope ScopeOf(const RestoreTopicRequest& request) {
+  RequestScope scope = ScopeOfSource(request.source);
+  scope.AddTopic(request.topic).AddTopic(request.new_name);
+  for (const TopicSetting& setting : request.settings) {
+    scope.texts.push_back({"the name of a setting", setting.name, kMostSourceBytes});
+    scope.texts.push_back({"the value of a setting", setting.value, kMostSettingBytes});
+  }
+  return scope;
+}
+
+RequestScope ScopeOf(const RestoreQueueRequest& request) {
+  RequestScope scope = ScopeOfSource(request.source);
+  scope.AddQueue(request.queue).AddQueue(request.new_name);
+  scope.texts.push_back({"the virtual host", request.virtual_host, kMostSourceBytes});
+  return scope;
+}
+
+state::v1::BackupCall TopicRestoreCall(const RestoreTopicRequest& request) {
+  state::v1::BackupCall call;
+  call.set_kind(state::v1::BackupCall::KIND_RESTORE_TOPIC);
+  call.set_point_ms(request.time.value());
+  call.set_topic(request.topic);
+  call.set_accept_loss(request.accept_loss);
+  call.set_new_name(request.new_name.empty() ? request.topic : request.new_name);
+  state::v1::TopicRestoreOptions& options = *call.mutable_restore();
+  options.set_store_url(request.source.store_url);
+  options.set_generation(request.source.generation);
+  options.set_branch(request.source.branch);
+  for (const TopicSetting& setting : request.settings) {
+    options.add_setting_names(setting.name);
+    options.add_setting_values(setting.value);
+  }
+  if (request.offsets) options.set_offsets(*request.offsets);
+  options.set_offset_gap(request.offset_gap);
+  return call;
+}
+
+absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogue& catalogue) {
+  VARVE_RETURN_IF_ERROR(CheckTopicName(call.topic()));
+  VARVE_RETURN_IF_ERROR(CheckTopicName(call.new_name()));
+  const state::v1::TopicRestoreOptions& options = call.restore();
+  if (options.setting_names_size() > kMostRestoreSettings)
+    return MakeError(Reason::INVALID_CONFIG, "a restore takes at most ", kMostRestoreSettings,
+                     " settings");
+  if (options.offset_gap() < 0 || options.offset_gap() > kMaxRestoreOffsetGap)
+    return MakeError(Reason::INVALID_REQUEST, "the offset gap must be from 0 to ",
+                     kMaxRestoreOffsetGap);
+  if (SourceOf(call) == RestoreSource() && options.setting_names().empty() && !options.offsets() &&
+      options.offset_gap() == 0)
+    return absl::OkStatus();
+  return catalogue.RequireFeatureLevel(
+      kFeatureLevel9, "a restore with another source, settings, offsets or an offset gap");
+}
+
+RestoreSource SourceOf(const state::v1::BackupCall& call) {
+  return {call.restore().store_url(), call.restore().generation(), call.restore().branch()};
+}
+
+}  // namespace varve::server

@@ -1,0 +1,215 @@
+#include "server/object_storage/backup/restore/share_loader.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
+#include "server/object_storage/backup/restore/restored_groups.h"
+
+namespace varve::server {
+namespace {
+
+DirectoryId DirectoryIdIn(std::string_view bytes) {
+  DirectoryId id;
+  std::ranges::copy(bytes.substr(0, id.bytes.size()), id.bytes.begin());
+  return id;
+}
+
+}  // namespace
+
+ShareLoader::ShareLoader(const RestoreParts& parts, const RestoreOptions& options,
+                         ObjectStore& source, ObjectStore* own_store, const Manifest& point)
+    : parts_(parts),
+      options_(options),
+      point_(point),
+      self_{parts.directory.identity().node, ReplicaEpoch(1)},
+      state_(source, parts.home, point, LossesOf(kMetadataGroup)),
+      loader_{source, NameOf(point), parts.directory, parts.home, Term{}, own_store},
+      jobs_(parts.home, PartitionNames(point)) {}
+
+void ShareLoader::Read(std::set<std::string> omitted, ObjectStore::Done done) {
+  state_.Read([this, omitted = std::move(omitted),
+               done = std::move(done)](const absl::Status& status) mutable {
+    done(status.ok() ? FindTopics(omitted) : status);
+  });
+}
+
+absl::Status ShareLoader::FindTopics(const std::set<std::string>& omitted) {
+  VARVE_ASSIGN_OR_RETURN(topics_, state_.Topics());
+  std::erase_if(topics_, [&](const TopicEntry& topic) { return omitted.contains(topic.name); });
+  const std::map<GroupId, std::string> covered = PartitionNames(point_);
+  for (TopicEntry& topic : topics_) {
+    PlaceRestoredTopic(self_, options_.brokers, &topic);
+    for (const PartitionPlacement& placement : topic.partitions) {
+      if (!covered.contains(placement.group))
+        return MakeError(Reason::DATA_LOSS, "the restore point lacks topic \"", topic.name, "\"");
+      const stored::LogImage* image = FindImage(point_, placement.group);
+      if (image != nullptr && image->cut().archive_bytes() > 0 && loader_.own_store == nullptr)
+        return AddContext(NoStoreForArchive(), StrCat("topic \"", topic.name, "\""));
+    }
+  }
+  return absl::OkStatus();
+}
+
+uint64_t ShareLoader::ReplicatedBytes() const {
+  uint64_t bytes = 0;
+  for (const TopicEntry& topic : topics_) {
+    const uint64_t replicas = IsInternalTopic(topic.name)
+                                  ? std::min(options_.brokers, kMaxDefaultReplicas)
+                                  : std::max<uint64_t>(topic.promised_replication_factor, 1);
+    for (const PartitionPlacement& placement : topic.partitions)
+      if (const stored::LogImage* image = FindImage(point_, placement.group))
+        bytes += replicas * ImageBytes(*image);
+  }
+  return bytes;
+}
+
+// A stale partition that was never uploaded has no image, and begins like a new one on the first
+// broker.
+void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
+                       ObjectStore::Done done) {
+  generation_ = DirectoryIdIn(plan.generation());
+  loader_.term = Term(plan.term());
+  loader_.own_generation = generation_;
+  loader_.defers_archive = plan.defers_history() && !options_.accept_loss;
+  loader_.offset_gap = plan.offset_gap();
+  share->clear_loaded_group_ids();
+  share->clear_loaded_times_ms();
+  share->set_has_read_point(true);
+  const std::map<GroupId, NodeId> nodes = NodesOfLogs(point_, plan);
+  const std::map<GroupId, std::string> names = PartitionNames(point_);
+  for (TopicEntry& topic : topics_) {
+    for (PartitionPlacement& placement : topic.partitions) {
+      const auto node = nodes.find(placement.group);
+      if (node == nodes.end()) continue;
+      placement.founders.front().node = placement.replicas.front().replica.node = node->second;
+      if (node->second == self_.node) AddLog(placement, names.at(placement.group), share);
+    }
+  }
+  NoteProgress(0);
+  jobs_.Run(std::move(done));
+}
+
+void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string& name,
+                         stored::RestoreShare* share) {
+  const GroupId group = placement.group;
+  LogLoad load{.group = group,
+               .replica = placement.founders.front(),
+               .image = FindImage(point_, group),
+               .report_loss = AboutPartition(LossesOf(group), name),
+               .report_placeholder = AboutPartition(
+                   [this, group](const std::string& loss) { losses_.Note(group, loss); }, name),
+               .on_loaded = [this](uint64_t bytes) { NoteProgress(bytes); },
+               .on_complete =
+                   [share, group](WallTime time) {
+                     share->add_loaded_group_ids(group.value());
+                     share->add_loaded_times_ms(time.value());
+                   },
+               .before_install = [this, group] { return losses_.Save(group); }};
+  total_bytes_ += loader_.defers_archive ? ImageBytes(*load.image) : HistoryBytes(*load.image);
+  PlanTail(&load);
+  loaded_.push_back(group);
+  jobs_.Add(group, LogLoader::AsJob(loader_, std::move(load)));
+}
+
+void ShareLoader::NoteProgress(uint64_t bytes) {
+  bytes_ = std::min(bytes_ + bytes, total_bytes_);
+  if (options_.progress) options_.progress({point_, bytes_, total_bytes_});
+}
+
+void ShareLoader::PlanTail(LogLoad* load) const {
+  const GroupId group = load->group;
+  const auto is_among = [group](GroupId first, uint32_t count) {
+    return group >= first && group < first + count;
+  };
+  if (is_among(kFirstTransactionsPartition, kTransactionsPartitions)) {
+    load->keeps_key = [](std::string_view /*key*/) { return true; };
+    load->add_tail = [this, group](LogTail& tail, const LoadedImage& loaded) {
+      return FenceProducers(generation_, loaded.values,
+                            static_cast<uint32_t>(group - kFirstTransactionsPartition), &tail);
+    };
+  } else if (is_among(kFirstGroupsPartition, kGroupsPartitions)) {
+    load->keeps_key = IsMembershipKey;
+    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      return FenceGroupMembers(loaded.values, parts_.clock.Wall(),
+                               loaded.damaged || state_.strands_transactions(), &tail);
+    };
+  } else if (group >= kFirstTopicGroup && state_.strands_transactions()) {
+    load->needs_state = true;
+    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      EndTransactions(loaded.state, state_.markers(), &tail);
+      return absl::OkStatus();
+    };
+  }
+}
+
+// The other brokers are members from the start, so that a directory which replaces one of theirs
+// cannot pass an empty log for the loaded one.
+NewMetadata ShareLoader::DescribeCluster(const RestorePlan& plan) const {
+  NewMetadata next{parts_.directory.identity(), self_,
+                   Index(FindImage(point_, kMetadataGroup)->cut().last_index()),
+                   std::min(WallTime(point_.time_ms()), parts_.clock.Wall())};
+  for (const stored::RestoreShare& share : plan.shares()) {
+    if (NodeId(share.node()) == self_.node) continue;
+    BrokerRecord& broker = next.brokers.emplace_back();
+    broker.info = {NodeId(share.node()),
+                   DirectoryIdIn(share.directory_id()),
+                   "",
+                   share.peer_address(),
+                   "",
+                   share.max_feature_level(),
+                   share.rack()};
+    broker.metadata_epoch = self_.epoch;
+    broker.joined = parts_.clock.Wall();
+  }
+  next.inherited.set_store_url(loader_.store.url());
+  next.inherited.set_point_key(plan.point_key());
+  for (const auto& [group, node] : NodesOfLogs(point_, plan))
+    if (plan.defers_history() && FindImage(point_, group)->cut().archive_bytes() > 0)
+      next.inherited.add_group_ids(group.value());
+  return next;
+}
+
+void ShareLoader::LoadMetadata(const RestorePlan& plan, ObjectStore::Done done) {
+  std::map<GroupId, WallTime> times;
+  for (const stored::RestoreShare& share : plan.shares())
+    for (int i = 0; i < share.loaded_group_ids_size(); ++i)
+      times[GroupId(share.loaded_group_ids(i))] = WallTime(share.loaded_times_ms(i));
+  for (TopicEntry& topic : topics_)
+    for (PartitionPlacement& placement : topic.partitions)
+      if (const auto time = times.find(placement.group); time != times.end())
+        placement.created = time->second;
+  LogLoad load{kMetadataGroup, self_, FindImage(point_, kMetadataGroup), /*copies_entries=*/false};
+  load.add_tail = [this, next = DescribeCluster(plan)](LogTail& tail,
+                                                       const LoadedImage& /*loaded*/) {
+    return WriteMetadata(state_.metadata(), topics_, next, &tail);
+  };
+  load.before_install = [this] { return losses_.Save(kMetadataGroup); };
+  loaded_.insert(loaded_.begin(), kMetadataGroup);
+  jobs_.Add(kMetadataGroup, LogLoader::AsJob(loader_, std::move(load)));
+  jobs_.Run(std::move(done));
+}
+
+LossReport ShareLoader::LossesOf(GroupId group) {
+  if (!options_.accept_loss) return {};
+  return [this, group](const std::string& loss) { losses_.Note(group, loss); };
+}
+
+absl::Status ShareLoader::ReportLosses() {
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> losses, losses_.Read(loaded_));
+  for (const std::string& loss : losses) {
+    if (options_.accept_loss) {
+      options_.accept_loss(loss);
+    } else if (loss.ends_with(StrCat("(", kLostBeforePoint, ")"))) {
+      if (options_.report_placeholder) options_.report_placeholder(loss);
+    } else {
+      return MakeError(Reason::CONFIG_FILE_INVALID,
+                       "an earlier run of this restore has accepted a loss (", loss,
+                       "): set restore.accept_loss=true again, or empty ", parts_.path);
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,259 @@
+#include "server/object_storage/backup/restore/topic_offsets.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "server/cluster/cluster_view.h"
+#include "server/controller/controller.h"
+#include "server/controller/entity_key.h"
+#include "server/coordinator/group_coordinator.h"
+#include "server/object_storage/backup/restore/point_source.h"
+
+namespace varve::server {
+namespace {
+
+// With the largest metadata, they still fit one batch.
+constexpr int kOffsetsPerCall = 200;
+constexpr size_t kRestoredOffsetBytes = 128;
+constexpr Nanos kCoordinatorPatience = 30 * kSecond;
+constexpr Nanos kCoordinatorRetry = 100 * kMillisecond;
+
+bool IsKeyForTopic(std::string_view key, TopicId topic) {
+  const absl::StatusOr<GroupKey> entity = DecodeGroupKey(key);
+  return entity.ok() && (entity->type == GroupEntity::kGroup || entity->partition.topic == topic);
+}
+
+// The offsets of a transaction count if the point has its commit.
+void ApplyPending(const PendingOffset& pending, const PendingMarkers& markers,
+                  TopicPartition partition, Group* group) {
+  for (const PendingOffset& earlier : pending.earlier)
+    ApplyPending(earlier, markers, partition, group);
+  const auto marker = markers.find(pending.transaction.pair);
+  if (marker != markers.end() && marker->second.outcome == TransactionOutcome::kCommitted)
+    group->offsets[partition] = pending.offset;
+}
+
+// In the order of their keys, committed offsets come before pending ones.
+absl::Status FindOffsets(const KeyedValues& values, const PendingMarkers& markers,
+                         std::vector<stored::RestoredGroup>* out) {
+  std::map<ConsumerGroupId, std::pair<std::string, Group>> groups;
+  for (const auto& [key, value] : values) {
+    VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
+    auto& [name, group] = groups[entity.group];
+    if (entity.type == GroupEntity::kGroup) {
+      VARVE_RETURN_IF_ERROR(ReadGroupValue(value, &name, &group));
+    } else if (entity.type == GroupEntity::kOffset) {
+      VARVE_ASSIGN_OR_RETURN(group.offsets[entity.partition], ReadOffsetValue(value));
+    } else {
+      VARVE_ASSIGN_OR_RETURN(const PendingOffset pending, ReadPendingOffsetValue(value));
+      ApplyPending(pending, markers, entity.partition, &group);
+    }
+  }
+  for (const auto& [id, named] : groups) {
+    if (named.first.empty() || named.second.offsets.empty()) continue;
+    stored::RestoredGroup& restored = out->emplace_back();
+    restored.set_name(named.first);
+    restored.set_expires(named.second.idle_since.has_value());
+    for (const auto& [partition, committed] : named.second.offsets) {
+      stored::RestoredGroup::Partition& offset = *restored.add_offsets();
+      offset.set_partition(partition.partition.value());
+      offset.set_offset(committed.offset.value());
+      offset.set_leader_epoch(committed.leader_epoch);
+      offset.set_metadata(committed.metadata);
+    }
+  }
+  return absl::OkStatus();
+}
+
+// A reset policy would otherwise decide about an offset outside the restored log.
+void ClampOffsets(const std::vector<TopicOffsets::Bounds>& bounds, stored::RestoredGroup* group) {
+  for (stored::RestoredGroup::Partition& offset : *group->mutable_offsets()) {
+    if (offset.partition() >= bounds.size()) continue;
+    const TopicOffsets::Bounds& within = bounds[offset.partition()];
+    const Offset clamped = std::min(std::max(Offset(offset.offset()), within.start), within.end);
+    if (clamped != Offset(offset.offset())) offset.clear_leader_epoch();
+    offset.set_offset(clamped.value());
+  }
+}
+
+absl::StatusOr<stored::BackupAnswer> ApplyOffsets(const stored::BackupCall& call, GroupCore& core,
+                                                  const GroupTimes& times) {
+  TopicId topic;
+  std::ranges::copy(std::string_view(call.topic_id()).substr(0, topic.bytes.size()),
+                    topic.bytes.begin());
+  stored::BackupAnswer answer;
+  for (const stored::RestoredGroup& group : call.groups()) {
+    std::vector<OffsetToCommit> offsets;
+    for (const stored::RestoredGroup::Partition& offset : group.offsets())
+      offsets.push_back({{topic, PartitionId(offset.partition())},
+                         Offset(offset.offset()),
+                         offset.metadata(),
+                         offset.leader_epoch()});
+    if (!group.name().empty()) {
+      VARVE_RETURN_IF_ERROR(core.RestoreOffsets(times, group.name(), group.expires(), offsets));
+      continue;
+    }
+    const size_t started = core.StartSubscribers(times, call.new_name(), offsets);
+    if (!offsets.empty() && offsets.front().partition.partition == PartitionId(0))
+      answer.set_groups(started);
+  }
+  return answer;
+}
+
+}  // namespace
+
+void StoreRestoredOffsets(PartitionHost& host, const stored::BackupCall& call,
+                          Reply<stored::BackupAnswer> reply) {
+  const GroupId group(call.group_id());
+  if (group < kFirstGroupsPartition || group >= kFirstGroupsPartition + kGroupsPartitions)
+    return reply(
+        MakeError(Reason::INVALID_REQUEST, "group ", group, " is no partition of ", kGroupsTopic));
+  host.With(group,
+            [&host, group, call, reply = std::move(reply)](Partition* /*partition*/) mutable {
+              auto* coordinator = static_cast<GroupCoordinator*>(host.FindCoordinator(group));
+              if (coordinator == nullptr) return reply(host.WhyMissing(group));
+              coordinator->Ask<stored::BackupAnswer>(
+                  call.ByteSizeLong() + kOffsetsPerCall * kRestoredOffsetBytes,
+                  [call](GroupCore& core, const GroupTimes& times) {
+                    return ApplyOffsets(call, core, times);
+                  },
+                  std::move(reply));
+            });
+}
+
+void TopicOffsets::Read(ObjectStore& store, const Manifest& point, TopicId topic,
+                        const PendingMarkers& markers, const LossReport& report,
+                        ObjectStore::Done done) {
+  struct Reading {
+    Reading(ObjectStore& from, Executor& home, DirectoryId generation,
+            const stored::LogImage& image)
+        : reader(from, home, generation, image) {}
+    ImageReader reader;
+    KeyedValues values;
+  };
+  PartitionJobs& jobs = jobs_.emplace(parts_.home, PartitionNames(point));
+  for (uint32_t i = 0; i < kGroupsPartitions; ++i) {
+    const GroupId group = kFirstGroupsPartition + i;
+    const stored::LogImage* image = FindImage(point, group);
+    if (image == nullptr) continue;
+    jobs.Add(group,
+             [this, &store, &point, &markers, &report, topic, i, group,
+              image](ObjectStore::Done end) -> std::shared_ptr<void> {
+               const auto reading =
+                   std::make_shared<Reading>(store, parts_.home, NameOf(point).generation, *image);
+               if (report)
+                 reading->reader.SkipDamage(
+                     [&report, i](const stored::LogExtent* /*extent*/, const absl::Status& why) {
+                       report(StrCat(kGroupsTopic, "/", i,
+                                     ": committed offsets may be missing or outdated (",
+                                     MessageOf(why), ")"));
+                     });
+               ReadEntries(
+                   reading->reader,
+                   [values = &reading->values, topic](const std::vector<Entry>& entries) {
+                     return ApplyKeyedEntries(entries, values, [topic](std::string_view key) {
+                       return IsKeyForTopic(key, topic);
+                     });
+                   },
+                   [this, values = &reading->values, &markers, group,
+                    end = std::move(end)](const absl::Status& status) mutable {
+                     end(status.ok() ? FindOffsets(*values, markers, &found_[group]) : status);
+                   });
+               return reading;
+             });
+  }
+  jobs.Run(std::move(done));
+}
+
+void TopicOffsets::AddCalls(const TopicEntry& topic, GroupId coordinator,
+                            const stored::RestoredGroup& group) {
+  stored::RestoredGroup* part = nullptr;
+  for (const stored::RestoredGroup::Partition& offset : group.offsets()) {
+    if (calls_.empty() || GroupId(calls_.back().group_id()) != coordinator ||
+        offsets_in_last_call_ == kOffsetsPerCall) {
+      stored::BackupCall& call = calls_.emplace_back();
+      call.set_kind(stored::BackupCall::KIND_RESTORE_OFFSETS);
+      call.set_group_id(coordinator.value());
+      call.set_topic_id(StoredId(topic.id));
+      call.set_new_name(topic.name);
+      offsets_in_last_call_ = 0;
+      part = nullptr;
+    }
+    if (part == nullptr) {
+      part = calls_.back().add_groups();
+      part->set_name(group.name());
+      part->set_expires(group.expires());
+    }
+    *part->add_offsets() = offset;
+    ++offsets_in_last_call_;
+  }
+}
+
+void TopicOffsets::Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds,
+                          ObjectStore::Done done) {
+  done_ = std::move(done);
+  stored::RestoredGroup subscribers;
+  for (uint32_t i = 0; i < bounds.size(); ++i) {
+    stored::RestoredGroup::Partition& offset = *subscribers.add_offsets();
+    offset.set_partition(i);
+    offset.set_offset(bounds[i].start.value());
+  }
+  for (uint32_t i = 0; i < kGroupsPartitions; ++i) {
+    const GroupId coordinator = kFirstGroupsPartition + i;
+    for (stored::RestoredGroup& group : found_[coordinator]) {
+      ClampOffsets(bounds, &group);
+      AddCalls(topic, coordinator, group);
+      ++groups_;
+    }
+    AddCalls(topic, coordinator, subscribers);
+  }
+  gives_up_at_ = parts_.clock.Now() + kCoordinatorPatience;
+  if (parts_.catalogue.Find(kGroupsTopic) != nullptr) return SendNext();
+  groups_ == 0 ? done_(absl::OkStatus()) : OpenCoordinators();
+}
+
+void TopicOffsets::OpenCoordinators() {
+  Controller::TopicDone next =
+      lifetime_.GuardOn(parts_.home, [this](const absl::StatusOr<TopicRef>& opened) {
+        opened.ok() ? SendNext() : done_(opened.status());
+      });
+  parts_.host.ShardOf(kMetadataGroup)
+      .Post([find = parts_.controller, next = std::move(next)]() mutable {
+        Controller* controller = find();
+        if (controller == nullptr)
+          return next(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        controller->OpenInternalTopic(InternalTopicNamed(kGroupsTopic), std::move(next));
+      });
+}
+
+void TopicOffsets::SendNext() {
+  if (calls_.empty()) return done_(absl::OkStatus());
+  const auto leader = parts_.view.LeaderOf(GroupId(calls_.front().group_id()));
+  if (!leader) return OnAnswer(MakeError(Reason::LEADER_UNKNOWN, "it has no leader"));
+  call_(leader->node, calls_.front(), kCoordinatorPatience / 4,
+        lifetime_.Guard(
+            [this](const absl::StatusOr<stored::BackupAnswer>& answer) { OnAnswer(answer); }));
+}
+
+// A call may be repeated, because nobody commits offsets for the topic yet.
+void TopicOffsets::OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer) {
+  if (answer.ok()) {
+    groups_ += answer->groups();
+    calls_.pop_front();
+    gives_up_at_ = parts_.clock.Now() + kCoordinatorPatience;
+    return SendNext();
+  }
+  if (parts_.clock.Now() < gives_up_at_)
+    return timer_.Arm(kCoordinatorRetry, [this] { SendNext(); });
+  absl::Status why =
+      MakeError(Reason::INVALID_REQUEST, "the topic was not restored, because ", kGroupsTopic, "/",
+                GroupId(calls_.front().group_id()) - kFirstGroupsPartition,
+                " does not take its offsets: ", MessageOf(answer.status()));
+  SetErrorDetail("advice", "Run 'varve doctor', or restore the topic with --no-offsets.", &why);
+  done_(why);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,63 @@
+// TopicOffsets: gives consumer groups their offsets in a topic that is being restored.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_OFFSETS_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_OFFSETS_H_
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "server/object_storage/backup/backup_round.h"
+#include "server/object_storage/backup/restore/point_state.h"
+
+namespace varve::server {
+
+// Answers KIND_RESTORE_OFFSETS. `reply` runs on the shard of the call's partition.
+void StoreRestoredOffsets(PartitionHost& host, const stored::BackupCall& call,
+                          Reply<stored::BackupAnswer> reply);
+
+// Runs on the controller, confined to the backup's executor. The offsets are committed before the
+// topic exists, so no consumer can begin by its reset policy first.
+class TopicOffsets {
+ public:
+  // The offsets [start, end] at which a group may continue in a partition.
+  struct Bounds {
+    Offset start;
+    Offset end;
+  };
+
+  TopicOffsets(const BackupParts& parts, CallBroker call)
+      : parts_(parts), call_(std::move(call)), timer_(parts.home, parts.clock) {}
+
+  // Reads the topic's offsets in the point. All arguments must outlive the work. With a `report`,
+  // it reads on behind lost extents.
+  void Read(ObjectStore& store, const Manifest& point, TopicId topic, const PendingMarkers& markers,
+            const LossReport& report, ObjectStore::Done done);
+  // Commits what Read has found, if it has run. A running group that subscribes to the topic and
+  // then lacks an offset gets the partition's start. `bounds` has an element for each partition.
+  void Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds, ObjectStore::Done done);
+  [[nodiscard]] uint64_t groups() const { return groups_; }
+
+ private:
+  void AddCalls(const TopicEntry& topic, GroupId coordinator, const stored::RestoredGroup& group);
+  void OpenCoordinators();
+  void SendNext();
+  void OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer);
+
+  const BackupParts& parts_;
+  const CallBroker call_;
+  std::optional<PartitionJobs> jobs_;
+  std::map<GroupId, std::vector<stored::RestoredGroup>> found_;  // by their partition of @groups
+  std::deque<stored::BackupCall> calls_;
+  int offsets_in_last_call_ = 0;
+  uint64_t groups_ = 0;
+  MonoTime gives_up_at_;
+  ObjectStore::Done done_;
+  ShardTimer timer_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_OFFSETS_H_
