@@ -4,10 +4,12 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/log/meta_entry.h"
 #include "common/record/record_batch_thin.h"
 #include "server/api/defect.h"
 #include "server/cluster/catalogue.h"
 #include "storage/lost_entries.h"
+#include "storage/restated_entries.h"
 
 namespace varve::server {
 namespace {
@@ -146,6 +148,27 @@ bool JoinExtent(const stored::LogExtent& extent, Entry* entry) {
     *entry = FrameBuffer::Copy(EmptyRecordBatch(delta)).Seal(header);
   }
   return true;
+}
+
+void NoteInExtent(const Entry& entry, stored::LogExtent* extent) {
+  const EntryHeader& header = entry.header;
+  extent->set_next_offset(header.next_offset().value());
+  extent->set_end_time_ms(header.append_time.value());
+  if (header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload()))
+    extent->add_segment_starts(header.first_index.value());
+  if (storage::RecordsLostMessages(entry)) {
+    const absl::Status messages = storage::LostMessagesIn({entry});
+    if (messages.ok()) return;
+    stored::LostOffsetRange& lost = *extent->add_lost();
+    lost.set_first(header.base_offset.value());
+    lost.set_next(header.next_offset().value());
+    return lost.set_lost_messages(std::string(MessageOf(messages)));
+  }
+  if (!storage::IsPlaceholder(entry)) return;
+  auto& lost = *extent->mutable_lost();
+  if (lost.empty() || lost.rbegin()->next() != header.base_offset.value())
+    lost.Add()->set_first(header.base_offset.value());
+  lost.rbegin()->set_next(header.next_offset().value());
 }
 
 bool IsSameEdition(const storage::PartitionLog& log, const UploadPlan& plan, Index from) {

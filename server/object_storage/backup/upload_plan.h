@@ -38,6 +38,9 @@ absl::StatusOr<UploadPlan> PlanUpload(const storage::PartitionLog& log,
 // earlier entry across that place. Returns false if the entry cannot continue the extent.
 bool JoinExtent(const stored::LogExtent& extent, Entry* entry);
 
+// Sets the fields of feature level 9 for the entry that now ends the extent.
+void NoteInExtent(const Entry& entry, stored::LogExtent* extent);
+
 // Whether entries from `from` on, which were just read, may be combined with the earlier ones.
 bool IsSameEdition(const storage::PartitionLog& log, const UploadPlan& plan, Index from);
 

@@ -5,12 +5,10 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/log/meta_entry.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/partition/log_pin.h"
 #include "server/partition/partition_host.h"
-#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -30,19 +28,6 @@ stored::PackSlice FirstPackOf(const stored::BackupCall& call, NodeId node) {
   name.set_node(node.value());
   name.set_number(call.first_pack());
   return name;
-}
-
-void NoteInExtent(const Entry& entry, stored::LogExtent* extent) {
-  const EntryHeader& header = entry.header;
-  extent->set_next_offset(header.next_offset().value());
-  extent->set_end_time_ms(header.append_time.value());
-  if (header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload()))
-    extent->add_segment_starts(header.first_index.value());
-  if (!storage::IsPlaceholder(entry)) return;
-  auto& lost = *extent->mutable_lost();
-  if (lost.empty() || lost.rbegin()->next() != header.base_offset.value())
-    lost.Add()->set_first(header.base_offset.value());
-  lost.rbegin()->set_next(header.next_offset().value());
 }
 
 }  // namespace

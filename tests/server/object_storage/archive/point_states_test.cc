@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "server/object_storage/backup/audit/object_verifier.h"
+#include "server/object_storage/backup/upload_plan.h"
+#include "storage/restated_entries.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
 
 namespace varve::server {
@@ -251,6 +253,29 @@ TEST_F(PointStatesTest, EveryFlippedOrCutPackFailsItsCheck) {
       pack[at] ^= 0x10;
     }
   }
+}
+
+TEST(LostMessagesTest, APointCountsThemUntilCompactionHasRemovedThem) {
+  EntryHeader header;
+  header.group = kFirstQueuesPartition;
+  header.term = Term(1);
+  header.first_index = header.last_index = Index(1);
+  const storage::RestatedRecords records = {{Offset(0), {"key", "index", 3, "queue jobs"}}};
+  Manifest point;
+  point.add_topics()->set_name("@queues");
+  point.mutable_topics(0)->add_group_ids(header.group.value());
+  stored::LogImage& image = *point.add_logs();
+  image.mutable_cut()->set_group_id(header.group.value());
+  NoteInExtent(storage::MakeRestatedEntry(header, records), image.add_extents());
+  PointLosses losses;
+  AddLossesOf(point, &losses);
+  EXPECT_THAT(DescribeLosses(losses),
+              ElementsAre(AllOf(HasSubstr("@queues/0"), HasSubstr("3 of queue jobs"))));
+  stored::LedCut led;
+  *led.mutable_cut() = image.cut();
+  EXPECT_FALSE(PlanUploadTask(led, &image).has_value());
+  led.set_consistent_from(1);
+  EXPECT_FALSE(PlanUploadTask(led, &image).value().has_previous());
 }
 
 TEST(PointStatesFormatTest, TheStoredFormatsStayReadable) {
