@@ -156,6 +156,10 @@ log:
   # debug, info, warn or error.
   level: info
 
+# mirror:
+#   # The directory of the files with which mirrors log in to their sources.
+#   credentials_dir: /etc/varve/mirrors
+
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
 

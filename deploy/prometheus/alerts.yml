@@ -18,7 +18,7 @@ groups:
       - alert: VarveCondition  # doctor: any
         expr: >-
           sum by (code) (last_over_time(varve_conditions{level="warning",
-          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|mirror_behind|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -114,6 +114,12 @@ groups:
         annotations:
           summary: "the controller {{ $labels.instance }} has not verified the backup within its period"
           runbook: "docs/operations/alerts.md#varvebackupunverified"
+      - alert: VarveMirrorBehind  # doctor: mirror_behind
+        expr: max by (mirror) (varve_mirror_lag_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "mirror {{ $labels.mirror }} is over 5 minutes behind its source"
+          runbook: "docs/operations/alerts.md#varvemirrorbehind"
       - alert: VarveArchiveBehind  # doctor: archive_behind
         expr: varve_archive_lag_seconds > 300
         labels: {severity: warning}

@@ -270,6 +270,26 @@ tests:
       - eval_time: 6m
         alertname: VarveBackupUnverified
         exp_alerts: []
+  - name: VarveMirrorBehind fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_mirror_lag_seconds{job="varve", instance="b1:9644", mirror="old"}', values: '0+15x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveMirrorBehind
+        exp_alerts:
+          - exp_labels: {mirror: old, severity: warning}
+            exp_annotations:
+              summary: 'mirror old is over 5 minutes behind its source'
+              runbook: docs/operations/alerts.md#varvemirrorbehind
+  - name: VarveMirrorBehind is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_mirror_lag_seconds{job="varve", instance="b1:9644", mirror="old"}', values: '1x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveMirrorBehind
+        exp_alerts: []
   - name: VarveArchiveBehind fires
     interval: 15s
     input_series:

@@ -10,7 +10,7 @@ from varve_harness import ADMIN_PASSWORD, SOURCE, wait_for
 from varve_harness.rpc import METHODS
 from wire_client import APIS, WireClient, error_codes
 
-READS = re.compile("Get|List|Describe|Fetch|Verify")
+READS = re.compile("Get|List|Describe|Fetch|Verify|Check")
 # The operations that are not administrative changes. Any other one needs a case in its protocol's test.
 GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat", "Session",
                 "Send", "Receive", "Settle", "Consume", "ConsumeGroup", "Peek", "WhoAmI"}
@@ -102,7 +102,7 @@ def change_topics_and_groups(audit, cluster):
     audit.call("DeleteTopic", 'topic "t"', name="t")
 
 
-def test_grpc(secured):
+def test_grpc(secured, cluster):
     audit = Auditor(secured, "grpc")
     change_topics_and_groups(audit, secured)
     audit.call("SetBrokerDuty", "broker 3 stays", node=3)
@@ -116,6 +116,9 @@ def test_grpc(secured):
     secured.create_topic("saved")
     audit.call("CreateRestorePoint", "the cluster")
     audit.call("RestoreTopic", 'topic "saved", topic "copy"', topic="saved", new_name="copy")
+    audit.call("CreateMirror", cluster.bootstrap, spec={"name": "m", "servers": [cluster.bootstrap], "topics": "none"})
+    for method in ("PauseMirror", "ResumeMirror", "PromoteMirror", "DeleteMirror"):
+        audit.call(method, 'name: "m"', name="m")
     audit.call("CreateUser", 'user "ann"', user="ann")
     audit.call("AlterUser", 'user "ann", set password', user="ann", set_password="her secret")
     audit.call("AlterQuota", "connections=3", user="ann", connections=3)

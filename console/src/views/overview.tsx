@@ -1,5 +1,5 @@
 // The cluster's health, its brokers, and the live charts.
-import type { Broker } from 'wire';
+import type { Broker, Mirror } from 'wire';
 import { CONNECTION_LOST, Finding, Health, read } from '../api';
 import { compact, count, duration, percent, plural, sentence, size, sum, time, visible } from '../format';
 import { Polled, usePoll } from '../poll';
@@ -119,6 +119,26 @@ function BrokerTable({ health }: { health: Health }) {
   return <Table label="brokers" rows={cluster.brokers} columns={columns} rowKey={(broker) => broker.node} sortedBy="Node" empty={empty} />;
 }
 
+/** A cluster without mirrors shows nothing. Their problems are among the health's findings. */
+function MirrorCard() {
+  const { data } = usePoll(() => read('MirrorService/ListMirrors', {}), 5000);
+  if (!data?.mirrors.length) return null;
+  const name = (mirror: Mirror) => mirror.spec?.name ?? '';
+  const tone = ({ state }: Mirror) => (state === 'stopped' ? 'critical' : state === 'following' || state === 'promoted' ? 'good' : 'warning');
+  const copied = ({ state, copiedRecords, lagRecords }: Mirror) =>
+    state === 'copying' || state === 'following' ? 100 - (100 * Number(lagRecords)) / (Number(copiedRecords) + Number(lagRecords) || 1) : undefined;
+  const columns: Column<Mirror>[] = [
+    { title: 'Mirror', cell: (mirror) => <b>{name(mirror)}</b>, sort: name },
+    { title: 'State', cell: (mirror) => <Badge tone={tone(mirror)}>{mirror.state}</Badge> },
+    { title: 'Source', cell: (mirror) => <code>{visible(mirror.spec?.servers.join(', ') ?? '')}</code> },
+    numberColumn('Topics', (mirror) => mirror.topicCount),
+    numberColumn('Copied', copied, percent),
+    numberColumn('Offsets behind', (mirror) => mirror.lagRecords),
+    numberColumn('Lag', (mirror) => mirror.lagMs, duration),
+  ];
+  return <Card title="Mirrors"><Table label="mirrors" rows={data.mirrors} columns={columns} rowKey={name} sortedBy="Mirror" empty={null} /></Card>;
+}
+
 export function OverviewPage({ health }: { health: Polled<Health> }) {
   return (
     <Page title="Overview">
@@ -133,6 +153,7 @@ export function OverviewPage({ health }: { health: Polled<Health> }) {
               <LiveChart title="Disk used" lines={data.cluster.brokers.map(({ node }) => [`Node ${node}`, `disk ${node}`])} show={percent} top={100} />
             </div>
             <Card title="Brokers"><BrokerTable health={data} /></Card>
+            <MirrorCard />
           </>
         )}
       </Loaded>

@@ -360,7 +360,23 @@ absl::Status SimNode::TryStop() {
 
 SimCluster::SimCluster(uint64_t seed, size_t nodes, SimNodeOptions options,
                        const sim::SimNetworkOptions& links)
-    : scheduler(seed), network(scheduler, links), calls_(scheduler), options_(std::move(options)) {
+    : own_scheduler_(std::make_unique<SimScheduler>(seed)),
+      scheduler(*own_scheduler_),
+      network(scheduler, links),
+      calls_(scheduler),
+      options_(std::move(options)) {
+  AddSeeds(nodes);
+}
+
+SimCluster::SimCluster(SimScheduler& shared, size_t nodes, SimNodeOptions options)
+    : scheduler(shared),
+      network(scheduler, sim::SimNetworkOptions{}),
+      calls_(scheduler),
+      options_(std::move(options)) {
+  AddSeeds(nodes);
+}
+
+void SimCluster::AddSeeds(size_t nodes) {
   for (uint32_t i = 1; i <= nodes; ++i)
     options_.seeds.push_back({NodeId(i), SimNode::PeerAddress(NodeId(i))});
   while (nodes_.size() < nodes) AddNode();

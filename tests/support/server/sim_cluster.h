@@ -191,6 +191,8 @@ class SimCluster {
  public:
   SimCluster(uint64_t seed, size_t nodes, SimNodeOptions options = {},
              const sim::SimNetworkOptions& links = {});
+  // A second cluster in the time of another one, which must outlive it.
+  SimCluster(SimScheduler& shared, size_t nodes, SimNodeOptions options = {});
   SimNode& node(size_t i) { return *nodes_[i]; }
   // One more node, which joins through the first ones; its position.
   size_t AddNode();
@@ -228,10 +230,16 @@ class SimCluster {
   [[nodiscard]] const SimPeerCalls& calls() const { return calls_; }
   void Isolate(size_t i) { network.Isolate(nodes_[i]->id(), Ids()); }
 
-  SimScheduler scheduler;
+ private:
+  const std::unique_ptr<SimScheduler> own_scheduler_;
+
+ public:
+  SimScheduler& scheduler;
   sim::SimNetwork network;
 
  private:
+  void AddSeeds(size_t nodes);
+
   SimPeerCalls calls_;
   SimNodeOptions options_;
   std::vector<std::unique_ptr<SimNode>> nodes_;

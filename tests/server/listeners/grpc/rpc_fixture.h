@@ -19,6 +19,7 @@
 #include "common/record/record_batch_builder.h"
 #include "server/broker.h"
 #include "server/listeners/grpc/grpc_server.h"
+#include "server/listeners/kafka/mirror/mirror_host.h"
 #include "storage/state_store/state_store.h"
 #include "varve/v1/group.grpc.pb.h"
 #include "varve/v1/log.grpc.pb.h"
@@ -52,13 +53,15 @@ class RpcFixture : public ::testing::Test {
                                options, executors);
     ASSERT_TRUE(opened.ok()) << opened.status();
     broker_ = std::move(*opened);
+    mirrors_ = mirror::MirrorHost::Make({*broker_, RealClock(), *connector_, *timers_, nullptr});
     std::promise<absl::Status> ready;
     broker_->Start([&](absl::Status status) { ready.set_value(std::move(status)); });
     ASSERT_TRUE(ready.get_future().get().ok());
     auto server = GrpcServer::Start({.address = "127.0.0.1:0",
                                      .security = broker_->services().security_service,
                                      .queues = broker_->services().queues,
-                                     .backup = broker_->services().backup},
+                                     .backup = broker_->services().backup,
+                                     .mirrors = mirrors_.get()},
                                     broker_->service(), broker_->groups(), broker_->transactions(),
                                     broker_->gate(), broker_->workers(), RealClock(), *timers_);
     ASSERT_TRUE(server.ok()) << server.status();
@@ -70,6 +73,12 @@ class RpcFixture : public ::testing::Test {
   }
   void TearDown() override {
     server_->Shutdown(2 * kSecond);
+    std::promise<void> mirrors_stopped;
+    connector_->executor()->Post([&] {
+      mirrors_->Stop();
+      mirrors_stopped.set_value();
+    });
+    mirrors_stopped.get_future().wait();
     server_.reset();
     // Reactors are deleted there.
     std::promise<void> deleted;
@@ -147,6 +156,8 @@ class RpcFixture : public ::testing::Test {
   std::vector<std::unique_ptr<Executor>> executors_;
   Executor* timers_ = nullptr;
   std::unique_ptr<Broker> broker_;
+  std::unique_ptr<mirror::MirrorHost> mirrors_;
+  const std::unique_ptr<Connector> connector_ = SocketConnector("mirror");
   std::unique_ptr<GrpcServer> server_;
   std::shared_ptr<grpc::Channel> channel_;
   std::unique_ptr<v1::LogService::Stub> log_;

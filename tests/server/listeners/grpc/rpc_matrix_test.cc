@@ -13,6 +13,7 @@
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
+#include "varve/v1/mirror.pb.h"
 #include "varve/v1/queue.pb.h"
 #include "varve/v1/queue_admin.pb.h"
 #include "varve/v1/security.pb.h"
@@ -37,7 +38,7 @@ TEST(RpcMatrixTest, EveryRpcHasExactlyOneRowAndEveryRowAnRpc) {
         v1::GetFeaturesRequest::descriptor()->file(), v1::HeartbeatRequest::descriptor()->file(),
         v1::EndTransactionRequest::descriptor()->file(), v1::WhoAmIRequest::descriptor()->file(),
         v1::Queue::descriptor()->file(), v1::Exchange::descriptor()->file(),
-        v1::RestoreTopicRequest::descriptor()->file()})
+        v1::RestoreTopicRequest::descriptor()->file(), v1::Mirror::descriptor()->file()})
     methods.merge(MethodsOf(*file));
   EXPECT_GE(methods.size(), 11u);
   std::map<std::string, int> rows;

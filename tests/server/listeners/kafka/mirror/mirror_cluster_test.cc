@@ -1,0 +1,445 @@
+// Mirrors from one simulated cluster into another.
+#include <gmock/gmock.h>
+
+#include "common/record/record_batch_builder.h"
+#include "server/api/kafka_group_service.h"
+#include "server/cluster/topic_settings.h"
+#include "tests/server/listeners/kafka/mirror/mirrored_clusters.h"
+
+namespace varve::server::mirror {
+namespace {
+
+namespace api = varve::v1;
+using ::testing::HasSubstr;
+
+// Offset, timestamp and value.
+using SeenRecords = std::vector<std::tuple<int64_t, int64_t, std::string>>;
+
+class Mirrored : public MirroredClusters {
+ public:
+  using MirroredClusters::MirroredClusters;
+
+  absl::Status Create() {
+    api::CreateMirrorRequest request;
+    request.mutable_spec()->set_name("m");
+    request.mutable_spec()->set_topics(".*");
+    for (const NodeId node : source.Ids())
+      request.mutable_spec()->add_servers(SimNode::KafkaAddress(node));
+    return Call<api::CheckMirrorReply>(Rpc::kCreateMirror, request).status();
+  }
+  template <class Request>
+  static Request Named() {
+    Request request;
+    request.set_name("m");
+    return request;
+  }
+  api::Mirror Describe() {
+    return Call<api::Mirror>(Rpc::kDescribeMirror, Named<api::DescribeMirrorRequest>())
+        .value_or(api::Mirror());
+  }
+  void Pause() {
+    ASSERT_TRUE(
+        Call<api::ChangeMirrorReply>(Rpc::kPauseMirror, Named<api::PauseMirrorRequest>()).ok());
+  }
+  void Resume(bool accept_loss = false) {
+    auto request = Named<api::ResumeMirrorRequest>();
+    request.set_accept_loss(accept_loss);
+    ASSERT_EQ(Call<api::ChangeMirrorReply>(Rpc::kResumeMirror, request).status(), absl::OkStatus());
+  }
+  // Why one attempt has not promoted; empty if it has.
+  std::string TryPromote(bool force = false) {
+    auto request = Named<api::PromoteMirrorRequest>();
+    request.set_force(force);
+    const auto reply = Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request);
+    if (!reply.ok()) return reply.status().ToString();
+    return reply->waiting_for().empty() ? "" : reply->waiting_for(0);
+  }
+  void Promote() {
+    std::string why;
+    ASSERT_TRUE(RunUntil([&] { return (why = TryPromote()).empty(); })) << why;
+  }
+  api::VerifyMirrorReply Verify(const std::string& topic, int64_t to) {
+    auto request = Named<api::VerifyMirrorRequest>();
+    request.set_topic(topic);
+    request.set_to_offset(to);
+    const auto reply = Call<api::VerifyMirrorReply>(Rpc::kVerifyMirror, request);
+    EXPECT_TRUE(reply.ok()) << reply.status();
+    return reply.value_or(api::VerifyMirrorReply());
+  }
+  bool AwaitProblem(const std::string& code) {
+    return RunUntil([&] {
+      const api::Mirror mirror = Describe();
+      return std::ranges::any_of(mirror.problems(),
+                                 [&](const auto& problem) { return problem.code() == code; });
+    });
+  }
+
+  void Write(const std::string& topic, int count, const std::string& prefix = "r") {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(source.Append(topic, 0, StrCat(prefix, i)).ok());
+  }
+  void Trim(const std::string& topic, int64_t before) {
+    const DeleteRecordsRequest request{{{topic, PartitionId(0), Offset(before)}}};
+    ASSERT_TRUE(source.Ask(*source.LeaderOf(topic, 0), &BrokerService::DeleteRecords, request)
+                    ->results[0]
+                    .status.ok());
+  }
+  // Nothing while the partition has no leader.
+  static std::optional<SeenRecords> Read(SimCluster& cluster, const std::string& topic,
+                                         uint32_t partition = 0) {
+    const auto leader = cluster.LeaderOf(topic, partition);
+    if (!leader) return std::nullopt;
+    const auto start =
+        cluster.Ask(*leader, &BrokerService::ListOffsets,
+                    ListOffsetsRequest{{{topic, PartitionId(partition), StartPosition{}}}});
+    if (!start.ok() || !start->results[0].status.ok()) return std::nullopt;
+    SeenRecords records = {{start->results[0].offset.value(), 0, "log start"}};
+    for (Offset at = start->results[0].offset;;) {
+      const auto reply =
+          cluster.Ask(*leader, &BrokerService::Fetch,
+                      FetchRequest{.partitions = {{topic, PartitionId(partition), at, 0}},
+                                   .plain_records = true});
+      if (!reply.ok() || !reply->results[0].status.ok()) return std::nullopt;
+      for (const PlainRecord& record : reply->results[0].records)
+        records.emplace_back(record.offset.value(), record.timestamp_ms,
+                             record.value.value_or("null"));
+      if (reply->results[0].next_offset == at) return records;
+      at = reply->results[0].next_offset;
+    }
+  }
+  ::testing::AssertionResult AwaitCopy(const std::string& topic, uint32_t partition = 0) {
+    const auto equal = [&] {
+      const auto wanted = Read(source, topic, partition);
+      return wanted && wanted == Read(copy, topic, partition);
+    };
+    if (RunUntil(equal)) return ::testing::AssertionSuccess();
+    return ::testing::AssertionFailure() << Describe().DebugString();
+  }
+
+  // Asks every broker, since only the coordinator answers.
+  template <class Answer, class Request>
+  std::optional<Answer> AskCoordinator(SimCluster& cluster,
+                                       void (KafkaGroupService::*method)(RequestContext, Request,
+                                                                         Reply<Answer>),
+                                       Request request) {
+    for (size_t i = 0; i < cluster.size(); ++i) {
+      if (!cluster.node(i).ready()) continue;
+      std::optional<absl::StatusOr<Answer>> answer;
+      (cluster.node(i).broker().kafka_groups().*method)(
+          cluster.Context(), request, [&](absl::StatusOr<Answer> got) { answer = std::move(got); });
+      cluster.scheduler.RunUntil([&] { return answer.has_value(); });
+      if (answer->ok()) return **answer;
+    }
+    return std::nullopt;
+  }
+  void Commit(const std::string& topic, int64_t offset) {
+    const KafkaCommitRequest request{
+        .group = "g", .offsets = {{topic, {}, PartitionId(0), Offset(offset), "note", 7}}};
+    ASSERT_TRUE(RunUntil([&] {
+      return AskCoordinator(source, &KafkaGroupService::CommitOffsets, request).has_value();
+    }));
+  }
+  CommittedOffset Committed() {
+    const auto reply =
+        AskCoordinator(copy, &KafkaGroupService::FetchOffsets, KafkaFetchOffsetsRequest{"g"});
+    return reply && !reply->offsets.empty() ? *reply->offsets[0].committed
+                                            : CommittedOffset{Offset(-1)};
+  }
+  TopicRef CopyOf(const std::string& topic) {
+    return copy.node(0).broker().catalogue().Find(topic);
+  }
+};
+
+// One broker on each side, and a topic "t" whose five records are copied.
+class MirrorTest : public ::testing::Test, public Mirrored {
+ protected:
+  MirrorTest() : Mirrored(1, 1, 1) {}
+  void SetUp() override {
+    ASSERT_TRUE(source.CreateTopic("t", 1, 1).ok());
+    Write("t", 5);
+    ASSERT_EQ(Create(), absl::OkStatus());
+    ASSERT_TRUE(AwaitCopy("t"));
+  }
+  void RestartCopy() {
+    copy.node(0).Crash();
+    copy.node(0).Start();
+    Run(2 * kSecond);
+  }
+  // The source loses the records that it takes in `meanwhile`, after they were copied.
+  void RollSourceBack(const std::function<void()>& meanwhile) {
+    source.node(0).Stop();
+    const DiskImage image = source.node(0).TakeImage();
+    source.node(0).Start();
+    meanwhile();
+    ASSERT_TRUE(AwaitCopy("t"));
+    Pause();
+    source.node(0).Stop();
+    source.node(0).RestoreImage(image);
+    source.node(0).Start();
+    ASSERT_TRUE(source.AwaitReady());
+  }
+};
+
+class MirrorChaosTest : public ::testing::TestWithParam<uint64_t> {};
+
+TEST_P(MirrorChaosTest, KeepsEveryOffsetWhileLeadersOnBothSidesFail) {
+  Mirrored both(GetParam(), 3, 3);
+  Random& random = both.source.scheduler.random();
+  ASSERT_TRUE(both.source.CreateTopic("t", 3, 3).ok());
+  both.Write("t", 3);
+  ASSERT_EQ(both.Create(), absl::OkStatus());
+  for (int round = 0; round < 8; ++round) {
+    const auto write = [&] {
+      for (uint32_t i = 0; i < 6; ++i)
+        both.source.Append("t", i % 3, StrCat(round, "-", i)).IgnoreError();
+    };
+    write();
+    both.source.scheduler.RunFor(static_cast<Nanos>(random.Next() % (12 * kMillisecond)));
+    SimCluster& side = round % 2 == 0 ? both.source : both.copy;
+    const size_t victim = side.LeaderOf("t", static_cast<uint32_t>(random.Next() % 3)).value_or(0);
+    const bool cuts = random.Next() % 3 == 0;
+    cuts ? side.Isolate(victim) : side.node(victim).Crash(/*power_loss=*/true);
+    write();
+    both.Run(3 * kSecond);
+    cuts ? side.network.Heal() : side.node(victim).Start();
+    both.Run(2 * kSecond);
+  }
+  both.Commit("t", 4);
+  for (uint32_t i = 0; i < 3; ++i) ASSERT_TRUE(both.AwaitCopy("t", i));
+
+  // The controller dies at some point of a promotion.
+  both.Begin(Rpc::kPromoteMirror, Mirrored::Named<api::PromoteMirrorRequest>(),
+             [](const absl::StatusOr<std::string>&) {});
+  both.source.scheduler.RunFor(kSecond + static_cast<Nanos>(random.Next() % (30 * kMillisecond)));
+  const size_t controller = both.copy.Controller().value_or(0);
+  both.copy.node(controller).Crash();
+  both.copy.node(controller).Start();
+  both.Promote();
+  for (uint32_t i = 0; i < 3; ++i) EXPECT_TRUE(both.AwaitCopy("t", i));
+  EXPECT_TRUE(both.RunUntil([&] { return both.Committed().offset == Offset(4); }));
+  const int64_t last = std::get<0>(Mirrored::Read(both.source, "t")->back());
+  EXPECT_EQ(both.copy.Append("t", 0, "own").value().base_offset, Offset(last + 1));
+}
+INSTANTIATE_TEST_SUITE_P(Seeds, MirrorChaosTest, ::testing::Range<uint64_t>(1, 5));
+
+TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
+  EXPECT_EQ(ReasonOf(copy.Append("t", 0, "own", 100 * kMillisecond).status()),
+            Reason::TOPIC_MIRRORED);
+  const DeleteRecordsRequest trim{{{"t", PartitionId(0), Offset(1)}}};
+  EXPECT_EQ(ReasonOf(copy.Ask(0, &BrokerService::DeleteRecords, trim)->results[0].status),
+            Reason::TOPIC_MIRRORED);
+  EXPECT_EQ(ReasonOf(copy.Ask(0, &BrokerService::AddPartitions,
+                              AddPartitionsRequest{.name = "t", .partitions = 2})
+                         .status()),
+            Reason::TOPIC_MIRRORED);
+  EXPECT_EQ(
+      ReasonOf(Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())
+                   .status()),
+      Reason::MIRROR_REFUSED);
+  EXPECT_EQ(ReasonOf(Create()), Reason::ALREADY_EXISTS);
+  // The marker of a refused transaction takes no offset.
+  copy.OnReplica(0, CopyOf("t")->partitions[0].group, [](Partition* partition) {
+    partition->Mark({{7, 0}}, [](const absl::StatusOr<AppendOutcome>&) {});
+  });
+  Write("t", 1);
+  EXPECT_TRUE(AwaitCopy("t"));
+
+  Promote();
+  Promote();
+  EXPECT_EQ(copy.Append("t", 0, "own").value().base_offset, Offset(6));
+  Write("t", 1, "forgotten");
+  EXPECT_TRUE(AwaitProblem("source_written"));
+  EXPECT_EQ(copy.ReadAll("t", 0)->back(), "own");
+  ASSERT_TRUE(
+      Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>()).ok());
+  RestartCopy();
+  EXPECT_EQ(CopyOf("t")->mirror, nullptr);
+  EXPECT_EQ(Conditions(), "");
+}
+
+TEST_F(MirrorTest, AnAppendAtAnotherOffsetIsRefused) {
+  RecordBatchBuilder builder;
+  ASSERT_TRUE(builder.Add(WallTime(1), "k", "misplaced").ok());
+  const std::string batch = *builder.Build();
+  absl::Status status;
+  copy.OnReplica(0, CopyOf("t")->partitions[0].group, [&](Partition* partition) {
+    partition->Append(FrameBuffer::Copy(batch), 1,
+                      [&](const auto& outcome) { status = outcome.status(); }, std::nullopt,
+                      {.mirror_offset = Offset(6)});
+  });
+  Run(kSecond);
+  EXPECT_EQ(ReasonOf(status), Reason::PROPOSAL_LOST);
+  EXPECT_TRUE(AwaitCopy("t"));
+}
+
+TEST_F(MirrorTest, TopicsPartitionsSettingsAndTheLogStartFollow) {
+  ASSERT_TRUE(source
+                  .Ask(0, &BrokerService::AlterTopic,
+                       AlterTopicRequest{.name = "t", .set = {{"delete.retention.ms", "12345"}}})
+                  .ok());
+  ASSERT_TRUE(
+      source
+          .Ask(0, &BrokerService::AddPartitions, AddPartitionsRequest{.name = "t", .partitions = 2})
+          .ok());
+  ASSERT_TRUE(source.Append("t", 1, "second").ok());
+  Trim("t", 3);
+  Pause();
+  ASSERT_TRUE(source.CreateTopic("emptied", 1, 1).ok());
+  Write("emptied", 4);
+  Trim("emptied", 4);
+  Resume();
+  EXPECT_TRUE(AwaitCopy("t", 1));
+  EXPECT_TRUE(AwaitCopy("t"));
+  EXPECT_TRUE(AwaitCopy("emptied"));
+  EXPECT_EQ(EffectiveSetting("delete.retention.ms", CopyOf("t")->config), 12345);
+  const Index revision = copy.node(0).broker().catalogue().revision();
+  Run(15 * kSecond);
+  EXPECT_EQ(copy.node(0).broker().catalogue().revision(), revision);
+  EXPECT_EQ(Describe().state(), "following");
+}
+
+TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
+  Pause();
+  ASSERT_TRUE(copy.Ask(0, &BrokerService::AlterTopic,
+                       AlterTopicRequest{.name = "t", .set = {{"retention.ms", "1000"}}})
+                  .ok());
+  Run(20 * kSecond);
+  EXPECT_EQ(Read(copy, "t")->size(), 6u);
+  EXPECT_EQ(TryPromote(/*force=*/true), "");
+  EXPECT_TRUE(RunUntil([&] { return Read(copy, "t")->size() == 1; }));
+}
+
+TEST_F(MirrorTest, AGroupsOffsetStaysWithinTheCopyAndLosesItsEpoch) {
+  Commit("t", 8);
+  EXPECT_TRUE(RunUntil([&] { return Committed().offset == Offset(5); }));
+  Write("t", 5);
+  EXPECT_TRUE(RunUntil([&] { return Committed().offset == Offset(8); }));
+  Commit("t", 2);
+  Promote();
+  EXPECT_EQ(Committed().offset, Offset(2));
+  EXPECT_EQ(Committed().metadata, "note");
+  EXPECT_EQ(Committed().leader_epoch, 0u);
+  Commit("t", 9);
+  Run(10 * kSecond);
+  EXPECT_EQ(Committed().offset, Offset(2));
+}
+
+TEST_F(MirrorTest, APromotionWaitsForTheProducers) {
+  std::string reply;
+  Begin(Rpc::kPromoteMirror, Named<api::PromoteMirrorRequest>(),
+        [&](const auto& got) { reply = got.value(); });
+  Run(500 * kMillisecond);
+  Write("t", 1);
+  Run(2 * kSecond);
+  EXPECT_THAT(reply, HasSubstr("still receives records"));
+  EXPECT_TRUE(CopyOf("t")->mirrored);
+}
+
+TEST_F(MirrorTest, ALostSourceIsNamedAndNeedsForce) {
+  source.node(0).Crash();
+  EXPECT_TRUE(AwaitProblem("source_unavailable"));
+  Run(62 * kSecond);
+  EXPECT_THAT(Conditions(),
+              HasSubstr("stopped: mirror m: t/0: source broker node1:9092: connection refused"));
+  EXPECT_THAT(Conditions(), HasSubstr("behind: mirror m is 6"));
+  EXPECT_THAT(TryPromote(), HasSubstr("connection refused"));
+  EXPECT_EQ(TryPromote(/*force=*/true), "");
+  EXPECT_EQ(copy.Append("t", 0, "own").value().base_offset, Offset(5));
+  Run(10 * kSecond);
+  EXPECT_EQ(Conditions(), "");
+}
+
+TEST_F(MirrorTest, RecordsThatTheSourceDeletedFirstStopTheCopy) {
+  Pause();
+  Write("t", 5);
+  Trim("t", 8);
+  Resume();
+  ASSERT_TRUE(AwaitProblem("records_missed"));
+  RestartCopy();
+  EXPECT_THAT(TryPromote(), HasSubstr("deleted offsets 5 to 7"));
+  Resume();
+  ASSERT_TRUE(AwaitProblem("records_missed"));
+  EXPECT_EQ(Read(copy, "t")->size(), 6u);
+  Resume(/*accept_loss=*/true);
+  EXPECT_TRUE(AwaitCopy("t"));
+  EXPECT_EQ(Describe().problems_size(), 0);
+}
+
+TEST_F(MirrorTest, ASourceThatEndsEarlierStopsTheCopy) {
+  RollSourceBack([&] { Write("t", 3); });
+  Resume();
+  EXPECT_TRUE(AwaitProblem("source_truncated"));
+  EXPECT_THAT(Verify("t", 8).difference(), HasSubstr("ends at offset 5"));
+}
+
+TEST_F(MirrorTest, ASourceThatReplacedRecordsStopsTheCopyUntilAFreshOne) {
+  RollSourceBack([&] { Write("t", 3, "lost"); });
+  Write("t", 6, "other");
+  Resume();
+  ASSERT_TRUE(AwaitProblem("source_truncated"));
+  EXPECT_EQ(copy.ReadAll("t", 0)->back(), "lost2");
+  EXPECT_EQ(Verify("t", 8).difference(), "the records at offset 5 differ");
+  // The finding outlasts its evidence.
+  Trim("t", 8);
+  RestartCopy();
+  Run(5 * kSecond);
+  EXPECT_EQ(Describe().state(), "stopped");
+  ASSERT_TRUE(copy.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+  EXPECT_TRUE(AwaitCopy("t"));
+  EXPECT_EQ(Verify("t", 11).records(), 3);
+}
+
+TEST_F(MirrorTest, ARecreatedTopicStopsOnlyItself) {
+  ASSERT_TRUE(source.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+  EXPECT_TRUE(AwaitProblem("source_deleted"));
+  ASSERT_TRUE(source.CreateTopic("t", 1, 1).ok() && source.CreateTopic("u", 1, 1).ok());
+  Write("t", 9, "new");
+  Write("u", 2);
+  Commit("t", 1);
+  EXPECT_TRUE(AwaitProblem("source_recreated"));
+  EXPECT_TRUE(AwaitCopy("u"));
+  EXPECT_EQ(copy.ReadAll("t", 0)->back(), "r4");
+  EXPECT_EQ(Committed().offset, Offset(-1));
+}
+
+TEST_F(MirrorTest, ADamagedBatchStopsTheCopyBeforeIt) {
+  tamper = [](std::string* frame) {
+    if (const size_t at = frame->find("victim"); at != std::string::npos) (*frame)[at] = 'V';
+  };
+  Write("t", 1, "good");
+  Write("t", 1, "victim");
+  Write("t", 1, "later");
+  ASSERT_TRUE(AwaitProblem("source_invalid"));
+  EXPECT_THAT(Describe().problems(0).message(), HasSubstr("offset 6"));
+  EXPECT_EQ(copy.ReadAll("t", 0)->back(), "good0");
+  tamper = nullptr;
+  Resume();
+  EXPECT_TRUE(AwaitCopy("t"));
+}
+
+TEST_F(MirrorTest, AResponseWaitsForMemory) {
+  Gate& gate = copy.node(0).broker().gate();
+  MemoryPermit taken = gate.Charge(nullptr, MemoryUse::kRequests, 4 * gate.memory_limit());
+  ASSERT_TRUE(source.Append("t", 0, std::string(900'000, 'x')).ok());
+  Run(3 * kSecond);
+  copy.OnReplica(0, CopyOf("t")->partitions[0].group, [](Partition* partition) {
+    EXPECT_EQ(partition->bounds().high_watermark, Offset(5));
+  });
+  taken = MemoryPermit();
+  EXPECT_TRUE(AwaitCopy("t"));
+  Pause();
+  EXPECT_EQ(gate.memory_used(), 0u);
+}
+
+TEST(MirrorCreationTest, ATakenNameAndAnOldFeatureLevelRefuseTheMirror) {
+  Mirrored both(1, 1, 1);
+  ASSERT_TRUE(both.source.CreateTopic("t", 1, 1).ok() && both.copy.CreateTopic("t", 1, 1).ok());
+  EXPECT_THAT(both.Create().ToString(), HasSubstr("t: a topic of this name exists here"));
+  both.copy.node(0).Crash();
+  both.copy.node(0).Wipe();
+  both.copy.node(0).SetMaxFeatureLevel(kFeatureLevel8);
+  both.copy.node(0).Start();
+  EXPECT_EQ(ReasonOf(both.Create()), Reason::UNSUPPORTED_FEATURE);
+}
+
+}  // namespace
+}  // namespace varve::server::mirror
