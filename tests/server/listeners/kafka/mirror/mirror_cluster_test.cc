@@ -162,7 +162,7 @@ class MirrorTest : public ::testing::Test, public Mirrored {
   void RestartCopy() {
     copy.node(0).Crash();
     copy.node(0).Start();
-    Run(2 * kSecond);
+    Pass(2 * kSecond);
   }
   // The source loses the records that it takes in `meanwhile`, after they were copied.
   void RollSourceBack(const std::function<void()>& meanwhile) {
@@ -199,9 +199,9 @@ TEST_P(MirrorChaosTest, KeepsEveryOffsetWhileLeadersOnBothSidesFail) {
     const bool cuts = random.Next() % 3 == 0;
     cuts ? side.Isolate(victim) : side.node(victim).Crash(/*power_loss=*/true);
     write();
-    both.Run(3 * kSecond);
+    both.Pass(3 * kSecond);
     cuts ? side.network.Heal() : side.node(victim).Start();
-    both.Run(2 * kSecond);
+    both.Pass(2 * kSecond);
   }
   both.Commit("t", 4);
   for (uint32_t i = 0; i < 3; ++i) ASSERT_TRUE(both.AwaitCopy("t", i));
@@ -266,7 +266,7 @@ TEST_F(MirrorTest, AnAppendAtAnotherOffsetIsRefused) {
                       [&](const auto& outcome) { status = outcome.status(); }, std::nullopt,
                       {.mirror_offset = Offset(6)});
   });
-  Run(kSecond);
+  Pass(kSecond);
   EXPECT_EQ(ReasonOf(status), Reason::PROPOSAL_LOST);
   EXPECT_TRUE(AwaitCopy("t"));
 }
@@ -292,7 +292,7 @@ TEST_F(MirrorTest, TopicsPartitionsSettingsAndTheLogStartFollow) {
   EXPECT_TRUE(AwaitCopy("emptied"));
   EXPECT_EQ(EffectiveSetting("delete.retention.ms", CopyOf("t")->config), 12345);
   const Index revision = copy.node(0).broker().catalogue().revision();
-  Run(15 * kSecond);
+  Pass(15 * kSecond);
   EXPECT_EQ(copy.node(0).broker().catalogue().revision(), revision);
   EXPECT_EQ(Describe().state(), "following");
 }
@@ -302,7 +302,7 @@ TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
   ASSERT_TRUE(copy.Ask(0, &BrokerService::AlterTopic,
                        AlterTopicRequest{.name = "t", .set = {{"retention.ms", "1000"}}})
                   .ok());
-  Run(20 * kSecond);
+  Pass(20 * kSecond);
   EXPECT_EQ(Read(copy, "t")->size(), 6u);
   EXPECT_EQ(TryPromote(/*force=*/true), "");
   EXPECT_TRUE(RunUntil([&] { return Read(copy, "t")->size() == 1; }));
@@ -319,7 +319,7 @@ TEST_F(MirrorTest, AGroupsOffsetStaysWithinTheCopyAndLosesItsEpoch) {
   EXPECT_EQ(Committed().metadata, "note");
   EXPECT_EQ(Committed().leader_epoch, 0u);
   Commit("t", 9);
-  Run(10 * kSecond);
+  Pass(10 * kSecond);
   EXPECT_EQ(Committed().offset, Offset(2));
 }
 
@@ -327,9 +327,9 @@ TEST_F(MirrorTest, APromotionWaitsForTheProducers) {
   std::string reply;
   Begin(Rpc::kPromoteMirror, Named<api::PromoteMirrorRequest>(),
         [&](const auto& got) { reply = got.value(); });
-  Run(500 * kMillisecond);
+  Pass(500 * kMillisecond);
   Write("t", 1);
-  Run(2 * kSecond);
+  Pass(2 * kSecond);
   EXPECT_THAT(reply, HasSubstr("still receives records"));
   EXPECT_TRUE(CopyOf("t")->mirrored);
 }
@@ -337,14 +337,14 @@ TEST_F(MirrorTest, APromotionWaitsForTheProducers) {
 TEST_F(MirrorTest, ALostSourceIsNamedAndNeedsForce) {
   source.node(0).Crash();
   EXPECT_TRUE(AwaitProblem("source_unavailable"));
-  Run(62 * kSecond);
+  Pass(62 * kSecond);
   EXPECT_THAT(Conditions(),
               HasSubstr("stopped: mirror m: t/0: source broker node1:9092: connection refused"));
   EXPECT_THAT(Conditions(), HasSubstr("behind: mirror m is 6"));
   EXPECT_THAT(TryPromote(), HasSubstr("connection refused"));
   EXPECT_EQ(TryPromote(/*force=*/true), "");
   EXPECT_EQ(copy.Append("t", 0, "own").value().base_offset, Offset(5));
-  Run(10 * kSecond);
+  Pass(10 * kSecond);
   EXPECT_EQ(Conditions(), "");
 }
 
@@ -381,7 +381,7 @@ TEST_F(MirrorTest, ASourceThatReplacedRecordsStopsTheCopyUntilAFreshOne) {
   // The finding outlasts its evidence.
   Trim("t", 8);
   RestartCopy();
-  Run(5 * kSecond);
+  Pass(5 * kSecond);
   EXPECT_EQ(Describe().state(), "stopped");
   ASSERT_TRUE(copy.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
   EXPECT_TRUE(AwaitCopy("t"));
@@ -420,7 +420,7 @@ TEST_F(MirrorTest, AResponseWaitsForMemory) {
   Gate& gate = copy.node(0).broker().gate();
   MemoryPermit taken = gate.Charge(nullptr, MemoryUse::kRequests, 4 * gate.memory_limit());
   ASSERT_TRUE(source.Append("t", 0, std::string(900'000, 'x')).ok());
-  Run(3 * kSecond);
+  Pass(3 * kSecond);
   copy.OnReplica(0, CopyOf("t")->partitions[0].group, [](Partition* partition) {
     EXPECT_EQ(partition->bounds().high_watermark, Offset(5));
   });

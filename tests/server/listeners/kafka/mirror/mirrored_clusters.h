@@ -148,7 +148,7 @@ class MirroredClusters {
   MirroredClusters(uint64_t seed, size_t source_nodes, size_t copy_nodes)
       : source(seed, source_nodes), copy(source.scheduler, copy_nodes) {
     EXPECT_TRUE(source.AwaitReady() && copy.AwaitReady());
-    Run(3 * kSecond);
+    Pass(3 * kSecond);
   }
   ~MirroredClusters() {
     for (size_t i = 0; i < copy.size(); ++i) copy.node(i).Crash();
@@ -164,7 +164,7 @@ class MirroredClusters {
     }
     return false;
   }
-  void Run(Nanos span) {
+  void Pass(Nanos span) {
     RunUntil([] { return false; }, span);
   }
 
