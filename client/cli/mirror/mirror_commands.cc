@@ -397,38 +397,15 @@ class MirrorCommands {
   const std::shared_ptr<MirrorOptions> options_ = std::make_shared<MirrorOptions>();
 };
 
-}  // namespace
-
-void AddMirrorCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand(
-      "mirror", "Copy topics from a Kafka or varve cluster, with their offsets");
-  group->require_subcommand(1);
-  MirrorCommands commands(*group, context);
+void AddMirrorChanges(MirrorCommands& commands) {
   MirrorOptions& options = commands.options();
-  commands.AddSpecOptions(commands.Add("check", "List what a mirror would copy, and every obstacle",
-                                       {"varve mirror check --from kafka1:9092 --topics '.*'"},
-                                       &MirrorCommand::Check));
-  CLI::App& create = commands.Add(
-      "create", "Begin to copy topics, group offsets, settings and ACLs",
-      {"varve mirror create old --from kafka1:9092 --topics '.*' --wait"}, &MirrorCommand::Create);
-  commands.AddSpecOptions(create);
-  AddSize(create, "--max-rate", options.max_rate,
-          "Bytes that each broker fetches per second; 0: no limit");
-  create.add_flag("--wait", options.wait, "Show the progress until the copy has caught up");
-  commands.Add("list", "List the mirrors with their state and lag", {"varve mirror list"},
-               &MirrorCommand::List);
-  CLI::App& describe =
-      commands.Add("describe", "Show a mirror's topics, lag and problems",
-                   {"varve mirror describe old --partitions"}, &MirrorCommand::Describe);
-  describe.add_flag("--partitions", options.partitions, "Show each partition");
-  describe.add_flag("--wait", options.wait, "First show the progress until the copy has caught up");
-  commands.Add("verify", "Compare the copied records with the source's",
-               {"varve mirror verify old"}, &MirrorCommand::Verify);
-  commands.Add("pause", "Stop all contact with the source", {"varve mirror pause old"},
+  commands.Add("pause", "Stop all contact with the source",
+               {"varve mirror pause old", "varve mirror pause standby --server standby1:9640"},
                &MirrorCommand::Pause, false);
   commands
       .Add("resume", "Continue a paused mirror, and its stopped partitions",
-           {"varve mirror resume old"}, &MirrorCommand::Resume, false)
+           {"varve mirror resume old", "varve mirror resume old --accept-loss"},
+           &MirrorCommand::Resume, false)
       .add_flag("--accept-loss", options.accept_loss,
                 "Continue behind records that the source deleted before they were copied");
   CLI::App& promote = commands.Add(
@@ -441,10 +418,47 @@ void AddMirrorCommands(CLI::App& root, CommandContext& context) {
   AddDuration(promote, "--wait", options.promote_wait,
               "How long to wait for the source to stand still");
   commands
-      .Add("delete", "Delete a mirror; its topics stay", {"varve mirror delete old"},
+      .Add("delete", "Delete a mirror; its topics stay",
+           {"varve mirror delete old", "varve mirror delete trial --keep-topics"},
            &MirrorCommand::Delete, false)
       .add_flag("--keep-topics", options.keep_topics,
                 "Also if topics are not promoted: they become writable as they are");
+}
+
+}  // namespace
+
+void AddMirrorCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* group = root.add_subcommand(
+      "mirror", "Copy topics from a Kafka or varve cluster, with their offsets");
+  group->require_subcommand(1);
+  MirrorCommands commands(*group, context);
+  MirrorOptions& options = commands.options();
+  commands.AddSpecOptions(commands.Add(
+      "check", "List what a mirror would copy, and every obstacle",
+      {"varve mirror check --from kafka1:9092 --topics '.*'",
+       "varve mirror check --from kafka1:9093 --topics 'orders.*' --credentials kafka"},
+      &MirrorCommand::Check));
+  CLI::App& create = commands.Add(
+      "create", "Begin to copy topics, group offsets, settings and ACLs",
+      {"varve mirror create old --from kafka1:9092 --topics '.*' --wait",
+       "varve mirror create standby --from a:9092,b:9092 --topics '.*' --exclude 'tmp-.*'"},
+      &MirrorCommand::Create);
+  commands.AddSpecOptions(create);
+  AddSize(create, "--max-rate", options.max_rate,
+          "Bytes that each broker fetches per second; 0: no limit");
+  create.add_flag("--wait", options.wait, "Show the progress until the copy has caught up");
+  commands.Add("list", "List the mirrors with their state and lag",
+               {"varve mirror list", "varve mirror list -o json"}, &MirrorCommand::List);
+  CLI::App& describe =
+      commands.Add("describe", "Show a mirror's topics, lag and problems",
+                   {"varve mirror describe old --partitions", "varve mirror describe old --wait"},
+                   &MirrorCommand::Describe);
+  describe.add_flag("--partitions", options.partitions, "Show each partition");
+  describe.add_flag("--wait", options.wait, "First show the progress until the copy has caught up");
+  commands.Add("verify", "Compare the copied records with the source's",
+               {"varve mirror verify old", "varve mirror verify old -o json"},
+               &MirrorCommand::Verify);
+  AddMirrorChanges(commands);
 }
 
 }  // namespace varve::cli

@@ -99,7 +99,7 @@ void Supervisor::Reconcile(const stored::MirrorValue& mirror) {
 }
 
 void Supervisor::Describe(pb::Mirror* out) const {
-  if (compared_topics_) out->set_state("following");
+  if (compared_topics_ && !topic_findings_.blocked_since) out->set_state("following");
   for (const Findings* findings : {&topic_findings_, &offset_findings_})
     for (const Problem& problem : findings->problems)
       if (!problem.blocking || local_.Now() - *findings->blocked_since >= kFindingPatience)

@@ -29,7 +29,7 @@ class Supervisor {
   void Reconcile(const stored::MirrorValue& mirror);
   // Begins an attempt, unless one is running. Only a forced one replaces that.
   std::shared_ptr<const Promotion> Promote(const pb::PromoteMirrorRequest& request);
-  // Adds its problems, and sets the state once it has compared the topics.
+  // Adds its problems, and sets the state while every topic follows the source.
   void Describe(pb::Mirror* out) const;
 
  private:
