@@ -203,6 +203,11 @@ object_store:
 # restore.branch: ""
 # restore.without_topics: []
 # restore.accept_loss: false
+# restore.offset_gap: 0
+# restore.check_space: true
+
+# Other stores from which 'varve topic restore' and 'varve queue restore' may read.
+# restore.sources: []
 
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.

@@ -115,6 +115,42 @@ def restore(bench: Bench) -> Figures:
     return {"restore MB/s": rate, "synced copy MB/s": copy, "ratio": rate / copy, "peak resident MiB": resident}
 
 
+def time_until_clients_work(bench: Bench, store: pathlib.Path, point: str, without: str | None) -> float:
+    """From the start of three brokers until a client has written a record and read the oldest ones."""
+    with store_directory(bench) as own, bench.cluster(3, {
+            "restore": f"file://{store}", "restore.point": point, "restore.without_topics": without,
+            "object_store.url": f"file://{own}"}, start=False) as cluster:
+        started = time.monotonic()
+        cluster.start()
+        cluster.api.produce("t", ["first"])
+        for topic in ("t",) if without else ("t", "history"):
+            if not cluster.api.fetch(topic, 0).next_offset:
+                raise BenchmarkError(f"the restored topic {topic} has no records")
+        return time.monotonic() - started
+
+
+def restore_history(bench: Bench) -> Figures:
+    """Restores one point without, with, with and without its tiered topic."""
+    records = bench.size("MIB", 256, 1) * 1024
+    with store_directory(bench) as store:
+        with bench.cluster(1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
+            cluster.create_topic("t", 6)
+            fill(cluster, records, *SPREAD)
+            cluster.create_topic("history", settings={"remote.storage.enable": "true", "segment.ms": 2000,
+                                                      "segment.bytes": 8 << 20, "local.retention.ms": 1000})
+            perf(cluster.cli, "produce", "--topic", "history", "--size", "1KiB", "--records", 10 * records,
+                 "--warmup", "0s")
+            wait_for(lambda: cluster.cli.json("topic", "describe", "history")[0]["partitions"][0].get("local_start")
+                     == 10 * records, "the eviction", 600, pause=0.5)
+            point = cluster.cli.json("backup", "now")["point"]
+        seconds: dict[str | None, list[float]] = {"history": [], None: []}
+        for without in ("history", None, None, "history"):
+            seconds[without].append(time_until_clients_work(bench, store, point, without))
+        history = bytes_in(store / "archive") / bytes_in(store / "backup")
+    return {"with history s": statistics.mean(seconds[None]), "without history s": statistics.mean(seconds["history"]),
+            "ratio": sum(seconds[None]) / sum(seconds["history"]), "history / local bytes": history}
+
+
 def remote_read(bench: Bench) -> Figures:
     """One consumer reads one partition. It stores nothing, so the baseline is a copy that is not synced."""
     bench.built(CLIENT)
@@ -195,6 +231,8 @@ ROWS = [
     Row("backup-latency", "p99 with a restore point every second at most 1.2 x that without a backup", backup_latency,
         lambda figures: figures["p99 ratio"] <= 1.2),
     Row("restore", "at least 0.7 x a synced copy from the store", restore, lambda figures: figures["ratio"] >= 0.7),
+    Row("restore-history", "with ten times the local data as history, clients work within 1.5 x the time without",
+        restore_history, lambda figures: figures["ratio"] <= 1.5),
     Row("remote-read", "at least 0.7 x a copy from the store", remote_read,
         lambda figures: min(figures["Kafka: ratio"], figures["gRPC: ratio"]) >= 0.7),
     Row("store-requests", "at most 1.2 x as many requests for 1,000 partitions as for 100", store_requests,

@@ -141,6 +141,8 @@ def test_grpc(secured, cluster):
     audit.call("DeleteBinding", 'Unbind OK: exchange "hub" to queue "to"', binding=binding)
     audit.call("DeleteExchange", 'exchange "hub"', exchange="hub")
     audit.call("PurgeQueue", 'queue "to"', queue="to")
+    secured.varve("backup", "now")
+    audit.call("RestoreQueue", 'queue "to", queue "back"', queue="to", new_name="back")
     audit.call("DeleteQueue", 'queue "to"', queue="to")
     audit.call("CreateVirtualHost", 'virtual host "shop"', virtual_host="shop")
     audit.call("CreateQueue", 'queue "to", virtual host "shop"', queue="to", virtual_host="shop")

@@ -184,28 +184,5 @@ def test_a_topic_returns_without_a_lost_pack_and_kafka_clients_pass_the_gap(make
 
 
 def test_the_manual_works_as_written(make_cluster):
-    assert run_page(make_cluster(1, start=False), "docs/operations/backup.md").count("first order") == 2
-
-
-def test_a_topic_restore_names_the_groups_that_would_skip_its_records(make_cluster, tmp_path):
-    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
-    consumers = {}
-    for group, topic in (("shop", "orders"), ("unrelated", "other")):
-        cluster.create_topic(topic)
-        consumers[group] = cluster.spawn(["kcat", "-q", "-b", cluster.bootstrap, "-G", group, topic],
-                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-    def members():
-        return sum(group.members for group in cluster.api.call("ListGroups").groups)
-
-    wait_for(lambda: members() == 2, "the members")
-    cluster.api.produce("orders", ["restored"])
-    cluster.varve("backup", "now")
-    cluster.varve("topic", "delete", "orders", "--yes")
-    restore = cluster.cli.attempt("topic", "restore", "orders", "--quiet")
-    assert restore.returncode == 0 and "unrelated" not in restore.stderr
-    [command] = (line.split("run: varve ")[1] for line in restore.stderr.splitlines() if "running group shop" in line)
-    consumers["shop"].terminate()
-    wait_for(lambda: members() == 1, "the consumer to leave")
-    cluster.varve(*command.split())
-    assert cluster.kcat("-q", "-G", "shop", "-X", "auto.offset.reset=latest", "-e", "orders") == "restored\n"
+    output = run_page(make_cluster(1, start=False), "docs/operations/backup.md")
+    assert output.count("first order") == 2 and "first job" in output

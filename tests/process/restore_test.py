@@ -1,0 +1,152 @@
+"""Restores of clusters on small disks, from a failing store, and of single topics, with real brokers and clients."""
+import contextlib
+import random
+import shutil
+import subprocess
+
+import confluent_kafka
+import pytest
+from varve_harness import wait_for
+from varve_harness.s3_server import KEY_VARIABLES, S3Server, refusal
+
+DATA_MIB, PARTITIONS = 144, 12
+RECORD = random.Random(1).randbytes(512 << 10)
+RECORDS = DATA_MIB * 2 // PARTITIONS  # in each partition
+
+
+def backed_up(make_cluster, store, **settings):
+    store.mkdir(exist_ok=True)
+    return make_cluster(1, {"object_store.url": f"file://{store}", "backup.interval": "0s", **settings})
+
+
+@pytest.fixture
+def disks(tmp_path):
+    """Three file systems, each of which holds 60 % of the data."""
+    with contextlib.ExitStack() as mounted:
+        paths = [tmp_path / f"disk{node}" for node in (1, 2, 3)]
+        for path in paths:
+            path.mkdir()
+            command = ["mount", "-t", "tmpfs", "-o", f"size={DATA_MIB * 6 // 10}m", "tmpfs", path]
+            if subprocess.run(command, check=False).returncode:
+                pytest.skip("needs the right to mount a tmpfs")
+            mounted.callback(subprocess.run, ["umount", path], check=True)
+        yield paths
+
+
+# The disks come first, so that they are unmounted after the brokers have ended.
+def test_three_brokers_restore_what_none_of_them_has_room_for(disks, make_cluster, tmp_path):
+    live = backed_up(make_cluster, tmp_path / "store")
+    live.create_topic("t", PARTITIONS)
+    for partition in range(PARTITIONS):
+        for number in range(RECORDS):
+            live.api.produce("t", [bytes([partition, number]) + RECORD], partition)
+    live.varve("backup", "now")
+    live.close()
+    settings = {"restore": f"file://{tmp_path}/store", "journal.file_bytes": "4MiB"}
+
+    alone = make_cluster(1, {**settings, "data_dir": disks[0] / "alone"}, start=False)[1]
+    alone.launch()
+    assert alone.await_exit() == 6 and f"the restore point needs {DATA_MIB + 1} MiB" in alone.log()
+    assert "restoring the cluster" not in alone.log()
+    shutil.rmtree(disks[0] / "alone")
+
+    cluster = make_cluster(3, settings, start=False)
+    for broker, disk in zip(cluster, disks, strict=True):
+        broker.settings["data_dir"] = disk / "data"
+    cluster.start()
+    for partition in range(PARTITIONS):
+        cluster.api.produce("t", ["next"], partition)
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"})
+    with contextlib.closing(consumer):
+        consumer.assign([confluent_kafka.TopicPartition("t", partition, 0) for partition in range(PARTITIONS)])
+        for _ in range(PARTITIONS * (RECORDS + 1)):
+            record = consumer.poll(60)
+            expected = bytes([record.partition(), record.offset()]) + RECORD if record.offset() < RECORDS else b"next"
+            intact = record.value() == expected
+            assert intact, (record.partition(), record.offset())
+
+
+def test_an_outage_is_outlasted_and_a_denial_is_named(make_cluster):
+    with S3Server() as s3:
+        def prepared(settings):
+            cluster = make_cluster(1, {"object_store.endpoint": s3.endpoint, "object_store.timeout": "1s", **settings},
+                                   start=False)
+            cluster[1].environment.update(KEY_VARIABLES)
+            return cluster
+
+        live = prepared({"object_store.url": "s3://bucket/varve"})
+        live.start()
+        live.create_topic("t")
+        live.api.produce("t", ["first"])
+        live.varve("backup", "now")
+        live.close()
+        cluster = prepared({"restore": "s3://bucket/varve"})
+        s3.script = [refusal(403, "AccessDenied")] * 100
+        cluster[1].launch()
+        assert cluster[1].await_exit() == 78 and "Give the broker access to the store" in cluster[1].log()
+        s3.script = [refusal(503, "SlowDown")] * 1000
+        cluster[1].launch()
+        cluster[1].await_log("is repeated")
+        s3.script = []
+        cluster[1].await_ready()
+        assert cluster.api.read("t") == [(0, "first")]
+
+
+def test_a_running_group_with_the_policy_latest_skips_nothing(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.create_topic("orders")
+    cluster.api.produce("orders", ["done", "waiting"])
+    cluster.api.call("CommitOffsets", group="shop", offsets=[{"topic": "orders", "partition": 0, "offset": 1}])
+    cluster.varve("backup", "now")
+    cluster.varve("topic", "delete", "orders", "--yes")
+    cluster.create_topic("other")
+    seen = {"shop": [], "newer": []}
+    with contextlib.ExitStack() as stack:
+        consumers = {group: stack.enter_context(contextlib.closing(confluent_kafka.Consumer({
+            "bootstrap.servers": cluster.bootstrap, "group.id": group, "auto.offset.reset": "latest", "log_level": 0,
+            "topic.metadata.refresh.interval.ms": 200, "heartbeat.interval.ms": 200}))) for group in seen}
+
+        def poll():
+            for group, consumer in consumers.items():
+                seen[group] += [record.value() for record in consumer.consume(10, 0.05) if not record.error()]
+
+        for consumer in consumers.values():
+            consumer.subscribe(["orders", "other"])
+        wait_for(lambda: poll() or all(consumer.assignment() for consumer in consumers.values()), "the members")
+        cluster.varve("topic", "restore", "orders")
+        wait_for(lambda: poll() or all(b"waiting" in values for values in seen.values()), "the restored record")
+    assert seen == {"shop": [b"waiting"], "newer": [b"done", b"waiting"]}
+
+
+def test_parts_and_history_come_from_another_store_that_the_broker_names(make_cluster, tmp_path):
+    url = f"file://{tmp_path}/theirs"
+    theirs = backed_up(make_cluster, tmp_path / "theirs")
+    theirs.create_topic("orders", settings={"remote.storage.enable": "true", "segment.ms": 1000,
+                                            "local.retention.ms": 1000})
+    theirs.api.produce("orders", ["old"])
+    theirs.varve("vhost", "create", "shop")
+    theirs.varve("queue", "create", "jobs", "--vhost", "shop")
+    theirs.varve("queue", "send", "jobs", "task", "--vhost", "shop")
+    wait_for(lambda: theirs.cli.json("topic", "describe", "orders")[0]["partitions"][0].get("local_start"),
+             "the eviction")
+    theirs.varve("backup", "now")
+    theirs.close()
+
+    ours = backed_up(make_cluster, tmp_path / "ours", **{"restore.sources": url})
+    refused = ours.cli.attempt("topic", "restore", "orders", "--store", f"{url}/../theirs")
+    assert refused.returncode == 2 and "restore.sources does not list" in refused.stderr
+    ours.varve("topic", "restore", "orders", "--store", f"{url}/", "--offset-gap", 100)
+    ours.api.produce("orders", ["new"])
+    assert ours.kcat("-C", "-t", "orders", "-e", "-q", "-f", "%o:%s ") == "0:old 101:new "
+    assert ours.kcat("-C", "-t", "orders", "-o", 50, "-e", "-q", "-f", "%o:%s ") == "101:new "
+    ours.varve("vhost", "create", "shop")
+    assert ours.cli.json("queue", "restore", "jobs", "--vhost", "shop", "--store", url)["messages"] == 1
+    assert "task" in ours.varve("queue", "peek", "jobs", "--vhost", "shop")
+
+    restored = backed_up(make_cluster, tmp_path / "new", restore=url)
+    assert restored.api.read("orders") == [(0, "old")]
+    restored.cli.await_success("backup", "now")
+    shutil.rmtree(tmp_path / "theirs")
+    restored.configure({"restore": None})
+    restored[1].restart()
+    assert restored.api.read("orders") == [(0, "old")]
