@@ -205,7 +205,7 @@ void Formation::Judge() {
 bool Formation::AcceptShare() {
   if (!options_.restores || options_.seeds.empty()) return false;
   const auto first = answers_.find(options_.seeds.front().node);
-  state::v1::RestorePlan plan;
+  ::varve::state::v1::RestorePlan plan;
   Formed formed;
   formed.known = BrokersOf(options_.seeds);
   formed.loads_share = true;
@@ -213,7 +213,7 @@ bool Formation::AcceptShare() {
       !plan.ParseFromString(first->second->restore) ||
       plan.cluster_id().size() != formed.cluster.bytes.size() ||
       std::ranges::count(plan.shares(), options_.self.node.value(),
-                         &state::v1::RestoreShare::node) == 0)
+                         &::varve::state::v1::RestoreShare::node) == 0)
     return false;
   std::ranges::copy(plan.cluster_id(), formed.cluster.bytes.begin());
   if (!RefuseIfForeign(formed.cluster)) std::exchange(done_, nullptr)(std::move(formed));
