@@ -247,6 +247,8 @@ std::optional<NeededObject> StoreInventory::FindObject(const std::string& key) c
     object = {key, need->second.bytes, need->second.points};
   } else if (const RemoteNeeds::Upload* upload = remote_.Find(key)) {
     object = remote_.ObjectOf(upload->first->group, *upload);
+  } else if (const std::optional<PointName> point = ParsePointKey(key)) {
+    object = {key, 0, {point->round, point->round}};
   }
   return object && !PointsWithin(points_, object->points).empty() ? object : std::nullopt;
 }

@@ -169,6 +169,8 @@ TEST_F(PointStatesTest, DamageReachesThePointsFromBeforeTheClockWasSetBack) {
     Evict();
     const WallTime before = MakePoint();
     live_->sim.scheduler.SetWall(live_->Wall() - 24 * 3600 * 1000);
+    live_->RunFor(2 * kSecond);
+    (void)live_->sim.node(0).broker().partitions().clock_watch().Confirm();
     const WallTime after = MakePoint();
     ASSERT_LT(after, sound);
     if (flips) {

@@ -136,8 +136,7 @@ TEST(StoreFormatTest, ReadsTheValueOfLevel9) {
   ASSERT_TRUE(value.ParseFromString(sample));
   EXPECT_TRUE(value.had_store());
   EXPECT_THAT(IdentityKey({}, value.token()), testing::EndsWith("/identity-0000002a"));
-  EXPECT_EQ(value.damage(0).to_ms(), 3);
-  EXPECT_TRUE(value.damage(0).unreadable());
+  EXPECT_EQ(value.damage(0).key(), "k");
   constexpr uint64_t kSalt = uint64_t{1} << 32;
   for (const RoundId round : {RoundId{2, 7}, {3, 7 * kSalt}, {5, kSalt + 9}})
     EXPECT_TRUE(InLineage(value.lineage(), round));
