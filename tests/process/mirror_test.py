@@ -35,7 +35,7 @@ def commit(cluster, topic, offset):
 
 
 def committed(cluster):
-    return [each["offset"] for each in cluster.cli.json("group", "describe", "billing")["partitions"]]
+    return [each.offset for each in cluster.api.call("FetchOffsets", group="billing").offsets]
 
 
 def test_a_move_as_in_the_guide_while_leaders_die(make_cluster):

@@ -54,7 +54,9 @@ Status MirrorFailure(std::string message, std::string advice) {
 class MirrorStatusLine {
  public:
   explicit MirrorStatusLine(const GlobalOptions& global) : global_(global) {}
-  ~MirrorStatusLine() {
+  ~MirrorStatusLine() { Clear(); }
+
+  void Clear() const {
     if (redraws_) ShowStatusLine("");
   }
 
@@ -120,6 +122,10 @@ class MirrorCommand {
     const Result<v1::Mirror> mirror = AwaitPartitions();
     if (!mirror.ok()) return mirror.status();
     Verified total;
+    // Equal records must not pass for a complete copy.
+    for (const v1::MirrorProblem& problem : mirror->problems())
+      if (problem.blocking() && !problem.topic().empty() && problem.code() != "source_unavailable")
+        total.differences.push_back(StrCat(problem.topic(), ": ", problem.message()));
     for (const v1::MirrorPartition& partition : mirror->partitions())
       if (Status status = VerifyPartition(partition, mirror->copied_records(), &total);
           !status.ok())
@@ -138,8 +144,9 @@ class MirrorCommand {
                        {"differences", total.differences}};
     if (Status written = Print(json, text); !written.ok() || total.differences.empty())
       return written;
-    return MirrorFailure(StrCat(total.differences.size(), " partitions differ from the source"),
-                         "Delete their topics here for a fresh copy.");
+    return MirrorFailure(
+        StrCat(total.differences.size(), " differences from the source were found"),
+        "docs/guides/mirroring.md says what to do about each problem.");
   }
 
   CommandEnd Pause() { return Change("PauseMirror", v1::PauseMirrorRequest(), "paused"); }
@@ -214,6 +221,7 @@ class MirrorCommand {
   }
 
   Status Print(const Json& json, const std::string& text) const {
+    progress_.Clear();
     if (global_.output == OutputFormat::kTable) return WriteOut(text);
     return WriteOut(DumpJson(json, global_.output == OutputFormat::kJson ? 2 : -1));
   }
@@ -286,6 +294,7 @@ class MirrorCommand {
 
   Status VerifyPartition(const v1::MirrorPartition& partition, int64_t all_offsets,
                          Verified* total) {
+    if (partition.start_offset() == partition.end_offset()) return {};
     v1::VerifyMirrorRequest request;
     request.set_name(options_.name);
     request.set_topic(partition.topic());
@@ -294,6 +303,11 @@ class MirrorCommand {
     request.set_to_offset(partition.end_offset());
     for (auto deadline = MirrorClock::now() + kMirrorPatience;;) {
       const auto reply = Call<v1::VerifyMirrorReply>("VerifyMirror", request);
+      if (reply.status().reason() == "MIRROR_REFUSED") {
+        total->differences.push_back(
+            StrCat(partition.topic(), "/", partition.partition(), ": ", reply.status().message()));
+        return {};
+      }
       if (!reply.ok()) {
         const bool passes = reply.status().retryable() ||
                             reply.status().reason() == "SOURCE_FAILED" ||

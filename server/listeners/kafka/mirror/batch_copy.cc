@@ -11,6 +11,7 @@
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_batch_thin.h"
 #include "common/record/record_encoder.h"
+#include "server/listeners/kafka/mirror/batch_merger.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -173,9 +174,27 @@ class StepBuilder {
     if (batch.last_offset() < end) return absl::OkStatus();
     if (batch.base_offset() < end) {
       VARVE_ASSIGN_OR_RETURN(const std::string later, RebaseBatch(batch, end));
-      return later.empty() ? absl::OkStatus() : Add(*RecordBatchView::Parse(later));
+      return later.empty() ? absl::OkStatus() : AddAlone(*RecordBatchView::Parse(later));
     }
+    if (!small_.empty() && small_.Add(batch)) return absl::OkStatus();
+    VARVE_RETURN_IF_ERROR(AddMerged());
+    return small_.Add(batch) ? absl::OkStatus() : AddAlone(batch);
+  }
+
+  // Adds the small batches that wait for more.
+  absl::Status AddMerged() {
+    if (small_.empty()) return absl::OkStatus();
+    VARVE_ASSIGN_OR_RETURN(const std::string bytes, small_.Finish());
+    const RecordBatchView merged = *RecordBatchView::Parse(bytes);
+    return AddValid(merged, merged.max_timestamp());
+  }
+
+  absl::Status AddAlone(const RecordBatchView& batch) {
     VARVE_ASSIGN_OR_RETURN(const WallTime newest, ValidateRecords(batch));
+    return AddValid(batch, newest);
+  }
+
+  absl::Status AddValid(const RecordBatchView& batch, WallTime newest) {
     VARVE_RETURN_IF_ERROR(FillTo(batch.base_offset()));
     char* const header = Push(batch.bytes(), int64_t{batch.last_offset_delta()} + 1);
     constexpr uint16_t kKept =
@@ -230,6 +249,7 @@ class StepBuilder {
   }
 
   CopyStep step_;
+  BatchMerger small_;
 };
 
 }  // namespace
@@ -262,7 +282,8 @@ CopyStep CopyBatches(const SourceRecords& records, const CopyPosition& from) {
     if (absl::Status added = builder.Add(scan.batches[i]); !added.ok())
       problem = InvalidAt(scan.batches[i].base_offset(), added);
   if (!problem) {
-    absl::Status rest = builder.FillTo(scan.next);
+    absl::Status rest = builder.AddMerged();
+    if (rest.ok()) rest = builder.FillTo(scan.next);
     rest.Update(scan.status);
     if (!rest.ok()) problem = InvalidAt(scan.next, rest);
   }

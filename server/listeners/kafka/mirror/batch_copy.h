@@ -67,8 +67,8 @@ struct CopyStep {
   bool has_holes = false;
   std::optional<Problem> problem = {};  // what stops the copy behind `batches`
 };
-// The records stay compressed, and lose their producer. As after compaction, offsets without a
-// committed record extend the batch before them, or become an empty batch.
+// The batches lose their producer, and only small ones are compressed again. As after compaction,
+// offsets without a committed record extend the batch before them, or become an empty batch.
 CopyStep CopyBatches(const SourceRecords& records, const CopyPosition& from);
 // Moves the end to `to` without records.
 CopyStep CopyGap(const CopyPosition& from, Offset to);

@@ -9,7 +9,11 @@
 namespace varve::server::mirror {
 namespace {
 
-constexpr size_t kMaxCopyBytesInFlight = 8 * limits::kMiB;
+constexpr size_t kResponsesInFlight = 2;
+constexpr size_t kLeastPartitionBytes = 64 * limits::kKiB;
+constexpr size_t kMostPartitionBytes = 4 * limits::kMiB;
+// The shard proposes the batches of a response in one task.
+constexpr size_t kBatchesPerResponse = 1'000;
 constexpr size_t kProbeBytes = 64 * limits::kKiB;
 constexpr Nanos kCopyRetry = 100 * kMillisecond;
 constexpr Nanos kSlowCopyRetry = kSecond;
@@ -174,9 +178,9 @@ const SourceRoute* PartitionCopy::route() const {
 }
 
 std::optional<FetchFrom> PartitionCopy::NextFetch() const {
-  if (route() == nullptr || !position_ || bytes_in_flight_ >= kMaxCopyBytesInFlight)
+  if (route() == nullptr || !position_ || bytes_in_flight_ >= kResponsesInFlight * fetch_bytes_)
     return std::nullopt;
-  return FetchFrom{*route_, position_->fetch};
+  return FetchFrom{*route_, position_->fetch, fetch_bytes_};
 }
 
 void PartitionCopy::NoteTrouble(std::optional<Trouble>* trouble, Problem problem) const {
@@ -220,6 +224,7 @@ Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
     if (!step->problem && useless_responses_ > kMaxUselessResponses)
       step->problem = {kSourceInvalid,
                        StrCat("the source keeps sending no whole batch for offset ", asked.offset)};
+    AdaptFetchBytes(fetched.records.bytes.size(), *step);
     if (step->has_holes) WarnIfTombstonesExpired();
     Apply(*std::move(step));
     if (!route_ || !position_) co_return Finished();
@@ -227,6 +232,11 @@ Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
   begun_ = true;
   NoteSourceBounds(fetched);
   co_return Finished();
+}
+
+void PartitionCopy::AdaptFetchBytes(size_t received, const CopyStep& step) {
+  const size_t fitting = received * kBatchesPerResponse / std::max<size_t>(step.batches.size(), 1);
+  fetch_bytes_ = std::clamp(fitting, kLeastPartitionBytes, kMostPartitionBytes);
 }
 
 void PartitionCopy::NoteSourceBounds(const FetchedPartition& fetched) {

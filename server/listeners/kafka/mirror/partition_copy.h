@@ -62,6 +62,7 @@ class PartitionCopy {
   AsyncOr<FoundRecord> FindRecordFrom(Offset from, Offset end);
   [[nodiscard]] bool IsCurrent(const FetchFrom& asked) const;
   void NoteSourceBounds(const FetchedPartition& fetched);
+  void AdaptFetchBytes(size_t received, const CopyStep& step);
   void NoteProgress();
   void Apply(CopyStep step);
   Job Append(std::vector<CopiedBatch> batches, Offset end);
@@ -87,6 +88,7 @@ class PartitionCopy {
   std::optional<CopyPosition> first_position_;  // as it was read from the log
   std::optional<LocalLog> log_;
   size_t bytes_in_flight_ = 0;
+  size_t fetch_bytes_ = 256 * limits::kKiB;
   int useless_responses_ = 0;
   // Whether the copy has begun at the source's log start; from then on a jump is a loss.
   bool begun_ = false;

@@ -12,7 +12,6 @@ namespace varve::server::mirror {
 namespace {
 
 constexpr size_t kMaxSourceBrokers = 1'000;
-constexpr size_t kMaxPartitionFetchBytes = 4 * limits::kMiB;
 
 absl::StatusOr<SourceMetadata> ReadSourceMetadata(const kafka::wire::MetadataResponse& response) {
   SourceMetadata out{.cluster_id = EscapeText(response.cluster_id.value_or(""), 100)};
@@ -50,14 +49,14 @@ kafka::wire::FetchRequest FetchRequestFor(const std::vector<FetchFrom>& partitio
   request.max_bytes = static_cast<int32_t>(max_bytes);
   request.isolation_level = 1;
   std::map<std::string_view, size_t> places;
-  for (const auto& [route, offset] : partitions) {
+  for (const auto& [route, offset, partition_bytes] : partitions) {
     const auto [place, fresh] = places.try_emplace(route.name.first, request.topics.size());
     if (fresh) request.topics.push_back({route.name.first, route.topic_id});
     auto& out = request.topics[place->second].partitions.emplace_back();
     out.partition = static_cast<int32_t>(route.name.second);
     out.current_leader_epoch = route.leader_epoch;
     out.fetch_offset = offset.value();
-    out.partition_max_bytes = static_cast<int32_t>(std::min(max_bytes, kMaxPartitionFetchBytes));
+    out.partition_max_bytes = static_cast<int32_t>(std::min(max_bytes, partition_bytes));
   }
   return request;
 }

@@ -44,6 +44,7 @@ struct SourceOffsets {
 struct FetchFrom {
   SourceRoute route;
   Offset offset;
+  size_t max_bytes = limits::kMiB;
 };
 struct FetchedPartition {
   kafka::ErrorCode error = kafka::ErrorCode::NONE;

@@ -90,6 +90,19 @@ TEST(BatchCopyTest, RecordsStayCompressedAndAPartialBatchWaits) {
   EXPECT_TRUE(step.next.end == Offset(50) && !step.problem);
 }
 
+TEST(BatchCopyTest, SmallBatchesAreJoinedAndLargeOnesAreNot) {
+  std::string log;
+  for (int i = 0; i < 5'000; ++i) log += SourceBatch(2 * i, 1);
+  const std::string large = SourceBatch(10'000, 2'000);
+  const CopyStep step = CopyOf(log + large + SourceBatch(12'000, 1), At(0));
+  EXPECT_EQ(CopiedValues(step).size(), 7'001u);
+  ASSERT_EQ(step.batches.size(), 5u);
+  EXPECT_EQ(step.batches[3].frame.payload_view().substr(kBatchHeaderBytes),
+            large.substr(kBatchHeaderBytes));
+  const RecordBatchView joined = *RecordBatchView::Parse(step.batches[2].frame.payload_view());
+  EXPECT_TRUE(joined.codec() == Codec::kGzip && joined.max_timestamp() == WallTime(10'998));
+}
+
 TEST(BatchCopyTest, CompactedAndOverlappingBatchesKeepTheirOffsets) {
   const std::string whole = SourceBatch(0, 6);
   const std::string thinned =

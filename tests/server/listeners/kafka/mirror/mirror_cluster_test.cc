@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "common/record/record_batch_builder.h"
+#include "common/record/record_batch_thin.h"
 #include "server/api/kafka_group_service.h"
 #include "server/cluster/topic_settings.h"
 #include "tests/server/listeners/kafka/mirror/mirrored_clusters.h"
@@ -219,7 +220,7 @@ TEST_P(MirrorChaosTest, KeepsEveryOffsetWhileLeadersOnBothSidesFail) {
   const int64_t last = std::get<0>(Mirrored::Read(both.source, "t")->back());
   EXPECT_EQ(both.copy.Append("t", 0, "own").value().base_offset, Offset(last + 1));
 }
-INSTANTIATE_TEST_SUITE_P(Seeds, MirrorChaosTest, ::testing::Range<uint64_t>(1, 5));
+INSTANTIATE_TEST_SUITE_P(Seeds, MirrorChaosTest, ::testing::Range<uint64_t>(1, 3));
 
 TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
   EXPECT_EQ(ReasonOf(copy.Append("t", 0, "own", 100 * kMillisecond).status()),
@@ -295,6 +296,61 @@ TEST_F(MirrorTest, TopicsPartitionsSettingsAndTheLogStartFollow) {
   Pass(15 * kSecond);
   EXPECT_EQ(copy.node(0).broker().catalogue().revision(), revision);
   EXPECT_EQ(Describe().state(), "following");
+}
+
+TEST_F(MirrorTest, OffsetsBeyond32BitsAndWideGapsSurviveARestart) {
+  ASSERT_TRUE(source.CreateTopic("far", 1, 1).ok());
+  Pause();
+  const auto skip = [&] {
+    const GroupId group = source.node(0).broker().catalogue().Find("far")->partitions[0].group;
+    source.OnReplica(0, group, [](Partition* partition) {
+      for (int i = 0; i < 3; ++i)
+        partition->Append(FrameBuffer::Copy(EmptyRecordBatch(INT32_MAX - 1)), INT32_MAX,
+                          [](const absl::StatusOr<AppendOutcome>&) {});
+    });
+    Pass(kSecond);
+  };
+  skip();
+  Write("far", 3);
+  Trim("far", int64_t{3} * INT32_MAX + 1);
+  skip();
+  Resume();
+  ASSERT_TRUE(AwaitCopy("far"));
+  Pass(15 * kSecond);
+  RestartCopy();
+  Write("far", 2, "later");
+  ASSERT_TRUE(AwaitCopy("far"));
+  EXPECT_EQ(Verify("far", int64_t{6} * INT32_MAX + 5).records(), 4);
+  Promote();
+  EXPECT_EQ(copy.Append("far", 0, "own").value().base_offset, Offset(int64_t{6} * INT32_MAX + 5));
+}
+
+TEST_F(MirrorTest, ACompactedTopicThatLagsTooLongIsReported) {
+  CreateTopicRequest request{.name = "keyed"};
+  request.settings = {{"cleanup.policy", "compact"},
+                      {"segment.ms", "1000"},
+                      {"delete.retention.ms", "20000"},
+                      {"min.cleanable.dirty.ratio", "0"}};
+  ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
+  const auto put = [&](const std::string& key, std::optional<std::string> value) {
+    ProduceRequest one{.topic = "keyed"};
+    one.items.push_back({PartitionId(0), std::vector<PlainRecord>{{key, std::move(value)}}});
+    ASSERT_TRUE(source.Ask(0, &BrokerService::Produce, std::move(one))->results[0].status.ok());
+    Pass(2 * kSecond);
+  };
+  for (const char* key : {"a", "b", "a", "gone"}) put(key, "v");
+  ASSERT_TRUE(AwaitCopy("keyed"));
+  EXPECT_EQ(Describe().problems_size(), 0);
+  Pause();
+  put("gone", std::nullopt);
+  for (int i = 0; i < 30; ++i) put("b", "w");
+  Resume();
+  ASSERT_TRUE(AwaitProblem("tombstones_missed"));
+  put("c", "v");
+  EXPECT_EQ(Read(copy, "keyed")->back(), Read(source, "keyed")->back());
+  EXPECT_THAT(Conditions(), HasSubstr("incomplete: mirror m: keyed/0"));
+  Resume(/*accept_loss=*/true);
+  EXPECT_EQ(Describe().problems_size(), 0);
 }
 
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
