@@ -38,7 +38,11 @@ TEST(LostEntriesTest, ARestatedBatchStaysReadable) {
   const Entry made = MakeRestatedEntry(header, {{Offset{9}, {"earlier", "v"}},
                                                 {Offset{11}, {"chunk", "i", 2, "queue \"q\""}},
                                                 {Offset{14}, {"gone", std::nullopt}}});
-  const std::string frame = absl::HexStringToBytes("00");
+  const std::string frame = absl::HexStringToBytes(
+      "ae000000dc18b4830101010000000000c80000000000000007000000000000000800000000000000030000000000"
+      "00000a000000000000000f00000000000000e803000000000000000000000000000a0000005a0000000302ae6d19"
+      "5b400000000005ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff000000023a0000020a"
+      "6368756e6b026902086c6f73741632207175657565202271221400000808676f6e650100");
   EXPECT_EQ(absl::BytesToHexString(std::string(made.frame.view())), absl::BytesToHexString(frame));
   const Entry stored{VerifyEntryFrame(frame).value(), SharedBytes::Copy(frame)};
   EXPECT_TRUE(MessageOf(LostMessagesIn({stored, stored})).ends_with(": 4 of queue \"q\""));

@@ -423,9 +423,18 @@ TEST_F(DamagedHeaderTest, NoReadPassesOverRecordsThatItDisowns) {
   EXPECT_TRUE(host.ReadOffset(kGroup, header.next_offset(), end, 1).ok());
 }
 
-TEST_F(DamagedHeaderTest, WhereATermBeginsTheReplicaIsSuspect) {
+TEST_F(DamagedHeaderTest, ALostBarrierChangesNoTerm) {
   ASSERT_NE(FromTheEnd(7).header.term, FromTheEnd(8).header.term);
   Flip(FromTheEnd(7), kTermAt, 0);
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_TRUE(log().suspicion().ok()) << log().suspicion();
+  for (const Entry& entry : script.image().entries)
+    EXPECT_EQ(log().TermAt(entry.header.last_index), entry.header.term);
+}
+
+TEST_F(DamagedHeaderTest, WhereNothingSaysWhereATermBeginsTheReplicaIsSuspect) {
+  Flip(FromTheEnd(7), kTermAt, 0);
+  Flip(FromTheEnd(6), kTermAt, 0);
   ExpectSuspectUntilAccepted(FromTheEnd(7));
 }
 

@@ -166,12 +166,18 @@ TEST_F(TieredTopicTest, NothingIsEvictedAfterAStartWithoutTheMount) {
   WriteAndSettle(10);
   StoredObjects mounted = std::exchange(live_->bucket().objects(), {});
   Restart(0);
+  // A new leader counts the whole file, with its header and its lists of remote segments, so this
+  // segment has room for only one more record. The later ones begin at 11, 17, 23 and 29.
+  live_->RunFor(kSecond);
+  live_->OnReplica(0, "t", [](Partition& partition) {
+    EXPECT_GT(partition.log().active_segment_bytes() + 2 * 10'144, 64U << 10);
+  });
   WriteAndSettle(20);
   EXPECT_EQ(live_->LocalStart("t"), Offset(6));
   EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr("mount it"));
   live_->bucket().objects() = std::move(mounted);
   live_->RunFor(10 * kSecond);
-  EXPECT_GE(live_->LocalStart("t"), Offset(24));
+  EXPECT_EQ(live_->LocalStart("t"), Offset(29));
   EXPECT_EQ(live_->Values("t"), values_);
 }
 

@@ -15,7 +15,7 @@ using ::testing::Not;
 
 class InternalDamageTest : public testing::TestWithParam<size_t> {
  protected:
-  static constexpr Nanos kUntilHealed = 170 * kSecond;
+  static constexpr Nanos kUntilHealed = 140 * kSecond;
 
   void SetUp() override {
     ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
@@ -47,11 +47,16 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
     const absl::StatusOr<RestorePointInfo> point = live_.Backup();
     EXPECT_FALSE(point.ok() && point->complete);
   }
-  void ExpectHealed() {
-    live_.RunFor(kUntilHealed);
+  // A point names the messages that are lost, until their queue has dropped them.
+  void ExpectPoint(const std::string& loss = "") {
     const absl::StatusOr<RestorePointInfo> point = live_.Backup();
     ASSERT_EQ(point.status(), absl::OkStatus());
-    EXPECT_TRUE(point->complete);
+    EXPECT_EQ(point->complete, loss.empty()) << testing::PrintToString(point->stale_partitions);
+    if (!loss.empty()) EXPECT_THAT(point->stale_partitions, ElementsAre(HasSubstr(loss)));
+  }
+  void ExpectHealed(const std::string& loss = "") {
+    live_.RunFor(kUntilHealed);
+    ExpectPoint(loss);
     EXPECT_EQ(Causes(ConditionCode::kDamaged) + Causes(ConditionCode::kFoldFailed), "");
   }
   // Only the logs can give the state afterwards.
@@ -91,7 +96,9 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
 
   TieredCluster live_{1, GetParam(), {.interval = 0}};
 };
-INSTANTIATE_TEST_SUITE_P(, InternalDamageTest, testing::Values(1, 3));
+INSTANTIATE_TEST_SUITE_P(, InternalDamageTest, testing::Values(1));
+class ReplicatedInternalDamageTest : public InternalDamageTest {};
+INSTANTIATE_TEST_SUITE_P(, ReplicatedInternalDamageTest, testing::Values(3));
 
 TEST_P(InternalDamageTest, CommittedOffsetsSurvive) {
   Commit("the-group", 2);
@@ -132,7 +139,7 @@ TEST_P(InternalDamageTest, AProducerKeepsItsEpoch) {
   EXPECT_GT(after.epoch, before.epoch);
 }
 
-TEST_P(InternalDamageTest, ATopicSurvives) {
+TEST_P(ReplicatedInternalDamageTest, ATopicSurvives) {
   ASSERT_EQ(live_.CreateTopic("the-topic"), absl::OkStatus());
   ASSERT_TRUE(live_.Write({"the-topic", "kept"}).ok());
   DamageEverywhere("the-topic");
@@ -145,7 +152,7 @@ TEST_P(InternalDamageTest, ATopicSurvives) {
 TEST_P(InternalDamageTest, AQueueLosesOnlyTheDamagedMessageAndErasesAgain) {
   Publish({"before it", "the victim", "after it"});
   DamageEverywhere("the victim");
-  ExpectHealed();
+  ExpectHealed("1 of queue \"jobs\"");
   EXPECT_THAT(Causes(ConditionCode::kRecordsLost), HasSubstr("1 of queue \"jobs\""));
   EXPECT_THAT(Receive(*Restore(), 2), ElementsAre("before it", "after it"));
   LoseAppliedState();
@@ -162,25 +169,25 @@ TEST_P(InternalDamageTest, AQueueLosesOnlyTheDamagedMessageAndErasesAgain) {
     EXPECT_EQ(now.ready() + now.delayed(), 0U);
   }
   live_.RunFor(70 * kSecond);
+  ExpectPoint();
   DiskImage image;
   TakeImage(live_.sim.node(0).disk(), "data/groups", &image);
   for (const auto& [path, bytes] : image.files)
     EXPECT_EQ(bytes.find("after it"), bytes.npos) << path;
 }
 
-TEST_P(InternalDamageTest, AMessageThatAnotherReplicaHasIsNotGivenUp) {
-  if (GetParam() == 1) return;
+TEST_P(ReplicatedInternalDamageTest, AMessageThatAnotherReplicaHasIsNotGivenUp) {
   Publish({"the victim", "has a copy", "is sound"});
   Restart([this](size_t node) {
     Damage(node, "the victim");
     if (node < 2) Damage(node, "has a copy");
   });
   live_.Backup().IgnoreError();
-  ExpectHealed();
+  ExpectHealed("1 of queue \"jobs\"");
   EXPECT_THAT(Receive(live_, 2), ElementsAre("has a copy", "is sound"));
 }
 
-TEST_P(InternalDamageTest, OneBrokerWithTheAppliedStateHealsTheOthers) {
+TEST_P(ReplicatedInternalDamageTest, OneBrokerWithTheAppliedStateHealsTheOthers) {
   Commit("the-group", 7);
   Restart([this](size_t node) {
     Damage(node, "the-group");

@@ -93,7 +93,8 @@ TEST_F(QueueProblemsTest, ALostMessageIsDroppedAndCounted) {
 TEST_F(QueueProblemsTest, RecordsThatTheTopicHasDeletedAreReportedForAnHour) {
   session_.Call(DeclareOf("q"));
   session_.Call(CommandFrom("queue: 'q' feed { cursor { next_offset: 8 } records_lost: 7 }"));
-  Pass(3'590);
+  host_.Tick(3'590'000);
+  FailOver();
   EXPECT_THAT(Problems(), testing::MatchesRegex("queue_lost_records: .* 7 since .*"));
   Pass(11);
   EXPECT_EQ(Problems(), "");
