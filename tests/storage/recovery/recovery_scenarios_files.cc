@@ -127,10 +127,10 @@ void Shorter(Stage& s, size_t which) {
   const std::string path = s.Segment(which);
   ASSERT_TRUE(s.host.disk.TruncateDurable(path, s.SizeOf(path) - 1).ok());
 }
-void Mismatch(Stage& s, size_t which) {
+void Mismatch(Stage& s, size_t which, uint64_t position) {
   s.Fill();
   s.Close();
-  s.Zero(s.Segment(which), kFileHeaderBytes, 72);
+  s.Zero(s.Segment(which), position, 72);
 }
 void Foreign(Stage& s, size_t which) {
   s.Fill();
@@ -230,11 +230,11 @@ std::vector<RecoveryScenario> FileScenarios() {
       {kSegmentNewerFormat, Newer},
       {kSyncedSegmentMissing, [](Stage& s) { Missing(s, 0); }},
       {kSyncedSegmentShorter, [](Stage& s) { Shorter(s, 0); }},
-      {kSyncedSegmentMismatch, [](Stage& s) { Mismatch(s, 0); }},
+      {kSyncedSegmentMismatch, [](Stage& s) { Mismatch(s, 0, kFileHeaderBytes); }},
       {kSyncedSegmentForeign, [](Stage& s) { Foreign(s, 0); }},
       {kTailSegmentMissing, [](Stage& s) { Missing(s, 1); }},
       {kTailSegmentShorter, [](Stage& s) { Shorter(s, 1); }},
-      {kTailSegmentMismatch, [](Stage& s) { Mismatch(s, 1); }},
+      {kTailSegmentMismatch, [](Stage& s) { Mismatch(s, 1, 0); }},
       {kTailSegmentForeign, [](Stage& s) { Foreign(s, 1); }},
       {kReplicaDirectoryMissing, ReplicaDirectoryMissing},
       {kStrayReplica, StrayReplica},
