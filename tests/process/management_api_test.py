@@ -217,7 +217,8 @@ def test_a_list_takes_lookaheads_and_refuses_a_pattern_that_it_cannot_finish(api
     api.call("POST", "definitions", {"vhosts": [{"name": name}], "queues": [
         {"vhost": name, "name": queue} for queue in ("jobs.mail", "jobs.dead", "a" * 99 + "!")]})
     below = f"queues/{name}?page=1&use_regex=true&name="
-    assert [queue["name"] for queue in api.get(below + "%5EJOBS.(?!dead)")["items"]] == ["jobs.mail"]
+    for pattern in ("%5EJOBS.(%3F!dead)", "JOBS.(?=m)"):
+        assert [queue["name"] for queue in api.get(below + pattern)["items"]] == ["jobs.mail"]
     assert "too many steps" in api.send("GET", below + "%5E(a%2B)%2B$").json["reason"]
 
 

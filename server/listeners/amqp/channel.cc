@@ -177,7 +177,8 @@ MaybeFailure Channel::HandleContent(const Frame& frame) {
   if (!assembler_.complete()) return std::nullopt;
   publish_bytes_ += assembler_.held();
   PublishRequest request = assembler_.Take();
-  if (request.message.has_user_id() && request.message.user_id() != host_.user)
+  // The service checks the property of a user who has logged in, and who may be an impersonator.
+  if (host_.anonymous && request.message.has_user_id() && request.message.user_id() != host_.user)
     return Failure{ReplyCode::kPreconditionFailed,
                    StrCat("user_id property set to '", request.message.user_id(),
                           "' but authenticated user was '", host_.user, "'")};

@@ -35,6 +35,7 @@ struct ChannelHost {
   const Negotiated& client;
   const size_t max_body_bytes;
   std::string user = {};  // The name that the client logged in with.
+  bool anonymous = true;
   // Runs after a channel has handled a reply or an event of the service.
   std::function<void()> after_event = {};
   // Runs when the broker closes a channel because of an error.

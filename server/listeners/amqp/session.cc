@@ -377,6 +377,7 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
   context_.identity = *identity;
   UsedRights::Track(&context_);
   host_.user = identity->method == LoginMethod::kAnonymous ? std::string(kGuest) : identity->user;
+  host_.anonymous = identity->method == LoginMethod::kAnonymous;
   handshake_.AcceptLogin();
   if (shared_.security != nullptr)
     shared_.security->connections().Identify("amqp", peer_.address, context_, context_.client_id);

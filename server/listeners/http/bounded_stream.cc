@@ -17,6 +17,23 @@ std::string WithoutCostlyHeaders(std::string line) {
   return absl::StrContains(line, "gzip") ? "Accept-Encoding: gzip\r\n" : "";
 }
 
+// A query's value may contain these two characters (RFC 3986, section 3.4), as a lookahead does.
+// The library would refuse the first, and cut the value at the second.
+std::string WithEscapedQuery(std::string_view request_line) {
+  std::string escaped;
+  bool in_query = false, in_value = false;
+  for (const char c : request_line) {
+    if ((c == '?' && in_query) || (c == '=' && in_value)) {
+      escaped += c == '?' ? "%3F" : "%3D";
+      continue;
+    }
+    escaped += c;
+    in_query = in_query || c == '?';
+    in_value = c != '&' && (in_value || (in_query && c == '='));
+  }
+  return escaped;
+}
+
 }  // namespace
 
 ssize_t BoundedStream::read(char* to, size_t size) {
@@ -26,7 +43,8 @@ ssize_t BoundedStream::read(char* to, size_t size) {
     // A bare line feed may end a line (RFC 9112, section 2.2), but the library would skip the line.
     std::string line(head_.substr(0, end));
     line += line.ends_with('\r') ? "\n" : "\r\n";
-    line_ = WithoutCostlyHeaders(std::move(line));
+    line_ = std::exchange(at_request_line_, false) ? WithEscapedQuery(line)
+                                                   : WithoutCostlyHeaders(std::move(line));
     head_.remove_prefix(end + 1);
     taken_ = 0;
   }

@@ -39,6 +39,7 @@ class BoundedStream final : public httplib::Stream {
   std::string output_;
   std::string line_;
   size_t taken_ = 0;  // of line_
+  bool at_request_line_ = true;
 };
 
 }  // namespace varve::server

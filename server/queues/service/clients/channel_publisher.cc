@@ -58,9 +58,16 @@ void MarkAsDelayed(const ChannelScope& scope, pb::QueueMessage& message, RoutedM
   message.SerializeToString(routed.publish.mutable_message());
 }
 
-bool MayImpersonate(const ChannelScope& scope) {
+absl::Status CheckUserIdProperty(const ChannelScope& scope, const pb::QueueMessage& message) {
+  const Identity& identity = scope.connection->identity();
   const Security* security = scope.backend.parts().gate.security();
-  return security != nullptr && security->HasTag(scope.connection->identity(), kImpersonatorTag);
+  if (!message.has_user_id() || identity.method == LoginMethod::kAnonymous ||
+      message.user_id() == identity.user ||
+      (security != nullptr && security->HasTag(identity, kImpersonatorTag)))
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_MESSAGE, "user_id property set to '",
+                   EscapeText(message.user_id(), 255), "' but authenticated user was '",
+                   identity.user, "'");
 }
 
 // Topic permissions also apply to the keys in the headers CC and BCC.
@@ -157,12 +164,6 @@ absl::Status ChannelPublisher::CheckMessage(pb::QueueMessage& message) const {
       message.routing_key().size() > routes::kMaxRouteNameBytes)
     return MakeError(Reason::INVALID_MESSAGE, "an exchange name or routing key may have at most ",
                      routes::kMaxRouteNameBytes, " bytes");
-  const Identity& identity = scope_->connection->identity();
-  if (message.has_user_id() && identity.method != LoginMethod::kAnonymous &&
-      message.user_id() != identity.user && !MayImpersonate(*scope_))
-    return MakeError(Reason::INVALID_MESSAGE, "user_id property set to '",
-                     EscapeText(message.user_id(), 255), "' but authenticated user was '",
-                     identity.user, "'");
   if (message.reply_to() != kDirectReplyTo) return absl::OkStatus();
   if (scope_->reply_queue.empty())
     return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "fast reply consumer does not exist");
@@ -231,6 +232,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
   VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message));
+  VARVE_RETURN_IF_ERROR(CheckUserIdProperty(*scope_, message));
   if (routed.targets.has_fallback) AllowRerouting(message, routed);
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
