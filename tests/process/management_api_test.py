@@ -7,6 +7,7 @@ import pika
 import pytest
 from varve_harness import wait_for
 from varve_harness.management import ACCESS_CONVERSATION, Management, hashed, unexpected_answers
+from wire_client import WireClient
 
 BROWSER = {"User-Agent": "Mozilla/5.0 Gecko/20100101 Firefox/140.0", "Accept-Language": "en"}
 
@@ -189,6 +190,10 @@ def test_a_broker_that_does_not_answer_is_named_and_a_starting_one_blames_no_pas
         return True
 
     wait_for(refusal, "the broker to refuse connection.open")
+    with WireClient(cluster[1].kafka) as client:
+        assert client.ask("SaslHandshake", 1, mechanism="PLAIN")["error_code"] == 0
+        cluster[2].launch()  # The login waits until the two brokers have a leader.
+        assert client.ask("SaslAuthenticate", 2, auth_bytes=b"\0app\0secret")["error_code"] == 0
 
 
 def test_it_has_what_the_exporter_reads(shared_cluster, api, name):

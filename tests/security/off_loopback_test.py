@@ -19,6 +19,7 @@ import pika  # noqa: E402
 from all_listeners import AllListeners  # noqa: E402
 from kafka_cluster import main, wait_for  # noqa: E402
 from secure_cluster import acl, password_of, produce_request, upsertion  # noqa: E402
+from varve_harness.management import Management  # noqa: E402
 from wire_client import error_codes  # noqa: E402
 
 
@@ -65,9 +66,20 @@ def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls():
     assert f"denied user=ann address={REMOTE}" in broker.log()
 
 
+def test_the_setting_allows_passwords_without_tls():
+    broker.settings["security.allow_plaintext_passwords"] = "true"
+    broker.restart()
+    cluster.amqp("admin").close()
+    with cluster.connect() as client:
+        assert client.try_login("admin", password_of("admin"))["error_code"] == 0
+    api = Management(broker.http, ("admin", password_of("admin")))
+    api.call("PUT", "users/remote", {"password": "secret", "tags": ""})
+
+
 cluster = AllListeners(settings={"security.authentication": "optional", "security.allow_anonymous": "true"})
 broker = cluster.brokers[1]
 cluster.bootstrap = broker.kafka = broker.settings["kafka.address"] = broker.kafka.replace("127.0.0.1", REMOTE)
 broker.amqp = broker.settings["amqp.address"] = broker.amqp.replace("127.0.0.1", REMOTE)
+broker.http = broker.settings["http.address"] = broker.http.replace("127.0.0.1", REMOTE)
 with cluster:
     main(globals())
