@@ -4,6 +4,7 @@
 #include <utility>
 #include "absl/strings/ascii.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/http/oidc_discovery.h"
 #include "server/security/crypto.h"
 
@@ -17,6 +18,14 @@ std::string CauseWithoutTimes(const absl::Status& status) {
   if (cause.find("HTTP status") == std::string::npos)
     std::erase_if(cause, [](char c) { return c >= '0' && c <= '9'; });
   return cause;
+}
+
+// The cause names hosts and files, and the caller has not logged in.
+absl::Status KeysUnavailable() {
+  absl::Status status = MakeError(Reason::UNAVAILABLE, "the broker cannot fetch the token's key");
+  SetErrorDetail(
+      "advice", "Retry later. The broker's log says why the provider's keys are missing.", &status);
+  return status;
 }
 
 }  // namespace
@@ -87,10 +96,7 @@ void OidcVerifier::Check(std::string_view token, Done done, bool may_wait) {
   if (may_wait && executor_ != nullptr && next_fetch_at_ > soonest && executor_->Cancel(timer_))
     ScheduleFetch(soonest);
   if (!last_fetch_.ok()) {
-    // The cause names hosts and files, and this caller has not logged in.
-    if (!keys->Contains(read->key_id))
-      status = MakeError(Reason::UNAVAILABLE,
-                         "the broker cannot fetch the token's key; its log has the cause");
+    if (!keys->Contains(read->key_id)) status = KeysUnavailable();
   } else if (may_wait) {
     if (waiting_.size() < kMaxWaitingTokens)
       return waiting_.push_back({std::string(token), std::move(done)});
