@@ -2,7 +2,9 @@
 #include <curl/curl.h>
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <mutex>
+#include <thread>
 #include <utility>
 #include <vector>
 #include "absl/strings/ascii.h"
@@ -93,8 +95,6 @@ class CurlTransfer {
     Set(CURLOPT_URL, request_.url.c_str());
     Set(CURLOPT_USERAGENT, "varve");
     Set(CURLOPT_NOSIGNAL, 1L);
-    // With HTTP/2, libcurl 7.88 polls without a pause while the server's window is closed.
-    Set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
     Set(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);  // A proxy's headers are not the server's.
     SetTimeouts();
     for (const auto& [name, value] : request_.headers)
@@ -164,8 +164,23 @@ class CurlTransfer {
     return CURL_SEEKFUNC_OK;
   }
 
-  static int OnProgress(void* transfer, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
-    return static_cast<CurlTransfer*>(transfer)->cancelled_.load() ? 1 : 0;
+  static int OnProgress(void* transfer, curl_off_t, curl_off_t received, curl_off_t,
+                        curl_off_t sent) {
+    auto& self = *static_cast<CurlTransfer*>(transfer);
+    if (self.request_.upload) self.PauseWhileStalled(received + sent);
+    return self.cancelled_.load() ? 1 : 0;
+  }
+
+  // While an HTTP/2 server's flow-control window is closed, libcurl 7.88 polls without a pause, and
+  // reports its progress in every round. The pauses grow, so a short stall costs little.
+  void PauseWhileStalled(curl_off_t moved) {
+    constexpr int kFreeRounds = 16, kMostDoublings = 7;
+    constexpr std::chrono::microseconds kFirstPause{50};
+    if (std::exchange(moved_, moved) != moved) idle_rounds_ = 0;
+    idle_rounds_ = std::min(idle_rounds_ + 1, kFreeRounds + kMostDoublings);
+    if (idle_rounds_ < kFreeRounds) return;
+    // check-allow(time): libcurl does the waiting of this file, and the simulator never runs it
+    std::this_thread::sleep_for(kFirstPause * (1 << (idle_rounds_ - kFreeRounds)));
   }
 
   [[nodiscard]] absl::Status Failure(std::string_view cause) const {
@@ -184,6 +199,8 @@ class CurlTransfer {
   char error_[CURL_ERROR_SIZE] = {};
   size_t received_ = 0;
   uint64_t uploaded_ = 0;
+  curl_off_t moved_ = 0;
+  int idle_rounds_ = 0;
   HttpClientResponse response_;
 };
 

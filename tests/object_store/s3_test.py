@@ -1,6 +1,9 @@
 """The S3 store against the server of varve_harness.s3_server."""
 import json
 import pathlib
+import resource
+import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 
@@ -11,6 +14,13 @@ from varve_harness import Authority, reserved_address
 from varve_harness.s3_server import KEY_ID, KEY_VARIABLES, ROLE, SECRET, WEB_TOKEN, Answer, S3Server, refusal
 
 PROFILE = f"aws_access_key_id = {KEY_ID}\nAWS_Secret_Access_Key={SECRET}  # a comment\n"
+SLOW_HTTP_2_SERVER = """
+const [cert, key, host, port] = process.argv.slice(1), read = require('fs').readFileSync;
+require('http2').createSecureServer({cert: read(cert), key: read(key)}, (request, response) => {
+  request.on('end', () => response.writeHead(200, {etag: 'x'}).end());
+  setTimeout(() => request.resume(), 2000);
+}).listen(+port, host, () => console.log('listening'));
+"""
 ROLE_KEY = Answer(body=json.dumps({"AccessKeyId": "role-key", "SecretAccessKey": "role-secret", "Token": "role-token",
                                    "Expiration": "2999-01-01T00:00:00Z"}).encode())
 
@@ -233,11 +243,22 @@ def test_retries_the_server_errors_of_a_proxy(s3: S3Server) -> None:
     assert probe(s3.endpoint, "get") == "123 of 5"
 
 
-def test_does_not_offer_http_2(tmp_path: pathlib.Path) -> None:
-    authority = Authority(tmp_path, "ca")
-    with S3Server(authority.broker()) as server:
-        server.socket.context.set_alpn_protocols(["h2", "http/1.1"])  # type: ignore[attr-defined]
-        assert probe(server.endpoint, "put", ca=authority.cert, timeout="1s") == ""
+@pytest.mark.skipif(not shutil.which("node"), reason="node is not installed")
+def test_an_upload_sleeps_while_an_http_2_server_takes_nothing(tmp_path: pathlib.Path) -> None:
+    def processor_seconds() -> float:
+        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+    authority, address = Authority(tmp_path, "ca"), reserved_address()
+    pair = authority.broker()
+    with subprocess.Popen(["node", "-e", SLOW_HTTP_2_SERVER, pair.cert, pair.key, *address.split(":")],
+                          stdout=subprocess.PIPE) as server:
+        try:
+            assert server.stdout and server.stdout.readline()
+            before = processor_seconds()
+            assert probe("https://" + address, "put", ca=authority.cert) == ""
+            assert processor_seconds() - before < 0.3
+        finally:
+            server.kill()
 
 
 @pytest.mark.parametrize(("name", "value"), [
