@@ -1,11 +1,13 @@
 #include "server/process/backup_setup.h"
 
 #include <algorithm>
+#include <chrono>
 #include <future>
 #include <map>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -127,6 +129,14 @@ absl::Status ExplainRestoreError(const absl::Status& status) {
   return why;
 }
 
+// The directory fills its reserve in the background, and the free space means little before that.
+void AwaitReserve(const storage::DataDirectory& directory) {
+  const MonoTime until = RealClock().Now() + 3 * kSecond;
+  while (directory.space_stats().reserve < directory.space_stats().reserve_target &&
+         RealClock().Now() < until)
+    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+}
+
 void LogReports(RestoreOptions* options) {
   options->report_wait = [](const std::string& what) {
     Log(LogLevel::kInfo, "restore", "waiting", {{"for", what}});
@@ -205,6 +215,7 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
   options.store = store.get();
   options.own_store = own_store;
   LogReports(&options);
+  if (store != nullptr) AwaitReserve(broker.directory());
   size_t losses = 0;
   if (config.Flag("restore.accept_loss"))
     options.accept_loss = [&losses](const std::string& loss) {

@@ -1,17 +1,29 @@
 """Restores of clusters on small disks, from a failing store, and of single topics, with real brokers and clients."""
 import contextlib
 import random
+import re
 import shutil
 import subprocess
+import sys
 
 import confluent_kafka
 import pytest
 from varve_harness import wait_for
 from varve_harness.s3_server import KEY_VARIABLES, S3Server, refusal
 
-DATA_MIB, PARTITIONS = 144, 12
+DATA_MIB, PARTITIONS = 216, 12
 RECORD = random.Random(1).randbytes(512 << 10)
 RECORDS = DATA_MIB * 2 // PARTITIONS  # in each partition
+MEMBER = """
+import sys, confluent_kafka
+consumer = confluent_kafka.Consumer({
+    "bootstrap.servers": sys.argv[1], "group.id": sys.argv[2], "auto.offset.reset": "latest", "log_level": 0,
+    "enable.auto.commit": False, "topic.metadata.refresh.interval.ms": 200, "heartbeat.interval.ms": 200})
+consumer.subscribe(["orders", "other"], on_assign=lambda _, parts: print("assigned:", *sorted(p.topic for p in parts)))
+while True:
+    if (record := consumer.poll(0.1)) is not None and not record.error():
+        print("record", record.value().decode())
+"""
 
 
 def backed_up(make_cluster, store, **settings):
@@ -42,7 +54,8 @@ def test_three_brokers_restore_what_none_of_them_has_room_for(disks, make_cluste
             live.api.produce("t", [bytes([partition, number]) + RECORD], partition)
     live.varve("backup", "now")
     live.close()
-    settings = {"restore": f"file://{tmp_path}/store", "journal.file_bytes": "4MiB"}
+    settings = {"restore": f"file://{tmp_path}/store", "journal.file_bytes": "4MiB",
+                "storage.dirty_budget_bytes": "32MiB"}
 
     alone = make_cluster(1, {**settings, "data_dir": disks[0] / "alone"}, start=False)[1]
     alone.launch()
@@ -94,28 +107,25 @@ def test_an_outage_is_outlasted_and_a_denial_is_named(make_cluster):
 
 def test_a_running_group_with_the_policy_latest_skips_nothing(make_cluster, tmp_path):
     cluster = backed_up(make_cluster, tmp_path)
-    cluster.create_topic("orders")
+    for topic in ("orders", "other"):
+        cluster.create_topic(topic)
     cluster.api.produce("orders", ["done", "waiting"])
     cluster.api.call("CommitOffsets", group="shop", offsets=[{"topic": "orders", "partition": 0, "offset": 1}])
+    outputs = {group: cluster.directory / group for group in ("shop", "uncommitted")}
+    for group, path in outputs.items():
+        with path.open("w") as output:
+            cluster.spawn([sys.executable, "-u", "-c", MEMBER, cluster.bootstrap, group], stdout=output)
+
+    def await_line(pattern):
+        wait_for(lambda: all(re.search(pattern, path.read_text()) for path in outputs.values()), pattern, 30)
+
+    await_line("assigned: orders")
     cluster.varve("backup", "now")
     cluster.varve("topic", "delete", "orders", "--yes")
-    cluster.create_topic("other")
-    seen = {"shop": [], "newer": []}
-    with contextlib.ExitStack() as stack:
-        consumers = {group: stack.enter_context(contextlib.closing(confluent_kafka.Consumer({
-            "bootstrap.servers": cluster.bootstrap, "group.id": group, "auto.offset.reset": "latest", "log_level": 0,
-            "topic.metadata.refresh.interval.ms": 200, "heartbeat.interval.ms": 200}))) for group in seen}
-
-        def poll():
-            for group, consumer in consumers.items():
-                seen[group] += [record.value() for record in consumer.consume(10, 0.05) if not record.error()]
-
-        for consumer in consumers.values():
-            consumer.subscribe(["orders", "other"])
-        wait_for(lambda: poll() or all(consumer.assignment() for consumer in consumers.values()), "the members")
-        cluster.varve("topic", "restore", "orders")
-        wait_for(lambda: poll() or all(b"waiting" in values for values in seen.values()), "the restored record")
-    assert seen == {"shop": [b"waiting"], "newer": [b"done", b"waiting"]}
+    await_line("assigned: other")
+    cluster.varve("topic", "restore", "orders")
+    await_line("(?s)assigned: other.*record waiting")
+    assert [("record done" in path.read_text()) for path in outputs.values()] == [False, True]
 
 
 def test_parts_and_history_come_from_another_store_that_the_broker_names(make_cluster, tmp_path):

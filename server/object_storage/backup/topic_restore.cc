@@ -123,7 +123,9 @@ bool TopicRestore::SetsOffsets() const {
 // The groups of another cluster are not this one's, unless the request says so.
 void TopicRestore::ReadOffsets() {
   if (!SetsOffsets() || (source_.foreign() && !call_.restore().offsets())) return ReserveGroups();
-  offsets_.Read(source_.store(), point_, topic_.id, state_->markers(), report_loss_,
+  TopicEntry original = topic_;
+  original.name = call_.topic();
+  offsets_.Read(source_.store(), point_, original, state_->markers(), report_loss_,
                 Then([this] { ReserveGroups(); }));
 }
 

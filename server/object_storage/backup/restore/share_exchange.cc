@@ -34,7 +34,10 @@ stored::RestoreShare ShareExchange::OwnShare() const {
   stored::RestoreShare share;
   share.set_node(parts_.directory.identity().node.value());
   share.set_directory_id(StoredId(parts_.directory.identity().directory));
-  share.set_free_bytes(FreeBytesAt(parts_.files, parts_.path));
+  const storage::SpaceStats space = parts_.directory.space_stats();
+  const uint64_t unfilled = space.reserve_target - std::min(space.reserve, space.reserve_target);
+  const uint64_t free = FreeBytesAt(parts_.files, parts_.path);
+  share.set_free_bytes(free - std::min(free, unfilled));
   if (parts_.formation == nullptr) return share;
   const BrokerInfo& self = parts_.formation->options().self;
   share.set_peer_address(self.peer_address);

@@ -23,7 +23,8 @@ constexpr Nanos kCoordinatorRetry = 100 * kMillisecond;
 
 bool IsKeyForTopic(std::string_view key, TopicId topic) {
   const absl::StatusOr<GroupKey> entity = DecodeGroupKey(key);
-  return entity.ok() && (entity->type == GroupEntity::kGroup || entity->partition.topic == topic);
+  return entity.ok() && (entity->type == GroupEntity::kGroup ||
+                         entity->type == GroupEntity::kMember || entity->partition.topic == topic);
 }
 
 // The offsets of a transaction count if the point has its commit.
@@ -36,35 +37,37 @@ void ApplyPending(const PendingOffset& pending, const PendingMarkers& markers,
     group->offsets[partition] = pending.offset;
 }
 
-// In the order of their keys, committed offsets come before pending ones.
-absl::Status FindOffsets(const KeyedValues& values, const PendingMarkers& markers,
+void AddRestoredGroup(const std::string& name, const Group& group, const PendingMarkers& markers,
+                      std::vector<stored::RestoredGroup>* out) {
+  Group decided;
+  decided.offsets = group.offsets;
+  for (const auto& [partition, pending] : group.pending)
+    ApplyPending(pending, markers, partition, &decided);
+  if (decided.offsets.empty()) return;
+  stored::RestoredGroup& restored = out->emplace_back();
+  restored.set_name(name);
+  restored.set_expires(group.idle_since.has_value());
+  for (const auto& [partition, committed] : decided.offsets) {
+    stored::RestoredGroup::Partition& offset = *restored.add_offsets();
+    offset.set_partition(partition.partition.value());
+    offset.set_offset(committed.offset.value());
+    offset.set_leader_epoch(committed.leader_epoch);
+    offset.set_metadata(committed.metadata);
+  }
+}
+
+// The subscribers of the point count too, because librdkafka leaves a deleted topic out of its
+// subscription. After a lost extent, a record may lack its group.
+absl::Status FindOffsets(const KeyedValues& values, const TopicEntry& topic,
+                         const PendingMarkers& markers, bool accepts_loss,
                          std::vector<stored::RestoredGroup>* out) {
-  std::map<ConsumerGroupId, std::pair<std::string, Group>> groups;
-  for (const auto& [key, value] : values) {
-    VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
-    auto& [name, group] = groups[entity.group];
-    if (entity.type == GroupEntity::kGroup) {
-      VARVE_RETURN_IF_ERROR(ReadGroupValue(value, &name, &group));
-    } else if (entity.type == GroupEntity::kOffset) {
-      VARVE_ASSIGN_OR_RETURN(group.offsets[entity.partition], ReadOffsetValue(value));
-    } else {
-      VARVE_ASSIGN_OR_RETURN(const PendingOffset pending, ReadPendingOffsetValue(value));
-      ApplyPending(pending, markers, entity.partition, &group);
-    }
-  }
-  for (const auto& [id, named] : groups) {
-    if (named.first.empty() || named.second.offsets.empty()) continue;
-    stored::RestoredGroup& restored = out->emplace_back();
-    restored.set_name(named.first);
-    restored.set_expires(named.second.idle_since.has_value());
-    for (const auto& [partition, committed] : named.second.offsets) {
-      stored::RestoredGroup::Partition& offset = *restored.add_offsets();
-      offset.set_partition(partition.partition.value());
-      offset.set_offset(committed.offset.value());
-      offset.set_leader_epoch(committed.leader_epoch);
-      offset.set_metadata(committed.metadata);
-    }
-  }
+  GroupCore core(0);
+  for (const auto& [key, value] : values)
+    if (absl::Status loaded = core.Load(key, value); !loaded.ok() && !accepts_loss) return loaded;
+  std::vector<OffsetToCommit> starts(topic.partitions.size());
+  for (uint32_t i = 0; i < starts.size(); ++i) starts[i].partition = {topic.id, PartitionId(i)};
+  core.StartSubscribers({}, topic.name, starts);
+  for (const auto& [name, group] : core.groups()) AddRestoredGroup(name, group, markers, out);
   return absl::OkStatus();
 }
 
@@ -124,46 +127,44 @@ void StoreRestoredOffsets(PartitionHost& host, const stored::BackupCall& call,
             });
 }
 
-void TopicOffsets::Read(ObjectStore& store, const Manifest& point, TopicId topic,
+void TopicOffsets::Read(ObjectStore& store, const Manifest& point, const TopicEntry& topic,
                         const PendingMarkers& markers, const LossReport& report,
                         ObjectStore::Done done) {
-  struct Reading {
-    Reading(ObjectStore& from, Executor& home, DirectoryId generation,
-            const stored::LogImage& image)
-        : reader(from, home, generation, image) {}
-    ImageReader reader;
-    KeyedValues values;
-  };
   PartitionJobs& jobs = jobs_.emplace(parts_.home, PartitionNames(point));
+  const auto shared = std::make_shared<const TopicEntry>(topic);
   for (uint32_t i = 0; i < kGroupsPartitions; ++i) {
     const GroupId group = kFirstGroupsPartition + i;
     const stored::LogImage* image = FindImage(point, group);
     if (image == nullptr) continue;
-    jobs.Add(group,
-             [this, &store, &point, &markers, &report, topic, i, group,
-              image](ObjectStore::Done end) -> std::shared_ptr<void> {
-               const auto reading =
-                   std::make_shared<Reading>(store, parts_.home, NameOf(point).generation, *image);
-               if (report)
-                 reading->reader.SkipDamage(
-                     [&report, i](const stored::LogExtent* /*extent*/, const absl::Status& why) {
-                       report(StrCat(kGroupsTopic, "/", i,
-                                     ": committed offsets may be missing or outdated (",
-                                     MessageOf(why), ")"));
-                     });
-               ReadEntries(
-                   reading->reader,
-                   [values = &reading->values, topic](const std::vector<Entry>& entries) {
-                     return ApplyKeyedEntries(entries, values, [topic](std::string_view key) {
-                       return IsKeyForTopic(key, topic);
-                     });
-                   },
-                   [this, values = &reading->values, &markers, group,
-                    end = std::move(end)](const absl::Status& status) mutable {
-                     end(status.ok() ? FindOffsets(*values, markers, &found_[group]) : status);
-                   });
-               return reading;
-             });
+    const LossReport lost = AboutPartition(report, StrCat(kGroupsTopic, "/", i));
+    jobs.Add(
+        group,
+        [this, &store, &point, &markers, lost, shared, group,
+         image](ObjectStore::Done end) -> std::shared_ptr<void> {
+          const auto reader =
+              std::make_shared<ImageReader>(store, parts_.home, NameOf(point).generation, *image);
+          const auto values = std::make_shared<KeyedValues>();
+          if (lost)
+            reader->SkipDamage([lost](const stored::LogExtent* /*extent*/,
+                                      const absl::Status& why) {
+              lost(StrCat("committed offsets may be missing or outdated (", MessageOf(why), ")"));
+            });
+          const auto keeps = [id = shared->id](std::string_view key) {
+            return IsKeyForTopic(key, id);
+          };
+          ReadEntries(
+              *reader,
+              [values, keeps](const std::vector<Entry>& entries) {
+                return ApplyKeyedEntries(entries, values.get(), keeps);
+              },
+              [this, values, shared, &markers, lost, group,
+               end = std::move(end)](const absl::Status& status) mutable {
+                end(status.ok()
+                        ? FindOffsets(*values, *shared, markers, lost != nullptr, &found_[group])
+                        : status);
+              });
+          return reader;
+        });
   }
   jobs.Run(std::move(done));
 }

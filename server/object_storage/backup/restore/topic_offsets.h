@@ -30,10 +30,11 @@ class TopicOffsets {
   TopicOffsets(const BackupParts& parts, CallBroker call)
       : parts_(parts), call_(std::move(call)), timer_(parts.home, parts.clock) {}
 
-  // Reads the topic's offsets in the point. All arguments must outlive the work. With a `report`,
-  // it reads on behind lost extents.
-  void Read(ObjectStore& store, const Manifest& point, TopicId topic, const PendingMarkers& markers,
-            const LossReport& report, ObjectStore::Done done);
+  // Reads the offsets of the point's topic. A group that subscribed to it without an offset gets
+  // the start. All arguments but the topic must outlive the work. With a `report`, it reads on
+  // behind lost extents.
+  void Read(ObjectStore& store, const Manifest& point, const TopicEntry& topic,
+            const PendingMarkers& markers, const LossReport& report, ObjectStore::Done done);
   // Commits what Read has found, if it has run. A running group that subscribes to the topic and
   // then lacks an offset gets the partition's start. `bounds` has an element for each partition.
   void Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds, ObjectStore::Done done);

@@ -79,10 +79,12 @@ TEST_F(TieredBackupTest, ARestoreResumesItsCopyAfterPowerCuts) {
   const size_t before = restored_->Keys().size();
   restored_->sim.scheduler.RunUntil([&] { return restored_->Keys().size() > before * 3 / 2; },
                                     60 * kSecond);
-  ASSERT_EQ(node.waits_for(), "the restore");
+  ASSERT_NE(node.broker().catalogue().inherited_history(), nullptr);
   node.Crash(/*power_loss=*/true);
   node.Start();
   ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
+  restored_->RunFor(5 * kSecond);
+  EXPECT_EQ(node.broker().catalogue().inherited_history(), nullptr);
   EXPECT_EQ(restored_->Keys().size(), 2 * before);
   EXPECT_EQ(restored_->Values("t"), values_);
 }
@@ -97,6 +99,12 @@ TEST_F(TieredBackupTest, VerifyAndRestoreNameADamagedSegment) {
   const std::string expected = "t/0 is damaged: object " + key;
   EXPECT_THAT(std::string(MessageOf(live_->Verify().status())), HasSubstr(expected));
   EXPECT_THAT(ErrorDetail("advice", live_->Verify().status()), HasSubstr("object store"));
+  // The restore reads the bytes only while the cluster serves, but finds a missing object before.
+  ASSERT_EQ(Restore(1), absl::OkStatus());
+  restored_->RunFor(5 * kSecond);
+  EXPECT_THAT(restored_->sim.node(0).broker().backup().health().value().archive_failure,
+              HasSubstr(key));
+  live_->bucket().objects().erase(key);
   const absl::Status restored = Restore(1);
   EXPECT_THAT(std::string(MessageOf(restored)), HasSubstr(expected));
   EXPECT_THAT(ErrorDetail("advice", restored), HasSubstr("object store"));

@@ -287,7 +287,12 @@ TEST_F(RestoreInvariantsTest, SomeConditionAndTheMetricLastUntilAllReplicasExist
   TieredCluster& first = Begin(3);
   Write(first, std::string(10'000, 'x'), 40);
   ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("g", "t", Offset(2))).ok());
-  TieredCluster& restored = Restore(BackUp(first), {}, 3);
+  TieredCluster& restored =
+      clusters_.emplace_back(++seed_, 3, Manual(), RestoreOf(), BackUp(first));
+  restored.sim.scheduler.SetWall(first.Wall());
+  // Copying a replica then takes longer than the start.
+  restored.sim.network.SetDelay(20 * kMillisecond, 30 * kMillisecond);
+  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
   int short_of_replicas = 0;
   for (int round = 0; round < 400; ++round, restored.RunFor(round * kMillisecond / 20)) {
     size_t conditions = 0, counted = 0, lacking = 0;

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/base/error_detail.h"
+#include "common/base/murmur2.h"
 #include "server/api/status_messages.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
@@ -94,11 +95,11 @@ class RestorePartsTest : public testing::Test {
 
 TEST_F(RestorePartsTest, EachBrokerLoadsItsShareAndAnyMayCrash) {
   const StoredObjects objects = BackUpSixPartitions();
-  for (int round = 0; round < 12; ++round) {
+  for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
     TieredCluster& cluster = Prepare(objects, {}, 3);
     cluster.bucket().faults().delay = 100 * kMillisecond;
-    cluster.RunFor(round * 370 * kMillisecond + kSecond);
+    cluster.RunFor(round * 520 * kMillisecond + kSecond);
     for (size_t node = 0; node < 3; ++node) {
       if (round % 4 != 3 && std::cmp_not_equal(round % 4, node)) continue;
       cluster.sim.node(node).Crash(/*power_loss=*/true);
@@ -327,11 +328,17 @@ TEST_F(RestorePartsTest, GroupsHaveOffsetsAsSoonAsTheirTopicIsBack) {
                         BackedUpCluster::Method(&Broker::groups, &GroupService::Heartbeat, request))
                     .ok());
   };
+  join("left", "t");
   BackUp(cluster);
   DeleteTopic(cluster);
+  ASSERT_TRUE(cluster
+                  .Await<LeaveGroupReply>(BackedUpCluster::Method(
+                      &Broker::groups, &GroupService::LeaveGroup, {"left", "m", 7, {}}))
+                  .ok());
   join("running", "t");
   join("unrelated", "other");
-  EXPECT_EQ(RestoreTopic(cluster, {"t"}).value().groups, 2);
+  EXPECT_EQ(RestoreTopic(cluster, {"t"}).value().groups, 3);
+  EXPECT_EQ(cluster.CommittedOffset("left", "t").value(), Offset(1));
   EXPECT_EQ(cluster.CommittedOffset("stopped", "t").value(), Offset(3));
   EXPECT_EQ(cluster.CommittedOffset("running", "t").value(), Offset(1));
   EXPECT_EQ(cluster.CommittedOffset("unrelated", "t").value(), Offset(-1));
@@ -399,14 +406,17 @@ TEST_F(RestorePartsTest, ATopicComesFromAnotherGenerationButFromNoUnlistedStore)
 TEST_F(RestorePartsTest, AQueueReturnsWithWhatWasNotAcknowledged) {
   TieredCluster& cluster = Begin();
   SimQueueClient client(cluster.sim, 0);
-  for (const char* queue : {"q", "twin"}) {
+  // Two queues of one partition store a large message only once.
+  std::string twin = "twin";
+  while (PartitionForKey(twin, kQueuesPartitions) != PartitionForKey("q", kQueuesPartitions))
+    twin += "n";
+  for (const std::string& queue : {std::string("q"), twin}) {
     client.Declare(queue, {{"x-max-length", "5000"}});
     ASSERT_EQ(client.Call(&QueueChannel::Bind, {"amq.fanout", queue, false, "", {}}),
               absl::OkStatus());
   }
   client.Publish("", "q", "purged");
   ASSERT_TRUE(client.Call(&QueueChannel::PurgeQueue, "q").ok());
-  // The large messages are stored once for both queues, if those share a partition.
   std::vector<std::string> bodies;
   for (int i = 0; i < 1500; ++i) {
     client.Send("amq.fanout", "",
