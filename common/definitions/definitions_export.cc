@@ -272,13 +272,18 @@ Json DefinitionsExport::PolicyEntry(const std::string& kind, const v1::Policy& p
   for (const auto& setting : written.items()) {
     const std::string& key = setting.key();
     if (IsRabbitMqPolicyKey(key)) continue;
+    if (key.starts_with("federation-upstream") || key == "shards-per-node" ||
+        key == "routing-key") {
+      Omit(kind, HostName(policy.virtual_host()), policy.name(),
+           StrCat("RabbitMQ needs a plugin for its key ", QuoteText(key), "."));
+      continue;
+    }
     definition.erase(key);
     // Like these keys, the replacement keeps the policy from quorum queues.
     if (key == "max-priority" || (key.starts_with("ha-") && key != "ha-sync-batch-size"))
       definition.emplace(kClassicLocatorKey, "client-local");
     Omit(kind, HostName(policy.virtual_host()), policy.name(),
-         StrCat("Its key ", QuoteText(key),
-                " is left out, because RabbitMQ 4 lacks it or needs a plugin for it."));
+         StrCat("Its key ", QuoteText(key), " is left out, because RabbitMQ 4 lacks it."));
   }
   // RabbitMQ refuses a policy without keys. This one changes nothing there, and the policy still
   // keeps those of lower priority away.

@@ -1,4 +1,4 @@
-"""The rows memory-limit and fair-shares of scripts/benchmark."""
+"""The rows memory-limit, idle-queues and fair-shares of scripts/benchmark."""
 
 import contextlib
 import itertools
@@ -6,8 +6,9 @@ import time
 from collections.abc import Callable
 
 from benchmark_broker import Bench, Figures, Row
-from varve_harness import Cluster
+from varve_harness import Cluster, wait_for
 from varve_harness.crowd import BEHAVIOURS
+from varve_harness.management import Management
 
 LIMIT_MIB = 512
 
@@ -46,6 +47,27 @@ def memory_limit(bench: Bench) -> Figures:
             for name, value in press(bench, behaviours).items()}
 
 
+def idle_queues(bench: Bench) -> Figures:
+    """The resident memory that empty queues add, after their creation and after a restart."""
+    count = bench.size("QUEUES", 100_000, 500)
+
+    def bytes_each() -> float:
+        wait_for(lambda: cluster[1].metric("varve_queues") == count + 1, "the survey of all queues", 120, 2)
+        return (cluster[1].memory_mib("VmRSS") - before) * 2**20 / count
+
+    with limited_broker(bench) as cluster:
+        api = Management.of(cluster[1])
+        api.call("PUT", "queues/%2F/first")
+        before = cluster[1].memory_mib("VmRSS")
+        for first in range(0, count, 5000):
+            api.call("POST", "definitions/%2F", {"queues": [
+                {"name": f"tenant.jobs.{number:06}"} for number in range(first, min(first + 5000, count))]})
+        figures = {"bytes a queue": bytes_each(), "peak resident MiB": cluster[1].memory_mib("VmHWM")}
+        cluster[1].restart()
+        return figures | {"bytes a queue after a restart": bytes_each(),
+                          "peak resident MiB after a restart": cluster[1].memory_mib("VmHWM")}
+
+
 def p99_ms(round_trip: Callable[[int], None], record_bytes: int, seconds: float) -> float:
     times = []
     end = time.monotonic() + seconds
@@ -76,6 +98,8 @@ def fair_shares(bench: Bench) -> Figures:
 ROWS = [
     Row("memory-limit", f"at most {LIMIT_MIB} MiB resident", memory_limit,
         lambda figures: all(value <= LIMIT_MIB for name, value in figures.items() if "resident" in name)),
+    Row("idle-queues", "at most 2 KiB resident for each queue", idle_queues,
+        lambda figures: all(value <= 2048 for name, value in figures.items() if name.startswith("bytes"))),
     Row("fair-shares", "p99 beside misbehaving clients at most 3 times the p99 alone", fair_shares,
         lambda figures: all(value <= 3 for name, value in figures.items() if name.endswith("ratio"))),
 ]

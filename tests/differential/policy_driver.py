@@ -23,7 +23,7 @@ class PolicyDriver(AmqpDriver):
 
     def _look(self) -> View:
         view = {key: value for key, value in super()._look().items() if not key.startswith("consumers")}
-        for queue in self._api.get(f"queues/{self._host}?disable_stats=true&enable_queue_totals=true"):
+        for queue in self._api.get(f"queues/{self._host}?disable_stats=true"):
             for key in ("type", "policy", "operator_policy", "effective_policy_definition"):
                 view[f"{key} {queue['name']}"] = queue.get(key) or None
         return view

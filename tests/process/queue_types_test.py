@@ -2,7 +2,7 @@
 import json
 
 import pytest
-from pika.exceptions import ChannelClosedByBroker, ConnectionClosedByBroker
+from pika.exceptions import ChannelClosedByBroker
 from varve_harness import wait_for
 from varve_harness.management import Management
 
@@ -146,9 +146,11 @@ def test_the_tools_count_delayed_messages_and_waiting_dead_letters(shared_cluste
 
 def test_queues_are_refused_when_their_share_of_the_memory_is_used_up(make_cluster):
     cluster = make_cluster(1, {"memory.limit": "256MiB"})
-    with pytest.raises(ConnectionClosedByBroker, match=r"506.*memory\.limit"):
-        channel = cluster.amqp().channel()
-        for number in range(10_000):
+    queues = [{"name": f"q{number}", "arguments": {"padding": "x" * 4000}} for number in range(3500)]
+    load(cluster, {"queues": queues}, "--vhost", "/")
+    with cluster.amqp() as connection, pytest.raises(ChannelClosedByBroker, match=r"406.*memory\.limit"):
+        channel = connection.channel()
+        for number in range(3500, 7000):
             channel.queue_declare(f"q{number}", arguments={"padding": "x" * 4000})
     share = cluster[1].metric("varve_memory_share_bytes", share="queues")
     wait_for(lambda: share / 2 < cluster[1].metric("varve_memory_used_bytes", share="queues") <= share, "the metric")
