@@ -8,7 +8,6 @@ from collections.abc import Callable
 from benchmark_broker import Bench, Figures, Row
 from varve_harness import Cluster, wait_for
 from varve_harness.crowd import BEHAVIOURS
-from varve_harness.management import Management
 
 LIMIT_MIB = 512
 
@@ -56,12 +55,17 @@ def idle_queues(bench: Bench) -> Figures:
         return (cluster[1].memory_mib("VmRSS") - before) * 2**20 / count
 
     with limited_broker(bench) as cluster:
-        api = Management.of(cluster[1])
-        api.call("PUT", "queues/%2F/first")
-        before = cluster[1].memory_mib("VmRSS")
-        for first in range(0, count, 5000):
-            api.call("POST", "definitions/%2F", {"queues": [
-                {"name": f"tenant.jobs.{number:06}"} for number in range(first, min(first + 5000, count))]})
+        with cluster.amqp(heartbeat=0) as connection:
+            channels = [connection.channel() for _ in range(250)]
+            channels[0].queue_declare("first")
+            before = cluster[1].memory_mib("VmRSS")
+            for first in range(0, count, 5000):
+                for number in range(first, min(first + 5000, count)):
+                    # Only pika's inner channel declares a queue without waiting for the answer.
+                    channels[number % 250]._impl.queue_declare(f"tenant.jobs.{number:06}", durable=True)
+                channels[number % 250].queue_declare("first")
+            for channel in channels:
+                channel.queue_declare("first")
         figures = {"bytes a queue": bytes_each(), "peak resident MiB": cluster[1].memory_mib("VmHWM")}
         cluster[1].restart()
         return figures | {"bytes a queue after a restart": bytes_each(),

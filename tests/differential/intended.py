@@ -94,6 +94,12 @@ INTENDED = {
             lambda m: m.op.name == "idle" and (m.kind, m.varve, m.reference) == ("refusal", None, 404)
             and (m.after("get") or m.after("cancel")),
             [Op("declare", expires=True), Op("publish"), Op("get"), Op("idle")], diverges=True),
+        "new_limit_keeps_messages": Difference(
+            "A policy that sets a length limit together with `reject-publish` drops no message.",
+            lambda m: m.op.name in ("policy", "unset") and m.key == "ready a" and m.varve > m.reference
+            and (m.context["effective_policy_definition a"] or {}).get("overflow") == "reject-publish",
+            [Op("declare"), Op("publish"), Op("publish"),
+             Op("policy", length={"max-length": 1}, other={"overflow": "reject-publish"})], diverges=True),
         "refused_dead_letter": Difference(
             "A target at its length limit that refuses one is offered it again",
             lambda m: m.after("declare", queue="b", dead_to="a") and m.after("get", queue="b") and m.after("nack")

@@ -28,21 +28,28 @@ def comparison(reference, shared_cluster):
     return Comparison(lambda: AmqpDriver(shared_cluster[1].amqp), lambda: AmqpDriver(reference[0]), LISTED)
 
 
+@pytest.fixture
+def with_policies(reference, shared_cluster):
+    broker = shared_cluster[1]
+    return Comparison(lambda: PolicyDriver(broker.amqp, Management.of(broker)), lambda: PolicyDriver(*reference),
+                      LISTED)
+
+
 @pytest.mark.parametrize("area", AMQP_AREAS)
 def test_clients_see_the_same(comparison, area, say):
     say(*search(comparison, AMQP_AREAS[area]))
 
 
 @pytest.mark.parametrize("area", POLICY_AREAS)
-def test_policies_reach_the_same_queues(reference, shared_cluster, area, say):
-    broker = shared_cluster[1]
-    say(*search(Comparison(lambda: PolicyDriver(broker.amqp, Management.of(broker)), lambda: PolicyDriver(*reference),
-                           LISTED), POLICY_AREAS[area]))
+def test_policies_reach_the_same_queues(with_policies, area, say):
+    say(*search(with_policies, POLICY_AREAS[area]))
 
 
 @pytest.mark.parametrize("name", INTENDED["rabbitmq"])
-def test_an_intended_difference_exists(comparison, name):
-    assert show(comparison, INTENDED["rabbitmq"][name]), "remove it from intended.py and from the guide"
+def test_an_intended_difference_exists(comparison, with_policies, name):
+    difference = INTENDED["rabbitmq"][name]
+    has_policy = any(op.name == "policy" for op in difference.example)
+    assert show(with_policies if has_policy else comparison, difference), "remove it from intended.py and the guide"
 
 
 @pytest.mark.parametrize("name", KNOWN_FAULTS["rabbitmq"])
