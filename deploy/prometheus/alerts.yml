@@ -101,14 +101,16 @@ groups:
           summary: "the controller {{ $labels.instance }} has made no complete restore point for 15 minutes"
           runbook: "docs/operations/alerts.md#varvebackuplate"
       - alert: VarveBackupDamaged  # doctor: backup_damaged
-        expr: varve_backup_damaged_objects > 0
+        expr: last_over_time(varve_backup_damaged_objects[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "the controller {{ $labels.instance }} has found damaged objects in the backup"
           runbook: "docs/operations/alerts.md#varvebackupdamaged"
       - alert: VarveBackupUnverified  # doctor: backup_unverified
-        expr: varve_backup_verification_age_seconds and on (instance) varve_conditions{code="backup_unverified"} > 0
+        expr: >-
+          last_over_time(varve_backup_verification_age_seconds[2m])
+          and on (instance) last_over_time(varve_conditions{code="backup_unverified"}[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

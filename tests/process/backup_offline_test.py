@@ -2,6 +2,7 @@
 import json
 
 from varve_harness import wait_for
+from varve_harness.s3_server import KEY_VARIABLES, S3Server
 
 
 def objects(store):
@@ -86,3 +87,20 @@ def test_doctor_and_the_metrics_report_what_the_scheduled_verification_found(mak
     assert 0 < live[1].metric("varve_backup_verification_age_seconds") < 60
     assert live.cli.json("backup", "now")["complete"]
     assert [point["state"] for point in live.cli.json("backup", "list")["points"]] == ["complete", "damaged"]
+
+
+def test_a_bucket_is_verified_with_the_credentials_of_the_command(make_cluster):
+    with S3Server() as s3:
+        live = make_cluster(1, {"object_store.url": "s3://bucket/varve", "object_store.endpoint": s3.endpoint,
+                                "backup.interval": "0s"}, start=False)
+        live[1].environment.update(KEY_VARIABLES)
+        live.start()
+        live.varve("backup", "now")
+        live[1].stop()
+        verify = ("backup", "verify", "--store", "s3://bucket/varve", "--endpoint", s3.endpoint)
+        cli = live.cli
+        cli.environment.update(KEY_VARIABLES)
+        assert cli.json(*verify)["state"] == "complete"
+        cli.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
+        refused = cli.attempt(*verify)
+        assert refused.returncode == 2 and "the secret of" in refused.stderr, refused.stderr
