@@ -257,8 +257,7 @@ TEST_F(RecoveryTest, AcceptingTheDamageOfASoleReplicaLeavesOtherBrokersAlone) {
   const auto files = node.disk().List(directory);
   for (const DirectoryEntry& file : files.value()) {
     if (!file.name.ends_with(".log")) continue;
-    ASSERT_TRUE(
-        node.disk().Corrupt(JoinPath(directory, file.name), 7000, std::string(8000, '!')).ok());
+    ASSERT_TRUE(node.disk().TruncateDurable(JoinPath(directory, file.name), 7000).ok());
   }
   ASSERT_NO_FATAL_FAILURE(RunRecoverTool(only, storage::LossScope::kSoleVoters));
   Settle(3);
