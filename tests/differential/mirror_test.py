@@ -10,9 +10,11 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
 import references
-from java_programs import service
+from java_programs import service, write_properties
 from registry_clients import HERE
-from varve_harness import wait_for
+from secure_cluster import acl, password_of, upsertion
+from varve_harness import reserved_address, wait_for
+from varve_harness.certificates import Authority
 from wire_client import WireClient, error_codes
 
 GUIDE = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/mirroring.md").read_text()
@@ -173,7 +175,7 @@ def stop_halfway(side, group):
     return {each: found[len(found) // 2:] for each, found in records.items()}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def kafka(start_reference):
     return Side(start_reference(references.kafka)[0])
 
@@ -186,6 +188,8 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     count_words(kafka, tmp_path, 10)
 
     cluster = make_cluster(3)
+    # The topics must keep the source's values, whatever the defaults here are.
+    cluster.varve("topic", "defaults", "--set", "retention.bytes=1", "--set", "cleanup.policy=compact,delete")
     varve = Side(cluster.bootstrap)
     check, create, verify, promote, describe, delete = steps("Move from Kafka", kafka.address)
     for step in (check, create, verify):
@@ -211,8 +215,8 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     for group in ("billing", "word-count"):
         assert varve.committed(group, partitions) == kafka.committed(group, partitions)
     assert varve.read("payments", "billing") == unread
-    for topic, name in [("payments", "retention.ms"), ("prices", "cleanup.policy"),
-                        ("stamped", "message.timestamp.type")]:
+    for topic, name in [("payments", "retention.ms"), ("payments", "retention.bytes"), ("payments", "cleanup.policy"),
+                        ("prices", "cleanup.policy"), ("stamped", "message.timestamp.type")]:
         assert varve.setting(topic, name) == kafka.setting(topic, name)
     assert varve.setting("codecs", "max.message.bytes") == str(32 << 20)
     assert "source_written" not in cluster.varve(*describe)
@@ -223,6 +227,46 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     varve.write("words", WORDS * 5)
     count_words(varve, tmp_path, 20)
     cluster.await_healthy()
+
+
+def test_a_login_with_the_rights_of_the_guide_copies_records_offsets_and_acls(start_reference, make_cluster, tmp_path):
+    authority, address = Authority(tmp_path, "ca"), reserved_address()
+    pair = authority.broker()
+    (tmp_path / "keys.pem").write_text(pair.key.read_text() + pair.cert.read_text())
+    modules = {"scram-sha-256": "scram.ScramLoginModule required;", "scram-sha-512": "scram.ScramLoginModule required;",
+               "plain": f'plain.PlainLoginModule required user_mirror="{password_of("mirror")}";'}
+    settings = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL",
+                "super.users": "User:ANONYMOUS", "ssl.keystore.type": "PEM",
+                "ssl.keystore.location": tmp_path / "keys.pem", "sasl.enabled.mechanisms": ",".join(modules).upper(),
+                **{f"listener.name.sasl_ssl.{name}.sasl.jaas.config": f"org.apache.kafka.common.security.{module}"
+                   for name, module in modules.items()}}
+    kafka = Side(start_reference(lambda _: references.kafka(tmp_path, settings, address))[0])
+    rights = [("Read", "topic"), ("DescribeConfigs", "topic"), ("Describe", "group"), ("Describe", "cluster")]
+    with WireClient(kafka.address) as client:
+        for mechanism in (1, 2):
+            assert not error_codes(client.ask("AlterUserScramCredentials", 0,
+                                              upsertions=[upsertion("mirror", mechanism)]))
+        assert not error_codes(client.ask("CreateAcls", 3, creations=[
+            *(acl("mirror", *right) for right in rights), acl("ann", "Write", "topic", "pay", prefixed=True),
+            acl("eve", "Read", "topic", "payments", allow=False)]))
+    kafka.create("payments", 2)
+    interleave_transactions(kafka, "secured")
+    unread = stop_halfway(kafka, "billing")
+
+    cluster = make_cluster(1, {"mirror.credentials_dir": tmp_path})
+    source = ["--from", address, "--topics", ".*", "--credentials", "source"]
+    for mechanism in modules:
+        write_properties(tmp_path / "source.properties", {
+            "bootstrap.servers": address, "security.protocol": "SASL_SSL", "ssl.ca.location": authority.cert,
+            "sasl.mechanism": mechanism.upper(), "sasl.username": "mirror", "sasl.password": password_of("mirror")})
+        cluster.varve("mirror", "check", *source)
+    cluster.varve("mirror", "create", "old", *source, "--wait")
+    cluster.varve("mirror", "promote", "old")
+    assert Side(cluster.bootstrap).read("payments", "billing") == unread
+    assert {(each["user"], each["permission"], each["operation"], each["name"], each["pattern"])
+            for each in cluster.cli.json("acl", "list") if each["user"] != "mirror"} == {
+        ("ann", "allow", "write", "pay", "prefixed"), ("eve", "deny", "read", "payments", "literal")}
 
 
 def test_a_standby_takes_over_from_a_lost_primary(make_cluster):

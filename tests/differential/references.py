@@ -31,18 +31,18 @@ def _server(command: Sequence[object], log: pathlib.Path, ready: str,
 
 
 @contextlib.contextmanager
-def kafka(directory: pathlib.Path) -> Iterator[str]:
-    """Yields the address. The logs of the partitions are in `directory`/data."""
+def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_ssl: str = "") -> Iterator[str]:
+    """Yields the address. The logs are in `directory`/data. `sasl_ssl` is the address of a second listener."""
     address, controller = reserved_address(), reserved_address()
     settings = java_programs.write_properties(directory / "kafka.properties", {
         "process.roles": "broker,controller", "node.id": 1, "log.dirs": directory / "data",
-        "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}",
+        "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}" + (sasl_ssl and f",SASL_SSL://{sasl_ssl}"),
         "controller.listener.names": "CONTROLLER", "controller.quorum.voters": f"1@{controller}",
         "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1,
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
         "transaction.state.log.num.partitions": 1, "broker.session.timeout.ms": 600_000,
         "log.roll.ms": KAFKA_ROLL_MS, "log.cleaner.backoff.ms": 200, "log.cleaner.min.cleanable.ratio": 0,
-        "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16})
+        "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16, **(more or {})})
     run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings, "--cluster-id", "A" * 20 + "BA"))
     command = java_programs.java("-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info", "kafka.Kafka",
                                  settings)

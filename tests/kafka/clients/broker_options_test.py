@@ -108,7 +108,7 @@ def test_the_cluster_and_each_broker(tool, three):
         assert all(each.kafka.rsplit(":", 1)[1] in listed for each in three), listed
     for node in NODES:
         assert "transaction.version" in tool(f"features describe --node-id {node}")
-    tool("cluster unregister --id 3", code=1)
+    assert "does not support" in tool("cluster unregister --id 3")
     assert len(three.api.call("GetCluster").brokers) == 3
 
 
