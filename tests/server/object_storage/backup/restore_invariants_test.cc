@@ -290,13 +290,19 @@ TEST_F(RestoreInvariantsTest, SomeConditionAndTheMetricLastUntilAllReplicasExist
   TieredCluster& restored =
       clusters_.emplace_back(++seed_, 3, Manual(), RestoreOf(), BackUp(first));
   restored.sim.scheduler.SetWall(first.Wall());
-  // Copying a replica then takes longer than the start.
-  restored.sim.network.SetDelay(20 * kMillisecond, 30 * kMillisecond);
-  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+  // The replicas would otherwise be copied before the last broker is ready.
+  SimCluster& sim = restored.sim;
+  ASSERT_TRUE(sim.scheduler.RunUntil(
+      [&] { return sim.node(2).waits_for() == "the broker's start"; }, 60 * kSecond));
+  sim.Isolate(2);
+  ASSERT_TRUE(sim.scheduler.RunUntil([&] { return sim.node(0).ready() && sim.node(1).ready(); },
+                                     60 * kSecond));
+  sim.network.Heal();
   int short_of_replicas = 0;
-  for (int round = 0; round < 400; ++round, restored.RunFor(round * kMillisecond / 20)) {
+  for (int round = 0; round < 400; ++round, restored.RunFor(round * kMillisecond / 10)) {
     size_t conditions = 0, counted = 0, lacking = 0;
     for (size_t node = 0; node < 3; ++node) {
+      if (!sim.node(node).ready()) continue;
       conditions += restored.sim.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{})
                         .value()
                         .conditions.size();
