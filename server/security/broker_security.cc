@@ -59,12 +59,27 @@ bool TagsAllow(const UserValue* user, Operation operation, Resource::Kind kind) 
   if (user == nullptr || user->tags().empty()) return false;
   const bool administers = UserHasTag(*user, kAdministratorTag);
   const bool monitors = administers || UserHasTag(*user, kMonitoringTag);
-  if (HasVirtualHost(kind)) return monitors && operation == kDescribe;
+  if (HasVirtualHost(kind)) return administers && operation == kDescribe;
   if (kind != Resource::Kind::kCluster) return false;
   if (operation == kDescribe || operation == kDescribeConfigs) return monitors;
   // RightOnPolicies decides in which virtual hosts.
   if (operation == kAlterPolicies) return administers || UserHasTag(*user, kPolicymakerTag);
   return administers && (operation == kAlter || operation == kDescribeAccess);
+}
+
+// A permission lets an AMQP client declare any name passively. The other listeners can list names,
+// which RabbitMQ allows only with a tag, so there an untagged user sees the names that it may use.
+bool PermissionAllows(const SecurityData& data, const RequestContext& context, Operation operation,
+                      const Resource& resource) {
+  using enum Operation;
+  const std::string& name = context.identity.user;
+  const auto allows = [&](Operation one) { return data.permissions.Allows(name, one, resource); };
+  if (!allows(operation)) return false;
+  if (operation != kDescribe || context.listener == "amqp") return true;
+  const UserValue* user = data.FindUser(name);
+  for (const std::string_view tag : {kManagementTag, kPolicymakerTag, kMonitoringTag})
+    if (user != nullptr && UserHasTag(*user, tag)) return true;
+  return allows(kRead) || allows(kWrite) || allows(kCreate);
 }
 
 // A policy can drop, divert and delete, so it must not be a way around a deny.
@@ -130,7 +145,7 @@ bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
     const AclVerdict verdict = data.acls.Decide(request);
     if (verdict != AclVerdict::kNone) return verdict == AclVerdict::kAllow;
     if (!topic)
-      return data.permissions.Allows(user, operation, resource) ||
+      return PermissionAllows(data, context, operation, resource) ||
              TagsAllow(data.FindUser(user), operation, resource.kind);
     request.resource = kClusterResource;
     return operation == Operation::kCreate && data.acls.Decide(request) == AclVerdict::kAllow;

@@ -71,9 +71,9 @@ def test_logins_rights_and_the_audit_log_apply(secured):
     assert granted.status == 201 and "Varve-Warning" not in granted.headers
 
     ann.call("PUT", "queues/rights/ann.jobs")
-    assert [queue["name"] for queue in ann.get("queues")] == ["ann.jobs", "other"]
+    assert [queue["name"] for queue in ann.get("queues")] == ["ann.jobs"]
     assert ann.get("whoami") == {"name": "ann", "tags": []}
-    assert ann.get("overview")["object_totals"]["queues"] == 2
+    assert ann.get("overview")["object_totals"]["queues"] == 1
     for method, path, body in [("DELETE", "queues/rights/other", None), ("PUT", "queues/%2F/ann.jobs", {}),
                                ("GET", "users", None), ("GET", "nodes", None), ("GET", "definitions", None),
                                ("PUT", "users/ann", {"tags": "administrator"}), ("PUT", "vhosts/mine", None),
@@ -85,6 +85,40 @@ def test_logins_rights_and_the_audit_log_apply(secured):
     assert any("audit change" in line and "ann.jobs" in line for line in lines)
     assert any("audit denied" in line and "other" in line for line in lines)
     admin.call("DELETE", "vhosts/rights")
+
+
+def test_tags_decide_which_queues_a_user_sees(make_cluster):
+    cluster = make_cluster(1, login=True)
+    admin, ann = Management.of(cluster[1]), Management.of(cluster[1], ("ann", "secret"))
+    admin.call("POST", "definitions", {
+        "vhosts": [{"name": "ours"}, {"name": "theirs"}], "users": [{"name": "ann", "tags": []} | hashed("secret")],
+        "permissions": [{"user": "ann", "vhost": "ours", "configure": "", "write": "^amq", "read": "^own"}],
+        "topic_permissions": [{"user": "ann", "vhost": "ours", "exchange": "amq.topic", "write": "^a$", "read": ""}],
+        "queues": [{"vhost": "ours", "name": "own"}, {"vhost": "ours", "name": "peer"},
+                   {"vhost": "theirs", "name": "secret"}]})
+    message = {"properties": {}, "payload": "x", "payload_encoding": "string"}
+    admin.call("POST", "exchanges/theirs/amq.default/publish", message | {"routing_key": "secret"})
+    assert [ann.send("POST", "exchanges/ours/amq.topic/publish", message | {"routing_key": key}).status
+            for key in "ab"] == [200, 401]
+    with cluster.amqp(virtual_host="ours", credentials=pika.PlainCredentials("ann", "secret")) as connection:
+        connection.channel().queue_declare("peer", passive=True)
+
+    for tag, names, messages in [("", {"own"}, 0), ("management", {"own", "peer"}, 0),
+                                 ("administrator", {"own", "peer", "secret"}, 1), ("monitoring", {"own", "peer"}, 1)]:
+        admin.call("POST", "definitions", {"users": [{"name": "ann", "tags": tag}]})
+        assert {queue["name"] for queue in ann.get("queues")} == names, tag
+        assert ann.get("overview")["queue_totals"]["messages"] == messages, tag
+    assert ann.get("vhosts/theirs")["messages"] == sum(host["messages"] for host in ann.get("vhosts")) == 1
+    assert ann.send("GET", "queues/theirs/secret").status == 401
+    for path in ("queues/theirs", "bindings", "definitions/theirs"):
+        assert b"secret" not in ann.send("GET", path).body, path
+
+    [listed] = cluster.cli.json("user", "list", "ann")
+    assert (listed["tags"], listed["permissions"]) == (["monitoring"], [
+        {"virtual_host": "ours", "configure": "", "write": "^amq", "read": "^own"},
+        {"virtual_host": "ours", "exchange": "amq.topic", "write": "^a$", "read": ""}])
+    rows = [line.split() for line in cluster.varve("user", "list").splitlines()]
+    assert ["ann", "monitoring"] in rows and ["ann", "ours", "-", "^$", "^amq", "^own"] in rows
 
 
 def test_a_change_of_a_permission_warns_of_the_rights_that_remain(shared_cluster, api, name):
@@ -173,6 +207,8 @@ def test_a_broker_that_does_not_answer_is_named_and_a_starting_one_blames_no_pas
     assert cluster.cli.attempt("doctor").stderr.count("allow_plaintext_passwords") == 3
     wait_for(lambda: api.send("GET", "health/checks/node-is-quorum-critical").status == 200, "replicas in sync")
     cluster[3].kill()
+    early = api.send("GET", "connections")
+    assert early.status == 503 and "varve@3" in early.json["reason"] or "varve@3" not in api.get("queues")[0]["online"]
     wait_for(lambda: api.send("GET", "health/checks/node-is-quorum-critical").status == 503, "the check to fail")
     for path in ("connections", "channels", "exchanges", "overview"):
         wait_for(lambda path=path: "varve@3" in api.send("GET", path).headers.get("Varve-Warning", ""), path)

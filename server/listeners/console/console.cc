@@ -136,8 +136,8 @@ HttpResponse ConsoleImpl::AnswerManagement(const HttpRequest& request) {
   }
   absl::StatusOr<RequestContext> caller = options_.admit("/api", request.caller);
   if (!caller.ok()) return management::ErrorAnswer(caller.status());
-  return management::Answer(request,
-                            NewManagementBackend(router_, *std::move(caller), management_client_));
+  return management::Answer(
+      request, NewManagementBackend(router_, *std::move(caller), management_client_, request));
 }
 
 absl::StatusOr<std::string> ConsoleImpl::CallMethod(const HttpRequest& request,

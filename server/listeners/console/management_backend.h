@@ -11,7 +11,8 @@ namespace varve::server {
 
 // `router` must outlive every use of the result. What it holds counts for `client`.
 std::shared_ptr<management::Backend> NewManagementBackend(ConsoleRouter& router,
-                                                          RequestContext caller, ClientRef client);
+                                                          RequestContext caller, ClientRef client,
+                                                          const HttpRequest& request);
 
 }  // namespace varve::server
 

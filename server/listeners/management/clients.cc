@@ -1,6 +1,7 @@
 // /api/connections, /api/channels and /api/consumers
 #include "server/listeners/management/clients.h"
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <utility>
@@ -40,6 +41,16 @@ Json ConnectionJson(const v1::ClientConnection& connection) {
   return json;
 }
 
+// A broker that is down has no clients, so a list is whole without it. One that still counts as
+// live may have some.
+absl::Status SkipClientsOf(Backend& cluster, uint32_t node) {
+  VARVE_ASSIGN_OR_RETURN(const Json readiness, DescribeReadiness(cluster));
+  if (std::ranges::count(readiness.value("live", std::vector<uint32_t>()), node) > 0)
+    return MakeError(Reason::UNAVAILABLE, NodeName(node),
+                     " does not answer, so its clients are unknown");
+  return cluster.NoteSilentBroker(node);
+}
+
 // Reads the AMQP connections of all brokers, or of one, a page at a time.
 class ConnectionPages {
  public:
@@ -56,7 +67,7 @@ class ConnectionPages {
     auto page =
         Backend::Parse<v1::ListConnectionsReply>(cluster.CallBrokers({node}, request_).front());
     if (MeansSilentBroker(page.status())) {
-      VARVE_RETURN_IF_ERROR(cluster.NoteSilentBroker(node));
+      VARVE_RETURN_IF_ERROR(SkipClientsOf(cluster, node));
       page = v1::ListConnectionsReply();
     }
     VARVE_RETURN_IF_ERROR(page.status());
@@ -80,7 +91,7 @@ class ConnectionPages {
         nodes_->push_back(all[i]);
         continue;
       }
-      VARVE_RETURN_IF_ERROR(cluster.NoteSilentBroker(all[i]));
+      VARVE_RETURN_IF_ERROR(SkipClientsOf(cluster, all[i]));
     }
     return absl::OkStatus();
   }
@@ -259,7 +270,7 @@ absl::StatusOr<bool> VisitConsumerPage(Backend& cluster, v1::ListConsumersReques
                                        absl::FunctionRef<void(const v1::QueueConsumer&)> visit) {
   VARVE_ASSIGN_OR_RETURN(const auto page, cluster.Call<v1::ListConsumersReply>(request));
   for (const uint32_t node : page.unreachable_nodes())
-    VARVE_RETURN_IF_ERROR(cluster.NoteSilentBroker(node));
+    VARVE_RETURN_IF_ERROR(SkipClientsOf(cluster, node));
   for (const v1::QueueConsumer& consumer : page.consumers()) visit(consumer);
   request.set_page_token(page.next_page_token());
   return !page.next_page_token().empty();

@@ -110,6 +110,9 @@ TEST_F(PermissionsTest, BindingAndTheDefaultExchangeAreSeparateRights) {
   EXPECT_FALSE(May(kWrite, kQueue, "app.secret"));
   EXPECT_FALSE(May(kSendByName, kQueue, "app.inbox"));
   EXPECT_FALSE(May(kCreate, kQueue, "app.inbox"));
+  EXPECT_TRUE(May(kDescribe, kQueue, "app.inbox"));
+  EXPECT_FALSE(May(kDescribe, kQueue, "other"));
+  ann_.listener = "amqp";
   EXPECT_TRUE(May(kDescribe, kQueue, "other"));
   EXPECT_TRUE(May(kRead, kQueue, "amq.rabbitmq.reply-to"));
   ASSERT_EQ(Permit({{"ann", "/"}, "", "^amq\\.default$", ""}), Reason::OK);
@@ -138,7 +141,8 @@ TEST_F(PermissionsTest, TagsGiveTheirRightsOnTheCluster) {
   Tag({"management", "custom"});
   EXPECT_FALSE(MayOnCluster(kDescribe));
   Tag({"monitoring"});
-  EXPECT_TRUE(MayOnCluster(kDescribe) && May(kDescribe, kQueue, "jobs"));
+  EXPECT_TRUE(MayOnCluster(kDescribe));
+  EXPECT_FALSE(May(kDescribe, kQueue, "jobs"));
   EXPECT_FALSE(MayOnCluster(kDescribeAccess) || MayOnCluster(kAlterPolicies) ||
                May(kRead, kQueue, "jobs"));
   Tag({"administrator"});
