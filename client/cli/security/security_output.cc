@@ -26,6 +26,39 @@ Json UserJson(const UserDescription& user) {
   return json;
 }
 
+void AddGrants(const UserGrants& grants, Json& user) {
+  user["tags"] = grants.tags;
+  user["permissions"] = Json::array();
+  for (const UserGrants::Permission& permission : grants.permissions) {
+    Json json;
+    json["virtual_host"] = permission.virtual_host;
+    if (permission.exchange) json["exchange"] = *permission.exchange;
+    if (!permission.exchange) json["configure"] = permission.configure;
+    json["write"] = permission.write;
+    json["read"] = permission.read;
+    user["permissions"].push_back(std::move(json));
+  }
+}
+
+// Empty if nobody has a tag or a permission.
+std::string RenderGrants(const GrantsByUser& grants, bool bold) {
+  Table tags({{"USER"}, {"TAG"}});
+  Table permissions({{"USER"}, {"VHOST"}, {"EXCHANGE"}, {"CONFIGURE"}, {"WRITE"}, {"READ"}});
+  const auto shown = [](const std::string& pattern) { return pattern.empty() ? "^$" : pattern; };
+  bool has_tags = false, has_permissions = false;
+  for (const auto& [user, granted] : grants) {
+    has_tags = has_tags || !granted.tags.empty();
+    has_permissions = has_permissions || !granted.permissions.empty();
+    for (const std::string& tag : granted.tags) tags.AddRow({user, tag});
+    for (const UserGrants::Permission& one : granted.permissions)
+      permissions.AddRow({user, one.virtual_host, one.exchange.value_or("-"),
+                          one.exchange ? "-" : shown(one.configure), shown(one.write),
+                          shown(one.read)});
+  }
+  return (has_tags ? "\n" + tags.Render(bold) : "") +
+         (has_permissions ? "\n" + permissions.Render(bold) : "");
+}
+
 Json AclJson(const AclEntry& acl) {
   Json json;
   json["user"] = acl.user;
@@ -90,8 +123,17 @@ std::string AclOperationName(AclOperation operation) {
   return index < std::size(kNames) ? kNames[index] : "unknown";
 }
 
-std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable) return DumpEach(users, UserJson, format);
+std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat format, bool bold,
+                        const GrantsByUser& grants) {
+  if (format != OutputFormat::kTable) {
+    std::vector<Json> objects;
+    for (const UserDescription& user : users) {
+      objects.push_back(UserJson(user));
+      if (const auto found = grants.find(user.name); found != grants.end())
+        AddGrants(found->second, objects.back());
+    }
+    return DumpJson(objects, format);
+  }
   Table table({{"USER"}, {"SUPER USER"}, {"PASSWORDS"}});
   for (const UserDescription& user : users) {
     std::string passwords;
@@ -101,7 +143,7 @@ std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat 
     }
     table.AddRow({user.name, user.super_user ? "yes" : "no", passwords.empty() ? "-" : passwords});
   }
-  return table.Render(bold);
+  return table.Render(bold) + RenderGrants(grants, bold);
 }
 
 std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold) {

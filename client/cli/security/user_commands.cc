@@ -9,6 +9,8 @@
 #include "client/cli/security/security_commands.h"
 #include "client/cli/security/security_output.h"
 #include "common/base/text.h"
+#include "varve/raw_calls.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::cli {
 namespace {
@@ -73,16 +75,66 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
   return ShowUser(global, admin.GetUser(options.name));
 }
 
-CommandEnd RunUserList(SecurityAdmin& admin, const GlobalOptions& global,
-                       const UserOptions& options) {
-  if (!options.name.empty()) return ShowUser(global, admin.GetUser(options.name));
-  const Result<std::vector<UserDescription>> users = admin.ListUsers();
+Status CallSecurityService(const Client& client, const std::string& method,
+                           const google::protobuf::Message& request,
+                           google::protobuf::Message& reply) {
+  const Result<std::string> bytes =
+      PerformCalls(client, {.method = "varve.v1.SecurityService/" + method,
+                            .requests = {request.SerializeAsString()},
+                            .repeatable = true})
+          .front();
+  if (!bytes.ok()) return bytes.status();
+  if (reply.ParseFromString(*bytes)) return Status();
+  return Status({.reason = "INTERNAL",
+                 .message = "the broker's reply cannot be parsed",
+                 .advice = "Run the command again.",
+                 .retryable = false,
+                 .outcome = RequestOutcome::kNotApplied});
+}
+
+// Of one user, or of all if `name` is empty.
+Result<GrantsByUser> ListGrants(const Client& client, const std::string& name) {
+  v1::ListUsersRequest which_users;
+  v1::ListPermissionsRequest which_permissions;
+  if (!name.empty()) which_users.add_users(name);
+  if (!name.empty()) which_permissions.set_user(name);
+  v1::ListUsersReply users;
+  v1::ListPermissionsReply permissions;
+  Status status = CallSecurityService(client, "ListUsers", which_users, users);
+  if (status.ok())
+    status = CallSecurityService(client, "ListPermissions", which_permissions, permissions);
+  // A broker of an earlier release has no permissions.
+  if (!status.ok() && status.reason() != "UNSUPPORTED_FEATURE") return status;
+  GrantsByUser grants;
+  for (const v1::User& user : users.users())
+    grants[user.name()].tags.assign(user.tags().begin(), user.tags().end());
+  for (const v1::Permission& one : permissions.permissions())
+    grants[one.user()].permissions.push_back(
+        {one.virtual_host(), one.has_exchange() ? std::optional(one.exchange()) : std::nullopt,
+         one.configure(), one.write(), one.read()});
+  return grants;
+}
+
+Result<std::vector<UserDescription>> SelectUsers(SecurityAdmin admin, const std::string& name) {
+  if (name.empty()) return admin.ListUsers();
+  const Result<UserDescription> user = admin.GetUser(name);
+  if (!user.ok()) return user.status();
+  return std::vector<UserDescription>{*user};
+}
+
+CommandEnd RunUserList(const GlobalOptions& global, const UserOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<std::vector<UserDescription>> users =
+      SelectUsers(SecurityAdmin(*client), options.name);
   if (!users.ok()) return users.status();
   if (users->empty() && global.output == OutputFormat::kTable) {
     Note(global, "no users; create one: varve user create NAME");
     return Status();
   }
-  return WriteOut(RenderUsers(*users, global.output, UseColour(STDOUT_FILENO)));
+  const Result<GrantsByUser> grants = ListGrants(*client, options.name);
+  if (!grants.ok()) return grants.status();
+  return WriteOut(RenderUsers(*users, global.output, UseColour(STDOUT_FILENO), *grants));
 }
 
 CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
@@ -184,10 +236,14 @@ void AddUserCreate(CLI::App& user, CommandContext& context) {
 
 void AddUserList(CLI::App& user, CommandContext& context) {
   auto options = std::make_shared<UserOptions>();
-  CLI::App* command = AddCommand(user, "list", "List the users and the ids of their passwords",
-                                 {"varve user list", "varve user list alice -o json"});
+  CLI::App* command =
+      AddCommand(user, "list", "List the users with their password ids, tags and permissions",
+                 {"varve user list", "varve user list alice -o json"});
   command->add_option("NAME", options->name, "Only this user");
-  RunWithSecurityAdmin(*command, context, options, RunUserList);
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return RunUserList(context.options, *options); };
+  });
 }
 
 void AddUserDelete(CLI::App& user, CommandContext& context) {
