@@ -4,6 +4,8 @@ The sample is what one broker left when it was killed after `write_sample`.
 The broker was of commit 78aa67a0. Never write it again with a newer broker. It was written with:
 
     VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_9_sample_test.py
+
+The sample of users and their rights comes from `write_access_sample`, with a broker of 0.3.0 before its release.
 """
 import pathlib
 import shutil
@@ -12,8 +14,13 @@ import tempfile
 
 import pytest
 from varve_harness import Cluster, wait_for
+from varve_harness.management import Management, hashed
 
 SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_9.tar.xz"
+ACCESS_SAMPLE = SAMPLE.with_name("feature_level_9_access.tar.xz")
+LOGINS = {"security.authentication": "optional"}
+PERMISSION = {"user": "ann", "vhost": "shop", "configure": r"^app\.(?!secret)", "write": "", "read": ".*"}
+TOPIC_PERMISSION = {"user": "ann", "vhost": "shop", "exchange": "amq.topic", "write": "^{username}$", "read": ""}
 
 
 def settings(store):
@@ -49,6 +56,47 @@ def write_sample():
         with tarfile.open(SAMPLE, "x:xz") as archive:
             archive.add(cluster[1].data_dir, "data1")
             archive.add(store, "store")
+
+
+def write_access_sample():
+    with tempfile.TemporaryDirectory() as store, Cluster(1, settings(store) | LOGINS) as cluster:
+        api = Management.of(cluster[1])
+        api.call("POST", "definitions", {
+            "vhosts": [{"name": "shop"}], "permissions": [PERMISSION], "topic_permissions": [TOPIC_PERMISSION],
+            "users": [{"name": "ann", "tags": ["management"]} | hashed("unused", 512),
+                      {"name": "bob", "tags": ["monitoring"]} | hashed("used")]})
+        api.call("PUT", "user-limits/ann/max-channels", {"value": 7})
+        api.call("PUT", "vhost-limits/shop/max-queues", {"value": 9})
+        cluster.varve("acl", "allow", "ann", "--vhost", "shop", "--queue", "jobs", "--write")
+        Management.of(cluster[1], ("bob", "used")).get("whoami")
+        wait_for(lambda: cluster[1].call("ListUsers", users=["bob"]).users[0].credentials[0].mechanisms, "SCRAM")
+        cluster.varve("backup", "now")
+        cluster[1].kill()
+        with tarfile.open(ACCESS_SAMPLE, "x:xz") as archive:
+            archive.add(cluster[1].data_dir, "data1")
+            archive.add(store, "store")
+
+
+@pytest.mark.parametrize("restored", [False, True])
+def test_users_keep_their_hashes_tags_permissions_and_limits(make_cluster, tmp_path, restored):
+    source = {"restore": f"file://{tmp_path}/store"} if restored else settings(tmp_path / "store")
+    cluster = make_cluster(1, source | LOGINS, start=False)
+    with tarfile.open(ACCESS_SAMPLE) as archive:
+        for member in archive:
+            if member.name.startswith("store"):
+                archive.extract(member, tmp_path)
+            elif not restored:
+                archive.extract(member, cluster.directory)
+    cluster.start()
+    api, ann = Management.of(cluster[1]), Management.of(cluster[1], ("ann", "unused"))
+    assert ann.get("whoami")["tags"] == ["management"]
+    assert Management.of(cluster[1], ("bob", "used")).get("whoami")["tags"] == ["monitoring"]
+    assert (api.get("permissions"), api.get("topic-permissions")) == ([PERMISSION], [TOPIC_PERMISSION])
+    assert [api.get(f"{kind}-limits")[0]["value"] for kind in ("user", "vhost")] == [
+        {"max-channels": 7}, {"max-queues": 9}]
+    assert [ann.send("PUT", f"queues/shop/app.{name}").status for name in ("jobs", "secret")] == [201, 401]
+    api.call("DELETE", "permissions/shop/ann")
+    assert [acl["name"] for acl in cluster.cli.json("acl", "list")] == ["jobs"]
 
 
 @pytest.fixture
@@ -88,4 +136,4 @@ def test_the_manifest_knows_the_offsets_of_a_lost_last_pack(sample, tmp_path):
 
 
 if __name__ == "__main__":
-    write_sample()
+    write_access_sample() if SAMPLE.exists() else write_sample()
