@@ -1,7 +1,7 @@
 # The pure state machines of consumer groups, transactions and queues.
 varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
-varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/policies
+varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/commands queues/core/policies
   DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/queues/core/command_scheduler.h"
+#include "server/queues/core/commands/command_scheduler.h"
 
 namespace varve::server::queues {
 

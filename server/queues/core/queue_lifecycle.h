@@ -7,8 +7,8 @@
 #include <set>
 #include <string>
 
+#include "server/queues/core/commands/session_table.h"
 #include "server/queues/core/queue_table.h"
-#include "server/queues/core/session_table.h"
 
 namespace varve::server::queues {
 

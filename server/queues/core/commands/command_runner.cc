@@ -1,4 +1,4 @@
-#include "server/queues/core/command_runner.h"
+#include "server/queues/core/commands/command_runner.h"
 
 #include <algorithm>
 #include <map>

@@ -1,14 +1,14 @@
 // SessionTable: the brokers' sessions, their links, and the commands that wait for a step.
-#ifndef VARVE_SERVER_QUEUES_CORE_SESSION_TABLE_H_
-#define VARVE_SERVER_QUEUES_CORE_SESSION_TABLE_H_
+#ifndef VARVE_SERVER_QUEUES_CORE_COMMANDS_SESSION_TABLE_H_
+#define VARVE_SERVER_QUEUES_CORE_COMMANDS_SESSION_TABLE_H_
 
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <vector>
 
+#include "server/queues/core/commands/waiting_commands.h"
 #include "server/queues/core/step.h"
-#include "server/queues/core/waiting_commands.h"
 #include "varve/state/v1/queue_store.pb.h"
 
 namespace varve::server::queues {
@@ -87,4 +87,4 @@ AddressedEvents RefuseRequest(const pb::QueueSessionRequest& request, const absl
 
 }  // namespace varve::server::queues
 
-#endif  // VARVE_SERVER_QUEUES_CORE_SESSION_TABLE_H_
+#endif  // VARVE_SERVER_QUEUES_CORE_COMMANDS_SESSION_TABLE_H_

@@ -1,12 +1,12 @@
 // CommandScheduler: decides which of the waiting commands go into a step.
-#ifndef VARVE_SERVER_QUEUES_CORE_COMMAND_SCHEDULER_H_
-#define VARVE_SERVER_QUEUES_CORE_COMMAND_SCHEDULER_H_
+#ifndef VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_SCHEDULER_H_
+#define VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_SCHEDULER_H_
 
 #include <cstddef>
 #include <cstdint>
 #include <vector>
 
-#include "server/queues/core/command_runner.h"
+#include "server/queues/core/commands/command_runner.h"
 
 namespace varve::server::queues {
 
@@ -58,4 +58,4 @@ class CommandScheduler {
 
 }  // namespace varve::server::queues
 
-#endif  // VARVE_SERVER_QUEUES_CORE_COMMAND_SCHEDULER_H_
+#endif  // VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_SCHEDULER_H_

@@ -1,4 +1,4 @@
-#include "server/queues/core/command_scheduler.h"
+#include "server/queues/core/commands/command_scheduler.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 // WaitingCommands: the commands of a session that no step has taken yet.
-#ifndef VARVE_SERVER_QUEUES_CORE_WAITING_COMMANDS_H_
-#define VARVE_SERVER_QUEUES_CORE_WAITING_COMMANDS_H_
+#ifndef VARVE_SERVER_QUEUES_CORE_COMMANDS_WAITING_COMMANDS_H_
+#define VARVE_SERVER_QUEUES_CORE_COMMANDS_WAITING_COMMANDS_H_
 
 #include <cstddef>
 #include <deque>
@@ -61,4 +61,4 @@ class WaitingCommands {
 
 }  // namespace varve::server::queues
 
-#endif  // VARVE_SERVER_QUEUES_CORE_WAITING_COMMANDS_H_
+#endif  // VARVE_SERVER_QUEUES_CORE_COMMANDS_WAITING_COMMANDS_H_

@@ -1,6 +1,6 @@
 // CommandRunner: carries out the commands of sessions, each exactly once.
-#ifndef VARVE_SERVER_QUEUES_CORE_COMMAND_RUNNER_H_
-#define VARVE_SERVER_QUEUES_CORE_COMMAND_RUNNER_H_
+#ifndef VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_RUNNER_H_
+#define VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_RUNNER_H_
 
 #include <cstdint>
 #include <vector>
@@ -85,4 +85,4 @@ class CommandRunner {
 
 }  // namespace varve::server::queues
 
-#endif  // VARVE_SERVER_QUEUES_CORE_COMMAND_RUNNER_H_
+#endif  // VARVE_SERVER_QUEUES_CORE_COMMANDS_COMMAND_RUNNER_H_

@@ -1,4 +1,4 @@
-#include "server/queues/core/session_table.h"
+#include "server/queues/core/commands/session_table.h"
 
 #include <utility>
 
