@@ -18,6 +18,7 @@ namespace varve::client {
 namespace {
 
 constexpr size_t kMaxAccessTokenBytes = 14 << 10;  // the broker's limit
+constexpr const char* kErrorFields[] = {"error", "error_description"};
 
 absl::Status CheckTokenOptions(const TokenOptions& options) {
   constexpr Reason kInvalid = Reason::INVALID_CONFIG;
@@ -102,7 +103,7 @@ absl::StatusOr<AccessToken> ReadTokenReply(const std::string& url,
     const bool refused = response.status == 400 || response.status == 401 || response.status == 403;
     std::string text =
         StrCat(QuoteUrl(url), " answered the token request with HTTP status ", response.status);
-    for (const char* field : {"error", "error_description"})
+    for (const char* field : kErrorFields)
       if (const std::string said = JsonText(reply, field); !said.empty())
         text += ": " + EscapeText(said, 256);
     return MakeErrorText(refused ? Reason::UNAUTHENTICATED : Reason::UNAVAILABLE, text);
@@ -167,9 +168,13 @@ absl::StatusOr<HttpClientResponse> TokenSource::Request(const std::string& secre
     request.headers["Authorization"] = "Basic " + login;
   }
   absl::StatusOr<HttpClientResponse> response = http_->Send(request);
-  // A provider may repeat the request in its error.
-  if (response.ok() && response->status != 200)
-    response->body = HideSecrets(response->body, {login, FormEncoded(secret), secret});
+  if (!response.ok() || response->status == 200) return response;
+  // A provider may repeat the request in its error, where JSON's escapes would disguise the secret.
+  const nlohmann::json reply = ParseJsonObject(response->body);
+  nlohmann::json hidden = nlohmann::json::object();
+  for (const char* field : kErrorFields)
+    hidden[field] = HideSecrets(JsonText(reply, field), {login, FormEncoded(secret), secret});
+  response->body = hidden.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   return response;
 }
 

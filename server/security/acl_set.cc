@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/security/crypto.h"
+#include "server/security/denial_groups.h"
 #include "server/security/security_data.h"
 
 namespace varve::server {
@@ -32,7 +33,7 @@ bool CoversOperation(const Acl& acl, Operation wanted) {
 // The names whose ACLs apply to a request: its user, the wildcard, and its groups.
 size_t CountPrincipals(const AccessRequest& request) { return 2 + request.groups.size(); }
 std::string_view PrincipalAt(const AccessRequest& request, size_t index) {
-  if (index >= 2) return request.groups[index - 2];
+  if (index >= 2) return WithoutDenialMark(request.groups[index - 2]);
   return index == 0 ? request.user : kWildcard;
 }
 
@@ -154,9 +155,10 @@ AclVerdict AclSet::Decide(const AccessRequest& request) const {
   AclVerdict verdict = AclVerdict::kNone;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
     const std::string_view user = PrincipalAt(request, i);
-    verdict =
-        std::max(verdict, DecideIn(user, AclVirtualHost(request.resource.virtual_host), request));
-    if (of_every_virtual_host_ > 0) verdict = std::max(verdict, DecideIn(user, kWildcard, request));
+    AclVerdict own = DecideIn(user, AclVirtualHost(request.resource.virtual_host), request);
+    if (of_every_virtual_host_ > 0) own = std::max(own, DecideIn(user, kWildcard, request));
+    if (own == AclVerdict::kAllow && i >= 2 && IsDenialOnly(request.groups[i - 2])) continue;
+    verdict = std::max(verdict, own);
   }
   return verdict;
 }

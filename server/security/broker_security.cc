@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/security/denial_groups.h"
 #include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
@@ -301,7 +302,8 @@ bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
     const UserValue* known = data.FindUser(user);
     if (known != nullptr && known->super_user()) return false;
     for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n'))
-      if (data.acls.Decide({ToStd(principal), address, operation, resource}) == AclVerdict::kDeny)
+      if (data.acls.Decide({WithoutDenialMark(ToStd(principal)), address, operation, resource}) ==
+          AclVerdict::kDeny)
         return true;
     return DeniesGroupByChecksum(data.acls, checksums, {user, address, operation, resource});
   });
@@ -314,7 +316,7 @@ std::string BrokerSecurity::WithoutUnusedGroups(std::string_view user) const {
       if (kept.empty() || data.acls.NamesUser(ToStd(principal))) {
         kept.append(kept.empty() ? "" : "\n").append(ToStd(principal));
       } else {
-        checksums += ChecksumOfGroup(ToStd(principal));
+        checksums += ChecksumOfGroup(WithoutDenialMark(ToStd(principal)));
       }
     }
     if (!checksums.empty()) kept.append(kGroupChecksumsMark).append(checksums);

@@ -8,16 +8,21 @@
 #include "server/api/feature_level.h"
 #include "server/api/token_login.h"
 #include "server/cluster/catalogue.h"
+#include "server/security/denial_groups.h"
 
 namespace varve::server {
 
 // The name to store with such work, for Security::AllowsUser. It is empty for a caller that has no
 // ACLs, and while the cluster's feature level does not allow storing it. From level 6 on, it
-// includes the groups of a token.
+// includes the groups of a token, and from level 9 on also those that count only for denies.
 inline std::string DelegatingUser(const Catalogue& catalogue, const Identity& caller) {
   const bool is_user =
       caller.method != LoginMethod::kAnonymous && caller.method != LoginMethod::kInternal;
-  if (is_user && catalogue.feature_level() >= kFeatureLevel6) return UserWithGroups(caller);
+  if (is_user && catalogue.feature_level() >= kFeatureLevel6) {
+    const std::string user = UserWithGroups(caller);
+    if (catalogue.feature_level() >= kFeatureLevel9) return user;
+    return user.substr(0, user.find("\n" + std::string(kDenialOnlyMark)));
+  }
   return is_user && catalogue.feature_level() >= kDelegationFeatureLevel ? caller.user : "";
 }
 

@@ -136,6 +136,24 @@ def test_tokens_log_in_as_their_providers_issue_them(secured, provider, attempt)
 
 
 @every_listener
+def test_groups_in_another_place_or_form_count_only_for_denies(secured, provider, attempt, name):
+    for broker in secured:  # Each answers once it has applied the change.
+        broker.call("CreateAcls", acls=[acl(f"oidc:{name}", kind) for kind in ("TOPIC", "QUEUE")])
+    for claims in ({}, {"groups": []}, {"cognito:groups": ["other"]}, {"groups": "not barred"},
+                   {"groups": [], "Groups": ["barred"]}, {"roles": ["barred"]}):
+        assert attempt(secured[1], provider.token(name, **claims)) == "", claims
+    for claims in ({"cognito:groups": ["barred"]}, {"Groups": "barred"}, {"https://example.com/group": ["barred"]},
+                   {"memberOf": ["barred"]}, {"ext": {"groups": ["barred"]}}, {"groups": "other,barred"},
+                   {"groups": "[other, barred]"}, {"groups": '["barred"]'}):
+        assert "lacks the right" in attempt(secured[1], provider.token(name, **claims)), claims
+    for claims in ({"cognito:groups": ["staff"]}, {"groups": "other,staff"}):
+        assert "lacks the right" in attempt(secured[1], provider.token(**claims)), claims
+    for claims in ({"_claim_names": {"memberOf": "source"}}, {"groups:src1": "elsewhere"},
+                   {"http://schemas.microsoft.com/claims/groups.link": "elsewhere"}):
+        assert "fewer groups" in attempt(secured[1], provider.token(name, **claims)), claims
+
+
+@every_listener
 def test_a_refusal_names_its_cause(secured, provider, attempt):
     for options, cause in [
             ({"iss": "another"}, 'issuer is "another"'), ({"aud": "billing"}, 'audience is "billing", not "varve"'),
@@ -257,8 +275,12 @@ def test_a_topic_feed_keeps_the_groups_of_its_creator(secured, provider, name):
     wait_for(lambda: 'its creator "oidc:ann" may not' in secured.varve("queue", "describe", name), "the cause")
 
 
-def test_a_dead_letter_obeys_a_later_deny_on_a_group(secured, provider, name):
-    with secured.amqp(credentials=pika.PlainCredentials("", provider.token(groups=["staff", name]))) as connection:
+@pytest.mark.parametrize("as_text", [False, True])
+def test_a_dead_letter_obeys_a_later_deny_on_a_group(secured, provider, name, as_text):
+    for broker in secured:
+        broker.call("CreateAcls", acls=[acl(f"group:staff,{name}", kind) for kind in ("QUEUE", "EXCHANGE")])
+    token = provider.token(groups=f"staff,{name}" if as_text else ["staff", name])
+    with secured.amqp(credentials=pika.PlainCredentials("", token)) as connection:
         connection.channel().queue_declare(name, durable=True, arguments={
             "x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name}-closed"})
     for broker in secured:  # Each answers once it has applied the change.
@@ -365,6 +387,13 @@ def test_the_command_line_takes_a_token_file_or_client_credentials(secured, prov
                              (["--token-file", token, "--user", "admin"], "exclude each other")]:
         done = cli.attempt("whoami", *arguments)
         assert done.returncode != 0 and cause in done.stderr
+
+
+def test_an_error_of_the_provider_does_not_repeat_the_secret(secured, provider, tmp_path):
+    for secret in ("canary-plain", 'canary "quoted" \\ \u00e9'):
+        done = command_line(secured, tmp_path, VARVE_OIDC_CLIENT_SECRET=secret).attempt(
+            "whoami", "--oidc-issuer", provider.issuer, "--oidc-client-id", "a")
+        assert "invalid_client: [hidden] in Basic [hidden]" in done.stderr and "canary" not in done.stderr, done.stderr
 
 
 def test_the_command_line_outlives_its_first_token(secured, provider, tmp_path, name, monkeypatch):

@@ -6,9 +6,11 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/json_fields.h"
+#include "server/security/denial_groups.h"
 
 namespace varve::server {
 namespace {
@@ -144,7 +146,62 @@ std::string_view OverageClaim(const json& claims, std::string_view name) {
   if (!JsonField(elsewhere, "groups").is_null()) return "_claim_names";
   const json& has_groups = JsonField(claims, "hasgroups");
   if (!has_groups.is_null() && has_groups != false && has_groups != "false") return "hasgroups";
-  return claims.contains("groups:src1") ? "groups:src1" : "";
+  for (const char* marker : {"groups:src1", "http://schemas.microsoft.com/claims/groups.link"})
+    if (claims.contains(marker)) return marker;
+  return "";
+}
+
+// "cognito:groups", "Groups" and "https://example.com/group" all give "group".
+std::string StemOfClaim(std::string_view name) {
+  std::string stem = absl::AsciiStrToLower(ToAbsl(name.substr(name.find_last_of(":/.") + 1)));
+  if (stem.ends_with('s')) stem.pop_back();
+  if (stem == "memberof" || stem == "member_of") return "group";
+  return stem == "scp" ? "scope" : stem;
+}
+
+// Some providers write a list as one string: "a,b", "[a, b]" or the list's JSON.
+void AddListedNames(std::string_view text, std::string_view stem, std::vector<std::string>* names) {
+  const char* const separators = stem == "scope" ? " " : ",;[]\"";
+  for (const absl::string_view part : absl::StrSplit(ToAbsl(text), absl::ByAnyChar(separators)))
+    names->emplace_back(absl::StripAsciiWhitespace(part));
+}
+
+// Collects the names in other spellings of the groups claim, down to `depth` nested objects.
+void AddOtherSpellings(const json& object, std::string_view stem, int depth,
+                       std::vector<std::string>* names) {
+  for (const auto& [name, value] : object.items()) {
+    if (value.is_object()) {
+      if (depth > 0 && name != "_claim_names") AddOtherSpellings(value, stem, depth - 1, names);
+      continue;
+    }
+    if (StemOfClaim(name) != stem) continue;
+    for (const json& element : value)  // A single value is its own only element.
+      if (element.is_string()) names->push_back(element.get<std::string>());
+    if (value.is_string()) AddListedNames(value.get<std::string>(), stem, names);
+  }
+}
+
+// Entra ID, Cognito and Keycloak leave an empty claim out, so its absence alone means no groups.
+// This returns the groups that the token shows in another place or form.
+absl::StatusOr<std::vector<std::string>> MisplacedGroups(const json& claims,
+                                                         std::string_view name) {
+  const std::string stem = StemOfClaim(name);
+  const json& claim = FindClaim(claims, name);
+  std::vector<std::string> names;
+  if (claim.is_string()) AddListedNames(claim.get<std::string>(), stem, &names);
+  if (!claim.is_null()) return names;
+  const json& elsewhere = JsonField(claims, "_claim_names");
+  for (const auto& [other, source] : elsewhere.items())
+    if (StemOfClaim(other) == stem)
+      return BadToken("the provider has left the claim ", QuoteText(other, kQuotedClaimBytes),
+                      " out of the token (_claim_names); let it send fewer groups");
+  for (size_t dot = name.find('.'); dot != std::string_view::npos; dot = name.find('.', dot + 1))
+    if (const json& outer = FindClaim(claims, name.substr(0, dot));
+        !outer.is_object() && !outer.empty())
+      return BadToken("the token's claim ", QuoteText(name.substr(0, dot)),
+                      " must be an object, because security.oidc.groups_claim leads into it");
+  AddOtherSpellings(claims, stem, /*depth=*/2, &names);
+  return names;
 }
 
 // A group that is left out might have a deny, so only those are that no ACL can name.
@@ -173,6 +230,11 @@ absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims,
   for (const std::string& text : texts)
     if (std::string group = StrCat(kTokenGroupPrefix, text); IsTokenPrincipal(group))
       groups.insert(std::move(group));
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> misplaced, MisplacedGroups(claims, name));
+  for (const std::string& text : misplaced)
+    if (const std::string group = StrCat(kTokenGroupPrefix, text);
+        IsTokenPrincipal(group) && !groups.contains(group))
+      groups.insert(StrCat(kDenialOnlyMark, group));
   if (groups.size() > kMaxTokenGroups)
     return BadToken("the token has ", groups.size(), " groups, more than ", kMaxTokenGroups);
   return std::vector<std::string>(groups.begin(), groups.end());

@@ -37,7 +37,7 @@ class IdentityProvider:
     """It publishes `keys`, and answers 503 while it is `down`. With `pair`, it serves https.
 
     Any client id gets a token for CLIENT_SECRET, with its scopes as groups. The client "post" must send the secret
-    in the body, and the others in the header."""
+    in the body, and the others in the header. A refusal repeats the secret."""
 
     def __init__(self, pair: Pair | None = None) -> None:
         self.keys: dict[str, Any] = {}
@@ -113,6 +113,6 @@ class IdentityProvider:
         if authorization:
             client, secret = map(urllib.parse.unquote_plus, base64.b64decode(authorization[6:]).decode().split(":"))
         if secret != CLIENT_SECRET or (client == "post") == bool(authorization):
-            return 401, {"error": "invalid_client"}
+            return 401, {"error": "invalid_client", "error_description": f"{secret} in {authorization or body}"}
         token = self.token(client, groups=form.get("scope", "").split(), aud=form.get("audience", "varve"))
         return 200, {"access_token": token, "token_type": "Bearer", "expires_in": self.lifetime}
