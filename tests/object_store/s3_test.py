@@ -192,13 +192,21 @@ def test_takes_the_role_of_an_instance(s3: S3Server, agent: S3Server) -> None:
 
 
 @pytest.mark.parametrize(("script", "cause"), [
-    ([Answer(403)], "turned off"), ([Answer(0)], "hop limit"), ([Answer(body=b"session"), Answer(404)], "has no role"),
+    ([Answer(403)], "turned off"), ([Answer(body=b"session"), Answer(404)], "has no role"),
     ([Answer(body=b"session"), Answer(body=b"varve"), Answer(body=b'{"Code": "AssumeRoleUnauthorizedAccess"}')],
      "AssumeRoleUnauthorizedAccess")])
 def test_says_why_an_instance_has_no_key(s3: S3Server, agent: S3Server, script: list[Answer], cause: str) -> None:
     agent.script = script * 2
     text = probe(s3.endpoint, "get", variables=instance_variables(agent))
     assert text.startswith("credentials: ") and cause in text, text
+
+
+def test_retries_a_metadata_service_that_has_never_answered(s3: S3Server, agent: S3Server) -> None:
+    agent.script = [*[Answer(0)] * 3, Answer(body=b"session"), Answer(body=b"varve"), ROLE_KEY]
+    assert probe(s3.endpoint, "get", variables=instance_variables(agent)) == "123 of 5"
+    agent.script = [Answer(0)] * 50
+    text = probe(s3.endpoint, "get", variables=instance_variables(agent), timeout="1s")
+    assert text.startswith("unreachable: ") and "hop limit" in text, text
 
 
 def test_takes_the_role_of_a_container(s3: S3Server, agent: S3Server, tmp_path: pathlib.Path) -> None:

@@ -132,7 +132,8 @@ absl::StatusOr<RoleSession> RoleClient::AskContainerAgent() {
                    {token, task});
 }
 
-// A machine outside of EC2 never answers, so silence is a passing fault only after an answer.
+// A machine outside of EC2 never answers, but one that is booting may not answer yet. So silence
+// is always retried, and until the first answer its error has the advice for a lasting one.
 absl::StatusOr<std::string> RoleClient::OpenMetadataSession() {
   const RoleService& service = sources_.role_service;
   auto response = http_.Send({.method = "PUT",
@@ -141,10 +142,12 @@ absl::StatusOr<std::string> RoleClient::OpenMetadataSession() {
                               .timeout = service.timeout,
                               .max_response_bytes = kMaxRoleBytes});
   if (!response.ok() && !metadata_has_answered_.load())
-    return WrongSource("no variable or file has a key, and ", kMetadataService,
-                       " does not answer (", MessageOf(response.status()),
-                       "); set object_store.credentials_file or, for a container on EC2, raise the "
-                       "instance's hop limit for metadata to 2");
+    return NoCredentials(
+        StoreFault::kUnreachable,
+        StrCat("no variable or file has a key, and ", kMetadataService, " does not answer (",
+               MessageOf(response.status()),
+               "); set object_store.credentials_file or, for a container on EC2, raise the "
+               "instance's hop limit for metadata to 2"));
   if (!response.ok()) return ServiceUnreachable(response.status());
   metadata_has_answered_.store(true);
   const std::string_view token = TrimFileText(response->body);
