@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/restored_terms.h"
+#include "server/partition/client_errors.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -20,6 +21,15 @@ absl::Status CheckNoGapBefore(Offset match, const ArchiveList* list) {
                                MakeError(Reason::DATA_LOSS, "they were lost before their upload"));
   }
   return absl::OkStatus();
+}
+
+// The archive's errors name a key as "object KEY".
+absl::Status WithoutObjectKeys(const absl::Status& why) {
+  constexpr std::string_view kNamed = "object archive/", kUnnamed = "an object in the store";
+  std::string text(MessageOf(why));
+  for (size_t at = text.find(kNamed); at != std::string::npos; at = text.find(kNamed, at))
+    text.replace(at, text.find_first_of(" :;,", at + kNamed.size()) - at, kUnnamed);
+  return WithMessage(why, text);
 }
 
 }  // namespace
@@ -53,6 +63,11 @@ absl::Status NoArchiveHere(const LocalReplica& replica) {
 
 absl::Status WithoutStoreDetails(const absl::Status& why) {
   const Reason reason = ReasonOf(why);
+  if (reason == Reason::DATA_LOSS) return WithoutObjectKeys(why);
+  if (reason == Reason::INVALID_CONFIG)
+    return WithMessage(why,
+                       "the records are in the object store, which is not set up correctly; the "
+                       "broker's log has the cause");
   if (reason != Reason::OFFSET_NOT_AVAILABLE && reason != Reason::UNAVAILABLE) return why;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE,
                    "the records are in the object store, which fails or has not answered yet; the "
@@ -93,7 +108,7 @@ void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {
         WallTime(query.least), replica_.commit_index(),
         [this, done = std::move(tracked)](
             const absl::StatusOr<std::optional<storage::TimeLookup>>& found) mutable {
-          if (!found.ok()) return done(explain_(found.status()));
+          if (!found.ok()) return done(WithoutDirectories(explain_(found.status())));
           const auto& entry = *found;
           done(entry ? Match({entry->offset, Term{}, entry->append_time}) : Match());
         });
@@ -103,7 +118,7 @@ void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {
       largest ? std::nullopt : std::optional(WallTime(query.least)), end,
       [this, done = std::move(tracked)](
           const absl::StatusOr<std::optional<storage::RecordLookup>>& found) mutable {
-        if (!found.ok()) return done(explain_(found.status()));
+        if (!found.ok()) return done(WithoutDirectories(explain_(found.status())));
         const auto& record = *found;
         done(record ? Match({record->offset, record->term, record->timestamp}) : Match());
       });

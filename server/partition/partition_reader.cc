@@ -10,6 +10,7 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/partition/client_errors.h"
 #include "server/partition/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
@@ -22,7 +23,7 @@ absl::Status CheckOutcomeOf(const Entry& entry, const LocalReplica& replica,
                             const StateItems& outcomes) {
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok() || !batch->is_transactional() || batch->is_control()) return absl::OkStatus();
-  VARVE_RETURN_IF_ERROR(replica.log().suspicion());
+  if (!replica.log().suspicion().ok()) return WithoutDirectories(replica.log().suspicion());
   return CheckOutcomeKnown(outcomes, entry.header.base_offset);
 }
 
@@ -87,7 +88,8 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
                      now.log_start);
   // A suspect replica does not know where its log really ends.
   if (!replica_.log().suspicion().ok())
-    return from < now.high_watermark ? absl::OkStatus() : replica_.log().suspicion();
+    return from < now.high_watermark ? absl::OkStatus()
+                                     : WithoutDirectories(replica_.log().suspicion());
   if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed))
     return replica_.WhyNotServing();
   VARVE_RETURN_IF_ERROR(CheckHistory(point));
@@ -194,7 +196,7 @@ absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
   state.Wake();
   if (state.failure().ok()) return state.current();
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ",
-                   replica_.group(), ": ", MessageOf(state.failure()));
+                   replica_.group(), ": ", MessageOf(WithoutDirectories(state.failure())));
 }
 
 absl::StatusOr<bool> PartitionReader::MayRead(const ReadPoint& point, Isolation isolation,
@@ -255,7 +257,7 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   if (pending.from.offset < replica_.local_start() &&
       (replica_.tiered() || replica_.archived() != nullptr))
     return ReadAnew(std::move(pending));
-  if (!result.ok()) return pending.done(explain_(result.status()));
+  if (!result.ok()) return pending.done(WithoutDirectories(explain_(result.status())));
   // A snapshot install may have replaced the log and its transaction state during the read.
   if (pending.isolation == Isolation::kReadCommitted && replica_.log().suspicion().ok() &&
       !replica_.state().current() && !Planted(Defect::kOutcomesUnknown))

@@ -46,6 +46,19 @@ def stop_with_only_copy(cluster, text):
     return segment
 
 
+def test_a_consumer_is_not_told_where_the_damaged_file_is(make_cluster):
+    cluster = make_cluster(1, SHORT_JOURNAL)
+    cluster.create_topic("events")
+    for value in ("first", "the-victim", "last"):
+        cluster.api.produce("events", [value])
+    segment = stop_with_only_copy(cluster, b"the-victim")
+    segment.write_bytes(segment.read_bytes().replace(b"the-victim", b"the-VICTIM"))
+    cluster[1].start()
+    done = cluster.cli.attempt("consume", "events", "-e")
+    assert segment.name in done.stderr and "groups/" not in done.stderr, done.stderr
+    wait_for(lambda: str(segment.parent) in cluster[1].log() + cluster.cli.attempt("doctor").stdout, "the path")
+
+
 def test_a_damaged_message_holds_back_no_other(make_cluster):
     cluster = make_cluster(1, SHORT_JOURNAL)
     bodies = [f"payload-{i}" for i in range(9)]

@@ -23,10 +23,11 @@ Reply<T> WithReadersAdvice(Reply<T> reply) {
   return [reply = std::move(reply)](absl::StatusOr<T> result) mutable {
     if (ReasonOf(result.status()) != Reason::DATA_LOSS) return reply(std::move(result));
     absl::Status why = result.status();
-    SetErrorDetail("advice",
-                   "If the message names an object, put it back into the object store. Otherwise "
-                   "continue after the lost offsets. See docs/operations/tiered-storage.md.",
-                   &why);
+    SetErrorDetail(
+        "advice",
+        "If 'varve doctor' names an object, put it back into the object store. Otherwise "
+        "continue after the lost offsets. See docs/operations/tiered-storage.md.",
+        &why);
     reply(why);
   };
 }
