@@ -33,6 +33,17 @@ def submit(page: Any, button: str, confirm: str, **fields: object) -> None:
     page.until(lambda: not page.script("return document.querySelector('dialog[open]')"), "the dialog to close")
 
 
+def test_the_overview_shows_a_mirrors_lag() -> None:
+    cluster, _, page = world()
+    with Cluster(1) as source:
+        source.varve("topic", "create", "mirrored")
+        cluster.varve("mirror", "create", "old", "--from", source.bootstrap, "--topics", "mirrored", "--wait")
+        page.open("")
+        page.see("Mirrors", "following", source.bootstrap, "100%")
+        cluster.varve("mirror", "delete", "old", "--keep-topics")
+        cluster.varve("topic", "delete", "mirrored", "--yes")
+
+
 def test_the_filter_finds_what_the_page_shows() -> None:
     cluster, _, page = world()
     cluster.varve("topic", "create", "texts")

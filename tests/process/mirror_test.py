@@ -3,6 +3,7 @@ import concurrent.futures
 import re
 import shlex
 
+import pika
 import pytest
 from varve_harness import ADMIN_PASSWORD, SOURCE, Authority, wait_for
 from varve_harness.identity_provider import CLIENT_SECRET, IdentityProvider
@@ -50,6 +51,10 @@ def test_a_move_as_in_the_guide_while_leaders_die(make_cluster):
     copy.varve(*create)
     assert records(copy, "orders") == records(source, "orders")
     assert "TOPIC_MIRRORED" in copy.cli.attempt("produce", "orders", "-o", "json", stdin="own\n").stderr
+    with copy.amqp() as connection, pytest.raises((pika.exceptions.NackError, pika.exceptions.ChannelClosed)):
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.basic_publish("varve.topic.orders", "key", b"own")
 
     for side in (source, copy):
         source.api.produce("orders", ["before"])

@@ -20,10 +20,11 @@ class Mirrored : public MirroredClusters {
  public:
   using MirroredClusters::MirroredClusters;
 
-  absl::Status Create() {
+  absl::Status Create(uint64_t max_rate = 0) {
     api::CreateMirrorRequest request;
     request.mutable_spec()->set_name("m");
     request.mutable_spec()->set_topics(".*");
+    request.mutable_spec()->set_max_bytes_per_second(max_rate);
     for (const NodeId node : source.Ids())
       request.mutable_spec()->add_servers(SimNode::KafkaAddress(node));
     return Call<api::CheckMirrorReply>(Rpc::kCreateMirror, request).status();
@@ -484,6 +485,20 @@ TEST_F(MirrorTest, AResponseWaitsForMemory) {
   EXPECT_TRUE(AwaitCopy("t"));
   Pause();
   EXPECT_EQ(gate.memory_used(), 0u);
+}
+
+TEST(MirrorCreationTest, TheFirstCopyKeepsItsRateAndShowsProgress) {
+  Mirrored both(1, 1, 1);
+  ASSERT_TRUE(both.source.CreateTopic("t", 1, 1).ok());
+  both.Write("t", 100, std::string(20'000, 'x'));
+  ASSERT_EQ(both.Create(/*max_rate=*/100'000), absl::OkStatus());
+  both.Pass(10 * kSecond);
+  const api::Mirror halfway = both.Describe();
+  EXPECT_EQ(halfway.state(), "copying");
+  EXPECT_NEAR(static_cast<double>(halfway.copied_records()), 50, 8);
+  EXPECT_EQ(halfway.copied_records() + halfway.lag_records(), 100);
+  both.Pass(12 * kSecond);
+  EXPECT_EQ(both.Describe().state(), "following");
 }
 
 TEST(MirrorCreationTest, ATakenNameAndAnOldFeatureLevelRefuseTheMirror) {
