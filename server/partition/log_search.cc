@@ -64,10 +64,6 @@ absl::Status NoArchiveHere(const LocalReplica& replica) {
 absl::Status WithoutStoreDetails(const absl::Status& why) {
   const Reason reason = ReasonOf(why);
   if (reason == Reason::DATA_LOSS) return WithoutObjectKeys(why);
-  if (reason == Reason::INVALID_CONFIG)
-    return WithMessage(why,
-                       "the records are in the object store, which is not set up correctly; the "
-                       "broker's log has the cause");
   if (reason != Reason::OFFSET_NOT_AVAILABLE && reason != Reason::UNAVAILABLE) return why;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE,
                    "the records are in the object store, which fails or has not answered yet; the "

@@ -475,6 +475,13 @@ TEST(ConditionsOfOneBrokerTest, DiskFull) {
   EXPECT_THAT(full.conditions[0].cause, testing::HasSubstr("data directory \"data\""));
   EXPECT_THAT(full.conditions[0].cause, testing::HasSubstr("the disk is full"));
   EXPECT_EQ(full.directory_state, DirectoryState::kFull);
+  ProduceRequest request;
+  request.topic = "t";
+  request.items.push_back({PartitionId(0), std::vector<PlainRecord>(1)});
+  const auto refused = broker.Ask(&BrokerService::Produce, std::move(request));
+  const absl::Status why = refused.ok() ? refused->results.at(0).status : refused.status();
+  EXPECT_EQ(ReasonOf(why), Reason::NO_SPACE);
+  EXPECT_THAT(std::string(MessageOf(why)), testing::Not(testing::HasSubstr("\"data")));
   broker.scheduler.RunFor(3 * kSecond);
   EXPECT_GE(look().conditions[0].age, 3 * kSecond);
 }

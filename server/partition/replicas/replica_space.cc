@@ -58,7 +58,10 @@ void ReplicaSpace::TransferToFreeDisk() {
 }
 
 absl::Status ReplicaSpace::CheckRoom() {
-  if (absl::Status full = directory_.Admit(space_class()); !full.ok()) return full;
+  // The directory's own error names its path, which only the log and the conditions show.
+  if (!directory_.Admit(space_class()).ok())
+    return MakeError(Reason::NO_SPACE, "the disk is full on node ", replica_.self().node,
+                     ", whose writes resume by themselves when there is space");
   Report(raft::Room::kFree);
   if (replica_.core().majority_has_room()) return absl::OkStatus();
   // Wake a quiescent group, so that heartbeat replies report when space is free again.
