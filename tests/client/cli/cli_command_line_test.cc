@@ -74,7 +74,7 @@ CommandLine::Parsed Parse(CommandLine& command_line, const std::vector<std::stri
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 113u);
+  EXPECT_EQ(leaves.size(), 114u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
@@ -104,7 +104,7 @@ TEST(HelpTest, EveryOptionIsDescribedAndHelpAsksNobody) {
     EXPECT_THAT(parsed.out, HasSubstr(leaf.path + " "));
     const bool local = leaf.path.starts_with("varve tls ") ||
                        leaf.path.starts_with("varve profile ") || leaf.path == "varve completion" ||
-                       leaf.path == "varve man";
+                       leaf.path == "varve man" || leaf.path == "varve backup show";
     EXPECT_THAT(parsed.out, HasSubstr(local ? "--quiet" : "--server"));
     EXPECT_THAT(parsed.out, HasSubstr("Examples:"));
     const CLI::App* app = &command_line.app();
