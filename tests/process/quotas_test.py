@@ -125,6 +125,18 @@ def test_producers_that_share_a_quota_are_answered_before_their_timeout(transfer
     assert len(transfers.cluster.api.read(transfers.name)) == 9
 
 
+@pytest.mark.parametrize("kind", ["grpc_produce", "grpc_send", "amqp_publish"])
+def test_the_debt_of_kafka_producers_slows_others_but_does_not_stop_them(transfers, kind, monkeypatch):
+    """The Kafka request costs 100 s of the quota. Each other transfer costs a quarter of a second, and pays double."""
+    set_quota(transfers.cluster, transfers.name, len(BODY) // 100)
+    assert transfers.kafka_produce()["throttle_time_ms"] == 60_000
+    monkeypatch.setitem(globals(), "BODY", BODY[:len(BODY) // 400])
+    began = time.monotonic()
+    for _ in range(5):
+        getattr(transfers, kind)()
+    assert 1 <= time.monotonic() - began < 50
+
+
 def test_waiting_publishes_leave_room_for_others(cluster, name):
     with contextlib.ExitStack() as connections:
         other = Transfers(cluster, name, connections)
