@@ -24,7 +24,7 @@ absl::Status Controller::CheckNewTopic(const TopicEntry& topic) const {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
   CreateTopicRequest request;
   request.name = topic.name;
-  request.config = topic.config;
+  request.config = KeepingValues(topic.config, catalogue_.topic_defaults());
   request.partitions = static_cast<uint32_t>(topic.partitions.size());
   uint32_t promised = 0;
   return CheckCreate(&request, &promised);

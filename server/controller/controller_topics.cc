@@ -38,6 +38,17 @@ std::string_view AlteredTopicOf(const ForwardRequest& request) {
   return {};
 }
 
+// A compacted topic does not inherit tiering, so compaction would turn it off without being asked.
+absl::Status CheckKeepsInheritedTiering(const TopicEntry& topic, const TopicConfig& config,
+                                        const TopicConfig& defaults) {
+  if (!TierSettingsOf(topic.config).enabled || !TierSettingsOf(defaults).enabled ||
+      config.texts.contains("remote.storage.enable"))
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_CONFIG, "topic \"", topic.name,
+                   "\" is tiered by the cluster's default, and a tiered topic cannot be compacted: "
+                   "first set remote.storage.enable=false");
+}
+
 }  // namespace
 
 bool IsTopicBusy(const absl::Status& status) { return !ErrorDetail(kBusyDetail, status).empty(); }
@@ -268,7 +279,9 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
   absl::Status status = ApplySettings(request, &altered->config);
-  altered->config = WithDefaults(altered->config, catalogue_.topic_defaults());
+  const TopicConfig defaults = catalogue_.topic_defaults();
+  altered->config = WithDefaults(altered->config, defaults);
+  if (status.ok()) status = CheckKeepsInheritedTiering(**topic, altered->config, defaults);
   if (status.ok()) status = CheckTiering((*topic)->config, altered->config);
   if (status.ok() && request.replication_factor != 0) {
     altered->promised_replication_factor = 0;

@@ -76,6 +76,49 @@ def test_a_backup_has_the_defaults_and_a_restored_topic_escapes_later_ones(make_
     assert sources(restored[1], TOPIC, "orders", "retention.ms")[0] == ("log.retention.ms", "86400000", OF_CLUSTER)
 
 
+def test_inherited_tiering_has_the_checks_of_a_topics_own(make_cluster, tmp_path):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}"})
+    broker = cluster[1]
+    cluster.create_topic("orders")
+    assert not alter(broker, BROKER, "", {"log.remote.storage.enable": "true"})
+    assert error_codes(ask(broker, "AlterConfigs", 2, resources=[{"resource_type": BROKER, "resource_name": ""}]))
+    assert not alter(broker, BROKER, "", {"log.remote.log.delete.on.disable": "true"})
+    assert alter(broker, BROKER, "", {"log.cleanup.policy": "compact"})
+    assert alter(broker, TOPIC, "orders", {"cleanup.policy": "compact"})
+    assert not alter(broker, TOPIC, "orders", {"cleanup.policy": "compact", "remote.storage.enable": "false"})
+
+
+def test_a_tiered_topic_is_restored_under_a_default_of_compaction(make_cluster, tmp_path):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}"})
+    cluster.create_topic("orders", settings={"remote.storage.enable": "true"})
+    cluster.api.produce("orders", ["kept"])
+    cluster.varve("backup", "now")
+    cluster.varve("topic", "delete", "orders", "--yes")
+    cluster.varve("topic", "defaults", "--set", "cleanup.policy=compact")
+    cluster.varve("topic", "restore", "orders")
+    assert sources(cluster[1], TOPIC, "orders", "cleanup.policy")[0][1] == "delete"
+
+
+def test_a_restore_from_damaged_metadata_respects_the_defaults(make_cluster, tmp_path):
+    url = f"file://{tmp_path}"
+    cluster = make_cluster(1, {"object_store.url": url, "backup.interval": "0s"})
+    cluster.varve("topic", "defaults", "--set", "cleanup.policy=compact", "--set", "retention.bytes=1MiB")
+    cluster.create_topic("table", settings={"retention.ms": 1000})
+    cluster.varve("backup", "now")
+    intact = set(tmp_path.glob("backup/*/packs/*"))
+    cluster.create_topic("events", settings={"cleanup.policy": "delete", "retention.bytes": -1})
+    cluster.varve("backup", "now")
+    for pack in set(tmp_path.glob("backup/*/packs/*")) - intact:
+        pack.unlink()
+    cluster.varve("topic", "defaults", "--unset", "cleanup.policy", "--yes")
+    cluster.varve("topic", "restore", "table", "--as", "later", "--accept-loss", code=8)
+    assert sources(cluster[1], TOPIC, "later", "cleanup.policy")[0][1] == "compact"
+    cluster[1].stop()
+    restored = make_cluster(1, {"restore": url, "restore.accept_loss": True})
+    assert [sources(restored[1], TOPIC, topic, setting)[0][1] for topic in ("table", "events")
+            for setting in ("cleanup.policy", "retention.bytes")] == ["compact", "1048576", "delete", "-1"]
+
+
 def test_two_replicas_are_reported_with_the_cure(three, name):
     cure = f"varve topic alter {name} --replication 3"
     assert cure in three.cli.attempt("topic", "create", name, "--replication", 2).stderr

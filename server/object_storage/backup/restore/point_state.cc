@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_lineage.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/metadata_fold.h"
@@ -20,6 +21,7 @@ struct SurvivingRecords {
   std::map<TopicId, TopicEntry> topics;
   std::map<GroupId, std::pair<TopicId, PartitionPlacement>> partitions;
   std::set<TopicId> placed;  // the topics of `partitions`
+  TopicConfig defaults;
 
   absl::Status Read(const KeyedValues& metadata) {
     for (const auto& [key, value] : metadata) {
@@ -31,6 +33,8 @@ struct SurvivingRecords {
         VARVE_ASSIGN_OR_RETURN(const PartitionPlacement placement, ReadPartitionValue(value));
         partitions[placement.group] = {entity.topic, placement};
         placed.insert(entity.topic);
+      } else if (IsTopicDefaultsKey(entity)) {
+        VARVE_ASSIGN_OR_RETURN(defaults, ReadTopicDefaults(value));
       }
     }
     return absl::OkStatus();
@@ -83,9 +87,10 @@ void PointState::Read(ObjectStore::Done done) {
         metadata_damaged_ = true;
         report_(StrCat(
             "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
-            " are lost, so users, passwords, ACLs, quotas, virtual hosts, policies and settings ",
-            "may be missing or outdated, and revoked access may be granted again (", MessageOf(why),
-            ")"));
+            " are lost, so users, passwords, ACLs, quotas, virtual hosts, policies, topic "
+            "defaults ",
+            "and settings may be missing or outdated, and revoked access may be granted again (",
+            MessageOf(why), ")"));
       });
   for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
     if (const auto* image = FindImage(point_, kFirstTransactionsPartition + i))
@@ -144,6 +149,7 @@ absl::StatusOr<std::vector<TopicEntry>> PointState::RecoverTopics(const std::str
     for (const uint64_t group : listed.group_ids())
       topic.partitions.push_back(records.PlacementOf(GroupId(group)));
     if (HasRemoteSegments(listed)) topic.config.texts["remote.storage.enable"] = "true";
+    if (!IsInternalTopic(topic.name)) topic.config = WithDefaults(topic.config, records.defaults);
   }
   return topics;
 }
@@ -170,9 +176,13 @@ TopicEntry PointState::UndefinedTopic(const stored::ManifestTopic& listed) const
     topic.config = InternalConfig();
     return topic;
   }
+  // The lost settings may have overruled a default of the cluster that deletes records.
   topic.config.retention_ms = -1;
-  report_(StrCat(topic.name, ": the topic's settings are lost, so it has the defaults with ",
-                 "unlimited retention; the offsets of its groups may be lost too"));
+  topic.config.retention_bytes = -1;
+  topic.config.cleanup_policy = static_cast<int64_t>(CleanupPolicy::kDelete);
+  report_(
+      StrCat(topic.name, ": the topic's settings are lost, so it has the defaults with ",
+             "unlimited retention and no compaction; the offsets of its groups may be lost too"));
   return topic;
 }
 
