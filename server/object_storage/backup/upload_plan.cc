@@ -94,7 +94,10 @@ absl::Status PlanState(const storage::PartitionLog& log, UploadPlan* plan) {
       plan->loads_state = true;
   }
   const bool has_every_entry = cut.start_index() == 1 && plan->image.consistent_from() == 0;
-  const bool only_later_saves = !saves.empty() && saves.front().index > Index(cut.last_index());
+  // A restore cannot replay compacted entries, so a save from before them is of no use.
+  const Index compacted(Planted(Defect::kCompactedBeyondCut) ? 0 : plan->image.consistent_from());
+  const auto usable = std::ranges::lower_bound(saves, compacted, {}, &storage::SavedState::index);
+  const bool only_later_saves = usable != saves.end() && usable->index > Index(cut.last_index());
   if (only_later_saves && !has_every_entry && !plan->image.has_state())
     return MakeError(Reason::OFFSET_NOT_AVAILABLE, "its saved state has passed the cut");
   return absl::OkStatus();
@@ -110,8 +113,9 @@ absl::StatusOr<UploadPlan> PlanUpload(const storage::PartitionLog& log,
   UploadPlan plan;
   plan.consistent_from = log.consistent_from();
   plan.edition = log.Edition(plan.consistent_from);
-  // A value may have been removed in favour of one that lies beyond the cut.
-  const bool beyond = plan.consistent_from > Index(cut.last_index());
+  // A value may have been removed in favour of one that lies beyond the cut. A restore also needs
+  // the segment start behind the compacted entries.
+  const bool beyond = plan.consistent_from >= Index(cut.last_index());
   if (beyond && !Planted(Defect::kCompactedBeyondCut))
     return MakeError(Reason::OFFSET_NOT_AVAILABLE, "compaction has passed the cut");
   if (ContinuesImage(log, task, source)) {

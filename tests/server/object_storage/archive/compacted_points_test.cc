@@ -1,7 +1,9 @@
 // A restore point of a compacted topic uploads what has changed, and restores the newest values.
 #include <map>
+#include <random>
 
 #include "server/object_storage/backup/upload_plan.h"
+#include "server/partition/partition_host.h"
 #include "storage/lost_entries.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
 
@@ -62,6 +64,10 @@ class CompactedPointsTest : public StoreFaultTest {
     restored_->RunFor(30 * kSecond);
     EXPECT_TRUE(RestoredTable(from) == table_);
   }
+  void ExpectRestoredPoint() {
+    ASSERT_TRUE(live_->Backup().value().complete);
+    ExpectTableRestored();
+  }
   stored::LogImage NewestImage() {
     return *FindImage(DecodeManifest(objects().at(KeysWith("/points/").back())).value(),
                       Place().group);
@@ -109,6 +115,50 @@ TEST_F(CompactedPointsTest, ATransactionKeepsItsOutcomeWhenItsMarkerIsCompacted)
     EXPECT_LT(BytesOfNextPoint(), kTableBytes / 10);
     ExpectTableRestored();
   }
+}
+
+TEST_F(CompactedPointsTest, EveryPointHasTheTableDespiteShortTombstonesAndNewLeaders) {
+  for (const uint32_t seed : {1U, 2U}) {
+    std::mt19937 random(seed);
+    table_.clear();
+    Fill(3, {{"delete.retention.ms", seed == 1 ? "1" : "20000"}});
+    for (int step = 0; step < 30; ++step) {
+      SCOPED_TRACE(StrCat("seed ", seed, ", step ", step));
+      const std::string key = StrCat(random() % 6);
+      const std::string value = StrCat("value ", step);
+      const auto action = random() % 10;
+      if (action < 5) {
+        Put(key, action < 2 ? std::optional(value) : std::nullopt);
+      } else if (action < 7) {
+        const ProducerPair pair = live_->Open("shop").value();
+        ASSERT_TRUE(
+            live_->Await<Offset>(BackedUpCluster::Produce({"t", value, key, "shop", pair})).ok());
+        if (random() % 2 == 0) ExpectRestoredPoint();
+        ASSERT_TRUE(live_->Finish("shop", pair, action == 5).ok());
+        if (action == 5) table_[key] = value;
+      } else if (action == 7) {
+        Restart(live_->Leader("t"));
+      } else {
+        ExpectRestoredPoint();
+      }
+      if (random() % 2 == 0) live_->RunFor(12 * kSecond);
+    }
+  }
+}
+
+TEST_F(CompactedPointsTest, ACutThatEndsWithCompactedEntriesIsNotUploaded) {
+  Fill(1);
+  std::optional<absl::Status> planned;
+  live_->sim.node(0).broker().partitions().With(Place().group, [&](Partition* partition) {
+    const storage::PartitionLog& log = partition->log();
+    stored::UploadTask task;
+    task.mutable_cut()->set_start_index(log.start().index.value());
+    task.mutable_cut()->set_last_index(log.consistent_from().value());
+    task.mutable_cut()->set_last_term(log.TermAt(log.consistent_from()).value().value());
+    planned = PlanUpload(log, task, {}).status();
+  });
+  live_->RunFor(kSecond);
+  EXPECT_THAT(TextOf(planned.value()), testing::HasSubstr("compaction has passed the cut"));
 }
 
 TEST_F(CompactedPointsTest, ATrimDoesNotUploadTheRestAgain) {
