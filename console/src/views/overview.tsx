@@ -50,12 +50,13 @@ function FindingGroup({ findings }: { findings: Finding[] }) {
   );
 }
 
-/** The age of the newest restore point. A cluster without a backup shows nothing. */
+/** The age of the newest restore point. A cluster without a backup shows nothing. Each poll lists the store. */
 function BackupAge() {
-  const { data } = usePoll(() => read('BackupService/ListRestorePoints', { limit: 1 }), 10_000);
+  const { data } = usePoll(() => read('BackupService/ListRestorePoints', { limit: 1 }), 60_000);
   if (!data?.storeUrl) return null;
   const point = data.points[0];
-  const age = point && `${duration(Math.max(Date.now() - Number(point.timeMs), 0))} ago${point.complete ? '' : ', partial'}`;
+  const flaw = data.damagedTimesMs.length > 0 ? 'damaged' : data.uncheckedTimesMs.length > 0 ? 'unchecked' : 'partial';
+  const age = point && `${duration(Math.max(Date.now() - Number(point.timeMs), 0))} ago${point.complete ? '' : `, ${flaw}`}`;
   return <div><dt>Newest restore point</dt><dd title={point && time(point.timeMs)}>{age ?? 'None yet'}</dd></div>;
 }
 

@@ -22,6 +22,7 @@ constexpr Nanos kControllerRetry = 100 * kMillisecond;
 constexpr size_t kMostListedPoints = 100'000;
 // A listing leaves this time for its answer, or a fifth of its own.
 constexpr Nanos kListingReserve = 2 * kSecond;
+constexpr Nanos kSinglePointPatience = 3 * kSecond;
 
 absl::StatusOr<stored::BackupAnswer> ReadBackupAnswer(const absl::StatusOr<ForwardReply>& reply) {
   VARVE_RETURN_IF_ERROR(reply.status());
@@ -207,7 +208,7 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
   }
 }
 
-// Clients ask for a single point to learn whether the cluster answers, which needs no survey.
+// Clients also ask for a single point to learn whether the cluster answers, so that waits less.
 void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
   const size_t most = call.most_points() == 0
                           ? kMostListedPoints
@@ -220,7 +221,7 @@ void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
       [this, most, until, reply = std::move(reply)](const absl::Status& status) mutable {
         if (!status.ok()) return reply(status);
         const std::vector<PointName>& points = leader_->inventory().points();
-        const RoundId newest = most == 1 || points.empty() ? RoundId{} : points.back().round;
+        const RoundId newest = points.empty() ? RoundId{} : points.back().round;
         auto answer = [this, most, newest,
                        done = std::move(reply)](const absl::StatusOr<bool>& current) mutable {
           if (!current.ok()) return done(current.status());
@@ -230,8 +231,9 @@ void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
             listing.set_unchecked_cause(ToValidUtf8(leader_->check_failure()));
           done(std::move(listing));
         };
-        if (most == 1) return answer(true);
-        leader_->CheckPoints(std::max<Nanos>(until - parts_.clock.Now(), 0), std::move(answer));
+        Nanos patience = std::max<Nanos>(until - parts_.clock.Now(), 0);
+        if (most == 1) patience = std::min(patience, kSinglePointPatience);
+        leader_->CheckPoints(patience, std::move(answer));
       });
 }
 

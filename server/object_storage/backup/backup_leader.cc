@@ -32,6 +32,15 @@ absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
 }
 
+// Without a complete point: the newest that may prove complete, or else the oldest of all. A new
+// controller must not make such a backup look fresh.
+std::optional<WallTime> LatestPossiblySound(const StoreInventory& inventory) {
+  const std::vector<PointName>& points = inventory.points();
+  for (auto at = points.rbegin(); at != points.rend(); ++at)
+    if (inventory.HealthOf(*at) == PointHealth::kUnchecked) return at->time;
+  return points.empty() ? std::nullopt : std::optional(points.front().time);
+}
+
 }  // namespace
 
 BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
@@ -401,7 +410,11 @@ std::string BackupLeader::FindFailure() const {
 void BackupLeader::ShowHealth() {
   const std::optional<WallTime> sound = inventory_.newest_sound();
   health_.has_point = sound.has_value();
-  health_.safe_until = sound.value_or(health_.safe_until);
+  if (sound) {
+    health_.safe_until = *sound;
+  } else if (const std::optional<WallTime> latest = LatestPossiblySound(inventory_)) {
+    health_.safe_until = std::min(health_.safe_until, *latest);
+  }
   health_.verified_since = schedule_.verified_since();
   health_.verification_failure = schedule_.failure();
   health_.damaged_objects = 0;

@@ -167,15 +167,29 @@ void LogLoader::CopyArchive() {
   if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
   const ArchiveSite source{&parts_.store,
                            {parts_.point.generation, GroupId(load_.image->cut().group_id())}};
+  const auto next = [this, list, source] { ReportRemoteLosses(*list, source); };
   if (parts_.defers_archive) {
     presence_ = std::make_unique<ArchivePresence>(parts_.home, *list, source);
-    return presence_->Run(Then([this] { AppendTail(); }));
+    return presence_->Run(Then(next));
   }
   archive_ = std::make_unique<ArchiveCopy>(
       parts_.home, *list, source,
       ArchiveSite{parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded);
   if (load_.report_loss) archive_->AcceptLoss(load_.report_loss);
-  archive_->Run(Then([this] { AppendTail(); }));
+  archive_->Run(Then(next));
+}
+
+void LogLoader::ReportRemoteLosses(const ArchiveList& list, const ArchiveSite& source) {
+  if (!load_.report_placeholder) return AppendTail();
+  const auto report = [this](OffsetRange lost) {
+    load_.report_placeholder(
+        LostOffsets(lost.from, lost.to, MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
+  };
+  remote_losses_ = std::make_unique<RemoteLosses>(
+      parts_.home, list, source,
+      RemoteLosses::Options{Offset(load_.image->cut().start_offset()),
+                            /*skips_damage=*/load_.report_loss != nullptr, report});
+  remote_losses_->Run(Then([this] { AppendTail(); }));
 }
 
 void LogLoader::ReportUnlistedArchive(const std::optional<ArchiveList>& list) const {

@@ -15,6 +15,7 @@
 #include "server/object_storage/backup/partition_jobs.h"
 #include "server/object_storage/backup/restore/archive_presence.h"
 #include "server/object_storage/backup/restore/log_patcher.h"
+#include "server/object_storage/backup/restore/remote_losses.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
 
@@ -87,6 +88,7 @@ class LogLoader {
   void ReportTruncation();
   void CopyArchive();
   void ReportUnlistedArchive(const std::optional<ArchiveList>& list) const;
+  void ReportRemoteLosses(const ArchiveList& list, const ArchiveSite& source);
   void AppendTail();
   absl::StatusOr<std::vector<Entry>> MakeTail();
   absl::Status StageState(const std::vector<Entry>& tail);
@@ -107,6 +109,7 @@ class LogLoader {
   LogPatcher patcher_;
   std::unique_ptr<ArchiveCopy> archive_;
   std::unique_ptr<ArchivePresence> presence_;
+  std::unique_ptr<RemoteLosses> remote_losses_;
   KeyedValues values_;
   absl::Status truncation_;  // why an internal log ends early
   bool state_lost_ = false;

@@ -255,7 +255,7 @@ std::optional<NeededObject> StoreInventory::FindObject(const std::string& key) c
 
 std::optional<WallTime> StoreInventory::newest_sound() const {
   for (auto at = points_.rbegin(); at != points_.rend(); ++at)
-    if (at->complete && !damaged_.contains(at->round)) return at->time;
+    if (HealthOf(*at) == PointHealth::kComplete) return at->time;
   return std::nullopt;
 }
 

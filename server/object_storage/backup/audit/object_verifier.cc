@@ -1,5 +1,6 @@
 #include "server/object_storage/backup/audit/object_verifier.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
@@ -12,6 +13,7 @@ namespace {
 constexpr size_t kStateBytesBeforeCount = 64;
 constexpr size_t kSectionBytesBeforeSize = 16;
 constexpr size_t kStateTrailerBytes = 8;
+constexpr size_t kMostManifestsPerPack = 8;
 
 // The size of the state that the bytes begin with; 0 if they are too short for it.
 size_t StateBytesAt(std::string_view bytes) {
@@ -35,6 +37,28 @@ absl::Status SegmentStatusOf(const absl::StatusOr<SegmentVerifier::Outcome>& out
   if (outcome->missing.ok()) return absl::OkStatus();
   return MakeError(Reason::DATA_LOSS, "object ", KeyNamedIn(outcome->missing, generation),
                    " is missing");
+}
+
+// A sound pack under the wrong key passes VerifyPack, but not this check.
+absl::Status CheckSlicesIn(const std::string& key, const SharedBytes& pack, const Manifest& point) {
+  const DirectoryId generation = NameOf(point).generation;
+  const auto within = [&](const stored::PackSlice& slice) {
+    return slice.position() + slice.bytes() <= pack.size() && PackKey(generation, slice) == key;
+  };
+  for (const stored::LogImage& image : point.logs()) {
+    const GroupId group(image.cut().group_id());
+    for (const stored::LogExtent& extent : image.extents())
+      if (const stored::PackSlice& slice = extent.slice(); within(slice))
+        VARVE_RETURN_IF_ERROR(
+            DecodeExtent(group, extent, pack.Slice(slice.position(), slice.bytes())).status());
+    if (!image.has_state() || !within(image.state())) continue;
+    VARVE_ASSIGN_OR_RETURN(
+        const StateSummary state,
+        DecodeState(pack.view().substr(image.state().position(), image.state().bytes()), nullptr));
+    if (state.at.group != group || state.at.index != Index(image.state_index()))
+      return MakeError(Reason::DATA_LOSS, "it holds the state of another log");
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -61,7 +85,8 @@ bool BarsRestore(const absl::Status& read) {
   return IsUnreadable(read) || fault == StoreFault::kAccess || fault == StoreFault::kRefused;
 }
 
-void ObjectVerifier::Verify(const NeededObject& object, ObjectStore::Done done) {
+void ObjectVerifier::Verify(const NeededObject& object, const std::vector<PointName>& points,
+                            ObjectStore::Done done) {
   if (const std::optional<PointName> point = ParsePointKey(object.key))
     return calls_.ReadManifest(
         *point, [done = std::move(done)](const absl::StatusOr<Manifest>& manifest) mutable {
@@ -73,13 +98,47 @@ void ObjectVerifier::Verify(const NeededObject& object, ObjectStore::Done done) 
                                 const absl::StatusOr<SegmentVerifier::Outcome>& outcome) mutable {
                               done(SegmentStatusOf(outcome, generation));
                             });
+  if (!object.row) {
+    std::span<const PointName> users = PointsWithin(points, object.points);
+    users = users.first(std::min(users.size(), kMostManifestsPerPack));
+    return VerifyPackOf(object, {users.rbegin(), users.rend()}, std::move(done));
+  }
   auto check = [object, done = std::move(done)](const absl::StatusOr<SharedBytes>& bytes) mutable {
     if (!bytes.ok()) return done(bytes.status());
-    const absl::Status status = object.row ? DecodeArchivePage(*object.row, bytes->view()).status()
-                                           : VerifyPack(bytes->view());
+    const absl::Status status = DecodeArchivePage(*object.row, bytes->view()).status();
     done(status.ok() ? status : AddContext(status, StrCat("object ", object.key)));
   };
   calls_.ReadPrefix(object.key, object.bytes, std::move(check));
+}
+
+// Later points only drop slices of a pack, so the oldest manifest names all that are needed. One
+// that has expired or is damaged is no fault of the pack.
+void ObjectVerifier::VerifyPackOf(NeededObject pack, std::vector<PointName> users,
+                                  ObjectStore::Done done) {
+  if (!users.empty() && !(NameOf(manifest_) == users.back())) {
+    const PointName user = users.back();
+    users.pop_back();
+    return calls_.ReadManifest(user,
+                               [this, pack = std::move(pack), users = std::move(users),
+                                done = std::move(done)](absl::StatusOr<Manifest> read) mutable {
+                                 if (!read.ok() && !BarsRestore(read.status()))
+                                   return done(read.status());
+                                 if (read.ok()) {
+                                   manifest_ = *std::move(read);
+                                   users.clear();
+                                 }
+                                 VerifyPackOf(std::move(pack), std::move(users), std::move(done));
+                               });
+  }
+  auto check = [this, key = pack.key,
+                done = std::move(done)](const absl::StatusOr<SharedBytes>& bytes) mutable {
+    if (!bytes.ok()) return done(bytes.status());
+    absl::Status status = VerifyPack(bytes->view());
+    if (status.ok()) status = CheckSlicesIn(key, *bytes, manifest_);
+    if (status.ok()) return done(status);
+    done(MakeError(Reason::DATA_LOSS, "object ", key, ": ", MessageOf(status)));
+  };
+  calls_.ReadPrefix(pack.key, pack.bytes, std::move(check));
 }
 
 }  // namespace varve::server

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_
 
 #include <string_view>
+#include <vector>
 
 #include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/audit/point_needs.h"
@@ -23,9 +24,15 @@ class ObjectVerifier {
       : calls_(store, home), segments_(store, home) {}
 
   // DATA_LOSS names the key that is missing or damaged. `done` never runs within the call.
-  void Verify(const NeededObject& object, ObjectStore::Done done);
+  // A pack is also compared with the manifest of one of `points`, which ascend.
+  void Verify(const NeededObject& object, const std::vector<PointName>& points,
+              ObjectStore::Done done);
 
  private:
+  // `users` are points that need the pack, the next one to try last.
+  void VerifyPackOf(NeededObject pack, std::vector<PointName> users, ObjectStore::Done done);
+
+  Manifest manifest_;  // the last one read, since neighbouring packs belong to one point
   StoreCalls calls_;
   SegmentVerifier segments_;
 };

@@ -147,14 +147,15 @@ void PointChecker::RecheckNext(std::vector<std::string> keys, Task done) {
   std::optional<NeededObject> object;
   while (!keys.empty() && !(object = inventory_.FindObject(keys.back()))) keys.pop_back();
   if (!object) return Publish(std::move(done));
-  verifier_.Verify(*object, [this, keys = std::move(keys),
-                             done = std::move(done)](const absl::Status& status) mutable {
-    if (status.ok())
-      memory_.ForgetDamage(
-          [&](const stored::StoreDamage& one) { return one.key() == keys.back(); });
-    keys.pop_back();
-    RecheckNext(std::move(keys), std::move(done));
-  });
+  verifier_.Verify(
+      *object, inventory_.points(),
+      [this, keys = std::move(keys), done = std::move(done)](const absl::Status& status) mutable {
+        if (status.ok())
+          memory_.ForgetDamage(
+              [&](const stored::StoreDamage& one) { return one.key() == keys.back(); });
+        keys.pop_back();
+        RecheckNext(std::move(keys), std::move(done));
+      });
 }
 
 }  // namespace varve::server

@@ -101,7 +101,7 @@ void VerificationSchedule::ReadNext() {
     bytes_left_ -= left_.back().bytes + kBytesPerRequest;
   if (left_.empty()) return Finish();
   read_begun_ = parts_.clock.Now();
-  verifier_.Verify(left_.back(), [this](const absl::Status& status) {
+  verifier_.Verify(left_.back(), inventory_.points(), [this](const absl::Status& status) {
     status.ok() ? Advance() : OnFailedRead(status);
   });
 }

@@ -51,6 +51,15 @@ class PointStatesTest : public StoreFaultTest {
     const RestorePointInfo verified = live_->Verify().value();
     EXPECT_FALSE(verified.complete);
     EXPECT_THAT(verified.stale_partitions, names_loss);
+    EXPECT_FALSE(Controller().health().value().has_point);
+    EXPECT_LE(Controller().health().value().safe_until, point.time);
+    std::vector<std::string> losses;
+    RestoreOptions options;
+    options.report_placeholder = [&](const std::string& loss) { losses.push_back(loss); };
+    restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+    ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
+    restored_.reset();
+    EXPECT_THAT(losses, names_loss);
     ASSERT_TRUE(live_->Trim("plain", Offset(9)).ok());
     EXPECT_TRUE(live_->Backup().value().complete);
     EXPECT_TRUE(live_->Points().front().complete);
@@ -108,6 +117,42 @@ TEST_F(PointStatesTest, TheLastPointThatHasTheLostBatchDoesNotExpire) {
   for (int i = 0; i < 3; ++i) ASSERT_FALSE(live_->Backup().value().complete);
   live_->RunFor(1200 * kSecond);
   EXPECT_THAT(CompletePoints(), AllOf(ElementsAre(last_whole), testing::Not(Contains(whole))));
+  EXPECT_EQ(Controller().health().value().safe_until, last_whole);
+}
+
+TEST_F(PointStatesTest, AListingOfOnePointChecksTheStoreToo) {
+  Begin(1);
+  const WallTime point = MakePoint();
+  const auto newest = [&] {
+    return live_
+        ->Await<ListRestorePointsReply>(BackedUpCluster::Method(
+            &Broker::backup, &BrokerBackup::ListRestorePoints, ListRestorePointsRequest{1}))
+        .value();
+  };
+  EXPECT_TRUE(newest().points.at(0).complete);
+  live_->bucket().faults().down = true;
+  EXPECT_THAT(newest().unchecked, ElementsAre(point));
+  live_->bucket().faults().down = false;
+  objects().erase(KeysWith("/packs/").back());
+  EXPECT_THAT(newest().damaged, ElementsAre(point));
+}
+
+TEST_F(PointStatesTest, TheScheduleFindsASoundPackUnderAnotherKey) {
+  Begin(1, {.interval = 0, .verify_period = 60 * kSecond});
+  const WallTime sound = MakePoint();
+  std::vector<std::string> packs;
+  for (int i = 0; i < 2; ++i) {
+    WritePlain();
+    MakePoint();
+    packs.push_back(KeysWith("/packs/").back());
+  }
+  ASSERT_EQ(objects().at(packs[0]).size(), objects().at(packs[1]).size());
+  objects().at(packs[0]) = objects().at(packs[1]);
+  live_->RunFor(60 * kSecond);
+  EXPECT_THAT(Sight().backup_damaged, HasSubstr(packs[0]));
+  ASSERT_EQ(live_->Backup().status(), absl::OkStatus());
+  ASSERT_EQ(live_->Verify().status(), absl::OkStatus());
+  EXPECT_THAT(CompletePoints(), ElementsAre(testing::_, sound));
 }
 
 TEST_F(PointStatesTest, APointIsUncheckedUntilItsCheckHasEnded) {
@@ -295,6 +340,12 @@ TEST(PointStatesFormatTest, TheStoredFormatsStayReadable) {
   EXPECT_EQ(extent.end_time_ms(), 7);
   EXPECT_THAT(extent.segment_starts(), ElementsAre(2));
   EXPECT_EQ(extent.lost(0).next(), 9);
+  stored::LostOffsetRange lost;
+  ASSERT_TRUE(lost.ParseFromString("\x08\x08\x10\x09\x1a\x04jobs"));
+  EXPECT_EQ(lost.lost_messages(), "jobs");
+  stored::LogCut cut;
+  ASSERT_TRUE(cut.ParseFromString("\xf5\x01\x04\x03\x02\x01"));
+  EXPECT_EQ(cut.archive_crc(), 0x01020304U);
 
   SegmentIndex index;
   index.blocks.push_back({{Offset(0), Offset(10), WallTime(1), WallTime(1), Term(1)}, 0, 0, 200});
