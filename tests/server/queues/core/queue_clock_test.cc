@@ -121,6 +121,16 @@ TEST_F(QueueClockTest, TheStoredClockStaysReadable) {
   EXPECT_EQ(progress.delayed().next_due_ms(), host_.times.wall.value() + 3'600'000 + 5'000);
 }
 
+// These bytes were written at feature level 9 and must never change: the topic was found to have
+// deleted records at 1,700,000,000,000.
+TEST(QueueProgressFormatTest, TheTimeOfLostTopicRecordsStaysReadable) {
+  const std::string sample = absl::HexStringToBytes("e80f80d095ffbc31");
+  pb::QueueProgressValue progress;
+  ASSERT_TRUE(progress.ParseFromString(sample));
+  EXPECT_EQ(progress.topic_records_lost_ms(), 1'700'000'000'000);
+  EXPECT_EQ(progress.SerializeAsString(), sample);
+}
+
 TEST(QueueClockLevelTest, TheClockIsNotStoredAtFeatureLevel4) {
   QueueHost host(/*level_5=*/false);
   TestSession(host, 1).Call(DeclareOf("q"));
