@@ -1,5 +1,6 @@
 // Appender: batches of idempotent producers and of transactions, and how the log forgets producers.
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "common/base/check.h"
@@ -40,7 +41,9 @@ std::optional<WallTime> Appender::LostUntil(const Waiting& next) {
   const auto batch = RecordBatchView::Parse(next.batch.payload_view());
   const bool newer =
       batch.ok() && !next.options.dated_by_broker && batch->max_timestamp() > *horizon;
-  const bool recent = parts_.clock_watch.BestWall() - *horizon < LossHorizon::kRetryWindowMs;
+  // Append times stay in the future after a fast clock, which must not prolong the refusals.
+  const bool recent =
+      std::abs(parts_.clock_watch.BestWall() - *horizon) < LossHorizon::kRetryWindowMs;
   return recent && !newer ? *horizon : WallTime{};
 }
 
