@@ -11,6 +11,7 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_batch_thin.h"
+#include "storage/missing_file.h"
 
 namespace varve::storage {
 namespace {
@@ -47,6 +48,7 @@ absl::Status GapError(const LogGap& gap, const absl::Status& cause) {
   out.Put<int64_t>(gap.first_offset.value());
   out.Put<int64_t>(gap.next_offset.value());
   error.SetPayload(kGapPayload, absl::Cord(bytes));
+  if (IsFileMissing(cause)) MarkFileMissing(&error);
   return error;
 }
 

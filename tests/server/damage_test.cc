@@ -107,6 +107,16 @@ class DamagedCluster {
     for (size_t i = 0; i < cluster.size(); ++i) cluster.node(i).Start();
     ASSERT_TRUE(cluster.AwaitReady());
   }
+  // Renames the segment file with this record on a stopped broker, and returns its former path.
+  std::string MoveAway(size_t broker, int64_t offset) {
+    for (const auto& [path, bytes] : cluster.node(broker).TakeImage().files) {
+      if (!path.ends_with(".log") || bytes.find(NameOf(offset)) == bytes.npos) continue;
+      EXPECT_TRUE(cluster.node(broker).disk().Rename(path, "moved").ok());
+      return path;
+    }
+    ADD_FAILURE() << "no file has offset " << offset;
+    return "";
+  }
   void Restart() { Damage(std::vector<Offsets>(cluster.size())); }
 
   size_t Leader() {
@@ -320,6 +330,83 @@ TEST(DamageTest, NothingIsGivenUpWhileAReplicaIsDown) {
   world.cluster.node(2).Start();
   world.cluster.scheduler.RunFor(60 * kSecond);
   world.ExpectOnlyLost({});
+}
+
+TEST(DamageTest, AMissingFileIsGivenUpOnlyByTheOperator) {
+  for (const bool comes_back : {true, false}) {
+    SCOPED_TRACE(comes_back);
+    DamagedCluster world({});
+    std::vector<std::string> paths;
+    for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Stop();
+    for (size_t i = 0; i < 3; ++i) paths.push_back(world.MoveAway(i, 8));
+    for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Start();
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    EXPECT_THAT(world.Findings(0), HasSubstr("put the file back"));
+    world.Write("later");
+    for (size_t i = 0; i < (comes_back ? 1U : 3U); ++i) {
+      world.cluster.node(i).Stop();
+      SimFileSystem& disk = world.cluster.node(i).disk();
+      ASSERT_TRUE(comes_back ? disk.Rename("moved", paths[i]).ok()
+                             : disk.Open(paths[i], OpenMode::kCreate).ok());
+      world.cluster.node(i).Start();
+    }
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    for (size_t i = 0; i < 3; ++i)
+      EXPECT_THAT(world.Findings(i), testing::Not(HasSubstr("do not verify")));
+    world.ExpectOnlyLost(comes_back ? Offsets{} : Offsets{6, 7, 8, 9, 10, 11});
+  }
+}
+
+TEST(DamageTest, NothingIsGivenUpWhileAnotherReplicasFileIsMissing) {
+  DamagedCluster world({});
+  world.Damage({{8}, {8}, {}});
+  world.cluster.node(2).Stop();
+  const std::string path = world.MoveAway(2, 8);
+  world.cluster.node(2).Start();
+  world.Fetch(8);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.node(2).Stop();
+  ASSERT_TRUE(world.cluster.node(2).disk().Rename("moved", path).ok());
+  world.cluster.node(2).Start();
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  world.ExpectOnlyLost({});
+}
+
+TEST(DamageTest, ACompactedLogKeepsTheNeighboursThatAnotherReplicaHas) {
+  DamagedCluster world({.compacted = true, .scrub_period = 5 * kSecond});
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < 15; ++i) world.Write("15");
+    world.cluster.scheduler.RunFor(70 * kSecond);
+  }
+  ASSERT_EQ(world.Fetch(15).records.at(0).offset, Offset{16});
+  world.Damage({{2, 3, 4}, {2, 3, 4}, {2}});
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.node(2).Crash();
+  world.cluster.scheduler.RunFor(10 * kSecond);
+  EXPECT_EQ(ErrorDetail("lost", world.Fetch(2).status), "true");
+  EXPECT_EQ(world.Fetch(3).status, absl::OkStatus());
+  EXPECT_EQ(world.Fetch(4).status, absl::OkStatus());
+}
+
+// A new replica changes the configuration, and the lost entries lie before that change.
+TEST(DamageTest, ARepairThatCannotGoOnNamesTheTrimThatEndsIt) {
+  DamagedCluster world({.scrub_period = 5 * kSecond});
+  world.cluster.node(2).Crash();
+  world.cluster.node(2).Wipe();
+  world.cluster.node(2).Start();
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  for (int i = 0; i < 4; ++i) world.Write("later");
+  world.Damage({{19, 20}, {19, 20}, {19, 20}});
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  const std::string findings = world.Findings(0), flag = "'--before ";
+  ASSERT_THAT(findings, HasSubstr(flag));
+  const Offset before{std::stoll(findings.substr(findings.find(flag) + flag.size()))};
+  DeleteRecordsRequest trim;
+  trim.items.push_back({"t", PartitionId(0), before});
+  ASSERT_TRUE(world.cluster.Ask(world.Leader(), &BrokerService::DeleteRecords, trim).ok());
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  for (size_t i = 0; i < 3; ++i) EXPECT_EQ(world.Findings(i), "");
+  EXPECT_EQ(world.Fetch(before.value()).status, absl::OkStatus());
 }
 
 TEST(DamageTest, TheStateWaitsForAReplicaThatIsDownOrCannotRead) {

@@ -35,6 +35,10 @@ bool IsSearch(const raft::PieceRequest& request) {
   return (request.token >> kFinderNumberShift) != 0;
 }
 
+bool IsSearchForRepair(const raft::PieceRequest& request) {
+  return (request.token >> kFinderNumberShift) == kRepairFinder;
+}
+
 EntryFinder::EntryFinder(const LocalReplica& replica, raft::GroupPeers* peers,
                          const ReplicaGoal& goal, uint8_t number)
     : replica_(replica),

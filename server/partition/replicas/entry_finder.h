@@ -18,6 +18,9 @@ std::vector<ReplicaId> OtherMembers(const LocalReplica& replica);
 
 // Whether a finder has sent this request. An empty answer to it states that the entry is not here.
 bool IsSearch(const raft::PieceRequest& request);
+// The finder with this number decides whether entries are replaced for good.
+inline constexpr uint8_t kRepairFinder = 2;
+bool IsSearchForRepair(const raft::PieceRequest& request);
 
 // Runs one search at a time. Confined to the shard; `done` never runs within the call.
 class EntryFinder {

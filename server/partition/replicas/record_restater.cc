@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
+#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -76,6 +77,7 @@ void RecordRestater::ReadNext() {
 
 void RecordRestater::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
   absl::Status status = read.status();
+  if (storage::IsFileMissing(status)) return Finish(status);
   if (const std::optional<storage::LogGap> gap = storage::GapOf(status)) {
     gaps_.push_back(*gap);
     next_ = gap->next_index;

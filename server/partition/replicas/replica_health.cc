@@ -7,6 +7,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
+#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -115,12 +116,24 @@ void ReplicaHealth::NoteSuspect() { Track(true, &suspect_since_); }
 
 void ReplicaHealth::NoteDamage(bool damaged) {
   Track(damaged, &damaged_since_);
-  if (!damaged) unreadable_.clear();
+  if (damaged) return;
+  unreadable_.clear();
+  blocked_.clear();
 }
 
 void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere) {
   const std::optional<storage::LogGap> gap = storage::GapOf(why);
   unreadable_.clear();
+  if (gap && storage::IsFileMissing(why)) {
+    unreadable_ = StrCat(
+        "a segment file is missing",
+        gap->has_records()
+            ? StrCat(" with offsets ", gap->first_offset, " to ", gap->next_offset - 1)
+            : "",
+        "; if no other replica has it, stop the broker and put the file back, or give it up by "
+        "creating an empty file of that name; ");
+    return;
+  }
   if (!gap || !gap->has_records()) return;
   unreadable_ = StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1);
   if (!everywhere) {
@@ -320,8 +333,9 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
     if (!damaged_since_) damaged_since_ = now;
     add(ConditionCode::kDamaged, *damaged_since_,
-        StrCat(unreadable_, "entries ", damaged.front().first, " to ", damaged.front().last,
-               " on node ", replica_.self().node, " do not verify: ", damaged.front().why),
+        StrCat(unreadable_, blocked_, "entries ", damaged.front().first, " to ",
+               damaged.front().last, " on node ", replica_.self().node,
+               " do not verify: ", damaged.front().why),
         replica_.self().node);
   }
   if (const std::optional<storage::LogGap> lost = storage::GapOf(loss_);

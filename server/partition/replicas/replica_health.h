@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -32,6 +33,8 @@ class ReplicaHealth {
   void NoteDamage(bool damaged);
   // `why` is what a read of the first damaged entry gives; `everywhere`: no replica has it.
   void NoteUnreadable(const absl::Status& why, bool everywhere);
+  // Why the repair cannot go on, and what the operator can do; empty if it can.
+  void NoteRepairBlocked(std::string why) { blocked_ = std::move(why); }
   // `why` is the error of a placeholder that was written or read, or counts lost queue messages.
   void NoteLoss(const absl::Status& why);
   // `why` is OK when the state machine has recovered.
@@ -59,6 +62,7 @@ class ReplicaHealth {
   std::optional<MonoTime> suspect_since_;
   std::optional<MonoTime> damaged_since_;
   std::string unreadable_;  // names the offsets of the first damage
+  std::string blocked_;
   absl::Status loss_;
   MonoTime loss_seen_;
   std::optional<MonoTime> fold_failed_since_;

@@ -15,6 +15,7 @@
 #include "server/partition/partition_metrics.h"
 #include "server/partition/replicas/replica_health.h"
 #include "storage/lost_entries.h"
+#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -43,7 +44,7 @@ std::string PartitionNameOf(const LocalReplica& replica) {
 ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
     : replica_(replica),
       parts_(parts),
-      finder_(replica, parts.peers, parts.goal, /*number=*/2),
+      finder_(replica, parts.peers, parts.goal, kRepairFinder),
       rescue_(replica, parts.peers, parts.goal),
       retry_timer_(replica.shard(), replica.clock()) {
   if (parts.peers != nullptr)
@@ -124,13 +125,14 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   ++pieces_being_read_;
   replica_.log().Read(
       request.from, through, most,
-      [this, through, edition, search = IsSearch(request),
+      [this, through, edition, search = IsSearch(request), repairs = IsSearchForRepair(request),
        answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
         --pieces_being_read_;
         if (absl::IsResourceExhausted(read.status())) return;
         const bool readable = read.ok() && replica_.log().Edition(through) == edition;
         // An empty answer counts towards the loss of the entry.
         if (search && !readable && ReasonOf(read.status()) != Reason::DATA_LOSS) return;
+        if (repairs && storage::IsFileMissing(read.status())) return;
         answer(readable ? std::move(read->entries) : std::vector<Entry>());
       });
 }
@@ -216,6 +218,7 @@ void ReplicaRepair::RepairDamage() {
     unreadable_since_.reset();
     missing_.reset();
     gave_way_ = false;
+    blocked_ = false;
     restated_.reset();
   }
   if (replica_.stopped() || damaged.empty() || !replica_.log().suspicion().ok()) return;
@@ -243,8 +246,9 @@ void ReplicaRepair::AskForDamaged(Index index, const absl::Status& local) {
 void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
                                const EntryFinder::Found& found) {
   const MonoTime now = replica_.clock().Now();
-  // A read error says nothing about the stored bytes.
-  const bool missing = found.nowhere() && (local.ok() || ReasonOf(local) == Reason::DATA_LOSS);
+  // Neither a read error nor a missing file says anything about the stored bytes.
+  const bool missing = found.nowhere() && !storage::IsFileMissing(local) &&
+                       (local.ok() || ReasonOf(local) == Reason::DATA_LOSS);
   if (!missing || (missing_ && missing_->index != index)) missing_.reset();
   if (missing && !missing_) missing_ = {index, now};
   parts_.health.NoteUnreadable(local, /*everywhere=*/missing);
@@ -268,7 +272,7 @@ void ReplicaRepair::BeginRepair(Index index, bool accepts_loss) {
   if (!range || (puller_ && puller_->pulling())) return ArmRepair();
   const std::vector<ReplicaId> others = OtherMembers(replica_);
   const size_t turn = repair_attempts_++ % (others.size() + 1);
-  if (missing_ || !puller_ || turn == others.size()) {
+  if ((missing_ && !blocked_) || !puller_ || turn == others.size()) {
     if (parts_.policy.is_folded) return Restate(*range, accepts_loss);
     return Mend(*range, {&finder_, accepts_loss, /*mixes_compacted=*/true});
   }
@@ -307,6 +311,18 @@ void ReplicaRepair::Mend(ClosedSegments range, const SegmentMender::Options& opt
         if (placeholders.ok()) NoteLoss(*placeholders);
         OnRepaired(placeholders.status());
       });
+}
+
+void ReplicaRepair::NoteBlocked(const absl::Status& outcome) {
+  const std::string trim_before = TrimThatUnblocks(outcome);
+  blocked_ = !trim_before.empty() && !parts_.policy.is_folded;
+  parts_.health.NoteRepairBlocked(
+      blocked_ ? StrCat(MessageOf(outcome),
+                        "; unless another replica supplies the segment, backups and new replicas "
+                        "wait until 'varve topic trim' with '--before ",
+                        trim_before, "' deletes all earlier records of ", PartitionNameOf(replica_),
+                        "; ")
+               : "");
 }
 
 // The leader must close the active segment before it can be replaced.
@@ -356,6 +372,7 @@ void ReplicaRepair::FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedL
 }
 
 void ReplicaRepair::OnRepaired(const absl::Status& status) {
+  NoteBlocked(status);
   if (!status.ok() || replica_.stopped()) return ArmRepair();
   if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
   repair_attempts_ = 0;

@@ -68,6 +68,7 @@ class ReplicaRepair {
   void Restate(ClosedSegments range, bool accepts_loss);
   void MendRestated();
   void Mend(ClosedSegments range, const SegmentMender::Options& options);
+  void NoteBlocked(const absl::Status& outcome);
   void NoteLoss(const std::vector<Entry>& entries);
   [[nodiscard]] bool MayRecordLoss() const;
   void RequestClose(Index index);
@@ -86,6 +87,7 @@ class ReplicaRepair {
   std::unique_ptr<RecordRestater> restater_;
   std::shared_ptr<const RestatedGaps> restated_;  // until its segments are closed
   bool surveying_ = false;
+  bool blocked_ = false;             // The entries cannot be combined, so only a whole copy helps.
   bool sought_placeholder_ = false;  // since the start or the last copy from another replica
   // The first damaged entry, if no replica has had it since `since`.
   struct Missing {

@@ -5,17 +5,22 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_thin.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
+#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
 
 constexpr size_t kMenderReadBytes = 1 * limits::kMiB;
+// So many adjacent indices of a compacted log are asked for one by one.
+constexpr uint64_t kSingleSearches = 256;
+constexpr std::string_view kTrimDetail = "trim_before";
 
 absl::Status CannotMend(Index index, std::string_view why) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "entry ", index, " cannot be replaced: ", why);
@@ -24,15 +29,16 @@ absl::Status CannotMend(Index index, std::string_view why) {
 // Each list is complete, so only the newest one matters. A derived state that has read the entries
 // knows where that is. A skip leaves a trace in the state only if the entries had offsets.
 bool MayHideArchiveList(const LocalReplica& replica, Index from, Index next, int64_t offsets) {
-  if (!replica.tiered() && replica.archived() == nullptr) return false;
-  StateKeeper& state = replica.state();
-  state.Wake();
-  if (!state.current()) return true;
+  const StateKeeper& state = replica.state();
   const Index newest = replica.archive_stated_at();
   return newest < next && (newest >= from || offsets == 0 || SkippedEntries(state.items()));
 }
 
 }  // namespace
+
+std::string TrimThatUnblocks(const absl::Status& failure) {
+  return ErrorDetail(kTrimDetail, failure);
+}
 
 std::optional<ClosedSegments> SegmentsToReplace(const storage::PartitionLog& log, Index index,
                                                 bool whole) {
@@ -119,6 +125,9 @@ void SegmentMender::OnGap(const storage::LogGap& gap, const absl::Status& why) {
     return ReadNext();
   }
   damaged_until_ = gap.next_index;
+  file_missing_ = storage::IsFileMissing(why);
+  first_miss_ = next_;
+  last_miss_ = next_ - 1;
   AskOthers();
 }
 
@@ -131,17 +140,42 @@ void SegmentMender::AskOthers() {
 void SegmentMender::OnFound(EntryFinder::Found found) {
   const Index compacted = replica_.log().consistent_from();
   if (!found.entries.empty()) {
+    if (lost_from_ && next_ > last_miss_ + 1) {
+      // The indices that were passed over may be there too.
+      first_miss_ = next_ = last_miss_ + 1;
+      return ReadNext();
+    }
     const bool fits = std::max(compacted, found.consistent_from) < next_ ||
                       (options_.mixes_compacted && compacted == found.consistent_from);
-    if (!fits) return Finish(CannotMend(next_, "the other copy was compacted differently"));
+    if (!fits) return Finish(Blocked(next_, "the other copy was compacted differently"));
+    first_miss_ = found.entries.back().header.last_index + 1;
     return Take(std::move(found.entries));
   }
-  if (found.silent || !options_.accepts_loss)
+  if (found.silent || !options_.accepts_loss || file_missing_)
     return Finish(CannotMend(next_, "no replica that answers has it"));
   lost_from_ = lost_from_.value_or(next_);
-  // Another replica's damage may end earlier. A compacted frame can cover very many indices.
-  next_ = next_ <= compacted || OtherMembers(replica_).empty() ? damaged_until_ : next_ + 1;
+  last_miss_ = next_;
+  next_ = NextToAsk();
   ReadNext();
+}
+
+// Another replica's damage may end earlier. A compacted frame can cover very many indices, so the
+// steps double there, but they never pass the last damaged entry.
+Index SegmentMender::NextToAsk() const {
+  if (OtherMembers(replica_).empty()) return damaged_until_;
+  const uint64_t missed = next_ - first_miss_;
+  const Index limit = std::min(damaged_until_ - 1, replica_.log().consistent_from());
+  if (missed < kSingleSearches || next_ >= limit) return next_ + 1;
+  return std::min(next_ + missed, limit);
+}
+
+absl::Status SegmentMender::Blocked(Index index, std::string_view why) const {
+  absl::Status error = CannotMend(index, why);
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const auto behind = std::ranges::lower_bound(segments, std::max(next_, index + 1), {},
+                                               &storage::SegmentSpan::first_index);
+  if (behind != segments.end()) SetErrorDetail(kTrimDetail, StrCat(behind->base_offset), &error);
+  return error;
 }
 
 void SegmentMender::Take(std::vector<Entry> entries) {
@@ -183,16 +217,21 @@ absl::Status SegmentMender::CheckLossAllowed(const EntryHeader& behind) const {
   const Index from = lost_from_.value_or(next_);
   const int64_t offsets = behind.base_offset - next_offset_;
   if (offsets < 0 || offsets > std::numeric_limits<int32_t>::max())
-    return CannotMend(from, "the offsets around it do not fit a batch");
+    return Blocked(from, "the offsets around it do not fit a batch");
   uint64_t unknown = next_ - from;  // entries other than segment starts
   for (const storage::SegmentSpan& segment : replica_.log().Segments())
     if (segment.first_index >= from && segment.first_index < next_) --unknown;
   if (options_.restated != nullptr || unknown == 0 || (unknown == 1 && offsets > 0))
     return absl::OkStatus();
-  const bool may_be_vital = MayHideArchiveList(replica_, from, next_, offsets) ||
-                            (configuration_.index >= std::max(from, Index{2}) &&
-                             next_ - 1 > replica_.log().consistent_from());
-  return may_be_vital ? CannotMend(from, "it may be no batch") : absl::OkStatus();
+  if (configuration_.index >= std::max(from, Index{2}) &&
+      next_ - 1 > replica_.log().consistent_from())
+    return Blocked(from, "the lost entries may include a change of the partition's replicas");
+  if (!replica_.tiered() && replica_.archived() == nullptr) return absl::OkStatus();
+  replica_.state().Wake();
+  if (!replica_.state().current()) return CannotMend(from, "the derived state is being loaded");
+  if (MayHideArchiveList(replica_, from, next_, offsets))
+    return Blocked(from, "the lost entries may include the newest list of remote segments");
+  return absl::OkStatus();
 }
 
 // Transaction markers stay, because the derived state is folded from them.

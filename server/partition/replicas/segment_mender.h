@@ -4,6 +4,8 @@
 
 #include <memory>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -25,6 +27,10 @@ struct ClosedSegments {
 // log was compacted or `whole` is set. None while the entry is in the active segment.
 std::optional<ClosedSegments> SegmentsToReplace(const storage::PartitionLog& log, Index index,
                                                 bool whole);
+
+// If a mender has failed for a reason that a retry does not remove: the offset before which a trim
+// deletes the damage. Otherwise empty.
+std::string TrimThatUnblocks(const absl::Status& failure);
 
 // Copies the local entries beside the log, takes those that are damaged from any replica that has
 // them, and replaces the segments in one durable write. Confined to the shard. Destroying it
@@ -55,7 +61,9 @@ class SegmentMender {
   void OnGap(const storage::LogGap& gap, const absl::Status& why);
   void AskOthers();
   void OnFound(EntryFinder::Found found);
+  [[nodiscard]] Index NextToAsk() const;
   void Take(std::vector<Entry> entries);
+  [[nodiscard]] absl::Status Blocked(Index index, std::string_view why) const;
   [[nodiscard]] absl::Status CheckLossAllowed(const EntryHeader& behind) const;
   // Returns whether the entry has changed.
   absl::StatusOr<bool> Erase(Entry* entry) const;
@@ -74,6 +82,8 @@ class SegmentMender {
   ConfigurationAt configuration_;            // No later one lies within the range.
   size_t restated_gaps_ = 0;                 // that were met
   Index damaged_until_;                      // the first local entry behind the current damage
+  bool file_missing_ = false;                // The current damage is a file that may come back.
+  Index first_miss_, last_miss_;             // of the latest searches in a row that found nothing
   std::optional<Index> lost_from_;           // no replica has the entries from here up to `next_`
   std::optional<storage::LogGap> last_gap_;  // as the first of two reads found it
   std::vector<Entry> placeholders_;
