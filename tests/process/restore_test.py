@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 import confluent_kafka
+import kafka
 import pytest
 from varve_harness import wait_for
 from varve_harness.s3_server import KEY_VARIABLES, S3Server, refusal
@@ -160,3 +161,41 @@ def test_parts_and_history_come_from_another_store_that_the_broker_names(make_cl
     restored.configure({"restore": None})
     restored[1].restart()
     assert restored.api.read("orders") == [(0, "old")]
+
+
+def test_readers_without_epochs_that_are_beyond_the_end_get_all_new_records(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.create_topic("t")
+    cluster.api.produce("t", ["kept"])
+    cluster.varve("backup", "now")
+    cluster.varve("topic", "restore", "t", "--as", "back")
+    cluster.api.produce("back", ["new 1", "new 2"])
+    # Both clients have the reset policy "latest", and had read up to offset 9 before the restore.
+    with contextlib.closing(confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"})) as rd:
+        rd.assign([confluent_kafka.TopicPartition("back", 0, 9)])
+        assert [record.value() for record in rd.consume(2, 20)] == [b"new 1", b"new 2"]
+        assert rd.get_watermark_offsets(confluent_kafka.TopicPartition("back", 0), 20) == (0, 3)
+    with contextlib.closing(kafka.KafkaConsumer(bootstrap_servers=cluster.bootstrap, consumer_timeout_ms=20000)) as py:
+        py.assign([kafka.TopicPartition("back", 0)])
+        py.seek(kafka.TopicPartition("back", 0), 9)
+        assert [next(py).value, next(py).value] == [b"new 1", b"new 2"]
+
+
+def test_a_refused_queue_restore_continues_with_its_point_and_keeps_new_messages(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.varve("queue", "create", "jobs")
+    for task in "abcd":
+        cluster.varve("queue", "send", "jobs", task)
+    cluster.varve("backup", "now")
+    cluster.varve("queue", "delete", "jobs", "--yes")
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length": 2, "overflow": "reject-publish"}')
+    assert "repeat the command" in cluster.cli.attempt("queue", "restore", "jobs").stderr
+    cluster.varve("backup", "now")  # This point has only a part of the queue.
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length": 20}')
+    cluster.varve("queue", "send", "jobs", "live")
+    restored = cluster.cli.json("queue", "restore", "jobs")
+    assert (restored["messages"], restored["warnings"]) == (4, [])
+    assert cluster.varve("queue", "receive", "jobs", "-n", 5).split() == ["a", "b", "live", "c", "d"]
+    cluster.varve("policy", "set", "head", "^head$", '{"max-length": 1}')
+    restored = cluster.cli.json("queue", "restore", "jobs", "--as", "head")
+    assert "dropped or dead-lettered 1 messages" in restored["warnings"][0]

@@ -176,6 +176,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     // The right may have been removed while the request waited.
     if (!result.entries.empty() && !SetError(slot, call_->AuthorizeTopic(slot.asked.topic))) return;
     PartitionData& out = *slot.out;
+    if (!restored_->offsets.empty())
+      restored_->offsets.erase({slot.asked.topic, out.partition_index});
     out.high_watermark = result.bounds.high_watermark.value();
     out.last_stable_offset = result.bounds.last_stable.value();
     out.log_start_offset = result.bounds.log_start.value();
@@ -210,11 +212,13 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
           !SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, route->leader_epoch)))
         return;
       int64_t end = 0;
-      // A client that has named no epoch does not look for a diverging one.
-      if (slot.asked.leader_epoch != Term{} &&
-          absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
-        slot.out->diverging_epoch = {static_cast<int32_t>(slot.asked.leader_epoch.value()), end};
-        return;
+      if (absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
+        // A client that has named no epoch does not look for a diverging one.
+        if (slot.asked.leader_epoch != Term{}) {
+          slot.out->diverging_epoch = {static_cast<int32_t>(slot.asked.leader_epoch.value()), end};
+          return;
+        }
+        restored_->offsets[{slot.asked.topic, slot.out->partition_index}] = end;
       }
     }
     SetError(slot, code);
@@ -253,6 +257,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   const CallPtr call_;
   LeaderHints hints_;
+  const std::shared_ptr<RestoredEnds> restored_ = call_->ConnectionState<RestoredEnds>();
   wire::FetchResponse response_;
   std::vector<Slot> slots_;  // the partitions of the service call, in order
   bool failed_ = false;

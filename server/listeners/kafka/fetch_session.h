@@ -8,6 +8,7 @@
 #include <map>
 #include <string>
 #include <tuple>
+#include <utility>
 
 #include "server/api/gate.h"
 #include "server/listeners/kafka/call.h"
@@ -50,6 +51,14 @@ class FetchSession {
   std::map<Key, std::list<Member>::iterator> index_;
   size_t bytes_ = 0;
   MemoryPermit memory_;
+};
+
+// A consumer without leader epochs that is beyond the end of a restored log can only be told
+// OFFSET_OUT_OF_RANGE. With the usual reset policy it then asks for the latest offset, and would
+// skip all that was written since the restore. So ListOffsets answers with the first new offset,
+// until the connection has fetched from the partition again.
+struct RestoredEnds {
+  std::map<std::pair<std::string, int32_t>, int64_t> offsets;  // by topic and partition
 };
 
 }  // namespace varve::server::kafka

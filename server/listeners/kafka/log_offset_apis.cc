@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/limits.h"
+#include "server/listeners/kafka/fetch_session.h"
 #include "server/listeners/kafka/record_apis.h"
 #include "server/listeners/kafka/wire/delete_records.h"
 #include "server/listeners/kafka/wire/list_offsets.h"
@@ -104,6 +105,7 @@ void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& requ
       call, &BrokerService::ListOffsets,
       request.timeout_ms > 0 ? request.timeout_ms * kMillisecond : 30 * kSecond);
   batch->request.isolation = IsolationOfLevel(request.isolation_level);
+  const auto restored = call->ConnectionState<RestoredEnds>();
   batch->response.topics.reserve(request.topics.size());
   for (const auto& data : request.topics) {
     const NamedTopic topic = ResolveTopicName(*call, data.name);
@@ -117,9 +119,13 @@ void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& requ
                            ? ErrorCode::UNSUPPORTED_VERSION
                            : topic.ErrorOf(asked.partition_index);
       if (out.error_code != ErrorCode::NONE) continue;
+      const auto end = restored->offsets.find({data.name, asked.partition_index});
+      const bool resets = asked.timestamp == kLatestOffset && end != restored->offsets.end();
       batch->Add(ItemForTimestamp(data.name, asked.partition_index, asked.timestamp),
-                 [call, asked, &out](const ListOffsetsResult& result) {
+                 [call, asked, most = resets ? end->second : INT64_MAX,
+                  &out](const ListOffsetsResult& result) {
                    TakeListedOffset(*call, asked, result, &out);
+                   out.offset = std::min(out.offset, most);
                  });
     }
   }

@@ -14,16 +14,36 @@ namespace {
 constexpr Nanos kHistoryPassPause = 200 * kMillisecond;
 constexpr int kMostHistoryPauseDoublings = 10;
 constexpr Nanos kHistoryListTimeout = 10 * kSecond;
+// Manifests store this text around the place of the source.
+constexpr std::string_view kUncopiedHistory = "its remote segments are still being copied from ";
+constexpr std::string_view kKeepSource = " after the restore; keep that backup";
 
 }  // namespace
 
 void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result) {
   const std::shared_ptr<const InheritedHistory> history = catalogue.inherited_history();
   if (history == nullptr) return;
+  const PointName point = ParsePointKey(history->point_key).value_or(PointName{});
   for (const GroupId group : history->groups)
-    result->lacking.emplace(
-        group, StrCat("its remote segments are still being copied from ", history->store_url,
-                      " after the restore; keep that backup"));
+    result->lacking.emplace(group, StrCat(kUncopiedHistory, ArchivePrefix(point.generation), " in ",
+                                          history->store_url, kKeepSource));
+}
+
+absl::Status ExplainUncopiedHistory(const Manifest& point, const absl::Status& status) {
+  const std::string prefix = ArchivePrefix(NameOf(point).generation);
+  if (ReasonOf(status) != Reason::DATA_LOSS || MessageOf(status).find(prefix) == std::string::npos)
+    return status;
+  for (const stored::StalePartition& stale : point.stale()) {
+    std::string_view source = stale.cause();
+    if (!source.starts_with(kUncopiedHistory) || !source.ends_with(kKeepSource)) continue;
+    source.remove_prefix(kUncopiedHistory.size());
+    source.remove_suffix(kKeepSource.size());
+    return MakeError(
+        Reason::CONFIG_FILE_INVALID, MessageOf(status),
+        ". The point's cluster had not finished its own restore: copy the objects under ", source,
+        " to ", prefix, " in this backup, and start the broker again");
+  }
+  return status;
 }
 
 HistoryCopy::HistoryCopy(const BackupParts& parts, CallBroker call, StoreMemory& memory,

@@ -16,6 +16,8 @@ namespace varve::server {
 
 // Makes the round's point partial while it needs segments that only the restore's source has.
 void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result);
+// If a restore of such a point has missed a remote segment, says where that still is.
+absl::Status ExplainUncopiedHistory(const Manifest& point, const absl::Status& status);
 
 // Runs on the controller, confined to the backup's executor. It copies what each partition's leader
 // names now, so a trim or a deletion also ends the need for an object. It does nothing in a cluster

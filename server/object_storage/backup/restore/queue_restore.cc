@@ -1,5 +1,7 @@
 #include "server/object_storage/backup/restore/queue_restore.h"
 
+#include <algorithm>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -7,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "server/api/queue_service.h"
 #include "server/api/queue_types/virtual_host.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/restore/queue_image.h"
 #include "server/queues/core/message.h"
 
@@ -28,6 +31,14 @@ class IgnoredQueueEvents final : public QueueConnectionEvents, public QueueChann
   void OnChannelError(const absl::Status& /*why*/) override {}
 };
 
+uint64_t PublishedTo(const DescribeQueueReply& queue) {
+  return queue.info.statistics().counters().published();
+}
+
+uint64_t BytesHeldBy(const DescribeQueueReply& queue) {
+  return queue.info.statistics().ready_bytes() + queue.info.statistics().unacknowledged_bytes();
+}
+
 }  // namespace
 
 QueueRestore::QueueRestore(const BackupParts& parts, RequestContext context,
@@ -36,7 +47,11 @@ QueueRestore::QueueRestore(const BackupParts& parts, RequestContext context,
       context_(std::move(context)),
       request_(std::move(request)),
       name_(request_.new_name.empty() ? request_.queue : request_.new_name),
-      source_(parts, request_.source) {}
+      source_(parts, request_.source) {
+  const RestoreSource& from = request_.source;
+  progress_.request = StrCat(request_.time.value(), "\n", from.store_url, "\n", from.generation,
+                             "\n", from.branch, "\n", request_.queue);
+}
 
 QueueRestore::~QueueRestore() = default;
 
@@ -47,6 +62,15 @@ auto QueueRestore::Then(Step step) {
   });
 }
 
+template <class Step>
+void QueueRestore::Describe(Step step) {
+  channel_->DescribeQueue(
+      name_,
+      lifetime_.GuardOn(parts_.home, [this, step](const absl::StatusOr<DescribeQueueReply>& queue) {
+        queue.ok() ? step(*queue) : Finish(queue.status());
+      }));
+}
+
 void QueueRestore::Run(Reply<RestorePointInfo> reply) {
   reply_ = std::move(reply);
   if (const absl::Status connected = Connect(); !connected.ok()) return Finish(connected);
@@ -54,8 +78,29 @@ void QueueRestore::Run(Reply<RestorePointInfo> reply) {
       name_,
       lifetime_.GuardOn(parts_.home, [this](const absl::StatusOr<DescribeQueueReply>& queue) {
         if (ReasonOf(queue.status()) == Reason::UNKNOWN_QUEUE) return ReadPoint();
-        Finish(queue.ok() ? Exists() : queue.status());
+        queue.ok() ? ReadProgress(*queue) : Finish(queue.status());
       }));
+}
+
+// The id of a queue is never used again.
+std::string QueueRestore::ProgressKey(const DescribeQueueReply& queue) const {
+  return StrCat("restores/queues/", parts_.catalogue.generation().ToString(), "/", queue.info.id());
+}
+
+// A queue that never had a message may be that of a restore which has recorded nothing yet.
+void QueueRestore::ReadProgress(const DescribeQueueReply& queue) {
+  constexpr uint64_t kMostProgressBytes = 16 << 10;
+  auto take = [this, unused = PublishedTo(queue) == 0](const absl::StatusOr<ObjectPart>& object) {
+    if (unused) return ReadPoint();
+    if (!object.ok()) return Finish(absl::IsNotFound(object.status()) ? Exists() : object.status());
+    const auto saved = QueueRestoreProgress::Decode(std::string(object->bytes.view()));
+    if (!saved || saved->request != progress_.request) return Finish(Exists());
+    progress_ = *saved;
+    recorded_ = true;
+    ReadPoint();
+  };
+  parts_.own_store->Get(ProgressKey(queue), {0, kMostProgressBytes}, parts_.home,
+                        lifetime_.Guard(take));
 }
 
 absl::Status QueueRestore::Connect() {
@@ -78,9 +123,16 @@ absl::Status QueueRestore::Exists() const {
   return why;
 }
 
+// A newer point may have the partly restored queue, so a repeated request keeps its point.
 void QueueRestore::ReadPoint() {
-  source_.Find(request_.time, "", [this](absl::StatusOr<Manifest> point) {
+  const WallTime time = recorded_ ? WallTime(progress_.point_ms) : request_.time;
+  source_.Find(time, "", [this](absl::StatusOr<Manifest> point) {
     if (!point.ok()) return Finish(point.status());
+    if (recorded_ && point->time_ms() != progress_.point_ms)
+      return Finish(MakeError(Reason::INVALID_REQUEST,
+                              "the restore of this queue began with point ",
+                              FormatPointTime(WallTime(progress_.point_ms)), ", which is gone"));
+    progress_.point_ms = point->time_ms();
     point_ = *std::move(point);
     image_ =
         std::make_unique<QueueImage>(source_.store(), parts_.home, point_, parts_.clock.Wall());
@@ -105,35 +157,117 @@ void QueueRestore::Declare() {
       queues::EraseField(&arguments, argument);
     Warn("the restored queue does not work off the topic of the original");
   }
-  const auto fill = [this](const absl::StatusOr<DescribeQueueReply>& queue) {
-    if (!queue.ok()) return Finish(queue.status());
-    stored_name_ = queue->info.definition().name();
-    Fill();
-  };
   channel_->DeclareQueue(
       std::move(declare),
-      lifetime_.GuardOn(parts_.home, [this, fill](const absl::StatusOr<DeclareQueueReply>& queue) {
-        if (!queue.ok() || !queue->created) return Finish(queue.ok() ? Exists() : queue.status());
-        channel_->DescribeQueue(name_, lifetime_.GuardOn(parts_.home, fill));
+      lifetime_.GuardOn(parts_.home, [this](const absl::StatusOr<DeclareQueueReply>& queue) {
+        if (!queue.ok()) return Finish(queue.status());
+        Describe([this, created = queue->created](const DescribeQueueReply& found) {
+          created || recorded_ || PublishedTo(found) == 0 ? Begin(found) : Finish(Exists());
+        });
+      }));
+}
+
+// Messages of unknown outcome count as stored only if the queue has grown by exactly their number
+// and size. Otherwise they are sent again.
+void QueueRestore::Begin(const DescribeQueueReply& queue) {
+  stored_name_ = queue.info.definition().name();
+  if (parts_.catalogue.feature_level() >= kFeatureLevel9) progress_key_ = ProgressKey(queue);
+  const uint64_t published = PublishedTo(queue);
+  if (published == 0) {
+    progress_.stored = 0;
+  } else if (published == progress_.published + progress_.sent &&
+             BytesHeldBy(queue) == progress_.bytes) {
+    progress_.stored += progress_.sent;
+  } else if (published != progress_.published && progress_.sent > 0) {
+    Warn(StrCat("up to ", progress_.sent, " messages may have been restored twice"));
+  }
+  progress_.sent = 0;
+  progress_.published = published;
+  progress_.bytes = BytesHeldBy(queue);
+  SaveProgress(Then([this] { Fill(); }));
+}
+
+// A store that is full from the start does not prevent the restore.
+void QueueRestore::SaveProgress(ObjectStore::Done done) {
+  if (progress_key_.empty()) return done(absl::OkStatus());
+  parts_.own_store->Put(
+      progress_key_, BytesSource(SharedBytes::Copy(progress_.Encode())), parts_.home,
+      lifetime_.Guard([this, done = std::move(done)](const absl::Status& status) mutable {
+        recorded_ = recorded_ || status.ok();
+        if (!recorded_) progress_key_.clear();
+        done(recorded_ ? status : absl::OkStatus());
       }));
 }
 
 void QueueRestore::Fill() {
   image_->Next([this](absl::StatusOr<std::vector<stored::QueuePublish>> messages) {
     if (!messages.ok()) return Finish(messages.status());
-    if (messages->empty()) return Bind(0);
-    const size_t count = messages->size();
+    if (messages->empty()) return SaveProgress(Then([this] { Bind(0); }));
+    const uint64_t skipped =
+        std::min<uint64_t>(progress_.stored - info_.messages, messages->size());
+    info_.messages += messages->size();
     for (const stored::QueuePublish& message : *messages) info_.bytes += message.body_bytes();
-    parts_.refill_queue(stored_name_, *std::move(messages), Then([this, count] {
-                          info_.messages += count;
-                          Fill();
-                        }));
+    messages->erase(messages->begin(), messages->begin() + static_cast<ptrdiff_t>(skipped));
+    messages->empty() ? Then([this] { Fill(); })(absl::OkStatus()) : Append(*std::move(messages));
+  });
+}
+
+void QueueRestore::Append(std::vector<stored::QueuePublish> messages) {
+  std::vector<uint64_t> sizes;
+  sizes.reserve(messages.size());
+  for (const stored::QueuePublish& message : messages)
+    progress_.bytes += sizes.emplace_back(message.delay_ms() > 0 ? 0 : message.body_bytes());
+  progress_.sent = messages.size();
+  auto next = lifetime_.GuardOn(parts_.home, [this, sizes](const absl::Status& status) {
+    if (!status.ok()) return NoteRefusal(status, sizes);
+    progress_.stored += progress_.sent;
+    progress_.published += std::exchange(progress_.sent, 0);
+    Fill();
+  });
+  SaveProgress([this, messages = std::move(messages),
+                next = std::move(next)](const absl::Status& saved) mutable {
+    saved.ok() ? parts_.refill_queue(stored_name_, std::move(messages), std::move(next))
+               : Finish(saved);
+  });
+}
+
+// A full queue without consumers has usually taken the first messages, which their size confirms.
+void QueueRestore::NoteRefusal(const absl::Status& why, std::vector<uint64_t> sizes) {
+  if (ReasonOf(why) != Reason::QUEUE_FULL) return Finish(why);
+  Describe([this, why, sizes = std::move(sizes)](const DescribeQueueReply& queue) {
+    const uint64_t taken = std::min(progress_.sent, PublishedTo(queue) - progress_.published);
+    const uint64_t refused_bytes =
+        std::accumulate(sizes.begin() + static_cast<ptrdiff_t>(taken), sizes.end(), uint64_t{0});
+    if (queue.info.statistics().consumers() > 0 ||
+        BytesHeldBy(queue) + refused_bytes != progress_.bytes)
+      return Finish(why);
+    progress_.stored += taken;
+    progress_.sent = 0;
+    SaveProgress([this, why](const absl::Status& /*saved*/) { Finish(why); });
+  });
+}
+
+// If the object remains, a repeated request adds no message.
+void QueueRestore::End() {
+  Describe([this](const DescribeQueueReply& queue) {
+    if (PublishedTo(queue) > progress_.published)
+      Warn(StrCat(PublishedTo(queue) - progress_.published,
+                  " other messages have arrived during the restore"));
+    const stored::QueueCounters& counters = queue.info.statistics().counters();
+    if (const uint64_t gone = counters.dropped() + counters.dead_lettered(); gone > 0)
+      Warn(StrCat(
+          "the queue has already dropped or dead-lettered ", gone,
+          " messages; if a length limit or a TTL is the cause, lift it and restore with --as"));
+    if (!recorded_) return Finish({});
+    parts_.own_store->Delete(
+        progress_key_, parts_.home,
+        lifetime_.Guard([this](const absl::Status& /*deleted*/) { Finish({}); }));
   });
 }
 
 // The bindings come last, so that new messages follow the restored ones.
 void QueueRestore::Bind(size_t binding) {
-  if (name_ != request_.queue || binding == image_->bindings().size()) return Finish({});
+  if (name_ != request_.queue || binding == image_->bindings().size()) return End();
   const stored::RouteBinding& route = image_->bindings()[binding];
   const std::string exchange(queues::PlainName(route.source()));
   channel_->Bind(
@@ -154,14 +288,20 @@ void QueueRestore::Warn(std::string warning) {
     info_.warnings.push_back(ToValidUtf8(warning));
 }
 
-// Nobody must repeat a request that has left a part of the queue.
+// The operator must learn that a part of the queue exists, so no client may repeat the request.
 void QueueRestore::Finish(const absl::Status& status) {
   if (!status.ok() && stored_name_.empty()) return reply_(PointSource::Explain(status));
   if (!status.ok()) {
     absl::Status why =
         MakeError(Reason::QUEUE_PRECONDITION_FAILED, "the restore has stopped after ",
-                  info_.messages, " messages: ", MessageOf(status));
-    SetErrorDetail("advice", "Remove the cause, delete the new queue, and restore it again.", &why);
+                  progress_.stored, " messages: ", MessageOf(status));
+    SetErrorDetail(
+        "advice",
+        recorded_
+            ? "Remove the cause and repeat the command, which adds the other messages."
+            : StrCat("Remove the cause, delete the new queue, and restore it again with --point ",
+                     FormatPointTime(WallTime(progress_.point_ms)), "."),
+        &why);
     return reply_(why);
   }
   info_.time = WallTime(point_.time_ms());

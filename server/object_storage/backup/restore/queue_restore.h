@@ -5,18 +5,22 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "server/object_storage/backup/restore/point_source.h"
+#include "server/object_storage/backup/restore/queue_progress.h"
 
 namespace varve::server {
 
 class QueueChannel;
 class QueueConnection;
 class QueueImage;
+struct DescribeQueueReply;
 
 // Runs on the broker that has the request, confined to the backup's executor. It declares the queue
 // and binds it as the caller, and appends the messages in between. A failure after the declaration
-// leaves the queue with the messages so far.
+// leaves the queue with the messages so far, and the same request then adds the others. Nothing is
+// deleted, because clients may have published to the queue meanwhile.
 class QueueRestore {
  public:
   QueueRestore(const BackupParts& parts, RequestContext context, RestoreQueueRequest request);
@@ -30,9 +34,18 @@ class QueueRestore {
   template <class Step>
   auto Then(Step step);
   absl::Status Connect();
+  template <class Step>
+  void Describe(Step step);
+  void ReadProgress(const DescribeQueueReply& queue);
+  [[nodiscard]] std::string ProgressKey(const DescribeQueueReply& queue) const;
   void ReadPoint();
   void Declare();
+  void Begin(const DescribeQueueReply& queue);
+  void SaveProgress(ObjectStore::Done done);
   void Fill();
+  void Append(std::vector<state::v1::QueuePublish> messages);
+  void NoteRefusal(const absl::Status& why, std::vector<uint64_t> sizes);
+  void End();
   void Bind(size_t binding);
   [[nodiscard]] absl::Status Exists() const;
   void Warn(std::string warning);
@@ -43,6 +56,9 @@ class QueueRestore {
   const RestoreQueueRequest request_;
   const std::string name_;
   std::string stored_name_;  // set once the queue is declared
+  QueueRestoreProgress progress_;
+  std::string progress_key_;  // empty: the progress is not recorded
+  bool recorded_ = false;     // The store has an object of that key.
   PointSource source_;
   Manifest point_;
   std::unique_ptr<QueueImage> image_;

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
+#include "server/object_storage/backup/restore/history_copy.h"
 #include "server/object_storage/backup/restore/restored_groups.h"
 
 namespace varve::server {
@@ -88,7 +89,9 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
     }
   }
   NoteProgress(0);
-  jobs_.Run(std::move(done));
+  jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
+    done(ExplainUncopiedHistory(point_, status));
+  });
 }
 
 void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string& name,

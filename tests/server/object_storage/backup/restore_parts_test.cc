@@ -9,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/murmur2.h"
 #include "server/api/status_messages.h"
+#include "server/object_storage/backup/restore/queue_progress.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
@@ -210,6 +211,31 @@ TEST_F(RestorePartsTest, NoPointIsCompleteWhileAnObjectOfTheSourceCannotBeCopied
   EXPECT_EQ(cluster.sim.node(0).broker().backup().health().value().archive_failure, "");
 }
 
+TEST_F(RestorePartsTest, ASecondDisasterBeforeTheCopyNamesWhereTheHistoryIs) {
+  StoredObjects objects = BackUpHistory();
+  const std::string old = StrCat("archive/", Generation(clusters_.back()), "/");
+  std::vector<std::string> values = clusters_.back().Values("t");
+  const std::string key = clusters_.back().Keys(".0").front();
+  objects.at(key).back() ^= 1;
+  TieredCluster& first = Prepare(objects);
+  ASSERT_EQ(first.AwaitStart(), absl::OkStatus());
+  ASSERT_TRUE(first.Write({"t", values.emplace_back("new")}).ok());
+  first.RunFor(10 * kSecond);
+  RestoreOptions options;
+  options.choice.time = first.Backup().value().time;
+  options.choice.generation = first.sim.node(0).broker().catalogue().generation();
+  const std::string own = StrCat("archive/", Generation(first), "/");
+  StoredObjects both = first.bucket().objects();
+  both.at(key).back() ^= 1;
+  EXPECT_THAT(Text(Prepare(both, options).AwaitStart()),
+              testing::AllOf(HasSubstr("copy the objects under " + old), HasSubstr("to " + own)));
+  for (const auto& [name, bytes] : StoredObjects(both))
+    if (name.starts_with(old)) both[own + name.substr(old.size())] = bytes;
+  TieredCluster& second = Prepare(both, options);
+  ASSERT_EQ(second.AwaitStart(), absl::OkStatus());
+  EXPECT_TRUE(second.Values("t") == values);
+}
+
 TEST_F(RestorePartsTest, AnOutageIsOutlastedAndALastingFaultIsNot) {
   const StoredObjects objects = BackUpSixPartitions();
   TieredCluster& cluster = Prepare(objects);
@@ -286,6 +312,20 @@ TEST(TermReservationTest, RestoresSideBySideGetDisjointTerms) {
     std::ranges::sort(terms);
     EXPECT_GE(std::min(terms[1] - terms[0], terms[2] - terms[1]), 1000) << seed;
   }
+}
+
+TEST(TermReservationTest, ClocksThatWereResetGiveDifferentTermsWithoutAStore) {
+  SimScheduler scheduler(1);
+  scheduler.SetWall(WallTime(60'000));
+  const std::unique_ptr<Executor> home = scheduler.NewExecutor("restore");
+  const auto term = [&](uint8_t random) {
+    DirectoryId owner;
+    owner.bytes.fill(random);
+    TermReservation restore(*home, scheduler.clock(), {{}, Term(7), 1000, owner});
+    restore.Run([](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
+    return restore.term().value();
+  };
+  EXPECT_GT(term(2), term(1) + 16);
 }
 
 TEST_F(RestorePartsTest, AReaderWithoutEpochsIsToldOrPassesAGap) {
@@ -450,6 +490,63 @@ TEST_F(RestorePartsTest, AQueueReturnsWithWhatWasNotAcknowledged) {
   EXPECT_EQ(reader.Received(bodies.size() + 1).back(), "delayed");
 }
 
+TEST_F(RestorePartsTest, ARepeatedQueueRestoreEndsWithExactlyThePointsMessages) {
+  TieredCluster& cluster = Begin();
+  std::vector<std::string> bodies;
+  {
+    SimQueueClient client(cluster.sim, 0);
+    client.Declare("q");
+    for (int i = 0; i < 2200; ++i) {
+      client.Send("", "q", bodies.emplace_back(StrCat(10'000 + i)));
+      if (i % 200 == 199) ASSERT_TRUE(client.AwaitOutcomes());
+    }
+  }
+  BackUp(cluster);
+  // The broker dies after each write of the progress, at once or when the messages have arrived.
+  for (int round = 0; round < 8; ++round) {
+    SCOPED_TRACE(round);
+    const RestoreQueueRequest request{"q", StrCat("new", round)};
+    std::set<std::string> written;
+    cluster.bucket().faults().delay = 200 * kMillisecond;
+    cluster.sim.node(0).broker().backup().RestoreQueue(
+        cluster.sim.Context(60 * kSecond), request, [](const absl::StatusOr<RestorePointInfo>&) {});
+    ASSERT_TRUE(cluster.sim.scheduler.RunUntil(
+        [&] {
+          for (const auto& [key, bytes] : cluster.bucket().objects())
+            if (key.starts_with("restores/queues/")) written.insert(bytes);
+          return std::cmp_greater(written.size(), round / 2);
+        },
+        60 * kSecond));
+    while (round % 2 == 1) {
+      SimQueueClient watcher(cluster.sim, 0);
+      const auto last = QueueRestoreProgress::Decode(*written.rbegin());
+      if (watcher.Call(&QueueChannel::DescribeQueue, request.new_name)
+              .value()
+              .info.statistics()
+              .ready() >= last->stored + last->sent)
+        break;
+      cluster.RunFor(10 * kMillisecond);
+    }
+    cluster.sim.node(0).Crash(/*power_loss=*/true);
+    cluster.sim.node(0).Start();
+    cluster.bucket().faults() = {};
+    ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
+    const absl::StatusOr<RestorePointInfo> restored = RestoreQueue(cluster, request);
+    ASSERT_EQ(restored.status(), absl::OkStatus());
+    EXPECT_EQ(restored->messages, bodies.size());
+    EXPECT_THAT(restored->warnings, IsEmpty());
+    EXPECT_EQ(ReasonOf(RestoreQueue(cluster, request).status()), Reason::ALREADY_EXISTS);
+    SimQueueClient reader(cluster.sim, 0);
+    EXPECT_EQ(reader.Call(&QueueChannel::DescribeQueue, request.new_name)
+                  .value()
+                  .info.statistics()
+                  .ready(),
+              bodies.size());
+    reader.Consume(request.new_name);
+    EXPECT_TRUE(reader.Received(bodies.size()) == bodies);
+  }
+}
+
 // These bytes are as release 0.3.0 writes them. Never change them.
 TEST(RestorePartsFormatTest, ReadsTheFormatsOfFeatureLevel9) {
   stored::ObjectStoreValue store;
@@ -462,6 +559,9 @@ TEST(RestorePartsFormatTest, ReadsTheFormatsOfFeatureLevel9) {
   EXPECT_EQ(plan.shares(0).free_bytes(), 9);
   EXPECT_THAT(plan.nodes(), ElementsAre(2, 1));
   EXPECT_TRUE(plan.defers_history());
+  const std::string progress = "1800000000000 2000 200 2001 11000\n0\n\n\n\njobs";
+  EXPECT_EQ(QueueRestoreProgress::Decode(progress).value().sent, 200);
+  EXPECT_EQ(QueueRestoreProgress::Decode(progress).value().Encode(), progress);
   const std::string key =
       "restores/126000000_126065536_125999000_00010203-0405-0607-0809-0a0b0c0d0e0f";
   EXPECT_EQ(ParseTermClaimKey(key).value().end, 126065536);
