@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
 
 #include "common/base/error.h"
 
@@ -14,6 +15,7 @@ namespace {
 constexpr uint32_t kHeapLimitKib = 4 * 1024;
 // The steps for each starting position, however long the name is.
 constexpr size_t kMinStepsPerPosition = 1000;
+constexpr int kMaxRewrites = 256;
 
 template <auto Free>
 struct Deleter {
@@ -26,6 +28,20 @@ struct Deleter {
 // PCRE2 before 10.43 refuses a null pointer, which an empty view may hold.
 PCRE2_SPTR BytesOf(std::string_view text) {
   return reinterpret_cast<PCRE2_SPTR>(text.empty() ? "" : text.data());
+}
+
+// RabbitMQ's PCRE reads the hyphen in [\w-.] and an unknown escape such as \y as the character
+// itself, and PCRE2 refuses both. Rewrites the place of such an error, and returns whether it was
+// one.
+bool SpellForPcre2(int error, size_t offset, std::string& text) {
+  if (offset == 0 || offset >= text.size()) return false;
+  if (error == PCRE2_ERROR_CLASS_INVALID_RANGE && text[offset] == '-') {
+    text.insert(offset, 1, '\\');
+    return true;
+  }
+  if (error != PCRE2_ERROR_UNKNOWN_ESCAPE || text[offset - 1] != '\\') return false;
+  text.erase(offset - 1, 1);
+  return true;
 }
 
 }  // namespace
@@ -42,10 +58,15 @@ absl::StatusOr<Pattern> Pattern::Compile(std::string_view expression, Case lette
   int error = 0;
   PCRE2_SIZE offset = 0;
   auto code = std::make_shared<Code>();
-  code->compiled.reset(pcre2_compile(BytesOf(expression), expression.size(),
-                                     letter_case == Case::kIgnored ? PCRE2_CASELESS : 0, &error,
-                                     &offset, nullptr));
+  std::string text(expression);
+  for (int rewrites = 0;; ++rewrites) {
+    code->compiled.reset(pcre2_compile(BytesOf(text), text.size(),
+                                       letter_case == Case::kIgnored ? PCRE2_CASELESS : 0, &error,
+                                       &offset, nullptr));
+    if (code->compiled || rewrites == kMaxRewrites || !SpellForPcre2(error, offset, text)) break;
+  }
   if (!code->compiled) {
+    offset = offset + expression.size() - text.size();  // Every rewrite is before the error.
     std::array<PCRE2_UCHAR, 256> cause = {};
     pcre2_get_error_message(error, cause.data(), cause.size());
     return MakeError(Reason::INVALID_PATTERN, "the regular expression is invalid at offset ",

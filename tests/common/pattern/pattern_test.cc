@@ -27,6 +27,13 @@ TEST(Pattern, HasLookaroundsAndBackreferences) {
   EXPECT_TRUE(PatternFinds(R"(^(\w+)-\1$)", "a-a"));
 }
 
+TEST(Pattern, AcceptsWhatOnlyTheOlderPcreAccepts) {
+  EXPECT_TRUE(PatternFinds(R"(^[\w-.]+/[[:digit:]-_]+$)", "a-b.c/1-_"));
+  EXPECT_FALSE(PatternFinds(R"(^[\d-z]$)", "a"));
+  EXPECT_TRUE(PatternFinds(R"(^\my\.queue$)", "my.queue"));
+  EXPECT_FALSE(Pattern::Compile(R"([a-\d-x])").ok());
+}
+
 TEST(Pattern, MatchesBytes) {
   EXPECT_TRUE(PatternFinds("^..$", "\xc3\xa9"));
   EXPECT_TRUE(PatternFinds("^a.b$", std::string_view("a\0b", 3)));
