@@ -6,6 +6,7 @@
 
 #include "common/definitions/access_plan.h"
 #include "common/definitions/import_plan.h"
+#include "common/definitions/policy_order.h"
 
 namespace varve::definitions {
 namespace {
@@ -69,6 +70,10 @@ class Installation {
     if (status.ok() || InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED)
       undo_.emplace_back([this, former] { return calls_.Perform(former); });
     return AddContext(status, Describe(request));
+  }
+  absl::Status Delete(const v1::SetPolicyRequest& policy) {
+    undo_.emplace_back([this, policy] { return calls_.Perform(policy); });
+    return AddContext(calls_.Perform(OppositeOf(policy)), Describe(policy));
   }
   // The importer may need these rights itself. They are undone with their virtual hosts.
   absl::Status GrantInNewHosts(const ImportPlan& plan) {
@@ -138,24 +143,24 @@ absl::Status ProtectVirtualHosts(const ImportPlan& plan, Installation& installat
   return absl::OkStatus();
 }
 
-// The policies are set in the order of their rank. Otherwise one with a low priority could drop
-// messages from the queues that a higher one is about to take.
-absl::Status InstallPolicies(const ImportPlan& plan, Installation& installation) {
-  std::vector<v1::SetPolicyRequest> policies = plan.missing.policies;
-  std::ranges::sort(policies, {}, [](const v1::SetPolicyRequest& request) {
-    return std::pair(-int64_t{request.policy().priority()}, request.policy().name());
-  });
-  for (const v1::SetPolicyRequest& request : policies) {
-    const auto former = plan.former_policies.find(KeyOf(request));
-    VARVE_RETURN_IF_ERROR(former != plan.former_policies.end()
-                              ? installation.Replace(request, former->second)
-                              : installation.Create<v1::SetPolicyReply>(std::vector{request}));
+absl::Status InstallPolicies(ClusterCalls& calls, const ImportPlan& plan,
+                             Installation& installation) {
+  if (plan.policy_hosts.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const std::vector<PolicyStep> steps,
+                         OrderPolicyChanges(calls, plan.missing.policies, plan.policy_hosts));
+  for (const auto& [before, after] : steps) {
+    if (!before) {
+      VARVE_RETURN_IF_ERROR(installation.Create<v1::SetPolicyReply>(std::vector{*after}));
+    } else {
+      VARVE_RETURN_IF_ERROR(after ? installation.Replace(*after, *before)
+                                  : installation.Delete(*before));
+    }
   }
   return absl::OkStatus();
 }
 
 // Policies come last, because one may drop messages of existing queues, which nothing can undo.
-absl::Status Install(const ImportPlan& plan, Installation& installation) {
+absl::Status Install(ClusterCalls& calls, const ImportPlan& plan, Installation& installation) {
   const Definitions& missing = plan.missing;
   VARVE_RETURN_IF_ERROR(InstallVirtualHosts(plan, installation));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateUserReply>(missing.users));
@@ -163,13 +168,13 @@ absl::Status Install(const ImportPlan& plan, Installation& installation) {
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateExchangeReply>(missing.exchanges));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateQueueReply>(missing.queues));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateBindingReply>(missing.bindings));
-  VARVE_RETURN_IF_ERROR(InstallPolicies(plan, installation));
+  VARVE_RETURN_IF_ERROR(InstallPolicies(calls, plan, installation));
   return ProtectVirtualHosts(plan, installation);
 }
 
 absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
   Installation installation(calls);
-  absl::Status status = Install(plan, installation);
+  absl::Status status = Install(calls, plan, installation);
   if (status.ok()) return status;
   const absl::Status undone = installation.Undo();
   if (undone.ok() && !installation.in_doubt())

@@ -284,6 +284,7 @@ absl::Status ImportPlanner::PlanPolicies() {
     }
   }
   std::erase_if(wanted_.policies, [&](const v1::SetPolicyRequest& request) {
+    plan_.policy_hosts.insert(HostName(request.policy().virtual_host()));
     const auto found = current.find(KeyOf(request));
     if (found == current.end()) return false;
     ++plan_.existing["policies"];

@@ -22,7 +22,8 @@ struct ImportPlan {
   // How many entities the cluster has already, by the name of their member of Definitions.
   std::map<std::string, size_t> existing;
   std::set<std::string> new_hosts;
-  size_t users_with_new_tags = 0;  // Nobody can tell whether a password hash is a change.
+  std::set<std::string> policy_hosts;  // for which the definitions have policies
+  size_t users_with_new_tags = 0;      // Nobody can tell whether a password hash is a change.
   size_t replaced_permissions = 0, replaced_limits = 0;  // of those in `missing`
 };
 

@@ -132,6 +132,45 @@ def test_a_second_import_changes_policies_and_virtual_hosts_and_keeps_queues(sha
     assert not any(load(shared_cluster, changed)["changed"].values())
 
 
+def test_no_step_of_an_import_gives_a_queue_a_policy_that_drops_its_messages(shared_cluster, api, name):
+    def file(first, second, **more):
+        return {"vhosts": [{"name": name}], "queues": [{"name": queue, "vhost": name} for queue in "ab"], "policies": [
+            policy("first", {"max-length": 9}, pattern=first, priority=1, vhost=name),
+            policy("second", {"max-length": 8}, pattern=second, priority=1, vhost=name),
+            policy("rest", {"max-length": 1}, pattern=".*", vhost=name)]} | more
+
+    def state():
+        return ([(queue["policy"], queue["messages"]) for queue in api.get(f"queues/{name}")],
+                {each["name"] for each in api.get(f"policies/{name}")} - {"first", "second", "rest"})
+
+    load(shared_cluster, file("a", "b"))
+    for queue in "ab":
+        shared_cluster.varve("queue", "send", queue, "x", "y", "z", "--vhost", name)
+    load(shared_cluster, file("b", "a"))
+    assert state() == ([("second", 3), ("first", 3)], set())
+
+    api.call("PUT", f"policies/{name}/varve.import.2.100000", policy("", {"max-length": 9}, pattern="b", priority=2))
+    load(shared_cluster, file("b", "a"))
+    assert state() == ([("second", 3), ("first", 3)], set())
+
+    cap = {"pattern": "a", "apply-to": "queues", "priority": 5, "definition": {"max-length": 1}}
+    capped = file("b", "a", parameters=[{"component": "operator_policy", "vhost": name, "name": "cap", "value": cap}])
+    capped["policies"][1]["definition"]["overflow"] = "reject-publish"
+    load(shared_cluster, capped)
+    assert state() == ([("second", 3), ("first", 3)], set())
+    assert api.get(f"queues/{name}/a")["operator_policy"] == "cap"
+
+
+def test_a_pattern_may_have_a_hyphen_after_a_class(shared_cluster, api, name):
+    pattern = r"^(?<!x)[\w-.]+\y$"
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"queues/{name}/a-b.y", {"durable": True})
+    api.call("PUT", f"policies/{name}/p", policy("p", {"max-length": 1}, pattern=pattern))
+    assert api.get(f"queues/{name}/a-b.y")["policy"] == "p"
+    api.call("PUT", f"users/{name}", {"password": "a-long-password", "tags": ""})
+    api.call("PUT", f"permissions/{name}/{name}", dict.fromkeys(("configure", "write", "read"), pattern))
+
+
 def test_the_tools_count_delayed_messages_and_waiting_dead_letters(shared_cluster, api, name):
     api.call("PUT", f"queues/%2F/{name}", {"durable": True, "arguments": {
         "x-message-ttl": 0, "x-dead-letter-exchange": "missing", "x-dead-letter-strategy": "at-least-once"}})
