@@ -9,6 +9,7 @@ import pika
 import pytest
 
 from varve_harness import reserved_address, wait_for
+from varve_harness.management import Management
 
 
 @pytest.fixture(scope="module")
@@ -84,12 +85,13 @@ def test_a_killed_command_loses_nothing_and_keeps_the_order(source, target, old,
     for channel in (old, new):
         channel.queue_declare(name)
     fill(old, name, range(4000))
-    mover = target.spawn([target.cli.program, *move(source, name)])
+    command = move(source, name, "--management", f"http://{source[1].http}")
+    mover = target.spawn([target.cli.program, *command])
     wait_for(lambda: depth(new, name) > 1, "the second round", pause=0.002)
     mover.kill()
     mover.wait()
     wait_for(lambda: source.cli.json("queue", "describe", name)[0]["unacknowledged"] == 0, "the messages to return")
-    target.varve(*move(source, name))
+    target.varve(*command)
     arrived = drain(new, name)
     assert list(dict.fromkeys(arrived)) == list(range(4000)) and len(arrived) <= 4500
 
@@ -107,11 +109,21 @@ def test_a_full_queue_drops_nothing(source, target, old, new, name, limit):
 
 
 def test_an_auto_delete_queue_stays_at_the_source(source, target, old, new, name):
-    for channel in (old, new):
-        channel.queue_declare(name, auto_delete=True)
+    old.queue_declare(name, auto_delete=True)
+    new.queue_declare(name)
     fill(old, name, range(5))
     target.varve(*move(source, name))
     assert depth(old, name) == 0 and drain(new, name) == list(range(5))
+
+
+def test_a_message_that_a_client_holds_without_a_consumer_is_reported(source, target, old, new, name):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    fill(old, name, range(2))
+    old.basic_get(name)
+    wait_for(lambda: Management.of(source[1]).get(f"queues/%2F/{name}")["messages_unacknowledged"] == 1, "the count")
+    [report] = target.cli.json(*move(source, name, "--management", f"http://{source[1].http}"), code=8)["queues"]
+    assert report["moved"] == 1 and "1 messages that are unacknowledged" in report["error"]
 
 
 def test_all_names_a_queue_that_varve_lacks_and_follow_waits_for_it(make_cluster, target, new, name):

@@ -1,6 +1,7 @@
 // varve queue move
 #include <poll.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <csignal>
@@ -23,6 +24,8 @@ namespace varve::cli {
 namespace {
 
 constexpr auto kListingInterval = std::chrono::seconds(5);
+// RabbitMQ renews its statistics every five seconds, and its management API caches them.
+constexpr auto kStatisticsPatience = std::chrono::seconds(15);
 constexpr int kIdlePauseMs = 200;
 // A message that expires at the source can reach a dead-letter queue that was already emptied.
 constexpr int kPassesWithoutFollow = 3;
@@ -83,11 +86,11 @@ class MoveRun {
         warned_.clear();
       } else if (options_.follow) {
         PauseUnlessInterrupted(kIdlePauseMs);
-      } else {
+      } else if (pass > 0) {
         break;
       }
     }
-    return {};
+    return options_.follow ? Status() : AwaitStatistics();
   }
 
   [[nodiscard]] std::string Report() const {
@@ -124,11 +127,40 @@ class MoveRun {
   struct Queue {
     QueueMover mover;
     Status error = {};
+    bool stream = false;
+    uint64_t withheld = 0;  // as listed
     bool given_up = false;  // Another attempt would only use up deliveries of its first message.
   };
 
-  static Status Outcome(const Queue& queue) {
-    if (!queue.error.ok() || queue.mover.depth().ready == 0) return queue.error;
+  // A client of basic.get holds messages without being a consumer.
+  static bool IsWithholding(const Queue& queue) {
+    return queue.withheld > 0 && queue.mover.depth().consumers == 0;
+  }
+
+  // The listing may still count the messages that this run has held.
+  Status AwaitStatistics() {
+    const auto end = std::chrono::steady_clock::now() + kStatisticsPatience;
+    const auto withholds = [](const auto& each) { return IsWithholding(each.second); };
+    while (std::ranges::any_of(queues_, withholds) && !Interrupted() &&
+           std::chrono::steady_clock::now() < end) {
+      PauseUnlessInterrupted(5 * kIdlePauseMs);
+      next_listing_ = {};
+      if (Status status = Survey(); !status.ok()) return status;
+    }
+    return {};
+  }
+
+  [[nodiscard]] Status Outcome(const Queue& queue) const {
+    if (!queue.error.ok()) return queue.error;
+    if (queue.mover.depth().ready == 0 && !options_.follow && IsWithholding(queue))
+      return SourceError(Reason::QUEUE_NOT_EMPTY,
+                         "the source has " + std::to_string(queue.withheld) +
+                             " messages that are unacknowledged or wait as dead letters",
+                         "Stop the clients that hold them, or give the dead letters a target.");
+    if (queue.mover.depth().ready == 0) return {};
+    if (queue.stream)
+      return SourceError(Reason::QUEUE_NOT_EMPTY, "it is a stream, which cannot be moved",
+                         "Copy what you need of it into a topic, and delete it.");
     return SourceError(Reason::QUEUE_NOT_EMPTY, "the source still has messages",
                        "Stop its publishers and consumers and run the command again.");
   }
@@ -151,19 +183,22 @@ class MoveRun {
 
   Status List() {
     const auto now = std::chrono::steady_clock::now();
-    if (!options_.all || now < next_listing_) return {};
+    if ((!options_.all && options_.management.empty()) || now < next_listing_) return {};
     const Result<std::vector<ListedQueue>> listed = ListSourceQueues(address_, options_.management);
     if (!listed.ok()) return listed.status();
     next_listing_ = now + kListingInterval;
     std::set<std::string> names;
     for (const ListedQueue& each : *listed) {
       if (each.exclusive) continue;  // It ends with its connection, and no other one can read it.
+      if (!options_.all && !queues_.contains(each.name)) continue;
       names.insert(each.name);
       Queue& queue = Add(each.name);
-      if (each.auto_delete) queue.mover.set_auto_delete();
+      queue.mover.set_may_subscribe(!each.auto_delete);
+      queue.stream = each.stream;
+      queue.withheld = each.withheld;
     }
     for (auto it = queues_.begin(); it != queues_.end();) {
-      if (names.contains(it->first)) {
+      if (!options_.all || names.contains(it->first)) {
         ++it;
       } else {
         it = queues_.erase(it);
@@ -191,6 +226,7 @@ class MoveRun {
   }
 
   void GiveTurn(Queue& queue) {
+    if (queue.stream) return;
     QueueMover& mover = queue.mover;
     const uint64_t end = options_.follow ? mover.moved() + kTurnMessages : UINT64_MAX;
     while (queue.error.ok() && mover.depth().ready > 0 && mover.moved() < end && !Interrupted()) {
@@ -200,7 +236,8 @@ class MoveRun {
       queue.error = moved.status();
       const std::string_view reason = queue.error.reason();
       queue.given_up =
-          !queue.error.retryable() && reason != "UNKNOWN_QUEUE" && reason != "QUEUE_ACCESS_REFUSED";
+          mover.keeps_failing() || (!queue.error.retryable() && reason != "UNKNOWN_QUEUE" &&
+                                    reason != "QUEUE_ACCESS_REFUSED");
       Warn(InContext("queue " + QuoteText(mover.name()), queue.error));
     }
   }
@@ -287,8 +324,7 @@ void AddQueueMove(CLI::App& queue, CommandContext& context) {
   command
       ->add_option("--management", options->management,
                    "The API that lists them; default: the source's port 15672, or 15671 with TLS")
-      ->type_name("URL")
-      ->needs(all);
+      ->type_name("URL");
   command->add_flag("--follow", options->follow, "Keep moving new messages until interrupted");
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options, command] {

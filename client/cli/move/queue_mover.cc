@@ -63,8 +63,8 @@ Result<uint64_t> QueueMover::MoveRound() {
   if (room.bytes != UINT64_MAX) count = std::min(count, 1 + room.bytes / (2 * largest_body_ + 1));
   if (count == 0) return uint64_t{0};
 
-  Status status = parts_->source.BeginRound(name_, static_cast<uint16_t>(count),
-                                            !auto_delete_ && !queue->auto_delete);
+  Status status = parts_->source.BeginRound(name_, static_cast<uint16_t>(count), may_subscribe_);
+  if (!status.ok()) return status;
   std::vector<bool> stored;
   while (status.ok()) {
     Result<std::vector<MovedMessage>> taken = parts_->source.Take(kMoveRequestBytes);
@@ -72,6 +72,11 @@ Result<uint64_t> QueueMover::MoveRound() {
     status = taken.ok() ? Store(*std::move(taken), room, stored) : taken.status();
   }
   const Status ended = parts_->source.EndRound(stored);
+  // A quorum queue with a single active consumer refuses basic.get, and is never auto-delete.
+  if (status.reason() == "QUEUE_LOCKED" && !std::exchange(may_subscribe_, true)) return MoveRound();
+  const bool broke =
+      status.ok() ? !ended.ok() : status.retryable() && status.reason() != "QUEUE_FULL";
+  failed_rounds_ = broke ? failed_rounds_ + 1 : 0;
   const auto moved = static_cast<uint64_t>(std::count(stored.begin(), stored.end(), true));
   moved_ += moved;
   depth_.ready -= std::min(depth_.ready, moved);

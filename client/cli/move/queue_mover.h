@@ -27,8 +27,9 @@ class QueueMover {
   };
   QueueMover(const Parts& parts, std::string name) : parts_(&parts), name_(std::move(name)) {}
 
-  // The source would delete such a queue when a consumer leaves it.
-  void set_auto_delete() { auto_delete_ = true; }
+  // The source deletes an auto-delete queue with its messages when a consumer leaves it, and AMQP
+  // does not tell which queues those are. Until this call, messages are therefore fetched singly.
+  void set_may_subscribe(bool may) { may_subscribe_ = may; }
   // Updates depth().
   Status Measure();
   // Moves some of the messages that Measure has counted, and returns how many. QUEUE_FULL if the
@@ -37,6 +38,8 @@ class QueueMover {
 
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] const SourceDepth& depth() const { return depth_; }
+  // Further attempts would only use up the deliveries of the messages that keep going back.
+  [[nodiscard]] bool keeps_failing() const { return failed_rounds_ >= 3; }
   [[nodiscard]] uint64_t moved() const { return moved_; }
 
  private:
@@ -51,7 +54,8 @@ class QueueMover {
 
   const Parts* parts_;
   std::string name_;
-  bool auto_delete_ = false;
+  bool may_subscribe_ = false;
+  int failed_rounds_ = 0;  // in a row
   SourceDepth depth_;
   uint64_t moved_ = 0;
   uint64_t largest_body_ = 0;

@@ -81,7 +81,12 @@ Result<std::vector<ListedQueue>> ParseListing(const std::string& body) {
   std::vector<ListedQueue> queues;
   for (const nlohmann::json& each : listing) {
     const auto flag = [&each](const char* key) { return each.contains(key) && each[key] == true; };
-    queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete")});
+    const auto count = [&each](const char* key) {
+      return each.contains(key) && each[key].is_number_unsigned() ? each[key].get<uint64_t>() : 0;
+    };
+    queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete"),
+                      each.contains("type") && each["type"] == "stream",
+                      count("messages") - std::min(count("messages"), count("messages_ready"))});
   }
   return queues;
 }
@@ -143,12 +148,12 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
   const absl::StatusOr<HttpClientResponse> answer =
       CurlHttpClient(address.ca_file)
           ->Send({.url = url + "/api/queues/" + PercentEncoded(address.virtual_host) +
-                         "?columns=name,exclusive,auto_delete",
+                         "?columns=name,exclusive,auto_delete,type,messages,messages_ready",
                   .headers = {{"Authorization", "Basic " + absl::Base64Escape(address.user + ":" +
                                                                               address.password)}},
                   .timeout = 60 * kSecond,
                   .max_response_bytes = kMaxListingBytes});
-  const std::string what = "--all could not list the source's queues: ";
+  const std::string what = "the source's queues could not be listed: ";
   if (!answer.ok())
     return SourceError(Reason::UNAVAILABLE, what + std::string(MessageOf(answer.status())),
                        "Give the management API's address with --management, or name the queues.");

@@ -39,6 +39,9 @@ struct ListedQueue {
   std::string name;
   bool exclusive = false;
   bool auto_delete = false;
+  bool stream = false;
+  // Messages that are not ready, such as unacknowledged ones. The count is some seconds old.
+  uint64_t withheld = 0;
 };
 // The queues of the address's virtual host, from RabbitMQ's management API at `url`. AMQP itself
 // cannot list them.
