@@ -5,6 +5,7 @@ import shlex
 
 import pika
 import pytest
+from confluent_kafka import Consumer, KafkaException, Producer
 from varve_harness import ADMIN_PASSWORD, SOURCE, Authority, wait_for
 from varve_harness.identity_provider import CLIENT_SECRET, IdentityProvider
 
@@ -91,10 +92,59 @@ def test_a_failover_as_in_the_guide_and_a_restored_standby(make_cluster, tmp_pat
     primary[1].kill()
     assert "--force" in standby.cli.attempt("mirror", "promote", "standby", "--wait", "0").stderr
     wait_for(lambda: "mirror_stopped" in standby.cli.attempt("doctor").stdout, "the condition", pause=0.3)
-    standby.varve(*promote)
+    assert "warning not_checked: the source was not asked" in standby.varve(*promote)
     assert records(standby, "orders") == expected and committed(standby) == [3]
     assert standby.api.produce("orders", ["after the failover"]).base_offset == 9
     standby.await_healthy()
+
+
+def test_a_tiered_copy_with_local_writers_and_a_group_that_ran_ahead(make_cluster, tmp_path):
+    source, copy = make_cluster(), make_cluster(1, {"object_store.url": f"file://{tmp_path}"})
+    source.create_topic("orders", settings={"segment.bytes": 65536})
+    copy.varve("mirror", "create", "old", "--from", source.bootstrap, "--topics", ".*", "--wait")
+    copy.api.call("AlterTopic", name="orders", set=[{"name": "remote.storage.enable", "value": "true"},
+                                                    {"name": "local.retention.bytes", "value": "1"}])
+    for _ in range(10):
+        source.api.produce("orders", ["x" * 30_000])
+    commit(source, "orders", 2)
+    wait_for(lambda: copy[1].metric("varve_archive_segments") >= 2, "remote segments", pause=0.2)
+
+    producer = Producer({"bootstrap.servers": copy.bootstrap, "transactional.id": "own"})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    producer.produce("orders", b"own")
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(30)
+    producer.abort_transaction(30)
+    del producer
+    with copy.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("work", durable=True, arguments={"x-dead-letter-exchange": "varve.topic.orders"})
+        channel.basic_publish("", "work", b"dead")
+        channel.basic_reject(wait_for(lambda: channel.basic_get("work")[0], "the message").delivery_tag, requeue=False)
+    consumer = Consumer({"bootstrap.servers": copy.bootstrap, "group.id": "billing", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["orders"])
+    wait_for(lambda: (message := consumer.poll(0.2)) is not None and message.offset() == 9, "the last record")
+    consumer.close()
+
+    copy[1].kill()
+    copy.start()
+    assert "10 records of 1 partitions are equal" in copy.varve("mirror", "verify", "old")
+    wait_for(lambda: "has had members here" in copy.varve("mirror", "promote", "old", "--wait", "0", code=1),
+             "the refusal")
+    copy.varve("group", "delete", "billing", "--yes")
+    copy.varve("mirror", "promote", "old")
+    assert committed(copy) == [2]
+    wait_for(lambda: copy.api.read("orders")[10:] == [(10, "dead")], "the dead letter", pause=0.2)
+
+    source.api.produce("orders", ["late"], key=b"k")
+    assert "promoted at offset 10" in copy.cli.attempt("mirror", "delete", "old").stderr
+    late = source.kcat("-C", "-t", "orders", "-p", "0", "-o", "10", "-e", "-K", r"\t")
+    copy.kcat("-P", "-t", "orders", "-p", "0", "-K", r"\t", stdin=late)
+    assert copy.api.read("orders")[11:] == [(11, "late")]
+    copy.varve("mirror", "pause", "old")
+    assert "not_checked" in copy.cli.attempt("mirror", "delete", "old").stderr
 
 
 @pytest.fixture(scope="module")
@@ -148,6 +198,37 @@ def test_a_failed_login_names_its_cause(secured, copy, tmp_path):
     source = ["mirror", "check", "--from", secured.bootstrap, "--topics", ".*"]
     assert "TLS" in copy.cli.attempt(*source).stderr
     copy.varve(*source, "--credentials", "../source", code=2)
+
+
+def test_check_names_what_the_source_hides(secured, copy):
+    secured.api.call("CreateUser", user="few", password="a long secret")
+    secured.api.call("CreateAcls", acls=[acl("few", "TOPIC", "orders"), acl("few", "CLUSTER", "")])
+    login = {"sasl.username": "few", "sasl.password": "a long secret"}
+    shown = log_in(copy, secured, login).stdout
+    assert "may not describe every topic" in shown and "may not describe every group" in shown
+    secured.api.call("CreateAcls", acls=[acl("few", "TOPIC"), acl("few", "GROUP"),
+                                         acl("few", "TOPIC", "pay", deny=True)])
+    shown = log_in(copy, secured, login).stdout
+    assert shown.count("source_hides") == 1 and 'the topic "pay"' in shown
+    secured.api.call("DeleteAcls", filters=[{"user": "few"}])
+    assert "source_hides" not in log_in(copy, secured, {}).stdout
+
+
+def test_each_command_needs_its_right(secured):
+    secured.api.call("CreateUser", user="viewer", password="a long secret")
+    viewer = secured.command_line(("viewer", "a long secret"))
+
+    def denied(*command):
+        return "PERMISSION_DENIED" in viewer.attempt("mirror", *command, "-o", "json").stderr
+
+    assert denied("list") and denied("describe", "m")
+    secured.api.call("CreateAcls", acls=[acl("viewer", "CLUSTER", "", operation="ACL_OPERATION_DESCRIBE")])
+    assert not denied("list") and not denied("describe", "m")
+    spec = ("--from", secured.bootstrap, "--topics", ".*")
+    assert denied("check", *spec) and denied("create", "m", *spec) and denied("promote", "m", "--force")
+    for command in ("pause", "resume", "delete"):
+        assert viewer.attempt("mirror", command, "m").returncode == viewer.attempt("mirror", "promote", "m").returncode
+    secured.api.call("DeleteAcls", filters=[{"user": "viewer"}])
 
 
 def test_acls_follow_and_own_ones_stay(secured, copy):

@@ -133,9 +133,14 @@ class MirrorCommand {
     std::string text =
         StrCat(total.records, " records of ", mirror->partitions_size(), " partitions are equal\n");
     if (total.compacted > 0)
-      text += StrCat(total.compacted, " records were compacted on one side only\n");
+      text += StrCat(total.compacted,
+                     " records were compacted on one side only, so the latest value of each key "
+                     "was compared\n");
     if (mirror->lag_records() > 0)
       text += StrCat(mirror->lag_records(), " offsets were not yet copied\n");
+    text +=
+        "not compared: records that the source no longer retains, group offsets, settings and "
+        "ACLs\n";
     for (const std::string& difference : total.differences) text += EscapeText(difference) + "\n";
     const Json json = {{"partitions", mirror->partitions_size()},
                        {"records", total.records},
@@ -176,8 +181,13 @@ class MirrorCommand {
     for (const std::string& topic : reply->topics()) text += StrCat("promoted ", topic, "\n");
     for (const std::string& reason : reply->waiting_for())
       text += StrCat("waiting: ", EscapeText(reason), "\n");
-    if (Status written = Print(*reply, text); !written.ok() || reply->waiting_for().empty())
-      return written;
+    if (Status written = Print(*reply, text); !written.ok()) return written;
+    if (reply->waiting_for().empty()) {
+      Note(global_,
+           "not checked: whether an idle producer will write to the source again; "
+           "'varve mirror describe' reports such records");
+      return {};
+    }
     return MirrorFailure(
         "the topics are not promoted yet: " + reply->waiting_for(0),
         "Remove the cause and run the command again. If the source is lost, add --force.");
@@ -186,7 +196,16 @@ class MirrorCommand {
   CommandEnd Delete() {
     v1::DeleteMirrorRequest request;
     request.set_keep_topics(options_.keep_topics);
-    return Change("DeleteMirror", request, "deleted");
+    // The warnings go with the mirror, so they are shown once more.
+    const Result<v1::Mirror> mirror = Fetch();
+    const Status status = Change("DeleteMirror", request, "deleted");
+    if (!status.ok() || !mirror.ok()) return status;
+    if (options_.keep_topics) Note(global_, "not checked: whether the source has later records");
+    for (const v1::MirrorProblem& problem : mirror->problems())
+      if (problem.code() == "source_written" || problem.code() == "not_checked")
+        Note(global_, StrCat(problem.code(), ": ", problem.topic(),
+                             problem.topic().empty() ? "" : ": ", problem.message()));
+    return status;
   }
 
  private:

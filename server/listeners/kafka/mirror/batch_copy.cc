@@ -1,6 +1,7 @@
 #include "server/listeners/kafka/mirror/batch_copy.h"
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <set>
 #include <string>
@@ -160,9 +161,11 @@ class StepBuilder {
       if (is_last ? record.digest != at.last_record->digest : !at.compacted)
         return Replaced(record.offset);
       seen = seen || is_last;
+      step_.unconfirmed = step_.unconfirmed || !is_last;
     }
     if (at.last_record && scanned > at.last_record->offset) {
       if (!seen && !at.compacted) return Replaced(at.last_record->offset);
+      step_.unconfirmed = step_.unconfirmed || !seen;
       at.last_record.reset();
     }
     at.fetch = std::min(scanned, at.end);
@@ -269,7 +272,9 @@ absl::Status AddDigests(const RecordBatchView& batch, Offset from, Offset to,
     encoded.clear();
     varve::internal::AppendRecord(record->timestamp.value(), 0, record->key, record->value,
                                   record->headers, &encoded);
-    out->push_back({record->offset, uint64_t{encoded.size()} << 32 | Crc32c(encoded)});
+    out->push_back({record->offset, uint64_t{encoded.size()} << 32 | Crc32c(encoded),
+                    record->key ? std::hash<std::string_view>()(*record->key) : 0,
+                    !record->key || !record->value, record->timestamp});
   }
   return reader.status();
 }

@@ -39,6 +39,9 @@ CommittedBatches ScanBatches(const SourceRecords& records, Offset from);
 struct RecordDigest {
   Offset offset;
   uint64_t digest = 0;
+  uint64_t key = 0;        // a hash
+  bool tombstone = false;  // or without a key, so that compaction removes it too
+  WallTime timestamp = {};
 };
 // Appends the digests of the batch's records in [from, to).
 absl::Status AddDigests(const RecordBatchView& batch, Offset from, Offset to,
@@ -65,6 +68,7 @@ struct CopyStep {
   std::vector<CopiedBatch> batches;  // contiguous from the former end
   CopyPosition next;
   bool has_holes = false;
+  bool unconfirmed = false;  // compaction may explain a difference below the former end, or not
   std::optional<Problem> problem = {};  // what stops the copy behind `batches`
 };
 // The batches lose their producer, and only small ones are compressed again. As after compaction,

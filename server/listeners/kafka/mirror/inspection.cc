@@ -2,14 +2,18 @@
 
 #include <algorithm>
 #include <functional>
+#include <map>
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/entity_key.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
 #include "server/listeners/kafka/mirror/offset_sync.h"
 #include "server/listeners/kafka/mirror/partition_copy.h"
 #include "server/listeners/kafka/mirror/topic_sync.h"
+#include "server/listeners/kafka/wire/describe_groups.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -17,6 +21,11 @@ namespace {
 constexpr Nanos kVerifySlice = 3 * kSecond;
 constexpr size_t kVerifyReadBytes = limits::kMiB;
 constexpr size_t kMaxDigests = 200'000;
+constexpr size_t kMaxVerifications = 4;
+constexpr Nanos kVerificationPatience = 60 * kSecond;
+constexpr size_t kNamesPerProbe = 500;
+// Only a right on all names covers this one.
+constexpr char kProbeName[] = "0-varve-mirror-probe";
 constexpr int kMaxEmptyFetches = 10;
 constexpr size_t kMaxCheckProblems = 10'000;
 
@@ -83,9 +92,10 @@ AsyncOr<DigestRun> ReadSourceDigests(MirrorScope& scope, const SourceRoute& rout
   co_return nothing;
 }
 
-// Compares the records in [from, to), and stops at the first difference.
+// Compares the records in [from, to), and stops at the first difference. `keys` is null unless the
+// topic is compacted.
 void CompareRuns(const DigestRun& here, const DigestRun& source, Offset from, Offset to,
-                 bool compacted, pb::VerifyMirrorReply* reply) {
+                 KeyComparison* keys, pb::VerifyMirrorReply* reply) {
   auto ours = std::ranges::lower_bound(here.records, from, {}, &RecordDigest::offset);
   auto theirs = std::ranges::lower_bound(source.records, from, {}, &RecordDigest::offset);
   for (;;) {
@@ -94,15 +104,17 @@ void CompareRuns(const DigestRun& here, const DigestRun& source, Offset from, Of
     const Offset at = std::min(our_next, their_next);
     if (at >= to) return;
     if (our_next == their_next) {
+      if (keys != nullptr) keys->Add(&*ours, &*theirs);
       if ((ours++)->digest != (theirs++)->digest)
         return reply->set_difference(StrCat("the records at offset ", at, " differ"));
       reply->set_records(reply->records() + 1);
       continue;
     }
-    if (!compacted)
+    if (keys == nullptr)
       return reply->set_difference(
           StrCat("only the ", at == our_next ? "copy" : "source", " has a record at offset ", at));
     reply->set_compacted(reply->compacted() + 1);
+    keys->Add(at == our_next ? &*ours : nullptr, at == our_next ? nullptr : &*theirs);
     ++(at == our_next ? ours : theirs);
   }
 }
@@ -165,7 +177,170 @@ Job CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>& routes,
   co_return Finished();
 }
 
+// Compares from `from` on until `to`, a difference, or the time `until`.
+AsyncOr<pb::VerifyMirrorReply> CompareSlice(MirrorScope& scope, GroupId group,
+                                            const SourceRoute& route, Offset from, Offset to,
+                                            MonoTime until, KeyComparison* keys) {
+  VARVE_CO_ASSIGN_OR_RETURN(const Offset start, co_await FindCommonStart(scope, group, route));
+  Offset at = std::max(start, from);
+  DigestRun here{{}, at};
+  DigestRun source{{}, at};
+  pb::VerifyMirrorReply reply;
+  while (at < to && reply.difference().empty()) {
+    if (source.next <= at) {
+      VARVE_CO_ASSIGN_OR_RETURN(source, co_await ReadSourceDigests(scope, route, at));
+    }
+    if (source.next <= at) {
+      // Retention may have overtaken the comparison; then the next call begins behind it.
+      VARVE_CO_ASSIGN_OR_RETURN(const Offset later_start,
+                                co_await FindCommonStart(scope, group, route));
+      if (later_start <= at)
+        reply.set_difference(StrCat("the source ends at offset ", at, ", before the copy"));
+      break;
+    }
+    if (here.next <= at) {
+      VARVE_CO_ASSIGN_OR_RETURN(here, co_await ReadLocalDigests(scope.local, group, at));
+    }
+    const Offset next = std::min({here.next, source.next, to});
+    CompareRuns(here, source, at, next, keys, &reply);
+    at = next;
+    if (scope.local.Now() >= until) break;
+  }
+  reply.set_next_offset(at.value());
+  co_return reply;
+}
+
+// A key that the source has written again behind the compared offsets may have lost any record.
+Async<absl::Status> ReadLaterKeys(MirrorScope& scope, const SourceRoute& route,
+                                  Verification& state) {
+  if (!state.source_end) {
+    const std::vector<SourceRoute> routes = {route};
+    const SourceOffsets ends =
+        co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+    VARVE_CO_RETURN_IF_ERROR(ends.status);
+    state.source_end = ends.offsets.at(route.name);
+    co_return absl::OkStatus();
+  }
+  VARVE_CO_ASSIGN_OR_RETURN(const DigestRun run,
+                            co_await ReadSourceDigests(scope, route, state.at));
+  for (const RecordDigest& record : run.records) state.keys.Supersede(record);
+  // Nothing follows an open transaction, and no compaction has seen it.
+  state.at = run.next > state.at ? run.next : *state.source_end;
+  co_return absl::OkStatus();
+}
+
+Async<absl::Status> CompareKeys(MirrorScope& scope, const SourceRoute& route, MonoTime until,
+                                Verification& state) {
+  pb::VerifyMirrorReply& totals = state.totals;
+  do {
+    if (state.at < state.to) {
+      VARVE_CO_ASSIGN_OR_RETURN(
+          const pb::VerifyMirrorReply slice,
+          co_await CompareSlice(scope, state.group, route, state.at, state.to, until, &state.keys));
+      state.at = Offset(slice.next_offset());
+      totals.set_difference(slice.difference());
+      if (!state.first_pass) continue;
+      totals.set_records(totals.records() + slice.records());
+      totals.set_compacted(totals.compacted() + slice.compacted());
+    } else if (state.keys.wants_later_records() &&
+               (!state.source_end || state.at < *state.source_end)) {
+      VARVE_CO_RETURN_IF_ERROR(co_await ReadLaterKeys(scope, route, state));
+    } else {
+      totals.set_difference(state.keys.EndPass());
+      state.at = Offset{0};
+      state.source_end.reset();
+      state.first_pass = false;
+    }
+  } while (!state.keys.done() && totals.difference().empty() && scope.local.Now() < until);
+  co_return absl::OkStatus();
+}
+
+Async<absl::Status> DismissDoubts(LocalCluster& local, TopicRef topic, uint32_t partition,
+                                  Offset to) {
+  for (const stored::MirrorFault& fault : topic->mirror->faults()) {
+    if (fault.partition() != partition || !IsDoubt(fault.code())) continue;
+    stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_FAULT);
+    call.set_topic_id(StoredId(topic->id));
+    *call.mutable_fault() = fault;
+    call.mutable_fault()->set_accepted(true);
+    call.mutable_fault()->set_end_offset(to.value());
+    VARVE_CO_RETURN_IF_ERROR(co_await local.CallAndCatchUp(call));
+  }
+  co_return absl::OkStatus();
+}
+
+// Those of `names` that the user may not describe. A source says so whether they exist or not.
+AsyncOr<std::vector<std::string>> FindRefusedNames(SourceClient& source, bool topics,
+                                                   std::vector<std::string> names) {
+  std::vector<std::string> refused;
+  if (topics) {
+    const std::optional<std::vector<std::string>> asked = names;
+    VARVE_CO_ASSIGN_OR_RETURN(const SourceMetadata metadata, co_await source.Metadata(asked));
+    for (const auto& [name, topic] : metadata.topics)
+      if (topic.error == kafka::ErrorCode::TOPIC_AUTHORIZATION_FAILED) refused.push_back(name);
+    co_return refused;
+  }
+  kafka::wire::DescribeGroupsRequest request;
+  request.groups = names;
+  VARVE_CO_ASSIGN_OR_RETURN(const auto response,
+                            co_await source.Ask(source.any_broker(), request, 0, 5));
+  for (const auto& group : response.groups)
+    if (group.error_code == kafka::ErrorCode::GROUP_AUTHORIZATION_FAILED)
+      refused.push_back(group.group_id);
+  co_return refused;
+}
+
+// Asks for an arbitrary name, and for the names and prefixes in the source's ACLs.
+Job NoteHidden(MirrorScope& scope, bool topics, const std::vector<Acl>& acls, Problems* problems) {
+  const std::string kind = topics ? "topic" : "group";
+  std::map<std::string, std::string> subjects = {{kProbeName, "every " + kind}};
+  for (const Acl& acl : acls) {
+    if (acl.kind != (topics ? Resource::Kind::kTopic : Resource::Kind::kGroup)) continue;
+    if (acl.pattern != PatternType::kLiteral) {
+      subjects[acl.name] = StrCat("the ", kind, "s that begin with ", QuoteText(acl.name));
+    } else if (acl.name != kWildcard && (topics || scope.groups.Matches(acl.name))) {
+      subjects.try_emplace(acl.name, StrCat("the ", kind, " ", QuoteText(acl.name)));
+    }
+  }
+  for (auto at = subjects.begin(); at != subjects.end();) {
+    std::vector<std::string> names;
+    for (; at != subjects.end() && names.size() < kNamesPerProbe; ++at) names.push_back(at->first);
+    const auto refused = co_await FindRefusedNames(scope.source, topics, names);
+    if (!refused.ok()) {
+      problems->push_back(
+          {kNotChecked,
+           StrCat("whether the source hides ", kind, "s: ", MessageOf(refused.status())),
+           {},
+           false});
+      break;
+    }
+    for (const std::string& name : *refused)
+      if (subjects.contains(name))
+        problems->push_back({kSourceHides,
+                             StrCat("the mirror's user may not describe ", subjects[name],
+                                    "; what the source hides is not copied"),
+                             {},
+                             false});
+  }
+  co_return Finished();
+}
+
 }  // namespace
+
+Job NoteHiddenNames(MirrorScope& scope, Problems* problems) {
+  Problems unreadable;
+  const std::optional<std::vector<Acl>> read = co_await ReadSourceAcls(scope, &unreadable);
+  if (scope.spec.skip_acls())
+    problems->push_back(
+        {kNotChecked,
+         "whether an ACL of the source hides single topics or groups, because of --no-acls",
+         {},
+         false});
+  const std::vector<Acl> acls = read.value_or(std::vector<Acl>());
+  co_await NoteHidden(scope, /*topics=*/true, acls, problems);
+  co_await NoteHidden(scope, /*topics=*/false, acls, problems);
+  co_return Finished();
+}
 
 AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
   const std::optional<std::vector<std::string>> all;
@@ -199,6 +374,7 @@ AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
     reply.set_acls(static_cast<uint32_t>(acls->size()));
     co_await NoteMissingUsers(scope, *acls, &problems);
   }
+  co_await NoteHiddenNames(scope, &problems);
   std::ranges::stable_sort(problems, std::greater<>(), &Problem::blocking);
   problems.resize(std::min(problems.size(), kMaxCheckProblems));
   for (const Problem& problem : problems) *reply.add_problems() = ToMessage(problem);
@@ -206,39 +382,43 @@ AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
 }
 
 AsyncOr<pb::VerifyMirrorReply> VerifyPartition(MirrorScope& scope, TopicRef topic,
-                                               const pb::VerifyMirrorRequest& request) {
-  const MonoTime until = scope.local.Now() + kVerifySlice;
+                                               const pb::VerifyMirrorRequest& request,
+                                               std::list<Verification>* unfinished) {
+  const MonoTime now = scope.local.Now();
   const GroupId group = topic->partitions[request.partition()].group;
   const Offset to(request.to_offset());
   VARVE_CO_ASSIGN_OR_RETURN(const SourceRoute route,
                             co_await FindSourceRoute(scope, *topic, request.partition()));
-  VARVE_CO_ASSIGN_OR_RETURN(const Offset start, co_await FindCommonStart(scope, group, route));
-  Offset at = std::max(start, Offset(request.from_offset()));
-  DigestRun here{{}, at};
-  DigestRun source{{}, at};
-  pb::VerifyMirrorReply reply;
-  while (at < to && reply.difference().empty()) {
-    if (source.next <= at) {
-      VARVE_CO_ASSIGN_OR_RETURN(source, co_await ReadSourceDigests(scope, route, at));
-    }
-    if (source.next <= at) {
-      // Retention may have overtaken the comparison; then the next call begins behind it.
-      VARVE_CO_ASSIGN_OR_RETURN(const Offset later_start,
-                                co_await FindCommonStart(scope, group, route));
-      if (later_start <= at)
-        reply.set_difference(StrCat("the source ends at offset ", at, ", before the copy"));
-      break;
-    }
-    if (here.next <= at) {
-      VARVE_CO_ASSIGN_OR_RETURN(here, co_await ReadLocalDigests(scope.local, group, at));
-    }
-    const Offset next = std::min({here.next, source.next, to});
-    CompareRuns(here, source, at, next, IsCompacted(topic->config), &reply);
-    at = next;
-    if (scope.local.Now() >= until) break;
+  if (!IsCompacted(topic->config))
+    co_return co_await CompareSlice(scope, group, route, Offset(request.from_offset()), to,
+                                    now + kVerifySlice, nullptr);
+  unfinished->remove_if(
+      [now](const Verification& one) { return now - one.used > kVerificationPatience; });
+  // A call that fails drops the state, so the next one begins again.
+  std::list<Verification> taken;
+  const auto former = std::ranges::find_if(
+      *unfinished, [&](const Verification& one) { return one.group == group && one.to == to; });
+  if (former != unfinished->end()) {
+    taken.splice(taken.end(), *unfinished, former);
+  } else if (unfinished->size() < kMaxVerifications) {
+    taken.push_back({group, to, now});
+  } else {
+    co_return MakeError(Reason::OVERLOADED, kMaxVerifications,
+                        " compacted partitions are being verified");
   }
-  reply.set_next_offset(at.value());
-  co_return reply;
+  Verification& state = taken.front();
+  VARVE_CO_RETURN_IF_ERROR(co_await CompareKeys(scope, route, now + kVerifySlice, state));
+  if (!state.keys.done() && state.totals.difference().empty()) {
+    pb::VerifyMirrorReply progress;
+    progress.set_next_offset((state.first_pass && state.at < to ? state.at : to - 1).value());
+    state.used = scope.local.Now();
+    unfinished->splice(unfinished->end(), taken);
+    co_return progress;
+  }
+  if (state.totals.difference().empty())
+    VARVE_CO_RETURN_IF_ERROR(co_await DismissDoubts(scope.local, topic, request.partition(), to));
+  state.totals.set_next_offset(to.value());
+  co_return state.totals;
 }
 
 }  // namespace varve::server::mirror

@@ -1,7 +1,11 @@
-// The calls that compare a source with this cluster and change nothing: check and verify.
+// The calls that compare a source with this cluster: check and verify.
 #ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_INSPECTION_H_
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_INSPECTION_H_
 
+#include <list>
+#include <optional>
+
+#include "server/listeners/kafka/mirror/key_comparison.h"
 #include "server/listeners/kafka/mirror/mirror_scope.h"
 
 namespace varve::server::mirror {
@@ -9,9 +13,27 @@ namespace varve::server::mirror {
 // Lists what the mirror would copy, and its obstacles. It fails only if the source does not answer.
 AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope);
 
-// Compares the committed records of a partition that this broker leads, for a few seconds.
+// Warns about topics and groups that the source does not show to the mirror's user.
+Job NoteHiddenNames(MirrorScope& scope, Problems* problems);
+
+// The comparison of a compacted partition, which lasts for several calls.
+struct Verification {
+  GroupId group;
+  Offset to;
+  MonoTime used;
+  Offset at = {};
+  std::optional<Offset> source_end = {};  // once this pass has reached `to`
+  bool first_pass = true;
+  pb::VerifyMirrorReply totals = {};
+  KeyComparison keys = KeyComparison();
+};
+
+// Compares the committed records of a partition that this broker leads, for a few seconds. A
+// compacted one is compared from its start, and continues from its entry in `unfinished`. If it is
+// equal, the doubts about it are dismissed.
 AsyncOr<pb::VerifyMirrorReply> VerifyPartition(MirrorScope& scope, TopicRef topic,
-                                               const pb::VerifyMirrorRequest& request);
+                                               const pb::VerifyMirrorRequest& request,
+                                               std::list<Verification>* unfinished);
 
 }  // namespace varve::server::mirror
 

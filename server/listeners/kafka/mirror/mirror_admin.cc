@@ -11,9 +11,9 @@ namespace {
 
 constexpr size_t kMaxMirrors = 100;
 constexpr int kMaxDescribedProblems = 1'000;
-constexpr int kMaxTopicFaults = 1'000;
 constexpr int64_t kFollowingLagMs = 5'000;
 constexpr Nanos kPromotePatience = 8 * kSecond;
+constexpr Nanos kLastLookPatience = 20 * kSecond;
 
 bool HasBlockingProblem(const pb::Mirror& mirror) {
   return std::ranges::any_of(mirror.problems(),
@@ -138,6 +138,9 @@ AsyncOr<pb::Mirror> MirrorAdmin::Describe(const pb::DescribeMirrorRequest& reque
     if (topic->mirrored) out.set_partition_count(out.partition_count() + added.partitions());
   }
   out.set_topic_count(static_cast<uint32_t>(out.topics_size()));
+  if (mirror->promoted() && mirror->paused())
+    *out.add_problems() = ToMessage(
+        {kNotChecked, "whether the source has later records: the mirror is paused", {}, false});
   AddUpPartitions(&out);
   out.set_state(StateOf(*mirror, out));
   auto& problems = *out.mutable_problems();
@@ -156,7 +159,7 @@ AsyncOr<pb::VerifyMirrorReply> MirrorAdmin::Verify(const pb::VerifyMirrorRequest
     co_return MakeError(Reason::UNKNOWN_TOPIC, "the mirror has no topic ",
                         QuoteText(request.topic()));
   VARVE_CO_RETURN_IF_ERROR(CheckPartition(*topic, PartitionId(request.partition())));
-  co_return co_await VerifyPartition(*scope, topic, request);
+  co_return co_await VerifyPartition(*scope, topic, request, &verifications_);
 }
 
 // --- Changes
@@ -212,8 +215,7 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Resume(const pb::ResumeMirrorRequest
     former.Swap(mirror.mutable_faults());
     for (stored::MirrorFault& fault : former) {
       if (accept && fault.code() == kRecordsMissed) fault.set_accepted(true);
-      if (fault.accepted() || (!accept && fault.code() == kTombstonesMissed))
-        *mirror.add_faults() = fault;
+      if (fault.accepted() || (!accept && IsDoubt(fault.code()))) *mirror.add_faults() = fault;
     }
     return true;
   };
@@ -250,6 +252,22 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
       co_return MakeError(
           Reason::MIRROR_REFUSED, "topic \"", topic->name,
           "\" is not promoted; --keep-topics makes it writable with the records that it has");
+  // Nothing watches the source afterwards, so this is the last chance to find records left there.
+  if (const MirrorRef mirror = local_.catalogue().FindMirror(name);
+      mirror != nullptr && !mirror->paused() && !request.keep_topics()) {
+    VARVE_CO_ASSIGN_OR_RETURN(const auto scope,
+                              MirrorScope::Make(local_, source_, SpecOf(*mirror)));
+    // A source that was switched off may not even refuse the connection.
+    const Async<Problems> look = FindRecordsLeftBehind(*scope, mirror);
+    for (const MonoTime end = local_.Now() + kLastLookPatience;
+         look.running() && local_.Now() < end;)
+      co_await Sleep(local_.runtime(), 20 * kMillisecond);
+    Problems left;
+    if (!look.running()) left = co_await look;
+    if (!left.empty())
+      co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(ToMessage(left.front())),
+                          "; to delete the mirror anyway, pause it first");
+  }
   VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(name, true));
   const std::vector<TopicRef> topics = local_.TopicsOf(name);
   const LocalCluster::TopicEdit detach = [](const TopicEntry&, stored::TopicMirror&) {
@@ -276,7 +294,11 @@ Async<absl::Status> MirrorAdmin::StoreFault(const stored::MirrorCall& call) {
             [&](const stored::MirrorFault& one) {
               return one.partition() == fault.partition() && one.code() == fault.code();
             });
-        if (same != mirror.mutable_faults()->end()) {
+        if (fault.accepted()) {
+          // A verification dismisses a doubt about the offsets that it has covered.
+          if (same != mirror.mutable_faults()->end() && same->end_offset() <= fault.end_offset())
+            mirror.mutable_faults()->erase(same);
+        } else if (same != mirror.mutable_faults()->end()) {
           *same = fault;
         } else if (!mirror.promoted() && mirror.faults_size() < kMaxTopicFaults) {
           *mirror.add_faults() = fault;

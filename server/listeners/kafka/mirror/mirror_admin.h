@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "server/listeners/kafka/mirror/inspection.h"
 #include "server/listeners/kafka/mirror/supervisor.h"
 
 namespace varve::server::mirror {
@@ -45,6 +46,7 @@ class MirrorAdmin {
   LocalCluster& local_;
   const SourceParts& source_;
   const FindSupervisor find_supervisor_;
+  std::list<Verification> verifications_;
 };
 
 // Adds up the lag and the copied records of the mirror's partitions.

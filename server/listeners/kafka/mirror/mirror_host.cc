@@ -72,8 +72,7 @@ void AddHealth(const std::string& name, bool paused, pb::Mirror status, uint64_t
   for (const pb::MirrorProblem& problem : status.problems()) {
     const bool stops = problem.blocking() && problem.has_partition();
     if (stops) ++metrics.stopped_partitions;
-    if (!problem.blocking() && problem.code() != kSourceWritten &&
-        problem.code() != kTombstonesMissed)
+    if (!problem.blocking() && problem.code() != kSourceWritten && !IsDoubt(problem.code()))
       continue;
     std::string& cause = stops ? health->stopped : health->incomplete;
     if (cause.empty()) cause = StrCat("mirror ", name, ": ", DescribeProblem(problem));

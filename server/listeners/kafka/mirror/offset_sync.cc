@@ -119,10 +119,11 @@ Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Pro
       problems->push_back(
           OffsetProblem(group, StrCat("cannot be stored here: ", MessageOf(used_here.status()))));
     } else if (*used_here) {
-      problems->push_back(OffsetProblem(group,
-                                        "has had members here, and keeps offsets that differ from "
-                                        "the source's; delete it here to copy them",
-                                        false));
+      problems->push_back(
+          OffsetProblem(group,
+                        "has had members here, and keeps offsets that differ from "
+                        "the source's; delete it here to take the source's, or there to keep these",
+                        false));
     } else {
       sent_[group].merge(changed);
     }

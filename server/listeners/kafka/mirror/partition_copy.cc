@@ -25,8 +25,6 @@ constexpr int kMaxUselessResponses = 50;
 constexpr int kFaultAttempts = 30;
 // An empty partition of this age has had the time to copy what the source has deleted since.
 constexpr int64_t kLongestFirstStartMs = 600'000;
-// No source compacts a tombstone away faster.
-constexpr int64_t kShortestTombstoneMs = 10'000;
 
 }  // namespace
 
@@ -93,10 +91,14 @@ Async<absl::Status> PartitionCopy::TryReadPosition() {
   if (last) {
     position.fetch = last->digest.offset;
     position.last_record = last->digest;
-    if (!complete_at_) complete_at_ = local_.Now() - (now - last->appended) * kMillisecond;
   }
-  begun_ = begun_ || last || log.start > Offset{0} ||
-           now - topic_->partitions[name_.second].created > kLongestFirstStartMs;
+  // An earlier leader may have lagged when it appended the last record, so that record's own time
+  // counts too. No key was copied before the partition existed.
+  const WallTime created = topic_->partitions[name_.second].created;
+  const WallTime complete =
+      last ? std::max(created, std::min(last->appended, last->digest.timestamp)) : now;
+  if (!complete_at_) complete_at_ = local_.Now() - (now - complete) * kMillisecond;
+  begun_ = begun_ || log.committed > Offset{0} || now - created > kLongestFirstStartMs;
   first_position_ = position_ = position;
   co_return absl::OkStatus();
 }
@@ -155,8 +157,7 @@ const stored::MirrorFault* PartitionCopy::FindFault(std::string_view code) const
 bool PartitionCopy::stopped() const {
   return unstored_fault_ ||
          std::ranges::any_of(topic_->mirror->faults(), [this](const stored::MirrorFault& fault) {
-           return fault.partition() == name_.second && !fault.accepted() &&
-                  fault.code() != kTombstonesMissed;
+           return fault.partition() == name_.second && !fault.accepted() && !IsDoubt(fault.code());
          });
 }
 
@@ -178,7 +179,8 @@ const SourceRoute* PartitionCopy::route() const {
 }
 
 std::optional<FetchFrom> PartitionCopy::NextFetch() const {
-  if (route() == nullptr || !position_ || bytes_in_flight_ >= kResponsesInFlight * fetch_bytes_)
+  if (route() == nullptr || !position_ || storing_doubt_.running() ||
+      bytes_in_flight_ >= kResponsesInFlight * fetch_bytes_)
     return std::nullopt;
   return FetchFrom{*route_, position_->fetch, fetch_bytes_};
 }
@@ -225,7 +227,11 @@ Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
       step->problem = {kSourceInvalid,
                        StrCat("the source keeps sending no whole batch for offset ", asked.offset)};
     AdaptFetchBytes(fetched.records.bytes.size(), *step);
-    if (step->has_holes) WarnIfTombstonesExpired();
+    // The append would remove the evidence, so the doubt is stored first and the fetch repeated.
+    if (std::optional<Problem> doubt = FindNewDoubt(*step)) {
+      storing_doubt_ = StoreFault(*std::move(doubt), std::max(fetched.last_stable, step->next.end));
+      co_return Finished();
+    }
     Apply(*std::move(step));
     if (!route_ || !position_) co_return Finished();
   }
@@ -263,6 +269,14 @@ void PartitionCopy::NoteProgress() {
   goal_.reset();
 }
 
+// Until the promotion, `promoted_ends` has the source's ends at the creation of the topic here.
+// Whatever the source has taken since then must be copied.
+bool PartitionCopy::IsFirstStart(Offset source_start) const {
+  const auto& ends = topic_->mirror->promoted_ends();
+  const auto number = static_cast<int>(name_.second);
+  return !begun_ && number < ends.size() && source_start <= Offset(ends[number]);
+}
+
 void PartitionCopy::TakeOutOfRange(const FetchFrom& asked, Offset source_start) {
   if (!IsCurrent(asked)) return;
   const Offset end = position_->end;
@@ -275,7 +289,8 @@ void PartitionCopy::TakeOutOfRange(const FetchFrom& asked, Offset source_start) 
     return;
   }
   const stored::MirrorFault* missed = FindFault(kRecordsMissed);
-  if (!begun_ || (missed != nullptr && missed->accepted() && Offset(missed->end_offset()) == end))
+  if (IsFirstStart(source_start) ||
+      (missed != nullptr && missed->accepted() && Offset(missed->end_offset()) == end))
     return Apply(CopyGap(*position_, source_start));
   Stop({kRecordsMissed, StrCat("the source deleted offsets ", end, " to ", source_start - 1,
                                " before they were copied")});
@@ -319,40 +334,50 @@ Job PartitionCopy::Trim(Offset before) {
 
 // --- Problems
 
-// The source has removed records that the copy never saw. If the copy has lagged for long enough,
-// one of them may have been the tombstone of a key that the copy has.
-void PartitionCopy::WarnIfTombstonesExpired() {
-  if (!position_->compacted || !complete_at_ || storing_warning_.running() ||
-      FindFault(kTombstonesMissed) != nullptr)
-    return;
-  const int64_t lag_ms = (local_.Now() - *complete_at_) / kMillisecond;
-  if (lag_ms <=
-      std::max(EffectiveSetting("delete.retention.ms", topic_->config), kShortestTombstoneMs))
-    return;
-  storing_warning_ = StoreFault({kTombstonesMissed,
-                                 StrCat("the source compacted offsets from ", position_->end,
-                                        " on while the copy lagged by more than "
-                                        "delete.retention.ms, so the copy may keep deleted keys"),
-                                 {},
-                                 false});
+bool PartitionCopy::HasFault(std::string_view code, Offset end) const {
+  const stored::MirrorFault* fault = FindFault(code);
+  return fault != nullptr && !fault->accepted() && Offset(fault->end_offset()) >= end;
+}
+
+std::optional<Problem> PartitionCopy::FindNewDoubt(const CopyStep& step) const {
+  if (!position_->compacted || step.problem || position_->end == Offset{0} ||
+      topic_->mirror->faults_size() >= kMaxTopicFaults)
+    return std::nullopt;
+  if (step.unconfirmed && !HasFault(kSourceUnconfirmed, step.next.end))
+    return Problem{kSourceUnconfirmed,
+                   "compaction has removed the record that would show whether the source has "
+                   "replaced its log; 'varve mirror verify' decides it",
+                   {},
+                   false};
+  // The source has removed records that the copy never saw. If the copy has lagged for long enough,
+  // one of them may have been the tombstone of a key that the copy has.
+  if (step.has_holes && !HasFault(kTombstonesMissed, step.next.end) &&
+      (local_.Now() - *complete_at_) / kMillisecond >
+          EffectiveSetting("delete.retention.ms", topic_->config))
+    return Problem{kTombstonesMissed,
+                   "the copy lagged by more than delete.retention.ms, so it may keep deleted keys; "
+                   "'varve mirror verify' decides it",
+                   {},
+                   false};
+  return std::nullopt;
 }
 
 void PartitionCopy::Stop(Problem problem) {
   useless_responses_ = 0;
   unstored_fault_ = problem;
-  storing_fault_ = StoreFault(std::move(problem));
+  storing_fault_ = StoreFault(std::move(problem), position_->end);
   Interrupt(std::nullopt);
 }
 
 // The source may later delete the evidence, so the metadata keeps the fault for every later leader.
-Job PartitionCopy::StoreFault(Problem problem) {
+Job PartitionCopy::StoreFault(Problem problem, Offset end) {
   stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_FAULT);
   call.set_topic_id(StoredId(topic_->id));
   stored::MirrorFault& fault = *call.mutable_fault();
   fault.set_partition(name_.second);
   fault.set_code(std::string(problem.code));
   fault.set_message(ToMessage(problem).message());
-  fault.set_end_offset(position_->end.value());
+  fault.set_end_offset(end.value());
   for (int attempt = 0; attempt < kFaultAttempts; ++attempt) {
     const absl::Status status = co_await local_.CallAndCatchUp(call);
     if (TopicRef topic = local_.catalogue().FindById(topic_->id); topic && topic->mirrored)
@@ -374,7 +399,7 @@ void PartitionCopy::Describe(pb::Mirror* out) const {
   if (unstored_fault_) add_problem(*unstored_fault_);
   for (const stored::MirrorFault& fault : topic_->mirror->faults())
     if (fault.partition() == name_.second && !fault.accepted() && !unstored_fault_)
-      add_problem({fault.code(), fault.message(), {}, fault.code() != kTombstonesMissed});
+      add_problem({fault.code(), fault.message(), {}, !IsDoubt(fault.code())});
   const std::optional<Trouble>& trouble =
       local_trouble_ && !source_trouble_ ? local_trouble_ : source_trouble_;
   if (trouble && now - trouble->since >= kTroublePatience && !stopped())

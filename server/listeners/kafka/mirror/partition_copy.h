@@ -67,9 +67,11 @@ class PartitionCopy {
   void Apply(CopyStep step);
   Job Append(std::vector<CopiedBatch> batches, Offset end);
   Job Trim(Offset before);
-  void WarnIfTombstonesExpired();
+  [[nodiscard]] std::optional<Problem> FindNewDoubt(const CopyStep& step) const;
+  [[nodiscard]] bool HasFault(std::string_view code, Offset end) const;
+  [[nodiscard]] bool IsFirstStart(Offset source_start) const;
   void Stop(Problem problem);
-  Job StoreFault(Problem problem);
+  Job StoreFault(Problem problem, Offset end);
   void NoteTrouble(std::optional<Trouble>* trouble, Problem problem) const;
   [[nodiscard]] const stored::MirrorFault* FindFault(std::string_view code) const;
   [[nodiscard]] bool stopped() const;
@@ -109,7 +111,7 @@ class PartitionCopy {
   Job reading_;
   Job trimming_;
   Job storing_fault_;
-  Job storing_warning_;
+  Job storing_doubt_;
   std::list<Job> appends_;
 };
 

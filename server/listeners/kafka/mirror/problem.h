@@ -15,12 +15,23 @@ inline constexpr std::string_view kSourceInvalid = "source_invalid";
 inline constexpr std::string_view kSourceWritten = "source_written";
 inline constexpr std::string_view kRecordsMissed = "records_missed";
 inline constexpr std::string_view kTombstonesMissed = "tombstones_missed";
+inline constexpr std::string_view kSourceUnconfirmed = "source_unconfirmed";
+inline constexpr std::string_view kSourceHides = "source_hides";
+inline constexpr std::string_view kNotChecked = "not_checked";
 inline constexpr std::string_view kCopyFailed = "copy_failed";
 inline constexpr std::string_view kTopicRefused = "topic_refused";
 inline constexpr std::string_view kAclRefused = "acl_refused";
 inline constexpr std::string_view kOffsetsNotCopied = "offsets_not_copied";
 inline constexpr std::string_view kUserMissing = "user_missing";
 inline constexpr std::string_view kNoTopics = "no_topics";
+
+inline constexpr int kMaxTopicFaults = 1'000;
+
+// A doubt about the keys of a compacted partition lets the copy continue, but holds up a promotion
+// until a verification or the operator dismisses it.
+inline bool IsDoubt(std::string_view code) {
+  return code == kTombstonesMissed || code == kSourceUnconfirmed;
+}
 
 struct Problem {
   std::string_view code;  // one of the above

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
 #include "server/listeners/kafka/mirror/copier.h"
+#include "server/listeners/kafka/mirror/inspection.h"
 #include "server/listeners/kafka/mirror/topic_sync.h"
 
 namespace varve::server::mirror {
@@ -18,6 +19,8 @@ constexpr Nanos kTopicInterval = 4 * kSecond;
 constexpr Nanos kFindingPatience = 5 * kSecond;
 // The source must take no record for this long before a promotion.
 constexpr Nanos kStandstill = kSecond;
+// A partition with a slow producer must stand still for twice its interval, up to this.
+constexpr Nanos kLongestStandstill = 30 * kSecond;
 constexpr int kMaxWaitingReasons = 20;
 
 std::set<std::string> NamesOf(const std::vector<TopicRef>& topics) {
@@ -73,7 +76,83 @@ void AddToReply(const pb::MirrorProblem& problem, pb::PromoteMirrorReply* reply)
   }
 }
 
+// A forced promotion goes ahead, and says what it leaves behind.
+void ExplainForce(const std::vector<TopicRef>& topics, pb::Mirror* status, Problems* problems) {
+  problems->push_back(
+      {kNotChecked,
+       "the source was not asked, so its latest records, topics, ACLs and group "
+       "offsets may be missing, and groups that had members here keep their offsets",
+       {},
+       false});
+  for (pb::MirrorProblem& problem : *status->mutable_problems()) problem.set_blocking(false);
+  const std::set<std::string> names = NamesOf(topics);
+  for (const pb::MirrorPartition& one : status->partitions())
+    if (names.contains(one.topic()) && one.source_end_offset() > one.end_offset())
+      problems->push_back({kRecordsMissed,
+                           StrCat("offsets ", one.end_offset(), " to ", one.source_end_offset() - 1,
+                                  " of partition ", one.partition(), " were not copied"),
+                           one.topic(), false});
+}
+
+// Adds what the source has beyond the promoted topics, and returns the ends of all of the topics.
+Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
+                                 const SourceMetadata& metadata, Problems* problems) {
+  const std::vector<TopicRef> topics = scope.local.TopicsOf(scope.spec.name());
+  std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
+  std::set<std::string> absent;
+  for (const auto& [name, topic] : metadata.topics) {
+    if (!mirror->promoted() || !scope.Selects(name) ||
+        scope.local.catalogue().Find(name) != nullptr)
+      continue;
+    absent.insert(name);
+    routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
+  }
+  SourceOffsets ends =
+      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+  if (!ends.status.ok() && mirror->promoted())
+    problems->push_back({kNotChecked,
+                         StrCat("whether the source has later records: ", MessageOf(ends.status)),
+                         {},
+                         false});
+  for (const auto& [name, end] : ends.offsets)
+    if (end > Offset{0} && absent.erase(name.first) > 0)
+      problems->push_back({kSourceWritten,
+                           "the topic was written at the source, and does not exist here",
+                           name.first, false});
+  for (const TopicRef& topic : topics) {
+    const auto& promoted = topic->mirror->promoted_ends();
+    for (auto at = ends.offsets.lower_bound({topic->name, 0});
+         !topic->mirrored && at != ends.offsets.end() && at->first.first == topic->name; ++at) {
+      const auto number = static_cast<int>(at->first.second);
+      const int64_t copied = number >= 0 && number < promoted.size() ? promoted[number] : 0;
+      if (copied < 0) {
+        problems->push_back({kNotChecked,
+                             StrCat("whether the source has later records: partition ", number,
+                                    " had no leader here at the promotion"),
+                             topic->name, false});
+      } else if (at->second > Offset(copied)) {
+        problems->push_back({kSourceWritten,
+                             StrCat("partition ", number, " was promoted at offset ", copied,
+                                    ", and reaches ", at->second, " at the source"),
+                             topic->name, false});
+      }
+    }
+  }
+  co_return ends;
+}
+
 }  // namespace
+
+Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror) {
+  Problems problems;
+  const std::optional<std::vector<std::string>> all;
+  const absl::StatusOr<SourceMetadata> metadata = co_await scope.source.Metadata(all);
+  if (!metadata.ok() || CheckSameCluster(mirror->source_cluster_id(), *metadata))
+    co_return problems;
+  co_await WatchSource(scope, mirror, *metadata, &problems);
+  std::erase_if(problems, [](const Problem& one) { return one.code != kSourceWritten; });
+  co_return problems;
+}
 
 void Supervisor::Findings::Replace(Problems next, MonoTime now) {
   problems = std::move(next);
@@ -144,8 +223,19 @@ Job Supervisor::Round(MirrorRef mirror, bool with_topics) {
   const absl::StatusOr<SourceMetadata> metadata = co_await ReadMetadata(*mirror);
   Problems problems;
   if (!metadata.ok()) {
-    // After a promotion, the source is expected to go away.
-    if (!finished) problems.push_back(SourceProblem(metadata.status()));
+    // After a promotion, the source is expected to go away, but what it was seen to have stays
+    // true.
+    if (finished) {
+      problems = topic_findings_.problems;
+      std::erase_if(problems, [](const Problem& one) { return one.code != kSourceWritten; });
+      problems.push_back(
+          {kNotChecked,
+           StrCat("whether the source has later records: ", MessageOf(metadata.status())),
+           {},
+           false});
+    } else {
+      problems.push_back(SourceProblem(metadata.status()));
+    }
     topic_findings_.Replace(std::move(problems), local_.Now());
     offset_findings_ = {};
     co_return Finished();
@@ -171,32 +261,23 @@ Job Supervisor::FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& meta
   if (!status.ok()) problems.push_back(SourceProblem(status));
   // A fresh copy of a deleted topic has lost its offsets.
   if (MirroredTopics() != before) offsets_.Forget();
-  co_await WatchPromoted(metadata, &problems);
+  const SourceOffsets ends = co_await WatchSource(*scope_, mirror, metadata, &problems);
+  NotePace(ends);
   topic_findings_.Replace(std::move(problems), local_.Now());
   compared_topics_ = true;
   co_return Finished();
 }
 
-Job Supervisor::WatchPromoted(const SourceMetadata& metadata, Problems* problems) {
-  std::vector<TopicRef> topics = local_.TopicsOf(scope_->spec.name());
-  std::erase_if(topics, [](const TopicRef& topic) { return topic->mirrored; });
-  const std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
-  const SourceOffsets ends =
-      co_await scope_->source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  for (const TopicRef& topic : topics) {
-    const auto& promoted = topic->mirror->promoted_ends();
-    for (auto at = ends.offsets.lower_bound({topic->name, 0});
-         at != ends.offsets.end() && at->first.first == topic->name; ++at) {
-      const auto number = static_cast<int>(at->first.second);
-      const int64_t copied = number >= 0 && number < promoted.size() ? promoted[number] : 0;
-      if (copied >= 0 && at->second > Offset(copied))
-        problems->push_back({kSourceWritten,
-                             StrCat("partition ", number, " was promoted at offset ", copied,
-                                    ", and reaches ", at->second, " at the source"),
-                             topic->name, false});
-    }
+void Supervisor::NotePace(const SourceOffsets& ends) {
+  const MonoTime now = local_.Now();
+  if (paces_.size() > 2 * ends.offsets.size() && ends.status.ok())
+    std::erase_if(paces_, [&](const auto& one) { return !ends.offsets.contains(one.first); });
+  for (const auto& [name, end] : ends.offsets) {
+    Pace& pace = paces_.try_emplace(name, Pace{end}).first->second;
+    if (std::exchange(pace.end, end) == end) continue;
+    if (pace.changed) pace.interval = std::max(now - *pace.changed, pace.interval / 2);
+    pace.changed = now;
   }
-  co_return Finished();
 }
 
 // --- Promotion
@@ -231,7 +312,7 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
   const bool has_work = !topics.empty() || (whole_mirror && !mirror->promoted());
   if (has_work && request.force()) {
     status = co_await local_.GatherStatus(request.name());
-    status.clear_problems();
+    ExplainForce(topics, &status, &problems);
   } else if (has_work) {
     if (mirror->paused())
       co_return MakeError(Reason::MIRROR_REFUSED,
@@ -242,6 +323,8 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
       problems = topic_findings_.problems;
       topics = pending();
       status = co_await Converge(*metadata, topics, &problems);
+      if (std::ranges::none_of(problems, &Problem::blocking))
+        co_await NoteHiddenNames(*scope_, &problems);
     } else {
       problems.push_back(SourceProblem(metadata.status()));
     }
@@ -283,12 +366,26 @@ Async<pb::Mirror> Supervisor::Converge(const SourceMetadata& metadata,
       co_await source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
   if (!after.status.ok()) problems->push_back(SourceProblem(after.status));
   AddUnfinishedPartitions(before, after, status, problems);
+  NotePace(after);
+  for (const auto& [name, end] : after.offsets) {
+    const Pace& pace = paces_.at(name);
+    const Nanos needed = std::min(2 * pace.interval, kLongestStandstill);
+    if (pace.changed && local_.Now() - *pace.changed < needed)
+      problems->push_back(
+          Waiting(name, StrCat("has received records lately, and must stand still for ",
+                               needed / kSecond, " s")));
+  }
+  for (pb::MirrorProblem& problem : *status.mutable_problems())
+    if (IsDoubt(problem.code())) problem.set_blocking(true);
   for (const auto& [name, group] : groups)
     if (group.has_members)
       problems->push_back(
           {{}, StrCat("group ", QuoteText(name), " still has members at the source")});
   offsets_.Forget();
   co_await offsets_.Send(groups, status, problems);
+  // Only the operator knows whether a group's members here were a trial or have done the work.
+  for (Problem& problem : *problems)
+    if (problem.code == kOffsetsNotCopied) problem.blocking = true;
   co_return status;
 }
 
@@ -313,6 +410,7 @@ Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics
     if (mirror.promoted()) return true;
     mirror.set_promoted(true);
     mirror.clear_faults();
+    mirror.clear_promoted_ends();
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
       const auto end = ends->find({topic.name, i});
       mirror.add_promoted_ends(end == ends->end() ? -1 : end->second);

@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -40,11 +41,18 @@ class Supervisor {
     void Replace(Problems next, MonoTime now);
   };
 
+  // How often a partition takes records at the source, as far as this controller has seen.
+  struct Pace {
+    Offset end;
+    std::optional<MonoTime> changed = {};
+    Nanos interval = 0;
+  };
+
   Job Supervise(std::shared_ptr<Promotion> promotion);
   Job Round(MirrorRef mirror, bool with_topics);
   AsyncOr<SourceMetadata> ReadMetadata(const stored::MirrorValue& mirror);
   Job FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& metadata);
-  Job WatchPromoted(const SourceMetadata& metadata, Problems* problems);
+  void NotePace(const SourceOffsets& ends);
   AsyncOr<pb::PromoteMirrorReply> Attempt(const pb::PromoteMirrorRequest& request);
   // Returns the copy's partitions, and adds what the promotion must wait for.
   Async<pb::Mirror> Converge(const SourceMetadata& metadata, const std::vector<TopicRef>& topics,
@@ -59,10 +67,14 @@ class Supervisor {
   OffsetSender offsets_;
   Findings topic_findings_;
   Findings offset_findings_;
+  std::map<PartitionName, Pace> paces_;
   bool compared_topics_ = false;
   std::shared_ptr<Promotion> promotion_;
   Job job_;
 };
+
+// Asks the source for records that no promoted topic has. A source that does not answer gives none.
+Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror);
 
 }  // namespace varve::server::mirror
 

@@ -84,6 +84,11 @@ class TopicFollower {
     auto mirror = std::make_shared<stored::TopicMirror>();
     mirror->set_mirror(scope_.spec.name());
     mirror->set_source_topic_id(StoredId(source.id));
+    const SourceOffsets ends =
+        co_await scope_.source.ListOffsets(source.partitions, SourceClient::Bound::kHighWatermark);
+    VARVE_CO_RETURN_IF_ERROR(ends.status);
+    for (const SourceRoute& route : source.partitions)
+      mirror->add_promoted_ends(ends.offsets.at(route.name).value());
     request.mirror = std::move(mirror);
     co_return co_await local_.CreateTopic(request);
   }

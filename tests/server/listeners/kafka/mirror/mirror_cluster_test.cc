@@ -5,6 +5,7 @@
 #include "common/record/record_batch_thin.h"
 #include "server/api/kafka_group_service.h"
 #include "server/cluster/topic_settings.h"
+#include "server/listeners/kafka/mirror/key_comparison.h"
 #include "tests/server/listeners/kafka/mirror/mirrored_clusters.h"
 
 namespace varve::server::mirror {
@@ -78,6 +79,20 @@ class Mirrored : public MirroredClusters {
 
   void Write(const std::string& topic, int count, const std::string& prefix = "r") {
     for (int i = 0; i < count; ++i) ASSERT_TRUE(source.Append(topic, 0, StrCat(prefix, i)).ok());
+  }
+  void CreateKeyed(const std::string& tombstone_ms) {
+    CreateTopicRequest request{.name = "keyed"};
+    request.settings = {{"cleanup.policy", "compact"},
+                        {"segment.ms", "1000"},
+                        {"delete.retention.ms", tombstone_ms},
+                        {"min.cleanable.dirty.ratio", "0"}};
+    ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
+  }
+  void Put(const std::string& key, std::optional<std::string> value) {
+    ProduceRequest one{.topic = "keyed"};
+    one.items.push_back({PartitionId(0), std::vector<PlainRecord>{{key, std::move(value)}}});
+    ASSERT_TRUE(source.Ask(0, &BrokerService::Produce, std::move(one))->results[0].status.ok());
+    Pass(2 * kSecond);
   }
   void Trim(const std::string& topic, int64_t before) {
     const DeleteRecordsRequest request{{{topic, PartitionId(0), Offset(before)}}};
@@ -171,6 +186,7 @@ class MirrorTest : public ::testing::Test, public Mirrored {
     source.node(0).Stop();
     const DiskImage image = source.node(0).TakeImage();
     source.node(0).Start();
+    ASSERT_TRUE(source.AwaitReady());
     meanwhile();
     ASSERT_TRUE(AwaitCopy("t"));
     Pause();
@@ -251,6 +267,7 @@ TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
   Write("t", 1, "forgotten");
   EXPECT_TRUE(AwaitProblem("source_written"));
   EXPECT_EQ(copy.ReadAll("t", 0)->back(), "own");
+  Pause();
   ASSERT_TRUE(
       Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>()).ok());
   RestartCopy();
@@ -326,32 +343,116 @@ TEST_F(MirrorTest, OffsetsBeyond32BitsAndWideGapsSurviveARestart) {
   EXPECT_EQ(copy.Append("far", 0, "own").value().base_offset, Offset(int64_t{6} * INT32_MAX + 5));
 }
 
-TEST_F(MirrorTest, ACompactedTopicThatLagsTooLongIsReported) {
-  CreateTopicRequest request{.name = "keyed"};
-  request.settings = {{"cleanup.policy", "compact"},
-                      {"segment.ms", "1000"},
-                      {"delete.retention.ms", "20000"},
-                      {"min.cleanable.dirty.ratio", "0"}};
-  ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
-  const auto put = [&](const std::string& key, std::optional<std::string> value) {
-    ProduceRequest one{.topic = "keyed"};
-    one.items.push_back({PartitionId(0), std::vector<PlainRecord>{{key, std::move(value)}}});
-    ASSERT_TRUE(source.Ask(0, &BrokerService::Produce, std::move(one))->results[0].status.ok());
-    Pass(2 * kSecond);
-  };
-  for (const char* key : {"a", "b", "a", "gone"}) put(key, "v");
+TEST_F(MirrorTest, AMissedTombstoneFailsTheVerificationAndHoldsUpThePromotion) {
+  CreateKeyed("20000");
+  for (const char* key : {"a", "b", "a", "gone"}) Put(key, "v");
   ASSERT_TRUE(AwaitCopy("keyed"));
   EXPECT_EQ(Describe().problems_size(), 0);
   Pause();
-  put("gone", std::nullopt);
-  for (int i = 0; i < 30; ++i) put("b", "w");
+  Put("gone", std::nullopt);
+  for (int i = 0; i < 30; ++i) Put("b", "w");
   Resume();
   ASSERT_TRUE(AwaitProblem("tombstones_missed"));
-  put("c", "v");
+  Put("c", "v");
   EXPECT_EQ(Read(copy, "keyed")->back(), Read(source, "keyed")->back());
   EXPECT_THAT(Conditions(), HasSubstr("incomplete: mirror m: keyed/0"));
+  EXPECT_EQ(Verify("keyed", 36).difference(), "the key at offset 3 has a value only in the copy");
+  EXPECT_THAT(TryPromote(), HasSubstr("'varve mirror verify' decides"));
   Resume(/*accept_loss=*/true);
   EXPECT_EQ(Describe().problems_size(), 0);
+  Promote();
+}
+
+TEST_F(MirrorTest, AVerificationDismissesAnUnfoundedDoubt) {
+  CreateKeyed("20000");
+  for (const char* key : {"a", "b"}) Put(key, "v");
+  ASSERT_TRUE(AwaitCopy("keyed"));
+  Pause();
+  for (int i = 0; i < 30; ++i) Put("b", "w");
+  EXPECT_EQ(Verify("keyed", 2).difference(), "");
+  Resume();
+  ASSERT_TRUE(AwaitProblem("tombstones_missed"));
+  Pass(2 * kSecond);
+  EXPECT_EQ(Verify("keyed", 2).difference(), "");
+  EXPECT_EQ(Describe().problems_size(), 2);
+  EXPECT_EQ(Verify("keyed", 32).difference(), "");
+  Promote();
+}
+
+TEST_F(MirrorTest, AReplacedLogIsFoundAlthoughItsLastRecordWasCompacted) {
+  CreateKeyed("86400000");
+  Put("a", "v");
+  RollSourceBack([&] {
+    for (const char* key : {"a", "b"}) Put(key, "lost");
+    ASSERT_TRUE(AwaitCopy("keyed"));
+  });
+  for (int i = 0; i < 30; ++i) Put("b", "w");
+  Resume();
+  Pass(5 * kSecond);
+  RestartCopy();
+  Pass(5 * kSecond);
+  EXPECT_THAT(TryPromote(), HasSubstr("source_unconfirmed"));
+  EXPECT_THAT(Verify("keyed", 31).difference(), HasSubstr("at offset 1 in the copy, and at 0"));
+}
+
+TEST_F(MirrorTest, AReplacedLogThatWasTrimmedLeavesNoWrongRecord) {
+  RollSourceBack([&] { Write("t", 3, "lost"); });
+  Write("t", 6, "other");
+  Trim("t", 8);
+  Resume();
+  EXPECT_TRUE(AwaitCopy("t"));
+}
+
+TEST(KeyComparisonTest, TakesTooManyKeysInSeveralPasses) {
+  for (uint64_t wrong = 0; wrong <= 20; ++wrong) {
+    KeyComparison keys(/*max_keys=*/3);
+    std::string found;
+    while (!keys.done() && found.empty()) {
+      for (uint64_t i = 0; i < 40; ++i) {
+        const RecordDigest record{Offset(static_cast<int64_t>(i)), 0, i % 20 * (UINT64_MAX / 19),
+                                  i >= 20};
+        if (i != wrong + 20) keys.Add(&record, nullptr);
+      }
+      found = keys.EndPass();
+    }
+    EXPECT_EQ(found, wrong == 20
+                         ? ""
+                         : StrCat("the key at offset ", wrong, " has a value only in the copy"));
+  }
+}
+
+TEST_F(MirrorTest, ARestartDoesNotHideWhatAnEmptyPartitionMissed) {
+  ASSERT_TRUE(source.CreateTopic("u", 1, 1).ok());
+  ASSERT_TRUE(AwaitCopy("u"));
+  Pause();
+  Write("u", 5);
+  Trim("u", 3);
+  RestartCopy();
+  Resume();
+  EXPECT_TRUE(AwaitProblem("records_missed"));
+}
+
+TEST_F(MirrorTest, ASlowProducerHoldsUpThePromotionAndALateOneTheDeletion) {
+  for (int i = 0; i < 4; ++i) {
+    Write("t", 1);
+    Pass(9 * kSecond);
+  }
+  EXPECT_THAT(TryPromote(), HasSubstr("must stand still"));
+  Promote();
+  Write("t", 1);
+  const auto remove = [&] {
+    return Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())
+        .status();
+  };
+  EXPECT_THAT(remove().ToString(), HasSubstr("promoted at offset 9, and reaches 10"));
+  ASSERT_TRUE(source.CreateTopic("late", 1, 1).ok());
+  Write("late", 1);
+  EXPECT_THAT(remove().ToString(), HasSubstr("late: the topic was written"));
+  Pass(10 * kSecond);
+  source.node(0).Crash();
+  EXPECT_TRUE(AwaitProblem("not_checked"));
+  EXPECT_TRUE(AwaitProblem("source_written"));
+  EXPECT_TRUE(remove().ok());
 }
 
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
@@ -499,6 +600,18 @@ TEST(MirrorCreationTest, TheFirstCopyKeepsItsRateAndShowsProgress) {
   EXPECT_EQ(halfway.copied_records() + halfway.lag_records(), 100);
   both.Pass(12 * kSecond);
   EXPECT_EQ(both.Describe().state(), "following");
+}
+
+TEST(MirrorCreationTest, ASlowFirstCopyReportsAMissedTombstone) {
+  Mirrored both(1, 1, 1);
+  both.CreateKeyed("20000");
+  both.Put("gone", "v");
+  for (int i = 0; i < 40; ++i) both.Put(StrCat(i), std::string(20'000, 'x'));
+  ASSERT_EQ(both.Create(/*max_rate=*/10'000), absl::OkStatus());
+  both.Pass(2 * kSecond);
+  both.Put("gone", std::nullopt);
+  for (int i = 0; i < 30; ++i) both.Put("b", "w");
+  EXPECT_TRUE(both.AwaitProblem("tombstones_missed"));
 }
 
 TEST(MirrorCreationTest, ATakenNameAndAnOldFeatureLevelRefuseTheMirror) {
