@@ -217,8 +217,11 @@ absl::StatusOr<SecurityPlan> PlanAlterUser(const SecurityData& data, const Secur
   if (alter.has_new_tags()) *user.mutable_tags() = alter.tags();
   VARVE_ASSIGN_OR_RETURN(SecurityPlan plan, PutUser(data, change, alter.name(), user));
   if (user.verifiers().empty() && !HasPendingHash(user) && !alter.remove_mechanisms().empty() &&
-      !user.super_user())
+      !user.super_user()) {
     plan.records.front().value.reset();
+    VARVE_RETURN_IF_ERROR(
+        PlanRemovalOfPermissions(data, /*of_user=*/true, alter.name(), &plan.records));
+  }
   return plan;
 }
 

@@ -186,6 +186,18 @@ TEST_F(PermissionsTest, ALimitCountsOpenChannelsAndGoesWithItsUser) {
   }));
 }
 
+TEST_F(PermissionsTest, PermissionsGoWithTheLastScramCredential) {
+  ASSERT_EQ(Alter({.name = "ann", .set_password = "secret"}), Reason::OK);
+  ASSERT_EQ(Permit({{"ann", "/"}, ".*", ".*", ".*"}), Reason::OK);
+  const auto permissions = [this] {
+    return security_.store().Read([](const SecurityData& data) { return data.permissions.size(); });
+  };
+  ASSERT_EQ(Alter({.name = "ann", .remove_scram = {ScramMechanism::kSha256}}), Reason::OK);
+  EXPECT_EQ(permissions(), 1U);
+  ASSERT_EQ(Alter({.name = "ann", .remove_scram = {ScramMechanism::kSha512}}), Reason::OK);
+  EXPECT_EQ(permissions(), 0U);
+}
+
 // These bytes are what feature level 9 stores, and must never change.
 TEST_F(PermissionsTest, StoredRecordsKeepTheirMeaning) {
   using namespace std::string_literals;
