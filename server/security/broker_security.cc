@@ -180,7 +180,11 @@ PolicyRight BrokerSecurity::RightOnPolicies(const RequestContext& context,
     if (administers || UserHasTag(*user, kPolicymakerTag))
       return HasDenyOnPolicyTargets(data.acls, context, virtual_host) ? PolicyRight::kList
                                                                       : PolicyRight::kChange;
-    return UserHasTag(*user, kManagementTag) ? PolicyRight::kList : PolicyRight::kNone;
+    const bool lists =
+        (UserHasTag(*user, kManagementTag) || UserHasTag(*user, kMonitoringTag)) &&
+        data.acls.Decide({context.identity.user, context.origin.address,
+                          Operation::kDescribeConfigs, kClusterResource}) != AclVerdict::kDeny;
+    return lists ? PolicyRight::kList : PolicyRight::kNone;
   });
 }
 

@@ -94,6 +94,8 @@ def test_tags_decide_which_queues_a_user_sees(make_cluster):
         "vhosts": [{"name": "ours"}, {"name": "theirs"}], "users": [{"name": "ann", "tags": []} | hashed("secret")],
         "permissions": [{"user": "ann", "vhost": "ours", "configure": "", "write": "^amq", "read": "^own"}],
         "topic_permissions": [{"user": "ann", "vhost": "ours", "exchange": "amq.topic", "write": "^a$", "read": ""}],
+        "policies": [{"vhost": host, "name": host, "pattern": "^none", "definition": {"max-length": 1}}
+                     for host in ("ours", "theirs")],
         "queues": [{"vhost": "ours", "name": "own"}, {"vhost": "ours", "name": "peer"},
                    {"vhost": "theirs", "name": "secret"}]})
     message = {"properties": {}, "payload": "x", "payload_encoding": "string"}
@@ -108,6 +110,12 @@ def test_tags_decide_which_queues_a_user_sees(make_cluster):
         admin.call("POST", "definitions", {"users": [{"name": "ann", "tags": tag}]})
         assert {queue["name"] for queue in ann.get("queues")} == names, tag
         assert ann.get("overview")["queue_totals"]["messages"] == messages, tag
+        assert {each["name"] for each in ann.get("policies")} == {
+            "": set(), "administrator": {"ours", "theirs"}}.get(tag, {"ours"}), tag
+    assert ann.get("policies/theirs") == []
+    for verdict, listed in (("allow", 2), ("deny", 0)):
+        cluster.varve("acl", verdict, "ann", "--cluster", "--describe-configs")
+        assert len(ann.get("policies")) == listed
     assert ann.get("vhosts/theirs")["messages"] == sum(host["messages"] for host in ann.get("vhosts")) == 1
     assert ann.send("GET", "queues/theirs/secret").status == 401
     for path in ("queues/theirs", "bindings", "definitions/theirs"):

@@ -20,6 +20,14 @@ PolicyRight RightByTags(const ChannelScope& scope, std::string_view virtual_host
                              : security->RightOnPolicies(scope.connection->context(), virtual_host);
 }
 
+// The tag monitoring gives this right too, but shows only the policies of its user's virtual hosts.
+bool AclsAllowListing(const ChannelScope& scope) {
+  const Security* const security = scope.backend.parts().gate.security();
+  return security == nullptr ||
+         security->AllowsAny(scope.connection->context(), Operation::kDescribeConfigs,
+                             Resource::Kind::kCluster);
+}
+
 // As in RabbitMQ, a policymaker needs no right on the queues and exchanges of its virtual hosts.
 bool IsPolicymaker(const ChannelScope& scope) {
   return RightByTags(scope, scope.virtual_host().name()) == PolicyRight::kChange;
@@ -173,8 +181,7 @@ void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> repl
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
                   QueueReply<std::vector<pb::QueuePolicy>> reply) {
   using Policies = std::vector<pb::QueuePolicy>;
-  const bool sees_all = scope->backend.parts().gate.Allows(
-      scope->connection->context(), Operation::kDescribeConfigs, kClusterResource);
+  const bool sees_all = AclsAllowListing(*scope);
   auto list = [scope, request, sees_all](const queues::PolicySet& policies,
                                          QueueReply<Policies> end) {
     Policies listed;
