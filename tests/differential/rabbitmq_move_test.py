@@ -8,6 +8,7 @@ import sys
 import textwrap
 
 import pika
+import pytest
 
 import references
 from varve_harness import SOURCE, reserved_address, run, wait_for
@@ -66,9 +67,15 @@ def populate(api, address):
         return take_all(channel, "shop.dead")
 
 
-def test_the_guide_moves_an_application(start_reference, make_cluster):
+@pytest.fixture(scope="module")
+def source(start_reference):
+    """RabbitMQ's addresses for AMQP and for the management API."""
     management = reserved_address()
-    rabbit, _ = start_reference(functools.partial(references.rabbitmq, management=management))
+    return start_reference(functools.partial(references.rabbitmq, management=management))[0], management
+
+
+def test_the_guide_moves_an_application(source, make_cluster):
+    rabbit, management = source
     dead_letters = populate(Management(management), rabbit)
     cluster = make_cluster(3, login=True)
     page = (SOURCE / "docs/guides/moving-from-rabbitmq.md").read_text()
@@ -106,3 +113,18 @@ def test_the_guide_moves_an_application(start_reference, make_cluster):
     assert sorted(map(int, re.findall(r"succeeded in \S+: (\d+)", log.read_text()))) == list(range(3 * TASKS))
     assert queue("shop.tasks")["ready"] == queue("shop.orders")["dropped"] == 0
     assert queue("shop.dead")["published"] == 10
+
+
+def test_a_quorum_queue_that_refuses_basic_get_moves_without_the_management_api(source, make_cluster):
+    rabbit, _ = source
+    cluster = make_cluster(1)
+    with pika.BlockingConnection(pika.URLParameters(f"amqp://{rabbit}")) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("jobs", durable=True,
+                              arguments={"x-queue-type": "quorum", "x-single-active-consumer": True})
+        for number in range(600):
+            channel.basic_publish("", "jobs", b"%d" % number)
+    cluster.varve("queue", "create", "jobs")
+    assert cluster.cli.json("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "jobs")["moved"] == 600
+    assert cluster.cli.json("queue", "describe", "jobs")[0]["ready"] == 600
