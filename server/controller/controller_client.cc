@@ -43,6 +43,12 @@ bool ChangesMetadata(const ForwardRequest& request) {
       request);
 }
 
+// The queue service asks for its topic in order to catch up, so it needs the whole wait.
+bool NeedsCurrentCatalogue(const ForwardRequest& request) {
+  const auto* ensure = std::get_if<EnsureTopicRequest>(&request);
+  return ensure != nullptr && ensure->name == kQueuesTopic;
+}
+
 // Sends one request until the controller gives a final answer, or until the deadline.
 class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempts> {
  public:
@@ -211,7 +217,10 @@ void ControllerClient::Send(uint64_t id) {
 
 void ControllerClient::OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply) {
   if (!reply.ok()) return Finish(id, reply.status());
-  AwaitCatalogue(id, *std::move(reply), parts_.clock.Now() + kCataloguePatience);
+  const Call& call = calls_.at(id);
+  AwaitCatalogue(id, *std::move(reply),
+                 NeedsCurrentCatalogue(call.request) ? call.deadline
+                                                     : parts_.clock.Now() + kCataloguePatience);
 }
 
 void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until) {
@@ -223,6 +232,8 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
                       });
     return;
   }
+  if (parts_.catalogue.revision() < reply.metadata && NeedsCurrentCatalogue(calls_.at(id).request))
+    return Finish(id, MakeError(Reason::UNAVAILABLE, "this broker's metadata lags behind"));
   if (reply.topic_value.empty()) return Finish(id, TopicRef(), std::move(reply.encoded_result));
   auto topic = ReadTopicValue(reply.topic, reply.topic_value);
   if (!topic.ok()) return Finish(id, topic.status());

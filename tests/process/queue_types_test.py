@@ -1,4 +1,6 @@
 """Queue types, the settings of virtual hosts, operator policies, and imports that are repeated with changes."""
+import concurrent.futures
+import contextlib
 import json
 
 import pytest
@@ -159,6 +161,51 @@ def test_no_step_of_an_import_gives_a_queue_a_policy_that_drops_its_messages(sha
     load(shared_cluster, capped)
     assert state() == ([("second", 3), ("first", 3)], set())
     assert api.get(f"queues/{name}/a")["operator_policy"] == "cap"
+
+
+def test_no_mixture_of_old_and_new_policies_and_operator_policies_trims_a_queue(shared_cluster, api, name):
+    # Each of these leaves a queue of three messages alone, and every queue changes from one to another.
+    short, rejects, drops = {"max-length": 1}, {"overflow": "reject-publish"}, {"overflow": "drop-head"}
+    pairs = [({}, {}), (short, rejects), (rejects, short), (short | rejects, {}), ({}, drops), ({}, short | rejects)]
+    changes = {f"q{old}{new}": (pairs[old], pairs[new]) for old in range(len(pairs)) for new in range(len(pairs))}
+
+    def file(side):
+        def written(queue, kind):
+            return policy(queue, {"max-length": 9} | changes[queue][side][kind], pattern=f"^{queue}$")
+        return {"policies": [written(queue, 0) for queue in changes], "parameters": [
+            {"component": "operator_policy", "name": queue, "value": written(queue, 1)} for queue in changes]}
+
+    api.call("PUT", f"vhosts/{name}")
+    with shared_cluster.amqp(virtual_host=name) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for queue in changes:
+            channel.queue_declare(queue, durable=True)
+            for _ in range(3):
+                channel.basic_publish("", queue, b"x")
+    for side in (0, 1):
+        load(shared_cluster, file(side), "--vhost", name)
+        assert {each["name"]: (each["messages"], each["policy"], each["operator_policy"])
+                for each in api.get(f"queues/{name}")} == {queue: (3, queue, queue) for queue in changes}
+        assert len(api.get(f"operator-policies/{name}")) == len(changes)
+
+
+def test_a_broker_that_lags_gives_a_new_queue_the_current_default_type(make_cluster):
+    cluster = make_cluster(3, cuttable=True)
+    cluster.varve("queue", "create", "first")
+    controller = cluster[cluster.api.call("GetCluster").controller_node]
+    slow = next(each for each in cluster if each is not controller)
+    names = [f"q{number}" for number in range(8)]  # Some have a leader that the slow broker still reaches.
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        channels = {name: stack.enter_context(cluster.amqp(slow.node)).channel() for name in names}
+        cluster.cut(controller.node, slow.node)
+        Management.of(controller).call("PUT", "vhosts/%2F", {"default_queue_type": "quorum"})
+        declared = [pool.submit(channel.queue_declare, name, durable=True) for name, channel in channels.items()]
+        concurrent.futures.wait(declared, timeout=0.5)
+        cluster.heal()
+        for each in declared:
+            each.result()
+    assert {Management.of(controller).get(f"queues/%2F/{name}")["type"] for name in names} == {"quorum"}
 
 
 def test_a_pattern_may_have_a_hyphen_after_a_class(shared_cluster, api, name):

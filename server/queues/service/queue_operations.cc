@@ -1,9 +1,11 @@
 #include "server/queues/service/queue_operations.h"
 
 #include <algorithm>
+#include <memory>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/broker_service.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
@@ -44,16 +46,71 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
 }
 
 // As in RabbitMQ, a queue that a quorum queue could not be is classic in any virtual host.
-pb::QueueType DefaultTypeOf(const ChannelScope& scope, const DeclareQueueRequest& request) {
+bool TakesTypeOfHost(const ServiceParts& parts, const pb::QueueDefinition& queue) {
+  return parts.catalogue.feature_level() >= kFeatureLevel9 && parts.gate.security() != nullptr &&
+         queues::DeclaredTypeOf(queue) == pb::QUEUE_TYPE_NONE && queue.durable() &&
+         !queue.exclusive() && !queue.auto_delete();
+}
+
+pb::QueueType DefaultTypeOf(const ChannelScope& scope, const pb::QueueDefinition& queue,
+                            bool classic_by_default) {
   const ServiceParts& parts = scope.backend.parts();
   if (parts.catalogue.feature_level() < kFeatureLevel9) return pb::QUEUE_TYPE_NONE;
-  const pb::QueueDefinition& queue = request.definition;
   if (queues::DeclaredTypeOf(queue) != pb::QUEUE_TYPE_NONE) return queues::DeclaredTypeOf(queue);
-  const Security* const security = parts.gate.security();
-  if (queue.durable() && !queue.exclusive() && !queue.auto_delete() && security != nullptr &&
-      security->HasQuorumQueuesByDefault(scope.virtual_host().name()))
+  if (TakesTypeOfHost(parts, queue) &&
+      parts.gate.security()->HasQuorumQueuesByDefault(scope.virtual_host().name()))
     return pb::QUEUE_TYPE_QUORUM;
-  return request.classic_by_default ? pb::QUEUE_TYPE_CLASSIC : pb::QUEUE_TYPE_NONE;
+  return classic_by_default ? pb::QUEUE_TYPE_CLASSIC : pb::QUEUE_TYPE_NONE;
+}
+
+// Succeeds when this broker has applied the metadata that the controller had when it answered.
+void FollowController(const ServiceParts& parts, MonoTime deadline, StatusDone done) {
+  parts.broker.EnsureTopic(
+      InternalContext(deadline), {std::string(kQueuesTopic)},
+      [home = parts.home, waiting = std::make_shared<StatusDone>(std::move(done))](
+          const absl::StatusOr<EnsureTopicReply>& reply) {
+        home.Post([waiting, status = reply.status()] { (*waiting)(status); });
+      });
+}
+
+// Concurrent requests share a call, so the first one may get an answer that is older than itself.
+void AwaitCurrentMetadata(const ServiceParts& parts, StatusDone done) {
+  const MonoTime deadline = parts.clock.Now() + kLeaderPatience;
+  FollowController(parts, deadline,
+                   [&parts, deadline, done = std::move(done)](const absl::Status&) mutable {
+                     FollowController(parts, deadline, std::move(done));
+                   });
+}
+
+// A queue keeps its type for ever, so a new one must not get it from outdated settings. Declaring a
+// queue that exists does not depend on the controller.
+void SubmitWithType(const ScopeRef& scope, pb::QueueCommand command, bool classic_by_default,
+                    CommandDone done) {
+  const bool needs_host = !command.declare().passive() &&
+                          TakesTypeOfHost(scope->backend.parts(), command.declare().definition());
+  const std::string name(queues::PlainName(command.queue()));
+  StatusDone submit = [scope, command = std::move(command), classic_by_default,
+                       done = std::move(done)](const absl::Status& status) mutable {
+    pb::QueueReply none;
+    if (!status.ok()) return done(status, none);
+    pb::QueueDefinition& queue = *command.mutable_declare()->mutable_definition();
+    queue.set_default_type(DefaultTypeOf(*scope, queue, classic_by_default));
+    SubmitWithinQueueLimit(scope, std::move(command), std::move(done));
+  };
+  if (!needs_host) return submit(absl::OkStatus());
+  pb::QueueCommand look_up = scope->CommandFor(name);
+  look_up.mutable_describe();
+  scope->SessionOf(name).Submit(std::move(look_up), [scope, submit = std::move(submit)](
+                                                        const absl::Status& found,
+                                                        pb::QueueReply& /*queue*/) mutable {
+    if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return submit(found);
+    AwaitCurrentMetadata(
+        scope->backend.parts(), [submit = std::move(submit)](const absl::Status& status) mutable {
+          if (status.ok()) return submit(status);
+          submit(MakeError(Reason::UNAVAILABLE, "the default queue type could not be read from ",
+                           "the controller: ", MessageOf(status)));
+        });
+  });
 }
 
 }  // namespace
@@ -76,7 +133,6 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           : AuthorizeDefinition(*scope, definition);
   if (!right.ok()) return reply(right);
   RecordCreator(*scope, &definition);
-  definition.set_default_type(DefaultTypeOf(*scope, request));
   pb::QueueCommand command = scope->CommandFor(name);
   if (asks_for_replies) command.set_connection(0);
   command.mutable_declare()->set_passive(request.passive || reserved);
@@ -84,18 +140,17 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
     scope->connection->exclusive_partitions().set(PartitionOfQueue(command.queue()));
   std::string audited = command.declare().passive() ? "" : AuditedDefinition(definition);
   *command.mutable_declare()->mutable_definition() = std::move(definition);
-  SubmitWithinQueueLimit(
-      scope, std::move(command),
-      [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
-          const absl::Status& status, pb::QueueReply& got) mutable {
-        if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
-          return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
-                                 "' contains reserved prefix 'amq.*'"));
-        if (!audited.empty() && (!status.ok() || got.created()))
-          scope->connection->Audit("CreateQueue", audited, status);
-        if (!status.ok()) return reply(status);
-        reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
-      });
+  SubmitWithType(scope, std::move(command), request.classic_by_default,
+                 [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
+                     const absl::Status& status, pb::QueueReply& got) mutable {
+                   if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
+                     return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
+                                            "' contains reserved prefix 'amq.*'"));
+                   if (!audited.empty() && (!status.ok() || got.created()))
+                     scope->connection->Audit("CreateQueue", audited, status);
+                   if (!status.ok()) return reply(status);
+                   reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
+                 });
 }
 
 void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<uint64_t> reply) {
