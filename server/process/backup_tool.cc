@@ -120,6 +120,8 @@ class Tool {
   absl::StatusOr<Manifest> ReadPoint(const DirectoryId& generation, WallTime time);
   absl::StatusOr<Json> Show(const Manifest& point);
   absl::StatusOr<Json> Verify(const Manifest& point);
+  // An error if the store no longer lists the point.
+  absl::Status CheckNotExpired(const PointName& point);
 
  private:
   using Generations = std::map<DirectoryId, std::vector<Branch>>;
@@ -255,6 +257,16 @@ absl::StatusOr<Json> Tool::Verify(const Manifest& point) {
   return json;
 }
 
+// A running cluster deletes the manifest of an expired point before its other objects.
+absl::Status Tool::CheckNotExpired(const PointName& point) {
+  const auto points = Await<std::vector<PointName>>(
+      [&](auto reply) { calls_.ListPoints(point.generation, std::move(reply)); });
+  if (!points.ok() || points->empty() || std::ranges::count(*points, point) > 0)
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "restore point ", FormatPointTime(point.time),
+                   " has expired while it was read: choose a newer one");
+}
+
 absl::StatusOr<Json> Run(const std::vector<std::string>& arguments,
                          const absl::StatusOr<Config>& config, std::ostream& out) {
   int64_t time = 0;
@@ -276,7 +288,10 @@ absl::StatusOr<Json> Run(const std::vector<std::string>& arguments,
   Tool tool(*std::move(store), out);
   if (arguments[0] == "list") return tool.List(generation);
   VARVE_ASSIGN_OR_RETURN(const Manifest point, tool.ReadPoint(generation, WallTime(time)));
-  return arguments[0] == "show" ? tool.Show(point) : tool.Verify(point);
+  absl::StatusOr<Json> result = arguments[0] == "show" ? tool.Show(point) : tool.Verify(point);
+  if (result.ok() || IsUnreadable(result.status()))
+    VARVE_RETURN_IF_ERROR(tool.CheckNotExpired(NameOf(point)));
+  return result;
 }
 
 }  // namespace

@@ -104,3 +104,30 @@ def test_a_bucket_is_verified_with_the_credentials_of_the_command(make_cluster):
         cli.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
         refused = cli.attempt(*verify)
         assert refused.returncode == 2 and "the secret of" in refused.stderr, refused.stderr
+
+
+def test_a_point_that_expires_while_it_is_read_is_not_called_damaged(make_cluster, monkeypatch):
+    with S3Server() as s3:
+        cluster = make_cluster(1, {"object_store.endpoint": s3.endpoint, "object_store.url": "s3://bucket/varve",
+                                   "backup.interval": "0s"}, start=False)
+        for program in (cluster[1], cluster.cli):
+            program.environment.update(KEY_VARIABLES)
+        cluster.start()
+        cluster.varve("queue", "create", "jobs")
+        point = cluster.cli.json("backup", "now")["point"]
+        expiring = [key for key in s3.objects if "/points/" in key or "/packs/" in key]
+        cluster.varve("backup", "now")
+        cluster[1].stop()
+        whole, answer = dict(s3.objects), s3.answer
+
+        def expire_at_first_pack(request):
+            for key in expiring if "/packs/" in request.target else ():
+                s3.objects.pop(key, None)
+            return answer(request)
+
+        monkeypatch.setattr(s3, "answer", expire_at_first_pack)
+        for verb in ("show", "verify"):
+            s3.objects.update(whole)
+            done = cluster.cli.attempt("backup", verb, "--store", "s3://bucket/varve", "--endpoint", s3.endpoint,
+                                       "--point", point)
+            assert done.returncode == 2 and "has expired while it was read" in done.stderr, done.stderr

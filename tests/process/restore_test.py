@@ -197,5 +197,20 @@ def test_a_refused_queue_restore_continues_with_its_point_and_keeps_new_messages
     assert (restored["messages"], restored["warnings"]) == (4, [])
     assert cluster.varve("queue", "receive", "jobs", "-n", 5).split() == ["a", "b", "live", "c", "d"]
     cluster.varve("policy", "set", "head", "^head$", '{"max-length": 1}')
-    restored = cluster.cli.json("queue", "restore", "jobs", "--as", "head")
-    assert "dropped or dead-lettered 1 messages" in restored["warnings"][0]
+    done = cluster.cli.attempt("queue", "restore", "jobs", "--as", "head")
+    assert done.returncode == 8 and "partial" in done.stdout and "dead-lettered 1 messages" in done.stderr
+
+
+def test_a_queue_restore_that_has_stored_nothing_keeps_its_point(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.varve("queue", "create", "jobs")
+    cluster.varve("queue", "send", "jobs", "task")
+    cluster.varve("backup", "now")
+    cluster.varve("queue", "delete", "jobs", "--yes")
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length-bytes": 1, "overflow": "reject-publish"}')
+    assert "stopped after 0 messages" in cluster.cli.attempt("queue", "restore", "jobs").stderr
+    cluster.varve("backup", "now")  # This point has the empty queue.
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length": 20}')
+    restored = cluster.cli.json("queue", "restore", "jobs")
+    assert (restored["messages"], restored["complete"], restored["warnings"]) == (1, True, [])
+    assert "empty in this point" in cluster.cli.json("queue", "restore", "jobs", "--as", "late")["warnings"][0]

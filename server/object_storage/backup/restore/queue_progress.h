@@ -17,17 +17,15 @@ struct QueueRestoreProgress {
   uint64_t stored = 0;     // The queue has taken so many of the point's messages.
   uint64_t sent = 0;       // So many more may have reached it.
   uint64_t published = 0;  // the queue's counter before those
-  uint64_t bytes = 0;      // of the bodies that it holds with them, except the delayed ones
   std::string request;     // what was asked for
 
   [[nodiscard]] std::string Encode() const {
-    return StrCat(point_ms, " ", stored, " ", sent, " ", published, " ", bytes, "\n", request);
+    return StrCat(point_ms, " ", stored, " ", sent, " ", published, "\n", request);
   }
   static std::optional<QueueRestoreProgress> Decode(const std::string& text) {
     QueueRestoreProgress out;
     std::istringstream in(text);
-    if (!(in >> out.point_ms >> out.stored >> out.sent >> out.published >> out.bytes) ||
-        in.get() != '\n')
+    if (!(in >> out.point_ms >> out.stored >> out.sent >> out.published) || in.get() != '\n')
       return std::nullopt;
     out.request = text.substr(text.find('\n') + 1);
     return out;

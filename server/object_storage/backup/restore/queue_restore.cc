@@ -1,7 +1,6 @@
 #include "server/object_storage/backup/restore/queue_restore.h"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -33,10 +32,6 @@ class IgnoredQueueEvents final : public QueueConnectionEvents, public QueueChann
 
 uint64_t PublishedTo(const DescribeQueueReply& queue) {
   return queue.info.statistics().counters().published();
-}
-
-uint64_t BytesHeldBy(const DescribeQueueReply& queue) {
-  return queue.info.statistics().ready_bytes() + queue.info.statistics().unacknowledged_bytes();
 }
 
 }  // namespace
@@ -87,14 +82,17 @@ std::string QueueRestore::ProgressKey(const DescribeQueueReply& queue) const {
   return StrCat("restores/queues/", parts_.catalogue.generation().ToString(), "/", queue.info.id());
 }
 
-// A queue that never had a message may be that of a restore which has recorded nothing yet.
+// A queue that never had a message may be that of a restore which has recorded nothing yet. A
+// recorded point counts for it too, because a newer point has only the empty queue.
 void QueueRestore::ReadProgress(const DescribeQueueReply& queue) {
   constexpr uint64_t kMostProgressBytes = 16 << 10;
   auto take = [this, unused = PublishedTo(queue) == 0](const absl::StatusOr<ObjectPart>& object) {
-    if (unused) return ReadPoint();
-    if (!object.ok()) return Finish(absl::IsNotFound(object.status()) ? Exists() : object.status());
-    const auto saved = QueueRestoreProgress::Decode(std::string(object->bytes.view()));
-    if (!saved || saved->request != progress_.request) return Finish(Exists());
+    if (!object.ok() && !absl::IsNotFound(object.status()))
+      return unused && !request_.source.store_url.empty() ? ReadPoint() : Finish(object.status());
+    const auto saved = object.ok() ? QueueRestoreProgress::Decode(std::string(object->bytes.view()))
+                                   : std::nullopt;
+    if (!saved || saved->request != progress_.request)
+      return unused ? ReadPoint() : Finish(Exists());
     progress_ = *saved;
     recorded_ = true;
     ReadPoint();
@@ -167,23 +165,18 @@ void QueueRestore::Declare() {
       }));
 }
 
-// Messages of unknown outcome count as stored only if the queue has grown by exactly their number
-// and size. Otherwise they are sent again.
+// Messages of unknown outcome are sent again, because no counter tells them from those of clients.
 void QueueRestore::Begin(const DescribeQueueReply& queue) {
   stored_name_ = queue.info.definition().name();
   if (parts_.catalogue.feature_level() >= kFeatureLevel9) progress_key_ = ProgressKey(queue);
   const uint64_t published = PublishedTo(queue);
   if (published == 0) {
     progress_.stored = 0;
-  } else if (published == progress_.published + progress_.sent &&
-             BytesHeldBy(queue) == progress_.bytes) {
-    progress_.stored += progress_.sent;
   } else if (published != progress_.published && progress_.sent > 0) {
     Warn(StrCat("up to ", progress_.sent, " messages may have been restored twice"));
   }
   progress_.sent = 0;
   progress_.published = published;
-  progress_.bytes = BytesHeldBy(queue);
   SaveProgress(Then([this] { Fill(); }));
 }
 
@@ -213,38 +206,35 @@ void QueueRestore::Fill() {
 }
 
 void QueueRestore::Append(std::vector<stored::QueuePublish> messages) {
-  std::vector<uint64_t> sizes;
-  sizes.reserve(messages.size());
-  for (const stored::QueuePublish& message : messages)
-    progress_.bytes += sizes.emplace_back(message.delay_ms() > 0 ? 0 : message.body_bytes());
   progress_.sent = messages.size();
-  auto next = lifetime_.GuardOn(parts_.home, [this, sizes](const absl::Status& status) {
-    if (!status.ok()) return NoteRefusal(status, sizes);
-    progress_.stored += progress_.sent;
-    progress_.published += std::exchange(progress_.sent, 0);
-    Fill();
-  });
-  SaveProgress([this, messages = std::move(messages),
-                next = std::move(next)](const absl::Status& saved) mutable {
-    saved.ok() ? parts_.refill_queue(stored_name_, std::move(messages), std::move(next))
-               : Finish(saved);
+  SaveProgress([this, messages = std::move(messages)](const absl::Status& saved) mutable {
+    if (!saved.ok()) return Finish(saved);
+    outcomes_.assign(messages.size(), absl::OkStatus());
+    awaited_ = messages.size();
+    for (size_t i = 0; i < messages.size(); ++i) {
+      std::vector<stored::QueuePublish> one;
+      one.push_back(std::move(messages[i]));
+      parts_.refill_queue(stored_name_, std::move(one),
+                          lifetime_.GuardOn(parts_.home, [this, i](const absl::Status& status) {
+                            outcomes_[i] = status;
+                            if (--awaited_ == 0) OnAppended();
+                          }));
+    }
   });
 }
 
-// A full queue without consumers has usually taken the first messages, which their size confirms.
-void QueueRestore::NoteRefusal(const absl::Status& why, std::vector<uint64_t> sizes) {
-  if (ReasonOf(why) != Reason::QUEUE_FULL) return Finish(why);
-  Describe([this, why, sizes = std::move(sizes)](const DescribeQueueReply& queue) {
-    const uint64_t taken = std::min(progress_.sent, PublishedTo(queue) - progress_.published);
-    const uint64_t refused_bytes =
-        std::accumulate(sizes.begin() + static_cast<ptrdiff_t>(taken), sizes.end(), uint64_t{0});
-    if (queue.info.statistics().consumers() > 0 ||
-        BytesHeldBy(queue) + refused_bytes != progress_.bytes)
-      return Finish(why);
-    progress_.stored += taken;
-    progress_.sent = 0;
-    SaveProgress([this, why](const absl::Status& /*saved*/) { Finish(why); });
-  });
+// Only the messages before the first failure count as stored.
+void QueueRestore::OnAppended() {
+  const auto failed = std::ranges::find_if_not(outcomes_, &absl::Status::ok);
+  const auto taken = static_cast<uint64_t>(failed - outcomes_.begin());
+  progress_.stored += taken;
+  progress_.published += taken;
+  progress_.sent =
+      static_cast<uint64_t>(std::count_if(failed, outcomes_.end(), [](const absl::Status& outcome) {
+        return ReasonOf(outcome) != Reason::QUEUE_FULL;
+      }));
+  if (failed == outcomes_.end()) return Fill();
+  SaveProgress([this, why = *failed](const absl::Status& /*saved*/) { Finish(why); });
 }
 
 // If the object remains, a repeated request adds no message.
@@ -255,9 +245,13 @@ void QueueRestore::End() {
                   " other messages have arrived during the restore"));
     const stored::QueueCounters& counters = queue.info.statistics().counters();
     if (const uint64_t gone = counters.dropped() + counters.dead_lettered(); gone > 0)
-      Warn(StrCat(
-          "the queue has already dropped or dead-lettered ", gone,
-          " messages; if a length limit or a TTL is the cause, lift it and restore with --as"));
+      info_.stale_partitions.push_back(ToValidUtf8(StrCat(
+          "queue ", QuoteText(name_), ": it has already dropped or dead-lettered ", gone,
+          " messages; if a length limit or a TTL is the cause, lift it and restore with --as NEW "
+          "--point ",
+          FormatPointTime(WallTime(progress_.point_ms)))));
+    if (info_.messages == 0)
+      Warn("the queue is empty in this point; --point chooses an earlier one");
     if (!recorded_) return Finish({});
     parts_.own_store->Delete(
         progress_key_, parts_.home,

@@ -44,7 +44,7 @@ class QueueRestore {
   void SaveProgress(ObjectStore::Done done);
   void Fill();
   void Append(std::vector<state::v1::QueuePublish> messages);
-  void NoteRefusal(const absl::Status& why, std::vector<uint64_t> sizes);
+  void OnAppended();
   void End();
   void Bind(size_t binding);
   [[nodiscard]] absl::Status Exists() const;
@@ -57,8 +57,10 @@ class QueueRestore {
   const std::string name_;
   std::string stored_name_;  // set once the queue is declared
   QueueRestoreProgress progress_;
-  std::string progress_key_;  // empty: the progress is not recorded
-  bool recorded_ = false;     // The store has an object of that key.
+  std::string progress_key_;            // empty: the progress is not recorded
+  bool recorded_ = false;               // The store has an object of that key.
+  std::vector<absl::Status> outcomes_;  // of the messages that were sent last
+  size_t awaited_ = 0;                  // So many of these have not come yet.
   PointSource source_;
   Manifest point_;
   std::unique_ptr<QueueImage> image_;
