@@ -8,6 +8,7 @@
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/partition/client_errors.h"
 #include "server/partition/producers/state_rebuilder.h"
 
 namespace varve::server {
@@ -262,8 +263,9 @@ absl::Status Appender::WhyNotAppended(const raft::ProposalResult& result) const 
       Planted(Defect::kUnknownTakenForLost))
     return MakeError(Reason::PROPOSAL_LOST, "another leader took over");
   const absl::Status health = parts_.directory.health();
-  return MakeError(Reason::OUTCOME_UNKNOWN, "the batch may or may not be in the log: ",
-                   health.ok() ? "the replica stopped leading" : MessageOf(health));
+  return MakeError(
+      Reason::OUTCOME_UNKNOWN, "the batch may or may not be in the log: ",
+      health.ok() ? "the replica stopped leading" : MessageOf(WithoutDirectories(health)));
 }
 
 // Whoever is told that nobody leads comes back after a pause that is longer than a hand-over.

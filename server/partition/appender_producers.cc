@@ -8,6 +8,7 @@
 #include "common/log/meta_entry.h"
 #include "server/api/defect.h"
 #include "server/partition/appender.h"
+#include "server/partition/client_errors.h"
 
 namespace varve::server {
 
@@ -16,7 +17,7 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
   if (!state_.failure().ok()) {
     Reply(std::move(next->done),
           MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead group ", parts_.group,
-                    ": ", MessageOf(state_.failure())));
+                    ": ", MessageOf(WithoutDirectories(state_.failure()))));
     return Admission::kAnswered;
   }
   if (!raft_->core().leadership_confirmed()) return Admission::kWait;

@@ -1,4 +1,4 @@
-// Keeps the operator's details out of the errors that readers get.
+// Keeps the operator's details out of the errors that clients get.
 #ifndef VARVE_SERVER_PARTITION_CLIENT_ERRORS_H_
 #define VARVE_SERVER_PARTITION_CLIENT_ERRORS_H_
 
@@ -20,8 +20,12 @@ inline absl::Status WithMessage(const absl::Status& status, std::string_view tex
 }
 
 // Errors of the disk quote their files. This leaves the name of each file without its directory.
+// The state store's errors end with RocksDB's own text, which does not quote its paths.
 inline absl::Status WithoutDirectories(const absl::Status& status) {
   std::string text(ToStd(status.message()));
+  if (const size_t store = text.find("state store ");
+      store != std::string::npos && text.find('/', store) != std::string::npos)
+    text.replace(store, std::string::npos, "the state store has failed; see 'varve doctor'");
   for (size_t open = text.find('"'); open != std::string::npos;) {
     size_t close = text.find('"', open + 1);
     if (close == std::string::npos) break;

@@ -7,6 +7,7 @@
 #include "raft/core/quorum.h"
 #include "server/api/defect.h"
 #include "server/cluster/cluster_view.h"
+#include "server/partition/client_errors.h"
 #include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
@@ -76,13 +77,13 @@ absl::StatusOr<bool> LocalReplica::KnowsStart() const {
     return true;
   if (!log().suspicion().ok()) {
     if (!tiered) return true;
-    return log().suspicion();
+    return WithoutDirectories(log().suspicion());
   }
   state().Wake();
   if (state().failure().ok()) return false;
   if (!tiered) return true;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ", group(),
-                   ": ", MessageOf(state().failure()));
+                   ": ", MessageOf(WithoutDirectories(state().failure())));
 }
 
 // The state forgets the aborted ranges of evicted segments, possibly before the log drops them.

@@ -12,6 +12,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 #include "server/partition/archiver.h"
+#include "server/partition/client_errors.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/log_cleaner.h"
@@ -144,7 +145,7 @@ void Partition::Stop() {
 absl::Status Partition::WhyNotLeading() const {
   if (replica_->stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (out_of_service()) return view_.NotLeader(options_.group);
-  VARVE_RETURN_IF_ERROR(log_->suspicion());
+  if (!log_->suspicion().ok()) return WithoutDirectories(log_->suspicion());
   return raft_->core().role() == raft::Role::kLeader ? absl::OkStatus()
                                                      : view_.NotLeader(options_.group);
 }
@@ -220,7 +221,7 @@ void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
   if (replica_->serving() && !replica_->KnowsStart().value_or(true))
     return reader_->AwaitState(
         [this, before, done = std::move(done)]() mutable { TrimTo(before, std::move(done)); });
-  absl::Status why = log_->suspicion();
+  absl::Status why = WithoutDirectories(log_->suspicion());
   if (why.ok()) why = replica_->KnowsStart().status();
   if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
   if (why.ok()) return cleaner_->TrimTo(before, std::move(done));

@@ -12,6 +12,7 @@
 #include "common/base/host_port.h"
 #include "common/base/units.h"
 #include "server/listeners/http/metrics/metrics_page.h"
+#include "server/partition/client_errors.h"
 #include "server/process/metrics_source.h"
 #include "server/process/replica_sync_probe.h"
 
@@ -29,7 +30,8 @@ HttpResponse Metrics(MetricsSource& source) {
 HttpResponse Health(AdminView& view) {
   if (Broker* broker = view.broker.load(std::memory_order_acquire))
     if (const absl::Status health = broker->health(); !health.ok())
-      return Unavailable(StrCat(InfoOf(ReasonOf(health)).name, ": ", MessageOf(health)));
+      return Unavailable(
+          StrCat(InfoOf(ReasonOf(health)).name, ": ", MessageOf(WithoutDirectories(health))));
   return {.body = "ok\n"};
 }
 

@@ -245,8 +245,9 @@ absl::Status Segment::CheckHeader() {
   VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(0, block.size(), block.data()));
   block.resize(read);
   const auto header = DecodeFileHeader(block, FileKind::kSegment);
-  if (!header.ok()) return AddContext(header.status(), path_);
-  VARVE_RETURN_IF_ERROR(AddContext(CheckBelongs(*header, context_.identity), path_));
+  const std::string quoted = StrCat("\"", path_, "\"");
+  if (!header.ok()) return AddContext(header.status(), quoted);
+  VARVE_RETURN_IF_ERROR(AddContext(CheckBelongs(*header, context_.identity), quoted));
   if (header->group != group_ || header->file != ref_.file ||
       header->base_offset != ref_.base_offset || header->first_index != ref_.first_index)
     return Damaged(0, "the header is that of another segment");

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/partition/client_errors.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_broker.h"
 #include "tests/support/server/sim_cluster.h"
@@ -434,7 +435,11 @@ TEST(ConditionsOfOneBrokerTest, DiskFailed) {
   ProduceRequest request;
   request.topic = "t";
   request.items.push_back({PartitionId(0), std::vector<PlainRecord>{PlainRecord{}}});
-  (void)broker.Ask(&BrokerService::Produce, std::move(request));
+  const auto refused = broker.Ask(&BrokerService::Produce, std::move(request));
+  const absl::Status why = refused.ok() ? refused->results.at(0).status : refused.status();
+  EXPECT_THAT(
+      std::string(MessageOf(why)),
+      testing::AllOf(testing::HasSubstr("journal: "), testing::Not(testing::HasSubstr("data/"))));
   (void)broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
   broker.scheduler.RunFor(3 * kSecond);
   const auto reply = broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
@@ -446,7 +451,10 @@ TEST(ConditionsOfOneBrokerTest, DiskFailed) {
   ASSERT_NE(failed, reply->conditions.end()) << Causes(*reply);
   EXPECT_GE(failed->age, 3 * kSecond);
   EXPECT_LT(failed->age, 4 * kSecond);
-  EXPECT_FALSE(failed->cause.empty());
+  EXPECT_THAT(failed->cause, testing::HasSubstr("data/journal"));
+  EXPECT_EQ(MessageOf(WithoutDirectories(MakeError(
+                Reason::DISK_FAILED, "state store /d/fold: get: IO error: /d/fold/7.sst"))),
+            "the state store has failed; see 'varve doctor'");
 }
 
 TEST(ConditionsOfOneBrokerTest, DiskFull) {

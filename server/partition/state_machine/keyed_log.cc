@@ -7,6 +7,7 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_builder.h"
 #include "server/api/defect.h"
+#include "server/partition/client_errors.h"
 
 namespace varve::server {
 namespace {
@@ -157,7 +158,7 @@ absl::Status KeyedLog::CheckDeciding() const {
   if (!partition_.serving()) return partition_.WhyNotServing();
   if (!failure_.ok())
     return MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead ", what_, ": ",
-                     MessageOf(failure_));
+                     MessageOf(WithoutDirectories(failure_)));
   if (deciding_in_ != partition_.leader_epoch())
     return MakeError(Reason::STARTING, what_, " is being read");
   return absl::OkStatus();
@@ -278,7 +279,7 @@ void KeyedLog::TryAgain() {
 
 absl::Status KeyedLog::Unfolded() const {
   return MakeError(Reason::OUTCOME_UNKNOWN, "an update of ", what_,
-                   " may or may not have been applied: ", MessageOf(failure_));
+                   " may or may not have been applied: ", MessageOf(WithoutDirectories(failure_)));
 }
 
 // --- Decisions
