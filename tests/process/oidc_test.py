@@ -153,6 +153,13 @@ def test_groups_in_another_place_or_form_count_only_for_denies(secured, provider
         assert "fewer groups" in attempt(secured[1], provider.token(name, **claims)), claims
 
 
+def test_a_deny_on_a_group_warns_of_tokens_without_groups(secured, name):
+    assert "require_groups" not in secured.cli.attempt("acl", "deny", f"oidc:{name}", "--topic", name, "--all").stderr
+    assert "require_groups" in secured.cli.attempt("acl", "deny", f"group:{name}", "--topic", name, "--all").stderr
+    for broker in secured:
+        broker.await_log("because security.oidc.require_groups is off")
+
+
 @every_listener
 def test_a_refusal_names_its_cause(secured, provider, attempt):
     for options, cause in [

@@ -78,6 +78,10 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
     return status;
   }
   WarnIfUnknownUser(admin, global, acls->front().user);
+  if (acls->front().deny && acls->front().user.starts_with("group:"))
+    Note(global,
+         "warning: a token without the groups claim passes this deny, unless every broker has "
+         "security.oidc.require_groups");
   return ShowAcls(global, *acls);
 }
 
