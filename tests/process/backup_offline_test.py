@@ -110,7 +110,8 @@ def test_a_point_that_expires_while_it_is_read_is_not_called_damaged(make_cluste
     with S3Server() as s3:
         cluster = make_cluster(1, {"object_store.endpoint": s3.endpoint, "object_store.url": "s3://bucket/varve",
                                    "backup.interval": "0s"}, start=False)
-        for program in (cluster[1], cluster.cli):
+        cli = cluster.cli
+        for program in (cluster[1], cli):
             program.environment.update(KEY_VARIABLES)
         cluster.start()
         cluster.varve("queue", "create", "jobs")
@@ -128,6 +129,6 @@ def test_a_point_that_expires_while_it_is_read_is_not_called_damaged(make_cluste
         monkeypatch.setattr(s3, "answer", expire_at_first_pack)
         for verb in ("show", "verify"):
             s3.objects.update(whole)
-            done = cluster.cli.attempt("backup", verb, "--store", "s3://bucket/varve", "--endpoint", s3.endpoint,
-                                       "--point", point)
+            done = cli.attempt("backup", verb, "--store", "s3://bucket/varve", "--endpoint", s3.endpoint,
+                               "--point", point)
             assert done.returncode == 2 and "has expired while it was read" in done.stderr, done.stderr
