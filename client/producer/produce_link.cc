@@ -175,6 +175,8 @@ void ProduceLink::OnMessage(const wire::ProduceStreamReply& reply) {
     case wire::ProduceStreamReply::kCredit:
       credit_bytes_ += reply.credit().bytes();
       credit_records_ += reply.credit().records();
+      if (reply.credit().records() == 0)
+        for (ProducerPartition* partition : ready_) owner_->OnThrottled(*partition);
       return Pump();
     case wire::ProduceStreamReply::kMoved:
       return OnMoved(reply.moved().leader_address());

@@ -39,6 +39,8 @@ class ProduceLinkOwner {
   };
   virtual void OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt,
                      Ack ack) = 0;
+  // A quota holds the partition's batches back.
+  virtual void OnThrottled(ProducerPartition& partition) = 0;
   // The broker does not take this topic; nothing was sent.
   virtual void OnRefused(ProducerPartition& partition, const Status& status) = 0;
   // The link takes no more batches; those under way may still be acknowledged. `unsent` go

@@ -27,11 +27,15 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
     }
   });
   if (!accepted.ok()) return accepted;
-  // The report comes within the delivery timeout, unless a callback blocks the client's thread.
-  auto result = answer->Wait(ToNanos(core.delivery_timeout()) + 5 * kSecond);
-  if (!result)
-    return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
-  return *std::move(result);
+  // The report comes within the delivery timeout, unless a quota holds the record back or a
+  // callback blocks the client's thread.
+  while (true) {
+    const uint64_t before = core.throttles();
+    if (auto result = answer->Wait(ToNanos(core.delivery_timeout()) + 5 * kSecond))
+      return *std::move(result);
+    if (core.throttles() == before || StopRequested()) break;
+  }
+  return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
 }
 
 }  // namespace client

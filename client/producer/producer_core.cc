@@ -62,7 +62,11 @@ bool ProducerCore::MayBlock() const {
 
 Status ProducerCore::Reserve(size_t bytes) {
   if (budget_.TryTake(bytes)) return {};
-  if (MayBlock() && budget_.Take(bytes, options_.delivery_timeout)) return {};
+  while (MayBlock()) {
+    const uint64_t before = throttles_;
+    if (budget_.Take(bytes, options_.delivery_timeout)) return {};
+    if (throttles_ == before || closed_ || StopRequested()) break;
+  }
   if (closed_) return Closed("producer");
   if (MayBlock() && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
   return Error(Reason::OVERLOADED, "the producer's ", options_.buffer_bytes,

@@ -47,6 +47,9 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
     return options_.delivery_timeout;
   }
 
+  // Grows while a quota holds records back. A wait during which it grew is repeated.
+  [[nodiscard]] uint64_t throttles() const { return throttles_; }
+
   // Fails, soon, all that was accepted and is not reported yet.
   void GiveUp(const Status& why);
   // The first failure of a record since AdoptPair: the transaction lacks it, and can only be
@@ -58,6 +61,7 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   PartitionWindow::Attempt BatchToSend(ProduceLink& link, ProducerPartition& partition) override;
   void OnTurnOver(ProducerPartition& partition) override { Dispatch(partition); }
   void OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt, Ack ack) override;
+  void OnThrottled(ProducerPartition& partition) override;
   void OnRefused(ProducerPartition& partition, const Status& status) override;
   void OnMoved(ProduceLink& link, const std::string& leader,
                const std::vector<ProducerPartition*>& unsent) override;
@@ -160,7 +164,7 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
 
   std::atomic<uint64_t> accepted_{0}, delivered_{0}, failed_{0}, batches_{0}, resent_{0};
   std::atomic<uint64_t> bytes_sent_{0}, duplicates_{0}, reconnects_{0};
-  std::atomic<uint64_t> duplicates_avoided_{0}, producer_ids_{0};
+  std::atomic<uint64_t> duplicates_avoided_{0}, producer_ids_{0}, throttles_{0};
 
   std::atomic<bool> transaction_failed_{false};
   Status transaction_failure_;  // under done_mutex_

@@ -171,6 +171,7 @@ void ProducerCore::Report(ProducerPartition& partition, PartitionWindow::Endings
 void ProducerCore::OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt,
                          Ack ack) {
   if (ack.status.reason() == "DUPLICATE_SEQUENCE") ack = {Status(), -1, -1, true};
+  if (ack.status.reason() == "QUOTA_EXCEEDED") OnThrottled(partition);
   if (ack.status.ok()) {
     RouteTo(link.address()).failures = 0;
     partition.failures = 0;
@@ -206,6 +207,11 @@ void ProducerCore::Recover(ProducerPartition& partition) {
   // A batch that was refused for good says nothing about the next.
   if (!why.retryable() && !partition.window.NeedsPair()) return Dispatch(partition);
   Pause(partition, core_->BackoffFor(++partition.failures));
+}
+
+void ProducerCore::OnThrottled(ProducerPartition& partition) {
+  partition.throttled = core_->Now();
+  ++throttles_;
 }
 
 void ProducerCore::OnRefused(ProducerPartition& partition, const Status& status) {
@@ -278,6 +284,9 @@ void ProducerCore::ArmDeadline(ProducerPartition& partition, MonoTime deadline) 
 
 void ProducerCore::Expire(ProducerPartition& partition) {
   const MonoTime now = core_->Now();
+  // A quota slows records and fails none, so their timeout begins again whenever it holds them.
+  if (partition.throttled && now - *partition.throttled < delivery_timeout_)
+    return ArmDeadline(partition, *partition.throttled + delivery_timeout_);
   PartitionWindow::Endings expired = partition.window.Expire(now);
   if (partition.link != nullptr && partition.window.under_way() == 0) {
     partition.link->Forget(partition);

@@ -101,6 +101,8 @@ void LocalProduceSession::Shared::ReturnCredit() {
   const Nanos pause = throttle.Pause();
   pausing = pause > 0;
   if (pausing) {
+    // An empty credit tells the client that it waits for its quota, and not for a failed broker.
+    events->OnCredit({});
     home.RunAt(clock.Now() + std::min(pause, kQuotaRecheck), [weak = weak_from_this()] {
       const auto self = weak.lock();
       if (!self) return;
@@ -160,7 +162,11 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
             const std::lock_guard lock(shared->mutex);
             if (shared->events != nullptr) shared->events->OnCredit(shared->initial_credit);
           },
-          [shared] { return shared->closed.load(); });
+          [shared] {
+            const std::lock_guard lock(shared->mutex);
+            if (shared->events != nullptr) shared->events->OnCredit({});
+            return shared->events == nullptr;
+          });
     }
     std::lock_guard lock(shared->mutex);
     if (shared->events == nullptr) return;

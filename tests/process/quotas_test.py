@@ -1,6 +1,7 @@
 """Quotas of users and client ids hold across connections on every listener. Authentication is off."""
 import concurrent.futures
 import contextlib
+import subprocess
 import time
 
 import pytest
@@ -160,6 +161,34 @@ def test_a_new_produce_stream_waits_for_the_debt(shared_cluster, name):
         set_quota(shared_cluster, "varve", None)
         second.result(60)
     assert shared_cluster.api.read(name) == [(0, "first"), (1, "second")]
+
+
+def test_a_produce_stream_gets_its_credit_back_under_a_small_quota(shared_cluster, name):
+    shared_cluster.create_topic(name)
+    set_quota(shared_cluster, "varve", 20_000)
+    producer = shared_cluster.spawn([shared_cluster.cli.program, "produce", name], stdin=subprocess.PIPE)
+    for count in (1, 2):
+        producer.stdin.write(b"x" * 25_000 + b"\n")
+        producer.stdin.flush()
+        wait_for(lambda count=count: shared_cluster.api.offset(name, "end") == count, "the record", 20)
+    producer.stdin.close()
+    assert producer.wait(30) == 0
+    set_quota(shared_cluster, "varve", None)
+
+
+def test_produce_commands_that_share_a_quota_outlast_their_timeout(shared_cluster, name):
+    """Each command costs 100 s of the quota, and has a delivery timeout of 3 s."""
+    shared_cluster.create_topic(name)
+    set_quota(shared_cluster, "varve", 100)
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        commands = [pool.submit(shared_cluster.varve, "produce", name, "--delivery-timeout", "3s", "x" * 10_000)
+                    for _ in range(6)]
+        wait_for(lambda: shared_cluster.api.offset(name, "end") > 0, "the first record")
+        waiting = concurrent.futures.wait(commands, 5).not_done
+        set_quota(shared_cluster, "varve", None)
+        for command in commands:
+            command.result(60)
+    assert waiting and len(shared_cluster.api.read(name)) == 6
 
 
 def test_kafka_and_the_command_line_manage_the_same_quotas(cluster):

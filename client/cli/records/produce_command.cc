@@ -204,12 +204,21 @@ ProducerOptions OptionsOf(const ProduceOptions& options) {
 // Sends what `input` has, and waits until it is reported.
 using Input = std::function<Status(SendRecord)>;
 
-Status SendPlainly(const Client& client, const ProduceOptions& options, const Input& input) {
+// Each record has its own timeout, but a quota may hold it back for any time.
+template <class AnyProducer>
+void AwaitReports(AnyProducer& producer, const DeliveryLedger& ledger) {
+  while (!Interrupted() && ledger.failed() == 0)
+    if (producer.Flush(std::chrono::milliseconds(200)).reason() != "DEADLINE_EXCEEDED") return;
+}
+
+Status SendPlainly(const Client& client, const ProduceOptions& options,
+                   const DeliveryLedger& ledger, const Input& input) {
   Result<Producer> producer = Producer::Create(client, OptionsOf(options));
   if (!producer.ok()) return producer.status();
   const Status sent = input([&](const ProducerRecord& record, DeliveryCallback callback) {
     return producer->Send(record, std::move(callback));
   });
+  AwaitReports(*producer, ledger);
   const Status closed = producer->Close(options.patience());
   return sent.ok() ? closed : sent;
 }
@@ -224,6 +233,7 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
   Status status = input([&](const ProducerRecord& record, DeliveryCallback callback) {
     return producer->Send(record, std::move(callback));
   });
+  if (status.ok()) AwaitReports(*producer, ledger);
   if (status.ok()) status = producer->Flush(options.patience());
   if (status.ok() && ledger.failed() == 0 && !options.abort && !Interrupted())
     return producer->Commit(options.patience());
@@ -296,7 +306,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
     return SendInput(options, global.quiet, ledger, sender);
   };
   const Status sent = options.transactional_id.empty()
-                          ? SendPlainly(*client, options, input)
+                          ? SendPlainly(*client, options, ledger, input)
                           : SendInTransaction(*client, options, global.quiet, ledger, input);
   if (!sent.ok() && ledger.empty()) return sent;
   if (global.output == OutputFormat::kJson) {
@@ -355,7 +365,7 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
   AddSize(command, "--batch-bytes", options.batch_bytes, "Size at which a batch is sent at once");
   AddDuration(command, "--linger", options.linger, "How long a batch waits for more records");
   AddDuration(command, "--delivery-timeout", options.delivery_timeout,
-              "Time limit for each record, including retries")
+              "Time limit for each record, with retries but without waits for a quota")
       ->each([&options](const std::string&) { options.delivery_timeout_given = true; });
   command
       .add_option("--transactional-id", options.transactional_id,

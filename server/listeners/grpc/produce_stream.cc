@@ -162,12 +162,15 @@ void ProduceStream::OnAck(uint64_t request_id, const ProduceResult& result) {
 }
 
 // A message costs as much as a small batch. What is held back is 1/32 of a stream's credit at most.
+// An empty credit says that a quota withholds the real one, and is always sent.
 void ProduceStream::OnCredit(SessionCredit more) {
-  constexpr SessionCredit kWorthTelling{256 << 10, 128};
-  untold_.bytes += more.bytes;
-  untold_.records += more.records;
-  if (untold_.bytes < kWorthTelling.bytes && untold_.records < kWorthTelling.records) return;
-  more = std::exchange(untold_, {});
+  if (more.records != 0) {
+    if (initial_credit_bytes_ == 0) initial_credit_bytes_ = more.bytes;
+    untold_.bytes += more.bytes;
+    untold_.records += more.records;
+    if (untold_.bytes < initial_credit_bytes_ / 32 && untold_.records < 128) return;
+    more = std::exchange(untold_, {});
+  }
   varve::v1::ProduceStreamReply reply;
   reply.mutable_credit()->set_bytes(more.bytes);
   reply.mutable_credit()->set_records(more.records);

@@ -62,7 +62,8 @@ class ProduceStream final
   grpc::Status end_;         // set before the client's half is released
   bool lost_right_ = false;  // used on the timers' executor
   std::atomic<bool> opened_{false};
-  SessionCredit untold_;                  // events of a session come one at a time
+  SessionCredit untold_;  // events of a session come one at a time
+  int64_t initial_credit_bytes_ = 0;
   std::shared_ptr<ProduceStream*> self_;  // for the watch
 };
 
