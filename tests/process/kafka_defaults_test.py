@@ -128,6 +128,19 @@ def test_two_replicas_are_reported_with_the_cure(three, name):
     three.await_healthy()
 
 
+def test_a_kafka_request_for_two_replicas_and_a_generous_limit_survives_a_broker(three, name):
+    created = ask(three[2], "CreateTopics", 5, timeout_ms=30_000, topics=[{
+        "name": name, "num_partitions": 1, "replication_factor": 2,
+        "configs": [{"name": "max.message.bytes", "value": "2147483647"},
+                    {"name": "min.insync.replicas", "value": "2"}]}])["topics"][0]
+    assert (created["error_code"], created["replication_factor"]) == (0, 3)
+    assert sources(three[2], TOPIC, name, "max.message.bytes")[0][1] == str(32 << 20)
+    three.api.leader(name).kill()
+    three.api.produce(name, ["without one broker"])
+    three.start()
+    three.await_healthy()
+
+
 def test_a_follower_answers_the_tools_that_name_it(three, name):
     create_on(three, name, [1, 2, 3])
     three.create_topic(name + "-single", replicas=1)

@@ -1,12 +1,14 @@
 """Mirrors between real varve clusters. tests/differential/mirror_test.py moves from a real Kafka."""
+import base64
 import concurrent.futures
 import re
 import shlex
 
+import kafka
 import pika
 import pytest
-from confluent_kafka import Consumer, KafkaException, Producer
-from varve_harness import ADMIN_PASSWORD, SOURCE, Authority, wait_for
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from varve_harness import ADMIN_PASSWORD, SOURCE, Authority, Refused, rpc, wait_for
 from varve_harness.identity_provider import CLIENT_SECRET, IdentityProvider
 
 GUIDE = (SOURCE / "docs/guides/mirroring.md").read_text()
@@ -96,6 +98,52 @@ def test_a_failover_as_in_the_guide_and_a_restored_standby(make_cluster, tmp_pat
     assert records(standby, "orders") == expected and committed(standby) == [3]
     assert standby.api.produce("orders", ["after the failover"]).base_offset == 9
     standby.await_healthy()
+    assert "pause it first" in standby.cli.attempt("mirror", "delete", "standby").stderr
+    standby.varve("mirror", "pause", "standby")
+    standby.varve("mirror", "delete", "standby")
+
+
+def test_debians_clients_cross_the_gaps_from_every_offset(make_cluster):
+    """The first copy widens batches over the gaps. Later gaps become empty batches, also at the log's end."""
+    source, copy = make_cluster(), make_cluster()
+    for topic in ("orders", "emptied"):
+        source.create_topic(topic)
+    transact(source, "orders", [False, True, False])
+    source.api.produce("emptied", ["old"])
+    source.api.call("DeleteRecords", items=[{"topic": "emptied", "offset": 1}])
+    copy.varve("mirror", "create", "old", "--from", source.bootstrap, "--topics", ".*", "--wait")
+    for end, commits in [(12, False), (15, True), (18, False)]:
+        transact(source, "orders", [commits])
+        wait_for(lambda end=end: copy.api.offset("orders", "end") == end, "the copy")
+    assert "4 records of 2 partitions are equal" in copy.varve("mirror", "verify", "old")
+    copy.varve("mirror", "promote", "old")
+    offsets = [3, 4, 12, 13]
+    for start in range(18):
+        assert copy.kcat("-C", "-t", "orders", "-o", start, "-e", "-q", "-X", "fetch.wait.max.ms=10",
+                         "-f", "%o ").split() == [str(each) for each in offsets if each >= start]
+
+    old = kafka.KafkaConsumer(bootstrap_servers=copy.bootstrap, api_version=(2, 0), fetch_max_wait_ms=10,
+                              max_partition_fetch_bytes=1)
+    partition = kafka.TopicPartition("orders", 0)
+    old.assign([partition])
+    old.seek(partition, 14)
+    assert not old.poll(300)
+    offsets.append(copy.api.produce("orders", ["own"]).base_offset)
+    new = Consumer({"bootstrap.servers": copy.bootstrap, "group.id": "g", "fetch.wait.max.ms": 10})
+
+    def read(poll):
+        seen = []
+        wait_for(lambda: seen.extend(poll()) or 18 in seen, "the last record", 20, pause=0)
+        return seen
+
+    for start in range(19):
+        old.seek(partition, start)
+        new.assign([TopicPartition("orders", 0, start)])
+        assert (read(lambda: [each.offset for each in old.poll(50).get(partition, [])])
+                == read(lambda: [each.offset() for each in new.consume(1, 0.05)])
+                == [each for each in offsets if each >= start])
+    old.close()
+    new.close()
 
 
 def test_a_tiered_copy_with_local_writers_and_a_group_that_ran_ahead(make_cluster, tmp_path):
@@ -224,6 +272,9 @@ def test_each_command_needs_its_right(secured):
     assert denied("list") and denied("describe", "m")
     secured.api.call("CreateAcls", acls=[acl("viewer", "CLUSTER", "", operation="ACL_OPERATION_DESCRIBE")])
     assert not denied("list") and not denied("describe", "m")
+    login = {"authorization": "Basic " + base64.b64encode(b"viewer:a long secret").decode()}
+    with pytest.raises(Refused, match="PERMISSION_DENIED"):
+        rpc.call(secured[1].channel, "VerifyMirror", {"name": "m", "topic": "orders"}, login, 20)
     spec = ("--from", secured.bootstrap, "--topics", ".*")
     assert denied("check", *spec) and denied("create", "m", *spec) and denied("promote", "m", "--force")
     for command in ("pause", "resume", "delete"):

@@ -313,7 +313,8 @@ class MirrorCommand {
 
   Status VerifyPartition(const v1::MirrorPartition& partition, int64_t all_offsets,
                          Verified* total) {
-    if (partition.start_offset() == partition.end_offset()) return {};
+    // A partition that retention has emptied may still have a doubt to dismiss.
+    if (partition.end_offset() == 0) return {};
     v1::VerifyMirrorRequest request;
     request.set_name(options_.name);
     request.set_topic(partition.topic());

@@ -389,7 +389,11 @@ AsyncOr<pb::VerifyMirrorReply> VerifyPartition(MirrorScope& scope, TopicRef topi
   const Offset to(request.to_offset());
   VARVE_CO_ASSIGN_OR_RETURN(const SourceRoute route,
                             co_await FindSourceRoute(scope, *topic, request.partition()));
-  if (!IsCompacted(topic->config))
+  // A doubt remains when the source turns compaction off, and only the keys can dismiss it.
+  const bool in_doubt = std::ranges::any_of(topic->mirror->faults(), [&](const auto& fault) {
+    return fault.partition() == request.partition() && IsDoubt(fault.code());
+  });
+  if (!IsCompacted(topic->config) && !in_doubt)
     co_return co_await CompareSlice(scope, group, route, Offset(request.from_offset()), to,
                                     now + kVerifySlice, nullptr);
   unfinished->remove_if(

@@ -254,7 +254,8 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
           "\" is not promoted; --keep-topics makes it writable with the records that it has");
   // Nothing watches the source afterwards, so this is the last chance to find records left there.
   if (const MirrorRef mirror = local_.catalogue().FindMirror(name);
-      mirror != nullptr && !mirror->paused() && !request.keep_topics()) {
+      mirror != nullptr && !mirror->paused() && !request.keep_topics() &&
+      (mirror->promoted() || !mirror->promoted_topics().empty())) {
     VARVE_CO_ASSIGN_OR_RETURN(const auto scope,
                               MirrorScope::Make(local_, source_, SpecOf(*mirror)));
     // A source that was switched off may not even refuse the connection.
@@ -262,7 +263,7 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
     for (const MonoTime end = local_.Now() + kLastLookPatience;
          look.running() && local_.Now() < end;)
       co_await Sleep(local_.runtime(), 20 * kMillisecond);
-    Problems left;
+    Problems left = {{kNotChecked, "whether the source has later records: it does not answer"}};
     if (!look.running()) left = co_await look;
     if (!left.empty())
       co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(ToMessage(left.front())),

@@ -5,6 +5,7 @@
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "server/api/kafka_group_service.h"
+#include "server/listeners/kafka/wire/describe_groups.h"
 #include "server/listeners/kafka/wire/list_groups.h"
 #include "server/listeners/kafka/wire/offset_fetch.h"
 
@@ -47,6 +48,18 @@ AsyncOr<GroupOffsets> FetchGroupOffsets(SourceClient& source, const std::string&
   co_return out;
 }
 
+AsyncOr<std::string> FetchGroupState(SourceClient& source, const std::string& broker,
+                                     const std::string& group) {
+  kafka::wire::DescribeGroupsRequest request;
+  request.groups.push_back(group);
+  VARVE_CO_ASSIGN_OR_RETURN(const auto response, co_await source.Ask(broker, request, 0, 5));
+  if (response.groups.size() != 1)
+    co_return MakeError(Reason::SOURCE_FAILED, "the source does not describe it");
+  if (const auto error = response.groups[0].error_code; error != kafka::ErrorCode::NONE)
+    co_return MakeErrorText(Reason::SOURCE_FAILED, DescribeSourceError(error));
+  co_return response.groups[0].group_state;
+}
+
 bool HasHadMembers(const GroupSummary& group) {
   return group.members > 0 || group.was_assigned || !group.classic.protocol_type.empty();
 }
@@ -85,7 +98,15 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
                                        kMaxSourceOffsetBytes, " bytes; select fewer groups")});
         co_return groups;
       }
-      const std::string& state = group.group_state;
+      std::string state = group.group_state;
+      // ListGroups has the state only from version 4 on, and only a promotion needs it.
+      if (state.empty() && require_stable) {
+        const auto described = co_await FetchGroupState(scope.source, broker, group.group_id);
+        state = described.value_or("");
+        if (!described.ok())
+          problems->push_back(OffsetProblem(
+              group.group_id, StrCat("cannot be read: ", MessageOf(described.status()))));
+      }
       groups[group.group_id] = {!state.empty() && state != "Empty" && state != "Dead",
                                 *std::move(offsets)};
     }

@@ -94,6 +94,21 @@ void ExplainForce(const std::vector<TopicRef>& topics, pb::Mirror* status, Probl
                            one.topic(), false});
 }
 
+// A promotion has compared only the partitions that `before` shows.
+void AddNewPartitions(const SourceMetadata& before, const SourceMetadata& after,
+                      const MirrorScope& scope, Problems* problems) {
+  for (const auto& [name, topic] : after.topics) {
+    const auto known = before.topics.find(name);
+    if (scope.Selects(name) && (known == before.topics.end() || known->second.id != topic.id ||
+                                known->second.partitions.size() != topic.partitions.size()))
+      problems->push_back({{}, StrCat(name, " has new partitions at the source"), name});
+  }
+}
+
+Problem Unwatched(const absl::Status& why) {
+  return {kNotChecked, StrCat("whether the source has later records: ", MessageOf(why)), {}, false};
+}
+
 // Adds what the source has beyond the promoted topics, and returns the ends of all of the topics.
 Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
                                  const SourceMetadata& metadata, Problems* problems) {
@@ -109,11 +124,8 @@ Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
   }
   SourceOffsets ends =
       co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  if (!ends.status.ok() && mirror->promoted())
-    problems->push_back({kNotChecked,
-                         StrCat("whether the source has later records: ", MessageOf(ends.status)),
-                         {},
-                         false});
+  const bool watches = mirror->promoted() || !mirror->promoted_topics().empty();
+  if (!ends.status.ok() && watches) problems->push_back(Unwatched(ends.status));
   for (const auto& [name, end] : ends.offsets)
     if (end > Offset{0} && absent.erase(name.first) > 0)
       problems->push_back({kSourceWritten,
@@ -147,10 +159,15 @@ Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror) {
   Problems problems;
   const std::optional<std::vector<std::string>> all;
   const absl::StatusOr<SourceMetadata> metadata = co_await scope.source.Metadata(all);
-  if (!metadata.ok() || CheckSameCluster(mirror->source_cluster_id(), *metadata))
-    co_return problems;
-  co_await WatchSource(scope, mirror, *metadata, &problems);
-  std::erase_if(problems, [](const Problem& one) { return one.code != kSourceWritten; });
+  if (!metadata.ok()) {
+    problems.push_back(Unwatched(metadata.status()));
+  } else if (const auto other = CheckSameCluster(mirror->source_cluster_id(), *metadata)) {
+    problems.push_back(Unwatched(MakeErrorText(Reason::MIRROR_REFUSED, other->message)));
+  } else {
+    co_await WatchSource(scope, mirror, *metadata, &problems);
+  }
+  std::ranges::stable_partition(problems,
+                                [](const Problem& one) { return one.code == kSourceWritten; });
   co_return problems;
 }
 
@@ -228,11 +245,7 @@ Job Supervisor::Round(MirrorRef mirror, bool with_topics) {
     if (finished) {
       problems = topic_findings_.problems;
       std::erase_if(problems, [](const Problem& one) { return one.code != kSourceWritten; });
-      problems.push_back(
-          {kNotChecked,
-           StrCat("whether the source has later records: ", MessageOf(metadata.status())),
-           {},
-           false});
+      problems.push_back(Unwatched(metadata.status()));
     } else {
       problems.push_back(SourceProblem(metadata.status()));
     }
@@ -262,6 +275,8 @@ Job Supervisor::FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& meta
   // A fresh copy of a deleted topic has lost its offsets.
   if (MirroredTopics() != before) offsets_.Forget();
   const SourceOffsets ends = co_await WatchSource(*scope_, mirror, metadata, &problems);
+  if (paces_.size() > 2 * ends.offsets.size() && ends.status.ok())
+    std::erase_if(paces_, [&](const auto& one) { return !ends.offsets.contains(one.first); });
   NotePace(ends);
   topic_findings_.Replace(std::move(problems), local_.Now());
   compared_topics_ = true;
@@ -270,8 +285,6 @@ Job Supervisor::FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& meta
 
 void Supervisor::NotePace(const SourceOffsets& ends) {
   const MonoTime now = local_.Now();
-  if (paces_.size() > 2 * ends.offsets.size() && ends.status.ok())
-    std::erase_if(paces_, [&](const auto& one) { return !ends.offsets.contains(one.first); });
   for (const auto& [name, end] : ends.offsets) {
     Pace& pace = paces_.try_emplace(name, Pace{end}).first->second;
     if (std::exchange(pace.end, end) == end) continue;
@@ -325,6 +338,12 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
       status = co_await Converge(*metadata, topics, &problems);
       if (std::ranges::none_of(problems, &Problem::blocking))
         co_await NoteHiddenNames(*scope_, &problems);
+      const absl::StatusOr<SourceMetadata> later = co_await ReadMetadata(*mirror);
+      if (later.ok()) {
+        AddNewPartitions(*metadata, *later, *scope_, &problems);
+      } else {
+        problems.push_back(SourceProblem(later.status()));
+      }
     } else {
       problems.push_back(SourceProblem(metadata.status()));
     }

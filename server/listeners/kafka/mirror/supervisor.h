@@ -73,7 +73,7 @@ class Supervisor {
   Job job_;
 };
 
-// Asks the source for records that no promoted topic has. A source that does not answer gives none.
+// Asks the source for records that no promoted topic has. It also names what it cannot check.
 Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror);
 
 }  // namespace varve::server::mirror

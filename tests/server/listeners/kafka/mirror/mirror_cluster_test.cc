@@ -379,6 +379,21 @@ TEST_F(MirrorTest, AVerificationDismissesAnUnfoundedDoubt) {
   Promote();
 }
 
+TEST_F(MirrorTest, AVerificationDismissesADoubtAfterCompactionWasTurnedOff) {
+  CreateKeyed("20000");
+  for (const char* key : {"a", "b"}) Put(key, "v");
+  ASSERT_TRUE(AwaitCopy("keyed"));
+  Pause();
+  for (int i = 0; i < 30; ++i) Put("b", "w");
+  Resume();
+  ASSERT_TRUE(AwaitProblem("tombstones_missed"));
+  const AlterTopicRequest off{.name = "keyed", .set = {{"cleanup.policy", "delete"}}};
+  ASSERT_TRUE(source.Ask(0, &BrokerService::AlterTopic, off).ok());
+  ASSERT_TRUE(RunUntil([&] { return !IsCompacted(CopyOf("keyed")->config); }));
+  EXPECT_EQ(Verify("keyed", 32).difference(), "");
+  Promote();
+}
+
 TEST_F(MirrorTest, AReplacedLogIsFoundAlthoughItsLastRecordWasCompacted) {
   CreateKeyed("86400000");
   Put("a", "v");
@@ -452,7 +467,69 @@ TEST_F(MirrorTest, ASlowProducerHoldsUpThePromotionAndALateOneTheDeletion) {
   source.node(0).Crash();
   EXPECT_TRUE(AwaitProblem("not_checked"));
   EXPECT_TRUE(AwaitProblem("source_written"));
+  EXPECT_THAT(remove().ToString(), HasSubstr("(not_checked); to delete the mirror anyway"));
+  Pause();
   EXPECT_TRUE(remove().ok());
+}
+
+TEST_F(MirrorTest, APromotionNoticesAPartitionOrTopicThatIsAddedMeanwhile) {
+  const auto promote_during = [&](const std::function<void()>& change) {
+    std::string reply;
+    Begin(Rpc::kPromoteMirror, Named<api::PromoteMirrorRequest>(),
+          [&](const auto& got) { reply = got.value(); });
+    Pass(300 * kMillisecond);
+    change();
+    EXPECT_TRUE(RunUntil([&] { return !reply.empty(); }));
+    return reply;
+  };
+  const AddPartitionsRequest more{.name = "t", .partitions = 2};
+  EXPECT_THAT(
+      promote_during([&] { ASSERT_TRUE(source.Ask(0, &BrokerService::AddPartitions, more).ok()); }),
+      HasSubstr("t has new partitions"));
+  ASSERT_TRUE(source.Append("t", 1, "late").ok());
+  EXPECT_THAT(promote_during([&] { ASSERT_TRUE(source.CreateTopic("u", 1, 1).ok()); }),
+              HasSubstr("u has new partitions"));
+  Promote();
+  EXPECT_TRUE(AwaitCopy("t", 1));
+  EXPECT_NE(CopyOf("u"), nullptr);
+}
+
+TEST_F(MirrorTest, OneStageOfAMoveDoesNotForgetTheSlowProducersOfTheNext) {
+  ASSERT_TRUE(source.CreateTopic("first", 1, 1).ok() && source.CreateTopic("idle", 2, 1).ok());
+  for (int i = 0; i < 4; ++i) {
+    Write("t", 1);
+    Pass(9 * kSecond);
+  }
+  auto stage = Named<api::PromoteMirrorRequest>();
+  stage.set_topics("first");
+  EXPECT_EQ(Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, stage).value().topics_size(), 1);
+  EXPECT_THAT(TryPromote(), HasSubstr("must stand still"));
+}
+
+TEST_F(MirrorTest, APromotionFindsMembersAtASourceThatListsNoGroupStates) {
+  Commit("t", 2);
+  Pause();
+  // The entry of ListGroups in an ApiVersions response then ends at version 3, as in Kafka 2.5.
+  bool lowered = false;
+  tamper = [&](std::string* frame) {
+    for (size_t at = 14; frame->size() % 6 == 2 && at < frame->size(); at += 6) {
+      if (frame->compare(at, 5, std::string("\0\x10\0\0\0", 5)) != 0 || (*frame)[at + 5] < 4)
+        continue;
+      (*frame)[at + 5] = 3;
+      lowered = true;
+    }
+  };
+  Resume();
+  const ClassicJoinRequest join{.group = "g",
+                                .session_timeout = 20 * kSecond,
+                                .rebalance_timeout = 20 * kSecond,
+                                .protocol_type = "consumer",
+                                .protocols = {{"range", ""}}};
+  ASSERT_TRUE(AskCoordinator(source, &KafkaGroupService::Join, join));
+  EXPECT_THAT(TryPromote(), HasSubstr("still has members"));
+  EXPECT_TRUE(lowered);
+  Promote();
+  tamper = nullptr;
 }
 
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
