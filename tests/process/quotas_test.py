@@ -191,6 +191,19 @@ def test_produce_commands_that_share_a_quota_outlast_their_timeout(shared_cluste
     assert waiting and len(shared_cluster.api.read(name)) == 6
 
 
+def test_queue_commands_wait_for_their_quota(transfers):
+    cluster, name = transfers.cluster, transfers.name
+    set_quota(cluster, "varve", 100)
+    commands = [("queue", "send", name, "x" * 10_000), ("queue", "receive", name), ("queue", "peek", name)]
+    for command in commands[:2]:
+        cluster.varve(*command)
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        again = [pool.submit(cluster.varve, *command) for command in commands]
+        done = concurrent.futures.wait(again, 1.5).done
+        set_quota(cluster, "varve", None)
+        assert not done and [bool(each.result(30)) for each in again] == [False, True, True]
+
+
 def test_kafka_and_the_command_line_manage_the_same_quotas(cluster):
     def rates(*components, strict=False):
         entries = client.ask("DescribeClientQuotas", 1, strict=strict, components=[

@@ -9,6 +9,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
+#include "client/cli/queues/quota_wait.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -56,10 +57,11 @@ Status ReceiveBatches(const GlobalOptions& global, const Client& client,
   const uint64_t wanted = options.all ? UINT64_MAX : options.count;
   while (status.ok() && received < wanted && !Interrupted() && !OutputClosed()) {
     const auto left = std::chrono::ceil<milliseconds>(options.wait - (Clock::now() - last));
-    Result<std::vector<QueueDelivery>> batch =
-        queues.Receive(options.name, {.max_messages = static_cast<uint32_t>(
-                                          std::min<uint64_t>(wanted - received, kMaxReceiveBatch)),
-                                      .wait = std::min(left, kReceivePollInterval)});
+    Result<std::vector<QueueDelivery>> batch = WhenQuotaAllows([&] {
+      return queues.Receive(options.name, {.max_messages = static_cast<uint32_t>(std::min<uint64_t>(
+                                               wanted - received, kMaxReceiveBatch)),
+                                           .wait = std::min(left, kReceivePollInterval)});
+    });
     if (!batch.ok()) return batch.status();
     if (batch->empty() && left <= kReceivePollInterval) break;
     if (batch->empty()) continue;
@@ -120,9 +122,10 @@ CommandEnd ReceiveFromQueue(const GlobalOptions& global, const QueueReceiveOptio
 CommandEnd PeekAtQueue(const GlobalOptions& global, const QueueReceiveOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<std::vector<QueueDelivery>> seen =
-      QueueClient(*client, global.virtual_host)
-          .Peek(options.name, static_cast<uint32_t>(options.count));
+  const Result<std::vector<QueueDelivery>> seen = WhenQuotaAllows([&] {
+    return QueueClient(*client, global.virtual_host)
+        .Peek(options.name, static_cast<uint32_t>(options.count));
+  });
   if (!seen.ok()) return seen.status();
   if (seen->empty()) Note(global, "queue " + QuoteText(options.name) + " has no ready message");
   return PrintDeliveries(global, *seen);

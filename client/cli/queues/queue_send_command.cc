@@ -12,6 +12,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
+#include "client/cli/queues/quota_wait.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -52,7 +53,9 @@ class QueueBatcher {
     if (batch_.empty()) return;
     const size_t count = batch_.size();
     batch_bytes_ = 0;
-    const Result<std::vector<Status>> results = queues_.Send(target_, std::exchange(batch_, {}));
+    const Result<std::vector<Status>> results =
+        WhenQuotaAllows([&] { return queues_.Send(target_, batch_); });
+    batch_.clear();
     for (size_t i = 0; i < count; ++i) {
       const Status status = results.ok() ? (*results)[i] : results.status();
       ++(status.ok() ? sent_ : failed_);
