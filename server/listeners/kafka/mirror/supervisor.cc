@@ -166,8 +166,8 @@ Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror) {
   } else {
     co_await WatchSource(scope, mirror, *metadata, &problems);
   }
-  std::ranges::stable_partition(problems,
-                                [](const Problem& one) { return one.code == kSourceWritten; });
+  std::stable_partition(problems.begin(), problems.end(),
+                        [](const Problem& one) { return one.code == kSourceWritten; });
   co_return problems;
 }
 
