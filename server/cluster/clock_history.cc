@@ -67,7 +67,8 @@ void ClockHistory::NoteGap(WallTime from, WallTime to) {
     const int64_t later = LagSince(gap_->to);
     for (const Lag& lag : std::exchange(lags_, {})) {
       const int64_t shift = lag.until <= gap_->to ? gap : 0;
-      NoteLag(lag.until + shift, lag.ms + shift);
+      // The shift must not carry a lag beyond the gap, and so into the future.
+      NoteLag(std::min(lag.until + shift, std::max(lag.until, gap_->to)), lag.ms + shift);
     }
     NoteLag(gap_->to, gap + later);
   }

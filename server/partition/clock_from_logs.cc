@@ -19,6 +19,8 @@ void ResumeClockFromLogs(storage::DataDirectory& directory, Executor& executor, 
   std::ranges::sort(spans, {}, &storage::AppendSpan::from);
   ClockRecord record{.report = {last}};
   WallTime covered = spans.front().from;
+  // The broker is no witness to the time before its logs begin.
+  record.report.history.NoteGap(WallTime{}, covered);
   for (const storage::AppendSpan& span : spans) {
     record.report.history.NoteGap(covered, span.from);  // It ignores a short one.
     covered = std::max(covered, span.to);

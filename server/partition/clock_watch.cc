@@ -17,6 +17,17 @@ constexpr size_t kFewestToJudge = 3;
 
 bool IsClockReading(WallTime time) { return time >= WallTime{} && time <= kLatestClockReading; }
 
+// The doubts of a peer whose time is `behind_ms` behind, in this broker's time and as a history
+// that testifies to nothing. Rounding down keeps two brokers from raising each other's lags for
+// ever.
+ClockHistory LagsOf(ClockHistory peer, int64_t behind_ms) {
+  constexpr int64_t kUnit = ClockWatch::kMostDriftMs;
+  peer.NoteGap(WallTime{}, kLatestClockReading);
+  peer.NoteStep(behind_ms - (behind_ms % kUnit + kUnit) % kUnit, WallTime{});
+  peer.NoteGap(WallTime{}, kLatestClockReading);
+  return peer;
+}
+
 }  // namespace
 
 ClockWatch::ClockWatch(const Clock& clock, WallTime newest_append_time) : clock_(clock) {
@@ -235,14 +246,18 @@ int64_t ClockWatch::LeadOf(const Sample& sample) const {
   return sample.wall - wall_ + (now_ - sample.at) / kMillisecond;
 }
 
-// A peer whose time is behind dates records too early, unless a median stops it.
+// A peer whose time is behind dates records too early, unless a majority that agrees with this
+// clock stops it. Without that majority, a broker on a new disk also needs the doubts of such a
+// peer.
 void ClockWatch::Learn(const Sample& sample) {
   const int64_t lead_ms = LeadOf(sample);
   const int64_t behind_ms = sample.jump_ms - lead_ms - jump_ms_;
   if (std::abs(behind_ms) <= kMostDriftMs) return history_.Merge(sample.history);
-  const bool stopped = heard_.size() + 1 >= kFewestToJudge && std::abs(lead_ms) > kMostOffMs;
+  const std::optional<Middle> middle = FindMiddle(/*of_wall_clocks=*/true);
+  if (middle && middle->majority_agrees && std::abs(lead_ms) > kMostOffMs) return;
+  history_.Merge(LagsOf(sample.history, behind_ms));
   // The margins keep the history from changing with every heartbeat.
-  if (!stopped && behind_ms > history_.UnprovenMs(time() + kMostOffMs))
+  if (behind_ms > history_.UnprovenMs(time() + kMostOffMs))
     history_.NoteLag(time() + 10 * kMostOffMs, behind_ms + kMostOffMs);
 }
 

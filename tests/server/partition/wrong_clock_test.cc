@@ -197,6 +197,110 @@ TEST(WrongClockTest, OnlyABrokerThatKeptRunningProvesDowntime) {
   EXPECT_GE(unproven_ms(), kThirtyDaysMs) << "a new broker learns of the gap";
 }
 
+// All three brokers boot with these errors, the last one on a new disk. The first two may have lost
+// their clock files.
+struct NewDiskCase {
+  std::array<int64_t, 3> errors_ms;
+  bool clock_files = true;
+  bool second_stops = false;
+};
+class NewDiskClockTest : public ::testing::TestWithParam<NewDiskCase> {};
+INSTANTIATE_TEST_SUITE_P(
+    , NewDiskClockTest,
+    ::testing::Values(NewDiskCase{{0, 0, 0}, false}, NewDiskCase{{0, 0, kThirtyDaysMs}},
+                      NewDiskCase{{0, 0, -kThirtyDaysMs}, false},
+                      NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}},
+                      NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}, false},
+                      NewDiskCase{{kOneHourMs, kOneHourMs, 0}, false},
+                      NewDiskCase{{kThirtyDaysMs, 0, kOneHourMs}},
+                      NewDiskCase{{kOneHourMs, kThirtyDaysMs, 2 * kOneHourMs}, false},
+                      NewDiskCase{{kOneHourMs, kOneHourMs, 2 * kOneHourMs}, true, true}));
+
+TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
+  const NewDiskCase& given = GetParam();
+  WrongClockWorld world(1, 3);
+  for (int i = 0; i < 2; ++i) {
+    world.Pass(3);
+    world.Write();
+  }
+  const WallTime written = world.last_date;
+  const MonoTime written_at = world.cluster.scheduler.Now();
+  for (size_t n = 0; n < 3; ++n) {
+    world.cluster.node(n).Crash();
+    world.cluster.node(n).Reboot();
+    world.SetError(n, given.errors_ms[n]);
+    if (!given.clock_files) world.cluster.node(n).disk().RemoveFile("data/clock").IgnoreError();
+  }
+  world.cluster.node(2).Wipe();
+  for (size_t n = 0; n < 3; ++n) world.cluster.node(n).Start();
+  world.Pass(6);
+  if (given.second_stops) world.cluster.node(1).Crash();
+  world.Pass(4);
+  // Any broker that is not stopped by the median may come to lead.
+  for (size_t n = 0; n < 3; ++n) {
+    if (!world.cluster.node(n).ready()) continue;
+    ClockWatch& watch = world.cluster.node(n).broker().partitions().clock_watch();
+    watch.Confirm();
+    if (!watch.Check().empty()) continue;
+    EXPECT_LE(
+        watch.TimeForLimit(kWrongClockRetentionMs) - written,
+        (world.cluster.scheduler.Now() - written_at) / kMillisecond + ClockWatch::kMostDriftMs)
+        << "broker " << n;
+  }
+  world.Pass(3);
+  EXPECT_EQ(world.kept.size(), 3U);
+  // The operator corrects the clocks, unless they agree, in which case nobody notices.
+  if (given.second_stops) world.cluster.node(1).Start();
+  for (size_t n = 0; n < 3 && given.errors_ms[0] != given.errors_ms[2]; ++n) world.SetError(n, 0);
+  for (int round = 0; round < 2; ++round) {
+    world.Pass(4);
+    for (size_t n = 0; n < 3; ++n) world.Confirm(n);
+  }
+  world.Pass(kWrongClockRetentionMs / 1000 + 25);
+  EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+  EXPECT_TRUE(world.kept.empty() || world.Reports(ConditionCode::kFutureAppendTimes))
+      << "retention does not resume";
+}
+
+// The new broker's clock is the median, and it hears the faster peer first.
+TEST(WrongClockTest, ANewBrokerBetweenTwoClocksTakesOverTheDoubtsOfTheSlowerOne) {
+  SimScheduler scheduler(1);
+  const WallTime now = scheduler.clock().Wall(), written = now - 2 * kOneHourMs;
+  ClockWatch watch(scheduler.clock(), WallTime{});
+  for (const WallTime time : {now + kOneHourMs, now - kOneHourMs}) {
+    ClockReport report{time};
+    report.history.NoteGap(written, time);
+    watch.Hear(NodeId(time > now ? 2 : 3), time, report);
+  }
+  EXPECT_EQ(watch.Check(), "");
+  EXPECT_LE(watch.TimeForLimit(kWrongClockRetentionMs), written + ClockWatch::kMostDriftMs);
+}
+
+TEST(WrongClockTest, TwoBrokersThatDisagreeDoNotRaiseEachOthersDoubts) {
+  SimScheduler slow(1), fast(2);
+  fast.SetWall(slow.clock().Wall() + kOneHourMs + 30'000);
+  const WallTime begin = slow.clock().Wall();
+  ClockWatch first(slow.clock(), begin - kOneHourMs), second(fast.clock(), WallTime{});
+  for (int i = 0; i < 2'000; ++i) {
+    first.Hear(NodeId(2), fast.clock().Wall(), second.Record().report);
+    second.Hear(NodeId(1), slow.clock().Wall(), first.Record().report);
+    for (SimScheduler* one : {&slow, &fast}) one->RunFor(100 * kMillisecond);
+  }
+  EXPECT_EQ(first.UnprovenMs(begin + 1), 0);
+  EXPECT_LE(first.UnprovenMs(begin - kOneHourMs), 2 * kOneHourMs);
+  EXPECT_GE(second.UnprovenMs(begin - kOneHourMs), 2 * kOneHourMs);
+}
+
+TEST(WrongClockTest, ALagWithinAGapEndsWithThatGap) {
+  ClockHistory history;
+  const WallTime end{2 * kThirtyDaysMs};
+  history.NoteGap(end - kThirtyDaysMs, end);
+  history.NoteLag(end, 5'000);
+  history.NoteGap(end + 1'000, end + kOneHourMs);
+  EXPECT_EQ(history.UnprovenMs(end + kOneHourMs), 0);
+  EXPECT_GE(history.UnprovenMs(end - 1), kThirtyDaysMs);
+}
+
 TEST(WrongClockTest, LimitsAreExtendedUntilTheyHavePassedSinceTheJump) {
   SimScheduler scheduler(1);
   ClockWatch watch(scheduler.clock(), WallTime{});
