@@ -13,8 +13,9 @@ inline void MarkFileMissing(absl::Status* why) {
   why->SetPayload(kMissingFilePayload, absl::Cord("true"));
 }
 
+// Recovery marks the files that it misses. One that goes later is simply not found.
 inline bool IsFileMissing(const absl::Status& why) {
-  return why.GetPayload(kMissingFilePayload).has_value();
+  return absl::IsNotFound(why) || why.GetPayload(kMissingFilePayload).has_value();
 }
 
 }  // namespace varve::storage

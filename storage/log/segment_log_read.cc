@@ -117,23 +117,44 @@ absl::Status CheckTerms(const ReplicaFiles& files, const FilePlace& place,
   return absl::OkStatus();
 }
 
+// The last file of a suspect replica may go on behind the log end, if the journal has lost frames.
+absl::StatusOr<std::vector<Entry>> ReadBehindEnd(const FilePlace& place, Index from, Index through,
+                                                 size_t max_bytes) {
+  uint64_t end = std::max(place.end, place.end_before_damage);
+  absl::Status cause = place.damage;
+  if (cause.ok()) {
+    VARVE_ASSIGN_OR_RETURN(const DirectoryEntry file,
+                           place.segment->context().files.Stat(place.segment->path()));
+    end = file.size;
+    cause = MakeError(Reason::DATA_LOSS, "the log ends with index ", place.last_in_file);
+  }
+  return ReadAroundDamage(
+      {*place.segment, place.group, end, Index{std::numeric_limits<uint64_t>::max()},
+       Offset{std::numeric_limits<int64_t>::max()}, false, std::move(cause)},
+      from, through, std::nullopt, max_bytes);
+}
+
 // Every entry that verifies can be read, so that one bad batch does not hide its neighbours. A
-// reader never gets a later entry in place of its own.
+// reader never gets a later entry in place of its own. A suspect replica shows what lies behind
+// damage only by index, which is how other replicas ask; they check the terms.
 absl::StatusOr<std::vector<Entry>> ReadPlace(const FilePlace& place, Index from, Index through,
                                              std::optional<Offset> offset, size_t max_bytes,
                                              absl::FunctionRef<void()> found_damage) {
+  if (place.suspect && !offset && from > place.last_in_file)
+    return ReadBehindEnd(place, from, through, max_bytes);
   through = std::min(through, place.last_in_file);
   absl::Status cause = place.damage;
-  if (cause.ok() || place.suspect) {
+  if (cause.ok() || (place.suspect && offset)) {
     auto entries = place.segment->Read(place.start, place.end, from, through, offset, max_bytes);
     if (ReasonOf(entries.status()) != Reason::DATA_LOSS) return entries;
     found_damage();
-    if (place.suspect) return entries;
+    if (place.suspect && offset) return entries;
     cause = entries.status();
   }
   return ReadAroundDamage(
       {*place.segment, place.group, std::max(place.end, place.end_before_damage),
-       place.last_in_file + 1, place.next_offset, !place.damage.ok(), std::move(cause)},
+       place.last_in_file + 1, place.next_offset, !place.damage.ok() && !place.suspect,
+       std::move(cause)},
       from, through, offset, max_bytes);
 }
 
@@ -156,9 +177,11 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
       if (offset ? *offset < log_start.offset : from < log_start.index)
         return BelowStart(files, from, offset);
       if (!begun && offset) from = std::max(from, log_start.index);
-      if (files.segments.empty() || from > files.scalars.end.last_index || from > through)
+      const bool beyond = from > files.scalars.end.last_index;
+      if (files.segments.empty() || from > through ||
+          (beyond && (files.suspicion.ok() || offset || begun)))
         return ReadResult{};
-      if (!files.cache.empty() && files.cache.front().header.first_index <= from)
+      if (!beyond && !files.cache.empty() && files.cache.front().header.first_index <= from)
         return ReadResult{TakeCached(files.cache, from, through, offset, max_bytes)};
       place = Locate(files, sought, from);
       truncations = files.truncations;
@@ -356,12 +379,13 @@ void SegmentLog::Read(Index from, Index through, size_t max_bytes, ReadDone done
       if (*self != nullptr) done(std::move(result));
     });
   };
-  if (from < files_->scalars.start.index || from > files_->scalars.end.last_index)
+  const bool beyond = from > files_->scalars.end.last_index;
+  if (from < files_->scalars.start.index || (beyond && (suspicion().ok() || from > through)))
     return answer(MakeError(Reason::OFFSET_OUT_OF_RANGE, "index ", from, " is outside the log, ",
                             files_->scalars.start.index, " to ", files_->scalars.end.last_index));
   {
     std::lock_guard lock(files_->mutex);
-    if (!files_->cache.empty() && from >= files_->cache.front().header.first_index)
+    if (!beyond && !files_->cache.empty() && from >= files_->cache.front().header.first_index)
       return answer(ReadResult{TakeCached(files_->cache, from, through, std::nullopt, max_bytes)});
   }
   parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,

@@ -226,9 +226,16 @@ absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
     case RecoveryVerdict::kSuspect:
       why = RefusalOf(row, MessageOf(why));
       Suspect(MessageOf(why));
-      if (segment_seen != SegmentSeen::kContinued) return AddDamaged(ref, why);
-      beyond_journal_ = MessageOf(why);
-      break;
+      if (segment_seen == SegmentSeen::kContinued) {
+        beyond_journal_ = MessageOf(why);
+        break;
+      }
+      VARVE_RETURN_IF_ERROR(AddDamaged(ref, why));
+      if (segment_seen == SegmentSeen::kMismatch || segment_seen == SegmentSeen::kShorter) {
+        VARVE_ASSIGN_OR_RETURN(const DirectoryEntry stat, context_.files.Stat(segment->path()));
+        files_->segments.back().end_before_damage = stat.size;
+      }
+      return absl::OkStatus();
     case RecoveryVerdict::kCut:
       VARVE_RETURN_IF_ERROR(Cut(*segment, end));
       break;

@@ -64,11 +64,11 @@ class DamagedCluster {
     producer_ = cluster.Ask(0, &BrokerService::InitProducer, InitProducerRequest{})->producer_id;
   }
   // Sends the record with this number, which is also its sequence.
-  ProduceResult Send(const std::string& key, int32_t number) {
+  ProduceResult Send(const std::string& key, int32_t number, size_t bytes = 10'000) {
     PlainRecord record;
     record.timestamp_ms = timestamp.value();
     record.key = key;
-    record.value = NameOf(number) + std::string(10'000, 'x');
+    record.value = NameOf(number) + std::string(bytes, 'x');
     ProduceRequest request;
     request.topic = "t";
     request.items.push_back({PartitionId(0), std::vector{record}});
@@ -76,10 +76,10 @@ class DamagedCluster {
       request.items[0] = {PartitionId(0), std::vector{record}, {*producer_, 0}, number};
     return cluster.Ask(Leader(), &BrokerService::Produce, std::move(request))->results.at(0);
   }
-  void Write(const std::string& key) {
+  void Write(const std::string& key, size_t bytes = 10'000) {
     cluster.scheduler.RunFor(10 * kMillisecond);
     times.push_back(cluster.scheduler.clock().Wall());
-    EXPECT_EQ(Send(key, written++).status, absl::OkStatus());
+    EXPECT_EQ(Send(key, written++, bytes).status, absl::OkStatus());
   }
   void WriteWithoutProducer() {
     const std::optional<int64_t> producer = std::exchange(producer_, std::nullopt);
@@ -116,6 +116,16 @@ class DamagedCluster {
     }
     ADD_FAILURE() << "no file has offset " << offset;
     return "";
+  }
+  // Overwrites bytes near these records on a stopped broker, or else the headers of their files.
+  void Overwrite(size_t broker, const Offsets& offsets, std::optional<int> distance) {
+    SimFileSystem& disk = cluster.node(broker).disk();
+    for (const auto& [path, bytes] : cluster.node(broker).TakeImage().files) {
+      if (!path.ends_with(".log")) continue;
+      for (const int64_t offset : offsets)
+        if (const size_t at = bytes.find(NameOf(offset)); at != bytes.npos)
+          ASSERT_TRUE(disk.Corrupt(path, distance ? at + *distance : 0, "????????").ok());
+    }
   }
   void Restart() { Damage(std::vector<Offsets>(cluster.size())); }
 
@@ -386,6 +396,121 @@ TEST(DamageTest, ACompactedLogKeepsTheNeighboursThatAnotherReplicaHas) {
   EXPECT_EQ(ErrorDetail("lost", world.Fetch(2).status), "true");
   EXPECT_EQ(world.Fetch(3).status, absl::OkStatus());
   EXPECT_EQ(world.Fetch(4).status, absl::OkStatus());
+}
+
+TEST(DamageTest, ALongRunOfLostCompactedEntriesHidesNoSoundOne) {
+  DamagedCluster world({.compacted = true, .scrub_period = 5 * kSecond});
+  for (int i = 0; i < 3; ++i) world.Write("filler");  // begins a segment
+  const int64_t first = world.written;
+  for (int i = 0; i < 300; ++i) world.Write(StrCat("small", i), 1);
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < 15; ++i) world.Write("15");
+    world.cluster.scheduler.RunFor(70 * kSecond);
+  }
+  const int64_t sound = first + 280;
+  Offsets all;
+  for (int64_t offset = first; offset < first + 300; ++offset) all.insert(offset);
+  Offsets most = all;
+  most.erase(sound);
+  for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Stop();
+  for (size_t i = 0; i < 3; ++i) world.Overwrite(i, i < 2 ? all : most, 0);
+  for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Start();
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.node(2).Crash();
+  world.cluster.scheduler.RunFor(10 * kSecond);
+  EXPECT_EQ(ErrorDetail("lost", world.Fetch(sound - 1).status), "true");
+  const FetchResult read = world.Fetch(sound);
+  ASSERT_EQ(read.status, absl::OkStatus());
+  EXPECT_EQ(read.records.at(0).offset, Offset{sound});
+}
+
+// The file header of the active segment makes the third replica suspect. Its only sound copy lies
+// behind a damaged frame header, and must be fetched before the replica is replaced.
+TEST(DamageTest, ASuspectReplicaSuppliesTheEntriesBehindItsDamage) {
+  for (const int64_t offset : {9, 20}) {
+    SCOPED_TRACE(offset);
+    DamagedCluster world({.idempotent = true, .scrub_period = 5 * kSecond});
+    world.Damage({{offset}, {offset}, {}});
+    world.cluster.node(2).Stop();
+    world.Overwrite(2, {offset - 1}, DamagedCluster::kInHeader);
+    world.Overwrite(2, {21}, std::nullopt);
+    world.cluster.scheduler.RunFor(20 * kSecond);
+    ASSERT_THAT(world.Findings(0), HasSubstr("do not verify"));
+    world.cluster.node(2).Start();
+    ASSERT_TRUE(world.cluster.AwaitReady());
+    ASSERT_EQ(world.cluster.node(2).broker().directory().recovery().suspect, 1U);
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    world.ExpectOnlyLost({});
+    for (size_t i = 0; i < 3; ++i) {
+      EXPECT_EQ(world.Findings(i), "");
+      EXPECT_FALSE(world.Skipped(i));
+    }
+  }
+}
+
+TEST(DamageTest, TheStateWaitsForAMissingFileUntilTheOperatorDecides) {
+  for (const size_t brokers : {1, 3}) {
+    for (const bool comes_back : {true, false}) {
+      SCOPED_TRACE(StrCat(brokers, " brokers", comes_back ? ", the file comes back" : ""));
+      DamagedCluster world({.brokers = brokers, .idempotent = true});
+      std::vector<std::string> paths;
+      for (size_t i = 0; i < brokers; ++i) world.cluster.node(i).Stop();
+      for (size_t i = 0; i < brokers; ++i) {
+        paths.push_back(world.MoveAway(i, 8));
+        world.RemoveSavedStates(i);
+        world.cluster.node(i).Start();
+      }
+      ASSERT_TRUE(world.cluster.AwaitReady());
+      for (size_t i = 0; i < brokers; ++i) world.WakeState(i);
+      world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+      for (size_t i = 0; i < brokers; ++i) EXPECT_FALSE(world.Skipped(i));
+      EXPECT_THAT(world.Findings(0), HasSubstr("cannot serve without its producer state"));
+      EXPECT_THAT(world.Findings(0), HasSubstr("put the file back"));
+      for (size_t i = 0; i < (comes_back ? 1 : brokers); ++i) {
+        world.cluster.node(i).Stop();
+        SimFileSystem& disk = world.cluster.node(i).disk();
+        ASSERT_TRUE(comes_back ? disk.Rename("moved", paths[i]).ok()
+                               : disk.Open(paths[i], OpenMode::kCreate).ok());
+        world.cluster.node(i).Start();
+      }
+      world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+      world.ExpectOnlyLost(comes_back ? Offsets{} : Offsets{6, 7, 8, 9, 10, 11});
+      EXPECT_EQ(world.Skipped(world.Leader()), !comes_back);
+      EXPECT_EQ(world.Send("21", 21).status, absl::OkStatus());
+    }
+  }
+}
+
+TEST(DamageTest, TheStateWaitsForAnotherReplicasMissingFile) {
+  DamagedCluster world({.idempotent = true});
+  for (size_t i = 0; i < 3; ++i) world.RemoveSavedStates(i);
+  world.cluster.node(2).Stop();
+  world.MoveAway(2, 8);
+  for (size_t i = 0; i < 2; ++i) {
+    world.cluster.node(i).Stop();
+    world.Overwrite(i, {8}, DamagedCluster::kInRecords);
+  }
+  for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Start();
+  ASSERT_TRUE(world.cluster.AwaitReady());
+  for (size_t i = 0; i < 3; ++i) world.WakeState(i);
+  world.cluster.scheduler.RunFor(30 * kSecond);
+  for (size_t i = 0; i < 3; ++i) EXPECT_FALSE(world.Skipped(i));
+  EXPECT_THAT(world.Findings(2), HasSubstr("put the file back"));
+}
+
+TEST(DamageTest, AStateWithoutItemsDoesNotWaitForAMissingFile) {
+  for (const size_t brokers : {1, 3}) {
+    DamagedCluster world({.brokers = brokers});
+    for (size_t i = 0; i < brokers; ++i) world.cluster.node(i).Stop();
+    for (size_t i = 0; i < brokers; ++i) {
+      for (const int64_t offset : {2, 8}) world.MoveAway(i, offset);
+      world.RemoveSavedStates(i);
+      world.cluster.node(i).Start();
+    }
+    ASSERT_TRUE(world.cluster.AwaitReady());
+    EXPECT_EQ(world.Fetch(12).status, absl::OkStatus());
+    EXPECT_FALSE(world.Skipped(world.Leader()));
+  }
 }
 
 // A new replica changes the configuration, and the lost entries lie before that change.

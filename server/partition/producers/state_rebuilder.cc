@@ -8,6 +8,7 @@
 #include "common/log/producer_state.h"
 #include "common/log/transaction_state.h"
 #include "storage/lost_entries.h"
+#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -100,7 +101,8 @@ void StateRebuilder::ReadNext() {
 }
 
 void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
-  if (absl::IsResourceExhausted(read.status())) return Finish(read.status());
+  if (absl::IsResourceExhausted(read.status()) || storage::IsFileMissing(read.status()))
+    return Finish(read.status());
   const std::optional<storage::LogGap> gap = storage::GapOf(read.status());
   if (read.ok() && !read->entries.empty()) {
     for (const Entry& entry : read->entries)
@@ -121,14 +123,16 @@ void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
   Continue();
 }
 
-// Another replica's damage may end earlier. A compacted frame can cover very many indices.
+// A compacted frame that begins before `next_` is of no use, but the entries behind it may be.
 void StateRebuilder::OnFound(const Found& found, Index gap_end) {
   if (!found) return ReadNext();
   const Index asked = next_;
   for (const Entry& entry : *found)
     if (entry.header.first_index >= next_ && entry.header.last_index <= end_.last_index)
       Take(entry);
-  if (next_ == asked) next_ = std::clamp(log_.consistent_from() + 1, next_ + 1, gap_end);
+  if (next_ == asked)
+    next_ = found->empty() ? gap_end
+                           : std::clamp(found->back().header.last_index + 1, next_ + 1, gap_end);
   Continue();
 }
 

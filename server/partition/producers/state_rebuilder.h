@@ -39,10 +39,10 @@ void ResetIfStatedEmpty(const Entry& entry, DerivedState* state);
 // nothing: the owner saves the result.
 class StateRebuilder {
  public:
-  // Fails only when descriptors or memory ran out, which says nothing about the log.
+  // Fails only for a missing file, or a shortage of descriptors or memory, because those may pass.
   using Done = absl::AnyInvocable<void(absl::StatusOr<DerivedState>)>;
-  // Asks the other replicas for entries. It answers with none if no replica has entry `from`, and
-  // with nullopt, after a pause, if that is not known yet.
+  // Asks the other replicas for entries. It answers with the first of the range that any replica
+  // has, with none if there are none, and with nullopt, after a pause, if that is not known yet.
   using Found = std::optional<std::vector<Entry>>;
   using AskOthers = std::function<void(Index from, Index through, std::function<void(Found)>)>;
 

@@ -35,8 +35,15 @@ bool IsSearch(const raft::PieceRequest& request) {
   return (request.token >> kFinderNumberShift) != 0;
 }
 
-bool IsSearchForRepair(const raft::PieceRequest& request) {
-  return (request.token >> kFinderNumberShift) == kRepairFinder;
+// A placeholder says just that. Only its indices mean anything.
+std::vector<Entry> LackingUntil(const raft::PieceRequest& request, Index next) {
+  EntryHeader header;
+  header.group = request.group;
+  header.term = Term{1};
+  header.first_index = request.from;
+  header.last_index = std::max(request.from, std::min(next - 1, request.through));
+  header.base_offset = header.last_offset = Offset{};
+  return {storage::MakePlaceholder(header, WallTime{})};
 }
 
 EntryFinder::EntryFinder(const LocalReplica& replica, raft::GroupPeers* peers,
@@ -52,6 +59,7 @@ void EntryFinder::Find(Index from, Index through, Done done) {
   ++token_;
   from_ = from;
   through_ = through;
+  lacking_until_ = through + 1;
   done_ = std::move(done);
   awaited_ = OtherMembers(replica_);
   if (awaited_.empty() || peers_ == nullptr)
@@ -95,6 +103,9 @@ void EntryFinder::OnPiece(const raft::Piece& piece) {
   // An older release also answers with nothing after a read error, and behind its own damage.
   const uint32_t level = replica_.view().RunningLevel(piece.from_replica.node);
   if (level != 0 && level < kFeatureLevel9) return;
+  const bool names_run = end != piece.entries.end() && storage::IsPlaceholder(*end);
+  const Index last = names_run ? std::max(from_, end->header.last_index) : from_;
+  lacking_until_ = std::min(lacking_until_, last + 1);
   std::erase(awaited_, piece.from_replica);
   if (awaited_.empty()) Finish({});
 }
@@ -106,6 +117,7 @@ void EntryFinder::Cancel() {
 
 void EntryFinder::Finish(Found found) {
   timer_.Cancel();
+  found.next = lacking_until_;
   std::exchange(done_, nullptr)(std::move(found));
 }
 

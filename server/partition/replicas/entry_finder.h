@@ -16,11 +16,11 @@ namespace varve::server {
 // The voters and learners on other brokers.
 std::vector<ReplicaId> OtherMembers(const LocalReplica& replica);
 
-// Whether a finder has sent this request. An empty answer to it states that the entry is not here.
+// Whether a finder has sent this request.
 bool IsSearch(const raft::PieceRequest& request);
-// The finder with this number decides whether entries are replaced for good.
-inline constexpr uint8_t kRepairFinder = 2;
-bool IsSearchForRepair(const raft::PieceRequest& request);
+// The answer to a search which states that the entries from its first one up to, but without,
+// `next` are not here. It counts towards their loss.
+std::vector<Entry> LackingUntil(const raft::PieceRequest& request, Index next);
 
 // Runs one search at a time. Confined to the shard; `done` never runs within the call.
 class EntryFinder {
@@ -29,6 +29,7 @@ class EntryFinder {
     std::vector<Entry> entries;  // The first one covers the index, and may begin before it.
     Index consistent_from;       // of the log that they come from
     bool silent = false;         // a replica that may have the entry did not answer
+    Index next = {};             // if nowhere(): no replica has a sought entry before this one
 
     [[nodiscard]] bool nowhere() const { return entries.empty() && !silent; }
   };
@@ -56,6 +57,7 @@ class EntryFinder {
   const MonoTime created_;
   uint64_t token_;
   Index from_, through_;
+  Index lacking_until_;  // on every replica that has answered
   std::vector<ReplicaId> awaited_;
   Done done_;
   ShardTimer timer_;

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/cluster_view.h"
 #include "server/cluster/membership.h"
 #include "server/cluster/replication_throttle.h"
+#include "server/partition/replicas/entry_finder.h"
 #include "server/partition/replicas/replica_reports.h"
 
 namespace varve::server {
@@ -26,6 +28,16 @@ std::set<ReplicaId> ReadyToVote(const LocalReplica& leader) {
       ready.erase(learner);
   }
   return ready;
+}
+
+// A replica that is removed deletes its files, which may hold the only sound copy of what the
+// leader cannot read. The repair ends the wait, if need be by giving the entries up.
+bool MayRemoveLastCopy(const LocalReplica& leader, const Configuration& next) {
+  if (leader.log().damaged_ranges().empty()) return false;
+  return std::ranges::any_of(OtherMembers(leader), [&](ReplicaId member) {
+    return leader.view().IsLive(member.node) && std::ranges::count(next.voters, member) == 0 &&
+           std::ranges::count(next.learners, member) == 0;
+  });
 }
 
 }  // namespace
@@ -57,7 +69,8 @@ void MembershipReconciler::Reconcile() {
       reports_->Tell({ReplicaReport::Kind::kGoalReached, replica_.group(), goal_.replicas});
     return;
   }
-  if (const auto next = NextReplicas(now, goal_.replicas, ReadyToVote(replica_))) {
+  const auto next = NextReplicas(now, goal_.replicas, ReadyToVote(replica_));
+  if (next && (!now.outgoing.empty() || !MayRemoveLastCopy(replica_, *next))) {
     ProposeConfiguration(*next);
     wait_ = 0;
   }

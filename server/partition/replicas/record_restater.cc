@@ -13,9 +13,6 @@ namespace varve::server {
 namespace {
 
 constexpr size_t kRestaterReadBytes = 1 * limits::kMiB;
-// A compacted frame can cover very many indices. The search for an offset ends after one index for
-// each offset before it, and so many for entries without offsets.
-constexpr int64_t kMostEntriesWithoutOffsets = 256;
 
 absl::Status CannotRestate(std::string_view why) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "damaged entries cannot be restated: ", why);
@@ -169,7 +166,7 @@ absl::Status RecordRestater::AssignOffsets(const ValueMapping& mapping) {
   return movable.empty() ? absl::OkStatus() : misfit;
 }
 
-// Another replica's damage may be elsewhere or end earlier, so it is asked index by index.
+// Another replica's damage may be elsewhere or end earlier, so it is asked again behind each miss.
 void RecordRestater::FetchNext() {
   const storage::RestatedRecords& records = result_.records;
   const bool alone = OtherMembers(replica_).empty();
@@ -180,10 +177,8 @@ void RecordRestater::FetchNext() {
     if (ask_index_ <= gap.first_index) {
       ask_index_ = gap.first_index;
       ask_offset_ = gap.first_offset;
-      misses_ = 0;
     }
-    if (ask_index_ < gap.next_index && at->first >= ask_offset_ &&
-        misses_ <= at->first - ask_offset_ + kMostEntriesWithoutOffsets)
+    if (ask_index_ < gap.next_index && at->first >= ask_offset_)
       return finder_.Find(ask_index_, gap.next_index - 1,
                           lifetime_.Guard([this](const auto& found) { OnFetched(found); }));
   }
@@ -194,8 +189,7 @@ void RecordRestater::FetchNext() {
 
 void RecordRestater::OnFetched(const EntryFinder::Found& found) {
   if (found.silent) return Finish(CannotRestate("a replica that may have them does not answer"));
-  ask_index_ = ask_index_ + 1;
-  ++misses_;
+  if (found.nowhere()) ask_index_ = found.next;
   for (const Entry& entry : found.entries) {
     const absl::Status status = ForEachRecordIn(entry, [this](const RecordView& record) {
       const auto at = result_.records.find(record.offset);
@@ -207,7 +201,6 @@ void RecordRestater::OnFetched(const EntryFinder::Found& found) {
     if (!status.ok()) return Finish(status);
     ask_index_ = entry.header.last_index + 1;
     ask_offset_ = entry.header.next_offset();
-    misses_ = 0;
   }
   FetchNext();
 }

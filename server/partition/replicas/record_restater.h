@@ -78,8 +78,7 @@ class RecordRestater {
   // Of the search for message bytes.
   Offset searched_;  // Records before this offset have been asked for.
   Index ask_index_;
-  Offset ask_offset_;   // where the entries begin that no replica has sent
-  int64_t misses_ = 0;  // how many of these were asked for
+  Offset ask_offset_;  // where the entries begin that no replica has sent
   Lifetime lifetime_;
 };
 

@@ -72,6 +72,16 @@ std::string WithoutAdviceToSkip(const absl::Status& why) {
   return text;
 }
 
+std::string AdviceOnMissingFile(const absl::Status& why) {
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  return StrCat("a segment file is missing",
+                gap && gap->has_records()
+                    ? StrCat(" with offsets ", gap->first_offset, " to ", gap->next_offset - 1)
+                    : "",
+                "; if no other replica has it, stop the broker and put the file back, or give it "
+                "up by creating an empty file of that name; ");
+}
+
 // No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
 // partition's state loaded.
 void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
@@ -125,13 +135,7 @@ void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere) {
   const std::optional<storage::LogGap> gap = storage::GapOf(why);
   unreadable_.clear();
   if (gap && storage::IsFileMissing(why)) {
-    unreadable_ = StrCat(
-        "a segment file is missing",
-        gap->has_records()
-            ? StrCat(" with offsets ", gap->first_offset, " to ", gap->next_offset - 1)
-            : "",
-        "; if no other replica has it, stop the broker and put the file back, or give it up by "
-        "creating an empty file of that name; ");
+    unreadable_ = AdviceOnMissingFile(why);
     return;
   }
   if (!gap || !gap->has_records()) return;
@@ -330,7 +334,13 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
     return add(ConditionCode::kSuspect, *suspect_since_, std::string(MessageOf(suspicion)),
                replica_.self().node);
   }
-  if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
+  if (const absl::Status& failure = replica_.state().failure(); storage::IsFileMissing(failure)) {
+    add(ConditionCode::kDamaged, damaged_since_.value_or(role_since_),
+        StrCat("the replica on node ", replica_.self().node,
+               " cannot serve without its producer state, for which ", AdviceOnMissingFile(failure),
+               WithoutAdviceToSkip(failure)),
+        replica_.self().node);
+  } else if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
     if (!damaged_since_) damaged_since_ = now;
     add(ConditionCode::kDamaged, *damaged_since_,
         StrCat(unreadable_, blocked_, "entries ", damaged.front().first, " to ",

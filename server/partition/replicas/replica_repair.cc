@@ -28,6 +28,10 @@ constexpr Nanos kLongestRepairRetry = 30 * kSecond;
 // For this long every replica must keep saying that it lacks an entry before that counts as lost.
 constexpr Nanos kLossPatience = 120 * kSecond;
 
+size_t BytesFor(const raft::PieceRequest& request) {
+  return std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
+}
+
 const Catalogue* CatalogueOf(const LocalReplica& replica) {
   return replica.throttle() == nullptr ? nullptr : &replica.throttle()->catalogue();
 }
@@ -44,7 +48,7 @@ std::string PartitionNameOf(const LocalReplica& replica) {
 ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
     : replica_(replica),
       parts_(parts),
-      finder_(replica, parts.peers, parts.goal, kRepairFinder),
+      finder_(replica, parts.peers, parts.goal, /*number=*/2),
       rescue_(replica, parts.peers, parts.goal),
       retry_timer_(replica.shard(), replica.clock()) {
   if (parts.peers != nullptr)
@@ -101,40 +105,67 @@ void ReplicaRepair::OnPrepareInstall(const raft::PrepareInstall& prepare) {
   }
 }
 
-// Serves committed entries only, except to a search, which checks their terms. Each replica
-// requests one chunk at a time, so requests beyond the number of replicas are dropped.
+void ReplicaRepair::Answer(const raft::PieceRequest& request, uint64_t edition,
+                           std::vector<Entry> entries) {
+  parts_.peers->SendPiece(raft::Piece{request.group, request.to_replica, request.from_replica,
+                                      request.token, request.from, edition,
+                                      replica_.log().consistent_from(), std::move(entries)});
+}
+
+// Serves committed entries only. Each replica requests one chunk at a time, so requests beyond the
+// number of replicas are dropped.
 void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   if (request.to_replica != replica_.self() || pieces_being_read_ >= limits::kMaxReplicas) return;
   if (request.max_bytes == 0) return CloseSegmentOf(request.from);
-  const Index through =
-      std::min(request.through,
-               IsSearch(request) ? replica_.log().end().last_index : replica_.commit_index());
+  if (IsSearch(request)) return ServeSearch(request);
+  const Index through = std::min(request.through, replica_.commit_index());
   const uint64_t edition = replica_.log().Edition(through);
-  auto answer = [this, request, edition](std::vector<Entry> entries) {
-    parts_.peers->SendPiece(raft::Piece{request.group, request.to_replica, request.from_replica,
-                                        request.token, request.from, edition,
-                                        replica_.log().consistent_from(), std::move(entries)});
-  };
-  if (request.from > through) return answer({});
+  if (request.from > through) return Answer(request, edition, {});
   if (request.from < replica_.log().start().index) {
     // The offered snapshot was trimmed away; the leader must offer a new one.
     replica_.raft().Give(raft::InstallFailed{request.from_replica});
-    return answer({});
+    return Answer(request, edition, {});
   }
-  const size_t most = std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
   ++pieces_being_read_;
-  replica_.log().Read(
-      request.from, through, most,
-      [this, through, edition, search = IsSearch(request), repairs = IsSearchForRepair(request),
-       answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
-        --pieces_being_read_;
-        if (absl::IsResourceExhausted(read.status())) return;
-        const bool readable = read.ok() && replica_.log().Edition(through) == edition;
-        // An empty answer counts towards the loss of the entry.
-        if (search && !readable && ReasonOf(read.status()) != Reason::DATA_LOSS) return;
-        if (repairs && storage::IsFileMissing(read.status())) return;
-        answer(readable ? std::move(read->entries) : std::vector<Entry>());
-      });
+  replica_.log().Read(request.from, through, BytesFor(request),
+                      [this, request, through, edition](absl::StatusOr<storage::ReadResult> read) {
+                        --pieces_being_read_;
+                        if (absl::IsResourceExhausted(read.status())) return;
+                        if (!read.ok() || replica_.log().Edition(through) != edition)
+                          return Answer(request, edition, {});
+                        Answer(request, edition, std::move(read->entries));
+                      });
+}
+
+// A search checks the terms, so it gets uncommitted entries too, and what the file of a suspect
+// replica holds behind the log end. Whatever leaves it open whether an entry is here gets no
+// answer.
+void ReplicaRepair::ServeSearch(const raft::PieceRequest& request) {
+  storage::PartitionLog& log = replica_.log();
+  if (request.from == Index{} || request.from > request.through) return;
+  if (request.from < log.start().index)
+    return Answer(request, 0, LackingUntil(request, log.start().index));
+  const bool beyond = request.from > log.end().last_index;
+  if (beyond && (log.suspicion().ok() || log.Segments().empty()))
+    return Answer(request, 0, LackingUntil(request, request.through + 1));
+  const Index known = std::min(request.through, log.end().last_index);
+  ++pieces_being_read_;
+  log.Read(request.from, beyond ? request.through : known, BytesFor(request),
+           [this, request, known, edition = log.Edition(known)](auto read) {
+             --pieces_being_read_;
+             if (replica_.log().Edition(known) != edition) return;
+             if (read.ok()) return Answer(request, edition, std::move(read->entries));
+             const absl::Status& why = read.status();
+             if (ReasonOf(why) != Reason::DATA_LOSS || storage::IsFileMissing(why)) return;
+             const std::optional<storage::LogGap> gap = storage::GapOf(why);
+             if (gap || request.from == request.through)
+               return Answer(request, edition,
+                             LackingUntil(request, gap ? gap->next_index : request.from + 1));
+             // The error may be about a later entry.
+             raft::PieceRequest first = request;
+             first.through = request.from;
+             ServeSearch(first);
+           });
 }
 
 // The saved state has a few chunks at most, so it is read again for each one.

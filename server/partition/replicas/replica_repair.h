@@ -60,6 +60,8 @@ class ReplicaRepair {
  private:
   [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
   void ServePiece(const raft::PieceRequest& request);
+  void ServeSearch(const raft::PieceRequest& request);
+  void Answer(const raft::PieceRequest& request, uint64_t edition, std::vector<Entry> entries);
   void ServeState(const raft::StateRequest& request);
   void FindPlaceholder();
   void AskForDamaged(Index index, const absl::Status& local);

@@ -18,8 +18,6 @@ namespace varve::server {
 namespace {
 
 constexpr size_t kMenderReadBytes = 1 * limits::kMiB;
-// So many adjacent indices of a compacted log are asked for one by one.
-constexpr uint64_t kSingleSearches = 256;
 constexpr std::string_view kTrimDetail = "trim_before";
 
 absl::Status CannotMend(Index index, std::string_view why) {
@@ -126,8 +124,6 @@ void SegmentMender::OnGap(const storage::LogGap& gap, const absl::Status& why) {
   }
   damaged_until_ = gap.next_index;
   file_missing_ = storage::IsFileMissing(why);
-  first_miss_ = next_;
-  last_miss_ = next_ - 1;
   AskOthers();
 }
 
@@ -140,33 +136,16 @@ void SegmentMender::AskOthers() {
 void SegmentMender::OnFound(EntryFinder::Found found) {
   const Index compacted = replica_.log().consistent_from();
   if (!found.entries.empty()) {
-    if (lost_from_ && next_ > last_miss_ + 1) {
-      // The indices that were passed over may be there too.
-      first_miss_ = next_ = last_miss_ + 1;
-      return ReadNext();
-    }
     const bool fits = std::max(compacted, found.consistent_from) < next_ ||
                       (options_.mixes_compacted && compacted == found.consistent_from);
     if (!fits) return Finish(Blocked(next_, "the other copy was compacted differently"));
-    first_miss_ = found.entries.back().header.last_index + 1;
     return Take(std::move(found.entries));
   }
   if (found.silent || !options_.accepts_loss || file_missing_)
     return Finish(CannotMend(next_, "no replica that answers has it"));
   lost_from_ = lost_from_.value_or(next_);
-  last_miss_ = next_;
-  next_ = NextToAsk();
+  next_ = found.next;
   ReadNext();
-}
-
-// Another replica's damage may end earlier. A compacted frame can cover very many indices, so the
-// steps double there, but they never pass the last damaged entry.
-Index SegmentMender::NextToAsk() const {
-  if (OtherMembers(replica_).empty()) return damaged_until_;
-  const uint64_t missed = next_ - first_miss_;
-  const Index limit = std::min(damaged_until_ - 1, replica_.log().consistent_from());
-  if (missed < kSingleSearches || next_ >= limit) return next_ + 1;
-  return std::min(next_ + missed, limit);
 }
 
 absl::Status SegmentMender::Blocked(Index index, std::string_view why) const {

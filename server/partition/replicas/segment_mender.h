@@ -61,7 +61,6 @@ class SegmentMender {
   void OnGap(const storage::LogGap& gap, const absl::Status& why);
   void AskOthers();
   void OnFound(EntryFinder::Found found);
-  [[nodiscard]] Index NextToAsk() const;
   void Take(std::vector<Entry> entries);
   [[nodiscard]] absl::Status Blocked(Index index, std::string_view why) const;
   [[nodiscard]] absl::Status CheckLossAllowed(const EntryHeader& behind) const;
@@ -83,7 +82,6 @@ class SegmentMender {
   size_t restated_gaps_ = 0;                 // that were met
   Index damaged_until_;                      // the first local entry behind the current damage
   bool file_missing_ = false;                // The current damage is a file that may come back.
-  Index first_miss_, last_miss_;             // of the latest searches in a row that found nothing
   std::optional<Index> lost_from_;           // no replica has the entries from here up to `next_`
   std::optional<storage::LogGap> last_gap_;  // as the first of two reads found it
   std::vector<Entry> placeholders_;

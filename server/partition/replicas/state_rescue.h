@@ -16,8 +16,8 @@ namespace varve::server {
 
 // A replica cannot lead without its derived state, and a repair may need a leader. So the state
 // continues with another replica's copy of the entries. It skips an entry only when every replica
-// has said that it lacks it, because that step is saved and cannot be undone. Confined to the
-// shard.
+// has said that it lacks it, because that step is saved and cannot be undone. A missing file
+// may come back, so the state waits for it. Confined to the shard.
 class StateRescue {
  public:
   // The references must outlive this object. `peers` may be null.
@@ -33,6 +33,7 @@ class StateRescue {
   void ReviewSoleVoter();
   // Derives the state from all that any replica has.
   void Rebuild();
+  // Answers with the first entries of the range that any replica has.
   void AskForRebuild(Index from, Index through, std::function<void(StateRebuilder::Found)> answer);
   // No replica has the entries of the gap from `from` up to, but without, `index`.
   void Search(const storage::LogGap& gap, Index from, Index index);
@@ -41,12 +42,15 @@ class StateRescue {
   // Skips the entries from `from` up to `entries`, or to the end of the gap if there are none, and
   // applies `entries`. Saves the result and has the keeper load it. False if they do not fit.
   bool Continue(const storage::LogGap& gap, Index from, const std::vector<Entry>& entries);
+  // Waits, unless the first readable segment start from `index` on says that no state is needed.
+  void WaitOrBeginBehind(Index index);
+  void SaveAndRestart(const DerivedState& state);
   void RetryLater();
 
   const LocalReplica& replica_;
   EntryFinder finder_;
   ShardTimer timer_;
-  bool saving_ = false;
+  bool saving_ = false;  // or reading what to save
   std::optional<MonoTime> read_errors_since_;
 };
 
