@@ -281,9 +281,10 @@ void BackupLeader::BeginRound() {
                           kFeatureLevel9));
   cut_at_ = parts_.clock.Now();
   round_begun_ = parts_.clock.Wall();
-  const RoundOptions options{memory_.NextRound(),
-                             std::min(kFirstHold << retries_, CutTaker::kLongestHold),
-                             /*accepts_gaps=*/retries_ == kCutRetries};
+  const RoundOptions options{
+      memory_.NextRound(), std::min(kFirstHold << retries_, CutTaker::kLongestHold),
+      /*accepts_gaps=*/retries_ == kCutRetries,
+      inventory_.points().empty() ? RoundId() : inventory_.points().front().round};
   round_ = std::make_unique<BackupRound>(parts_, call_, options, chain_->BeginRound());
   round_->Run([this](const absl::StatusOr<RoundResult>& result) { OnRound(result); });
 }

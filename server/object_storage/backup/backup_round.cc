@@ -21,6 +21,22 @@ constexpr Nanos kLivenessPoll = kSecond;
 // A request to another broker has at most 1 MiB.
 constexpr int kTasksPerCall = 4000;
 
+// Whether the image has outlived the point that began it, and may hold values that compaction has
+// removed since. Uploading it anew bounds how long such a value stays in new points.
+bool OutlivesCompaction(const stored::LogImage& image, const stored::LedCut& led,
+                        RoundId oldest_point) {
+  if (image.extents().empty()) return false;
+  const auto round_of = [](const stored::LogExtent& extent) {
+    return RoundId{extent.slice().term(), extent.slice().round()};
+  };
+  const RoundId begun = round_of(image.extents(0));
+  if (begun >= oldest_point) return false;
+  return led.consistent_from() > image.consistent_from() ||
+         std::ranges::any_of(image.extents(), [&](const stored::LogExtent& extent) {
+           return round_of(extent) != begun && extent.first_index() <= image.consistent_from();
+         });
+}
+
 // Where the metadata log ended, if this broker led it in the round's term.
 std::optional<Index> MetadataCut(const stored::NotedCuts& noted, RoundId round) {
   for (const stored::LedCut& led : noted.led())
@@ -116,8 +132,9 @@ void BackupRound::PlanUploads() {
     }
     if (cut->second.led.has_archive()) result_.archiving.insert(cut->second.leader);
     const auto image = images_.find(group);
-    if (auto task =
-            PlanUploadTask(cut->second.led, image == images_.end() ? nullptr : &image->second))
+    const bool anew = image == images_.end() ||
+                      OutlivesCompaction(image->second, cut->second.led, options_.oldest_point);
+    if (auto task = PlanUploadTask(cut->second.led, anew ? nullptr : &image->second))
       tasks_[cut->second.leader].push_back(*std::move(task));
   }
   if (tasks_.empty() || (!result_.gaps.empty() && !options_.accepts_gaps)) return Finish({});

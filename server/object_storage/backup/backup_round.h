@@ -26,6 +26,7 @@ struct RoundOptions {
   RoundId id;
   Nanos hold = 0;
   bool accepts_gaps = false;  // else nothing is uploaded unless every partition is in the cut
+  RoundId oldest_point = {};  // an image from before it must shed what compaction has removed
 };
 
 struct RoundResult {

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "storage/lost_entries.h"
+#include "storage/restated_entries.h"
 
 namespace varve::server {
 namespace {
@@ -132,6 +133,8 @@ void LogLoader::ReportPlaceholders(const std::vector<Entry>& entries) const {
       load_.report_placeholder(LostOffsets(from, entry.header.next_offset(),
                                            MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
   }
+  if (const absl::Status messages = storage::LostMessagesIn(entries); !messages.ok())
+    load_.report_placeholder(StrCat(MessageOf(messages), " (", kLostBeforePoint, ")"));
 }
 
 void LogLoader::EndImage() {

@@ -87,15 +87,15 @@ void NoteCompactedSource(Index through, UploadSource source, UploadPlan* plan) {
 absl::Status PlanState(const storage::PartitionLog& log, UploadPlan* plan) {
   const stored::LogCut& cut = plan->image.cut();
   const std::vector<storage::SavedState> saves = log.SavedStates();
+  // A restore cannot replay compacted entries, so a save from before them is of no use.
+  const Index compacted(Planted(Defect::kCompactedBeyondCut) ? 0 : plan->image.consistent_from());
   for (const storage::SavedState& save : saves) {
     const uint64_t index = save.index.value();
-    if (index >= cut.start_index() && index <= cut.last_index() &&
+    if (index >= cut.start_index() && index <= cut.last_index() && save.index >= compacted &&
         index > plan->image.state_index())
       plan->loads_state = true;
   }
   const bool has_every_entry = cut.start_index() == 1 && plan->image.consistent_from() == 0;
-  // A restore cannot replay compacted entries, so a save from before them is of no use.
-  const Index compacted(Planted(Defect::kCompactedBeyondCut) ? 0 : plan->image.consistent_from());
   const auto usable = std::ranges::lower_bound(saves, compacted, {}, &storage::SavedState::index);
   const bool only_later_saves = usable != saves.end() && usable->index > Index(cut.last_index());
   if (only_later_saves && !has_every_entry && !plan->image.has_state())

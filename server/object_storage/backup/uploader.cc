@@ -5,6 +5,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/log/derived_state.h"
+#include "common/log/meta_entry.h"
+#include "server/api/defect.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/partition/log_pin.h"
@@ -100,7 +103,7 @@ void Uploader::PlanLog() {
         if (!plan && out_of_time()) return EndLog(stored::UploadResult::OUTCOME_POSTPONED);
         if (!plan) return timer_.Arm(kCompactionPoll, [this] { PlanLog(); });
         plan_ = *std::move(plan);
-        plan_.loads_state ? LoadState() : ReadOn();
+        plan_.loads_state ? LoadState() : CheckNoStateIsNeeded();
       });
 }
 
@@ -111,12 +114,48 @@ void Uploader::LoadState() {
         pin.log().LoadState(at_most, std::move(answer));
       },
       [this](const Loaded& loaded) {
-        if (!loaded || loaded->name.index < Index(plan_.image.cut().start_index()))
+        // The log passes over a damaged save, and an older one may lie before compacted entries.
+        const uint64_t compacted =
+            Planted(Defect::kCompactedBeyondCut) ? 0 : plan_.image.consistent_from();
+        if (!loaded ||
+            loaded->name.index < Index(std::max(plan_.image.cut().start_index(), compacted)))
           return EndLog(stored::UploadResult::OUTCOME_FAILED,
                         MakeError(Reason::OFFSET_NOT_AVAILABLE, "its saved state is gone"));
         *plan_.image.mutable_state() = packs_.Add(loaded->state);
         plan_.image.set_state_index(loaded->name.index.value());
         AwaitRoomAndRead();
+      });
+}
+
+// Without a state, a restore begins at the segment start behind the compacted entries. That is
+// right only if nothing came before it, and a log whose save was damaged looks just the same.
+void Uploader::CheckNoStateIsNeeded() {
+  const Index compacted(plan_.image.consistent_from());
+  if (compacted == Index{} || Index(plan_.image.state_index()) >= compacted ||
+      Planted(Defect::kCompactedBeyondCut))
+    return ReadOn();
+  AskLog<bool>(
+      [last = Index(task().cut().last_index())](const LogPin& pin, Reply<bool> answer) {
+        storage::PartitionLog& log = pin.log();
+        const std::vector<storage::SegmentSpan> segments = log.Segments();
+        const auto behind = std::ranges::upper_bound(segments, log.consistent_from(), {},
+                                                     &storage::SegmentSpan::first_index);
+        if (behind == segments.end() || behind->first_index > last) return answer(false);
+        log.Read(behind->first_index, behind->first_index, 1,
+                 [answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
+                   if (!read.ok()) return answer(read.status());
+                   if (read->entries.empty()) return answer(false);
+                   const auto body = DecodeMeta(read->entries.front().payload());
+                   const auto* start = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr;
+                   answer(start != nullptr && IsStated(start->digest) &&
+                          start->digest != EmptyStateDigest());
+                 });
+      },
+      [this](bool needed) {
+        if (!needed) return ReadOn();
+        EndLog(stored::UploadResult::OUTCOME_FAILED,
+               MakeError(Reason::OFFSET_NOT_AVAILABLE,
+                         "its saved state is gone; it is saved again with the next segment"));
       });
 }
 

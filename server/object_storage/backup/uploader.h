@@ -34,6 +34,7 @@ class Uploader {
   void BeginLog();
   void PlanLog();
   void LoadState();
+  void CheckNoStateIsNeeded();
   void ReadOn();
   void AddEntries(std::vector<Entry> entries);
   void AwaitRoomAndRead();

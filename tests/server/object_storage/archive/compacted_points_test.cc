@@ -4,6 +4,7 @@
 
 #include "server/object_storage/backup/upload_plan.h"
 #include "server/partition/partition_host.h"
+#include "storage/format/segment_names.h"
 #include "storage/lost_entries.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
 
@@ -16,10 +17,10 @@ class CompactedPointsTest : public StoreFaultTest {
   static constexpr uint64_t kTableBytes = 300'000;
 
   void Fill(size_t nodes, std::vector<TopicSetting> settings = {},
-            const std::string& policy = "compact") {
+            const std::string& policy = "compact", const BackupOptions& options = {.interval = 0}) {
     settings.push_back({"cleanup.policy", policy});
     settings.push_back({"max.compaction.lag.ms", "1000"});
-    Start(nodes, settings, {.interval = 0});
+    Start(nodes, settings, options);
     for (int key = 0; key < 30; ++key) Put(StrCat(key), std::string(kTableBytes / 30, 'x'));
     live_->RunFor(15 * kSecond);
     ASSERT_TRUE(live_->Backup().ok());
@@ -159,6 +160,48 @@ TEST_F(CompactedPointsTest, ACutThatEndsWithCompactedEntriesIsNotUploaded) {
   });
   live_->RunFor(kSecond);
   EXPECT_THAT(TextOf(planned.value()), testing::HasSubstr("compaction has passed the cut"));
+}
+
+TEST_F(CompactedPointsTest, APointWithoutTheStateBehindCompactionIsNotComplete) {
+  Fill(1, {{"delete.retention.ms", "1"}});
+  const ProducerPair pair = live_->Open("shop").value();
+  ASSERT_TRUE(live_->Await<Offset>(BackedUpCluster::Produce({"t", "v", "1", "shop", pair})).ok());
+  ASSERT_TRUE(live_->Finish("shop", pair, /*commit=*/false).ok());
+  for (int i = 0; i < 2; ++i) {
+    Put("0", StrCat(i));
+    live_->RunFor(15 * kSecond);
+  }
+  SimNode& node = live_->sim.node(0);
+  std::string newest;
+  for (const auto& [path, bytes] : node.TakeImage().files)
+    if (path.ends_with(".state") &&
+        path.find(storage::GroupDirectoryName(Place().group)) != path.npos)
+      newest = std::max(newest, path);
+  ASSERT_TRUE(node.disk().Corrupt(newest, 0, "????????").ok());
+  for (int i = 0; i < 2; ++i) EXPECT_FALSE(live_->Backup().value().complete);
+  Put("0", "later");
+  BytesOfNextPoint();
+  ExpectTableRestored();
+}
+
+TEST_F(CompactedPointsTest, AnErasedValueLeavesTheStoreAfterTwiceTheRetention) {
+  Fill(1, {}, "compact",
+       {.interval = 0, .retention = 100 * kSecond, .collection_interval = 10 * kSecond});
+  const auto stored = [&] {
+    return std::ranges::any_of(objects(), [](const auto& object) {
+      return object.second.find("the secret") != std::string::npos;
+    });
+  };
+  Put("1", "the secret" + std::string(kTableBytes / 10, 'x'));
+  BytesOfNextPoint();
+  Put("1", "erased");
+  BytesOfNextPoint();
+  ASSERT_TRUE(stored());
+  int whole_uploads = 0;
+  for (int i = 0; i < 17; ++i) whole_uploads += BytesOfNextPoint() > kTableBytes / 2 ? 1 : 0;
+  EXPECT_FALSE(stored());
+  EXPECT_EQ(whole_uploads, 1);
+  ExpectTableRestored();
 }
 
 TEST_F(CompactedPointsTest, ATrimDoesNotUploadTheRestAgain) {

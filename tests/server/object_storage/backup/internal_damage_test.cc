@@ -86,9 +86,9 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
     client.Consume("jobs");
     return client.Received(count);
   }
-  std::unique_ptr<TieredCluster> Restore() {
-    auto restored = std::make_unique<TieredCluster>(2, 1, BackupOptions{.interval = 0},
-                                                    RestoreOptions(), live_.bucket().objects());
+  std::unique_ptr<TieredCluster> Restore(const RestoreOptions& options = {}) {
+    auto restored = std::make_unique<TieredCluster>(2, 1, BackupOptions{.interval = 0}, options,
+                                                    live_.bucket().objects());
     restored->sim.scheduler.SetWall(live_.Wall());
     EXPECT_EQ(restored->AwaitStart(), absl::OkStatus());
     return restored;
@@ -154,7 +154,11 @@ TEST_P(InternalDamageTest, AQueueLosesOnlyTheDamagedMessageAndErasesAgain) {
   DamageEverywhere("the victim");
   ExpectHealed("1 of queue \"jobs\"");
   EXPECT_THAT(Causes(ConditionCode::kRecordsLost), HasSubstr("1 of queue \"jobs\""));
-  EXPECT_THAT(Receive(*Restore(), 2), ElementsAre("before it", "after it"));
+  std::vector<std::string> losses;
+  RestoreOptions options;
+  options.report_placeholder = [&](const std::string& loss) { losses.push_back(loss); };
+  EXPECT_THAT(Receive(*Restore(options), 2), ElementsAre("before it", "after it"));
+  EXPECT_THAT(losses, ElementsAre(HasSubstr("1 of queue \"jobs\"")));
   LoseAppliedState();
   live_.RunFor(kSecond);
   EXPECT_THAT(Causes(ConditionCode::kRecordsLost), HasSubstr("1 of queue \"jobs\""));
