@@ -17,6 +17,12 @@ constexpr size_t kFewestToJudge = 3;
 
 bool IsClockReading(WallTime time) { return time >= WallTime{} && time <= kLatestClockReading; }
 
+bool HasDatedGap(const ClockHistory& history) {
+  ClockHistory without_gap = history;
+  without_gap.Merge(ClockHistory());
+  return history.UnprovenMs(WallTime{}) > without_gap.UnprovenMs(WallTime{});
+}
+
 // The doubts of a peer whose time is `behind_ms` behind, in this broker's time and as a history
 // that testifies to nothing. Rounding down keeps two brokers from raising each other's lags for
 // ever.
@@ -255,7 +261,8 @@ void ClockWatch::Learn(const Sample& sample) {
   if (std::abs(behind_ms) <= kMostDriftMs) return history_.Merge(sample.history);
   const std::optional<Middle> middle = FindMiddle(/*of_wall_clocks=*/true);
   if (middle && middle->majority_agrees && std::abs(lead_ms) > kMostOffMs) return;
-  history_.Merge(LagsOf(sample.history, behind_ms));
+  // A broker with a gap has a history of its own. It would get that gap back and add it again.
+  if (!HasDatedGap(history_)) history_.Merge(LagsOf(sample.history, behind_ms));
   // The margins keep the history from changing with every heartbeat.
   if (behind_ms > history_.UnprovenMs(time() + kMostOffMs))
     history_.NoteLag(time() + 10 * kMostOffMs, behind_ms + kMostOffMs);
