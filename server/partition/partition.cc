@@ -381,7 +381,20 @@ NodeId Partition::leader() const {
 }
 
 void Partition::ReadCommitted(Index from, size_t max_bytes, storage::PartitionLog::ReadDone done) {
-  log_->Read(from, foldable_index(), max_bytes, std::move(done));
+  Index through = foldable_index();
+  // A suspect log cannot tell whether a frame that verifies behind its damage was ever committed.
+  if (!log_->suspicion().ok()) {
+    for (const storage::DamagedRange& range : log_->damaged_ranges()) {
+      if (range.last < from) continue;
+      if (range.first <= from)
+        return shard_.Post(
+            [alive = replica_->lifetime(), why = range.why, done = std::move(done)]() mutable {
+              if (!alive.expired()) done(MakeError(Reason::DATA_LOSS, why));
+            });
+      through = std::min(through, range.first - 1);
+    }
+  }
+  log_->Read(from, through, max_bytes, std::move(done));
 }
 
 void Partition::NoteFoldFailure(absl::Status why) {

@@ -233,7 +233,13 @@ absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
       VARVE_RETURN_IF_ERROR(AddDamaged(ref, why));
       if (segment_seen == SegmentSeen::kMismatch || segment_seen == SegmentSeen::kShorter) {
         VARVE_ASSIGN_OR_RETURN(const DirectoryEntry stat, context_.files.Stat(segment->path()));
-        files_->segments.back().end_before_damage = stat.size;
+        // A file that is whole by itself may be an old version, so none of its frames is shown.
+        PlacedSegment& placed = files_->segments.back();
+        const auto first = segment->Read({kFileHeaderBytes, ref.first_index}, stat.size,
+                                         ref.first_index, ref.first_index, std::nullopt, 1);
+        const bool outdated =
+            placed.end == kFileHeaderBytes && first.ok() && segment->CheckHeader().ok();
+        if (!outdated) placed.end_before_damage = stat.size;
       }
       return absl::OkStatus();
     case RecoveryVerdict::kCut:

@@ -120,7 +120,10 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   if (IsSearch(request)) return ServeSearch(request);
   const Index through = std::min(request.through, replica_.commit_index());
   const uint64_t edition = replica_.log().Edition(through);
-  if (request.from > through) return Answer(request, edition, {});
+  // Only a search checks the terms of what lies behind the damage of a suspect replica.
+  const bool unproven =
+      !replica_.log().suspicion().ok() && !replica_.log().damaged_ranges().empty();
+  if (request.from > through || unproven) return Answer(request, edition, {});
   if (request.from < replica_.log().start().index) {
     // The offered snapshot was trimmed away; the leader must offer a new one.
     replica_.raft().Give(raft::InstallFailed{request.from_replica});

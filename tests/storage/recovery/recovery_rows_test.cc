@@ -40,8 +40,16 @@ class RecoveryRowFromFiles : public testing::TestWithParam<RecoveryScenario> {
     EXPECT_EQ(ReasonOf(log.suspicion()), Reason::REPLICA_SUSPECT);
     EXPECT_EQ(ReasonOf(Write()), Reason::REPLICA_SUSPECT);
     EXPECT_TRUE(Read(log.start().index).ok()) << Read(log.start().index);
-    for (const DamagedRange& range : log.damaged_ranges())
-      EXPECT_EQ(ReasonOf(Read(range.first)), Reason::DATA_LOSS);
+    // Other replicas get the sound frames of a file whose header is damaged.
+    for (const DamagedRange& range : log.damaged_ranges()) {
+      const auto read = stage.host.Read(RecoveryStage::kGroup, range.first, range.first, 1);
+      if (read.ok()) {
+        EXPECT_TRUE(VerifyEntryFrame(read->entries.at(0).frame.view()).ok());
+        EXPECT_EQ(read->entries.at(0).header.first_index, range.first);
+      } else {
+        EXPECT_EQ(ReasonOf(read.status()), Reason::DATA_LOSS);
+      }
+    }
     EXPECT_TRUE(stage.host.directory->health().ok());
   }
   absl::Status Read(Index from) {
