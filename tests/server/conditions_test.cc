@@ -381,7 +381,7 @@ TEST(ConditionsOfOneBrokerTest, Damaged) {
   // Which entries, where, and the file that is at fault.
   EXPECT_THAT(
       reply->conditions[0].cause,
-      testing::MatchesRegex("offsets 6 to 11 are damaged on every replica, .* at offset 12; "
+      testing::MatchesRegex("a segment file is missing with offsets 6 to 11; .* that name; "
                             "entries [0-9]+ to [0-9]+ on node 1 do not verify: .*\\.log.* is "
                             "missing.*"));
   EXPECT_GE(reply->conditions[0].age, 10 * kSecond);
