@@ -193,7 +193,7 @@ def test_produce_commands_that_share_a_quota_outlast_their_timeout(shared_cluste
 
 def test_queue_commands_wait_for_their_quota(transfers):
     cluster, name = transfers.cluster, transfers.name
-    set_quota(cluster, "varve", 100)
+    set_quota(cluster, "varve", 50)  # The rate of the test before would keep its debt.
     commands = [("queue", "send", name, "x" * 10_000), ("queue", "receive", name), ("queue", "peek", name)]
     for command in commands[:2]:
         cluster.varve(*command)
