@@ -87,6 +87,9 @@ class RecoveryTest : public TransactionClusterTest {
       const auto reply = cluster_->Ask(i, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
       all.insert(all.end(), reply->conditions.begin(), reply->conditions.end());
     }
+    // The histories have such topics on purpose.
+    std::erase_if(all,
+                  [](const Condition& each) { return each.code == ConditionCode::kTwoReplicas; });
     return all;
   }
   void AwaitHealthy() {

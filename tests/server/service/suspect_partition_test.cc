@@ -78,7 +78,7 @@ TEST_F(SuspectPartitionTest, RefusesWritesReadsWhatVerifiesAndTheOthersGoOn) {
   EXPECT_NE(InfoOf(Reason::REPLICA_SUSPECT).advice.find("varved recover"), std::string_view::npos);
   const auto first = Fetch("hurt", Offset{0});
   EXPECT_TRUE(first.status.ok()) << first.status;
-  EXPECT_EQ(ReasonOf(Fetch("hurt", Offset{19}).status), Reason::REPLICA_SUSPECT);
+  EXPECT_EQ(ReasonOf(Fetch("hurt", Offset{19}).status), Reason::DATA_LOSS);
   EXPECT_EQ(ReasonOf(Fetch("hurt", Offset{25}).status), Reason::REPLICA_SUSPECT);
   ListOffsetsRequest offsets;
   offsets.items.push_back({"hurt", PartitionId(0), StartPosition{}});
