@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <type_traits>
 #include <utility>
 
 #include "common/definitions/access_plan.h"
@@ -71,9 +72,18 @@ class Installation {
       undo_.emplace_back([this, former] { return calls_.Perform(former); });
     return AddContext(status, Describe(request));
   }
-  absl::Status Delete(const v1::SetPolicyRequest& policy) {
-    undo_.emplace_back([this, policy] { return calls_.Perform(policy); });
-    return AddContext(calls_.Perform(OppositeOf(policy)), Describe(policy));
+  // Each step relies on those before it. If one has failed and may yet take effect, undoing the
+  // others could leave it to drop the messages of their queues, so they all stay.
+  absl::Status ChangePolicy(const PolicyStep& step) {
+    const auto& [before, after] = step;
+    const absl::Status status = !before ? Create<v1::SetPolicyReply>(std::vector{*after})
+                                : after ? Replace(*after, *before)
+                                        : Delete(*before);
+    if (!status.ok() && InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED) {
+      in_doubt_ = true;
+      undo_.clear();
+    }
+    return status;
   }
   // The importer may need these rights itself. They are undone with their virtual hosts.
   absl::Status GrantInNewHosts(const ImportPlan& plan) {
@@ -88,6 +98,11 @@ class Installation {
   [[nodiscard]] bool in_doubt() const { return in_doubt_; }
 
  private:
+  absl::Status Delete(const v1::SetPolicyRequest& policy) {
+    undo_.emplace_back([this, policy] { return calls_.Perform(policy); });
+    return AddContext(calls_.Perform(OppositeOf(policy)), Describe(policy));
+  }
+
   template <class Reply, class Request>
   absl::Status CreateBatch(std::span<const Request> batch) {
     std::vector<std::string> creations, deletions;
@@ -97,8 +112,10 @@ class Installation {
     for (size_t i = 0; i < batch.size(); ++i) {
       const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
       bool created = reply.ok();
-      // A client may have declared the entity since the plan was made.
-      if constexpr (requires { reply->created(); }) created = created && reply->created();
+      // A client may have declared the entity since the plan was made. A policy that exists is
+      // from an attempt whose answer was lost, and must not outlive those that outrank it.
+      if constexpr (requires { reply->created(); } && !std::is_same_v<Reply, v1::SetPolicyReply>)
+        created = created && reply->created();
       if (created) deletions.push_back(OppositeOf(batch[i]).SerializeAsString());
       if (reply.ok()) continue;
       status.Update(AddContext(reply.status(), Describe(batch[i])));
@@ -148,14 +165,7 @@ absl::Status InstallPolicies(ClusterCalls& calls, const ImportPlan& plan,
   if (plan.policy_hosts.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(const std::vector<PolicyStep> steps,
                          OrderPolicyChanges(calls, plan.missing.policies, plan.policy_hosts));
-  for (const auto& [before, after] : steps) {
-    if (!before) {
-      VARVE_RETURN_IF_ERROR(installation.Create<v1::SetPolicyReply>(std::vector{*after}));
-    } else {
-      VARVE_RETURN_IF_ERROR(after ? installation.Replace(*after, *before)
-                                  : installation.Delete(*before));
-    }
-  }
+  for (const PolicyStep& step : steps) VARVE_RETURN_IF_ERROR(installation.ChangePolicy(step));
   return absl::OkStatus();
 }
 

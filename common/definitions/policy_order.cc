@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
@@ -44,7 +45,11 @@ absl::Status AddTemporaries(PolicyList copies, RivalPolicies& rivals,
                        QuoteText(HostName(copy.policy().virtual_host())),
                        " cannot change together while one has the priority ", top,
                        "; lower it first");
-    copy.mutable_policy()->set_name(StrCat(kTemporaryPolicyPrefix, top + 1, ".", number++));
+    std::string name = StrCat(kTemporaryPolicyPrefix, top + 1, ".", number++);
+    // By this ending, the broker gives the copy the matching rules of the policy that stays.
+    if (!rivals.changed.contains(copy.policy().name()))
+      name += StrCat(".of.", Crc32c(copy.policy().name()));
+    copy.mutable_policy()->set_name(name);
     copy.mutable_policy()->set_priority(top + 1);
     steps.push_back({std::nullopt, copy});
     rivals.temporary.push_back(std::move(copy));
@@ -133,8 +138,8 @@ absl::Status AddPolicySteps(RivalPolicies& rivals, std::vector<PolicyStep>& step
 absl::Status AddHostSteps(RivalPolicies& policies, RivalPolicies& operators,
                           std::vector<PolicyStep>& steps) {
   if (!policies.changed.empty() && !operators.changed.empty() &&
-      (AnySetsOverflow(policies.current) || AnySetsOverflow(operators.current) ||
-       AnySetsOverflow(operators.changed)))
+      (AnySetsOverflow(policies.current) || AnySetsOverflow(policies.changed) ||
+       AnySetsOverflow(operators.current) || AnySetsOverflow(operators.changed)))
     VARVE_RETURN_IF_ERROR(AddTemporaries(OperatorPlaceholders(operators), operators, steps));
   VARVE_RETURN_IF_ERROR(AddPolicySteps(policies, steps));
   return AddPolicySteps(operators, steps);

@@ -5,7 +5,7 @@ import json
 
 import pytest
 from pika.exceptions import ChannelClosedByBroker
-from varve_harness import wait_for
+from varve_harness import reserved_address, rpc, wait_for
 from varve_harness.management import Management
 
 
@@ -188,6 +188,75 @@ def test_no_mixture_of_old_and_new_policies_and_operator_policies_trims_a_queue(
         assert {each["name"]: (each["messages"], each["policy"], each["operator_policy"])
                 for each in api.get(f"queues/{name}")} == {queue: (3, queue, queue) for queue in changes}
         assert len(api.get(f"operator-policies/{name}")) == len(changes)
+
+
+def test_a_new_overflow_does_not_meet_the_old_operator_limit(shared_cluster, api, name):
+    def file(definition, limit):
+        return {"policies": [policy("own", definition)], "parameters": [
+            {"component": "operator_policy", "name": "cap", "value": policy("cap", {"max-length": limit})}]}
+
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"queues/{name}/work",
+             {"durable": True, "arguments": {"x-queue-type": "quorum", "x-overflow": "reject-publish"}})
+    shared_cluster.varve("queue", "send", "work", "a", "b", "c", "--vhost", name)
+    for each in (file({"max-length": 9}, 1), file({"overflow": "drop-head"}, 9)):
+        load(shared_cluster, each, "--vhost", name)
+        assert api.get(f"queues/{name}/work")["messages"] == 3
+
+
+class ProxyThatLosesAnAnswer(rpc.grpc.GenericRpcHandler):
+    """Sets the policy for ".*" without saying so. With `repeats`, it answers a second attempt and refuses the next."""
+
+    def __init__(self, broker, repeats):
+        self.broker, self.repeats, self.active = broker, repeats, True
+
+    def service(self, details):
+        def forward(request, context):
+            call = self.broker.channel.unary_unary(details.method)
+            if self.active and details.method.endswith("/SetPolicy"):
+                change = rpc.MESSAGES["SetPolicyRequest"].FromString(request)
+                if not change.validate_only and change.policy.pattern == ".*":
+                    call(request, timeout=20)
+                    if not self.repeats:
+                        context.abort(rpc.grpc.StatusCode.INTERNAL, "the answer was lost")
+                elif not change.validate_only and change.policy.pattern == "last":
+                    change.policy.pattern = "("
+                    request = change.SerializeToString()
+            try:
+                return call(request, timeout=20)
+            except rpc.grpc.RpcError as error:
+                context.set_trailing_metadata(error.trailing_metadata())
+                context.abort(error.code(), error.details())
+
+        return rpc.grpc.unary_unary_rpc_method_handler(forward)
+
+
+@pytest.mark.parametrize("repeats", [False, True])
+def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, repeats):
+    address = reserved_address()
+    cluster = make_cluster(1, {"advertise": address})
+    api, proxy = Management.of(cluster[1]), ProxyThatLosesAnAnswer(cluster[1], repeats)
+    server = rpc.grpc.server(concurrent.futures.ThreadPoolExecutor(16), [proxy])
+    server.add_insecure_port(address)
+    server.start()
+    cluster.servers = address
+    file = {"policies": [policy("keep", {"max-length": 9}, priority=2),
+                         policy("rest", {"max-length": 1}, pattern=".*", priority=1),
+                         policy("last", {"max-length": 1}, pattern="last")]}
+    try:
+        api.call("PUT", "queues/%2F/work", {"durable": True})
+        for _ in range(3):
+            api.call("POST", "exchanges/%2F/amq.default/publish",
+                     {"properties": {}, "routing_key": "work", "payload": "x", "payload_encoding": "string"})
+        failed = cluster.cli.attempt("definitions", "import", "-", "--vhost", "/", stdin=json.dumps(file))
+        assert ("was undone" if repeats else "may remain") in failed.stderr
+        assert api.get("queues/%2F/work")["messages"] == 3
+        assert {each["name"] for each in api.get("policies")} == (set() if repeats else {"keep", "rest"})
+        proxy.active = False
+        load(cluster, file, "--vhost", "/")
+        assert (api.get("queues/%2F/work")["messages"], len(api.get("policies"))) == (3, 3)
+    finally:
+        server.stop(None)
 
 
 def test_a_broker_that_lags_gives_a_new_queue_the_current_default_type(make_cluster):

@@ -1,7 +1,9 @@
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
@@ -136,6 +138,29 @@ absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy,
   return AuthorizeNewPolicy(scope, *policy);
 }
 
+bool HasSameEntries(const pb::FieldTable& one, const pb::FieldTable& other) {
+  return one.entries_size() == other.entries_size() &&
+         std::ranges::all_of(one.entries(), [&other](const pb::FieldEntry& entry) {
+           const pb::FieldValue* const value = queues::FindField(other, entry.name());
+           return value != nullptr &&
+                  value->SerializeAsString() == entry.value().SerializeAsString();
+         });
+}
+
+// Whether this is an import's temporary copy of a policy from before feature level 9, which must
+// reach the same queues as its original. common/definitions/policy_order.cc makes these names.
+bool CopiesOlderPolicy(const queues::PolicySet& policies, const pb::QueuePolicy& copy) {
+  if (!queues::PlainName(copy.name()).starts_with("varve.import.")) return false;
+  return std::ranges::any_of(policies.by_name(), [&copy](const auto& each) {
+    const pb::QueuePolicy& original = each.second->stored();
+    return !original.rabbitmq_rules() &&
+           each.second->host() == queues::VirtualHost::Of(copy.name()) &&
+           copy.name().ends_with(StrCat(".of.", Crc32c(queues::PlainName(original.name())))) &&
+           original.pattern() == copy.pattern() && original.apply_to() == copy.apply_to() &&
+           HasSameEntries(original.definition(), copy.definition());
+  });
+}
+
 }  // namespace
 
 void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply) {
@@ -153,6 +178,8 @@ void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool>
     }
     if (request.validate_only) return end(replaced == nullptr);
     *change.mutable_set_policy() = request.policy;
+    if (CopiesOlderPolicy(policies, request.policy))
+      change.mutable_set_policy()->set_rabbitmq_rules(false);
     SubmitPolicyChange(scope, std::move(change), replaced == nullptr, std::move(end));
   };
   WithPolicies<bool>(scope, std::move(reply), std::move(set));
