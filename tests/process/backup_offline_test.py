@@ -132,3 +132,27 @@ def test_a_point_that_expires_while_it_is_read_is_not_called_damaged(make_cluste
             done = cli.attempt("backup", verb, "--store", "s3://bucket/varve", "--endpoint", s3.endpoint,
                                "--point", point)
             assert done.returncode == 2 and "has expired while it was read" in done.stderr, done.stderr
+
+
+def test_damage_in_the_store_is_not_blamed_on_a_data_directory(make_cluster, tmp_path):
+    store = tmp_path / "store"
+    store.mkdir()
+    url = f"file://{store}"
+    live = make_cluster(1, {"object_store.url": url, "backup.interval": "0s"})
+    live.create_topic("orders")
+    live.varve("queue", "create", "jobs")
+    live.varve("queue", "send", "jobs", "first job")
+    live.varve("backup", "now")
+    queue = ("queue", "restore", "jobs", "--as", "new")
+
+    def check(path, *words):
+        done = live.cli.attempt(*words)
+        assert done.returncode and path.name in done.stderr, done.stderr
+        assert "object back" in done.stderr and "varved inspect" not in done.stderr, done.stderr
+
+    check(flip(store, b"first job"), *queue)
+    [manifest] = [path for path in objects(store) if path.parent.name == "points"]
+    for content in (manifest.read_bytes().replace(b"orders", b"ORDERS"), b""):
+        manifest.write_bytes(content)
+        for words in (("backup", "show"), ("backup", "verify"), ("topic", "restore", "orders", "--as", "new"), queue):
+            check(manifest, *words, "--store", url)

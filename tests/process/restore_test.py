@@ -214,3 +214,74 @@ def test_a_queue_restore_that_has_stored_nothing_keeps_its_point(make_cluster, t
     restored = cluster.cli.json("queue", "restore", "jobs")
     assert (restored["messages"], restored["complete"], restored["warnings"]) == (1, True, [])
     assert "empty in this point" in cluster.cli.json("queue", "restore", "jobs", "--as", "late")["warnings"][0]
+
+
+def test_a_queue_restore_that_is_repeated_after_a_purge_is_partial(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.varve("queue", "create", "jobs")
+    for task in "abcd":
+        cluster.varve("queue", "send", "jobs", task)
+    cluster.varve("backup", "now")
+    cluster.varve("queue", "delete", "jobs", "--yes")
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length": 2, "overflow": "reject-publish"}')
+    assert "stopped after 2 messages" in cluster.cli.attempt("queue", "restore", "jobs").stderr
+    cluster.varve("queue", "purge", "jobs", "--yes")
+    cluster.varve("policy", "set", "short", "^jobs$", '{"max-length": 20}')
+    done = cluster.cli.attempt("queue", "restore", "jobs")
+    assert done.returncode == 8 and "2 messages were purged" in done.stderr, done.stderr
+
+    # Messages that clients have taken or hold are not missing.
+    cluster.varve("policy", "set", "again", "^new$", '{"max-length": 3, "overflow": "reject-publish"}')
+    again = ("queue", "restore", "jobs", "--as", "new")
+    assert "stopped after 3 messages" in cluster.cli.attempt(*again).stderr
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        assert [channel.basic_get("new", auto_ack=auto)[2] for auto in (True, False)] == [b"a", b"b"]
+        assert cluster.cli.json(*again)["complete"]
+
+
+def test_a_queue_without_one_of_its_bindings_is_partial(make_cluster, tmp_path):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.varve("queue", "create", "jobs")
+    cluster.varve("queue", "send", "jobs", "task")
+    cluster.varve("queue", "send", "jobs", "later", "--delay", "1h")
+    for exchange in ("gone", "kept"):
+        cluster.varve("exchange", "create", exchange)
+        cluster.varve("exchange", "bind", exchange, "--queue", "jobs", "--routing-key", "urgent")
+    cluster.varve("backup", "now")
+    cluster.varve("queue", "delete", "jobs", "--yes")
+    cluster.varve("exchange", "delete", "gone", "--yes")
+    done = cluster.cli.attempt("queue", "restore", "jobs")
+    assert done.returncode == 8 and "partial" in done.stdout, done.stderr
+    assert 'exchange "gone" with the key "urgent"' in done.stderr and done.stderr.count("\n") == 1
+    assert "task" in cluster.varve("queue", "peek", "jobs")
+
+
+def test_a_foreign_topic_takes_settings_and_offsets_only_as_asked(make_cluster, tmp_path):
+    theirs = backed_up(make_cluster, tmp_path / "store")
+    theirs.varve("topic", "defaults", "--set", "retention.ms=1h")
+    theirs.create_topic("orders")
+    theirs.api.produce("orders", ["done", "waiting"])
+    theirs.api.call("CommitOffsets", group="shop", offsets=[{"topic": "orders", "partition": 0, "offset": 1}])
+    theirs.varve("backup", "now")
+    source = ("--generation", theirs.cli.json("backup", "list")["generation"])
+    theirs.varve("topic", "delete", "orders", "--yes")
+    theirs.varve("backup", "now")
+    theirs.close()
+
+    ours = backed_up(make_cluster, tmp_path / "store")
+    ours.varve("topic", "defaults", "--set", "retention.ms=1s")
+    for wrong in (["nonsense=1"], ["retention.ms=x"], ["retention.ms=1h", "--set", "retention.ms=2h"]):
+        assert ours.cli.attempt("topic", "restore", "orders", *source, "--set", *wrong).returncode == 2
+    assert ours.cli.json("topic", "restore", "orders", *source)["groups"] == 0
+    assert ours.cli.json("topic", "restore", "orders", *source, "--as", "copy", "--offsets", "--offset-gap", 10,
+                         "--set", "retention.ms=unlimited")["groups"] == 1
+    ours[1].restart()
+    admin = kafka.KafkaAdminClient(bootstrap_servers=ours.bootstrap)
+    with contextlib.closing(admin):
+        for topic, retention in (("orders", "3600000"), ("copy", "-1")):
+            assert ours.api.read(topic) == [(0, "done"), (1, "waiting")]
+            [reply] = admin.describe_configs([kafka.admin.ConfigResource("TOPIC", topic, {"retention.ms": None})])
+            assert reply.resources[0][4][0][1] == retention
+        offsets = admin.list_consumer_group_offsets("shop")
+        assert {part.topic: at.offset for part, at in offsets.items()} == {"copy": 1}

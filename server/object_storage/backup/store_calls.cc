@@ -4,12 +4,21 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 
 namespace varve::server {
 namespace {
 
 constexpr size_t kDeletionsAtOnce = 8;
 constexpr size_t kManifestPieceBytes = size_t{8} << 20;
+
+// The usual advice for DATA_LOSS is about a data directory.
+absl::Status WithManifestAdvice(absl::Status why) {
+  if (ReasonOf(why) == Reason::DATA_LOSS)
+    SetErrorDetail(
+        "advice", "Put the object back into the object store, or use another restore point.", &why);
+  return why;
+}
 
 }  // namespace
 
@@ -96,12 +105,13 @@ void StoreCalls::ListGenerationsFrom(std::string after, std::vector<DirectoryId>
 void StoreCalls::ReadManifest(const PointName& point, Reply<Manifest> reply) {
   auto decode = [point,
                  reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return reply(bytes.status());
+    if (!bytes.ok()) return reply(WithManifestAdvice(bytes.status()));
     absl::StatusOr<Manifest> manifest = DecodeManifest(bytes->view());
     if (manifest.ok() && NameOf(*manifest) != point)
       manifest = MakeError(Reason::DATA_LOSS, "it is the manifest of another restore point");
     if (!manifest.ok())
-      return reply(AddContext(manifest.status(), StrCat("object ", PointKey(point))));
+      return reply(
+          WithManifestAdvice(AddContext(manifest.status(), StrCat("object ", PointKey(point)))));
     reply(std::move(manifest));
   };
   ReadOn(std::make_unique<Reading>(

@@ -16,6 +16,8 @@ namespace varve::server {
 namespace {
 
 constexpr size_t kMostQueueRestoreWarnings = 100;
+// The reply has at most 100 reasons why it is partial, and these leave room for the others.
+constexpr size_t kMostListedBindings = 90;
 
 // Every failure also reaches the reply of a call.
 class IgnoredQueueEvents final : public QueueConnectionEvents, public QueueChannelEvents {
@@ -32,6 +34,15 @@ class IgnoredQueueEvents final : public QueueConnectionEvents, public QueueChann
 
 uint64_t PublishedTo(const DescribeQueueReply& queue) {
   return queue.info.statistics().counters().published();
+}
+
+// A purge is the only way for a message to leave that no counter records.
+uint64_t PurgedFrom(const DescribeQueueReply& queue) {
+  const auto& now = queue.info.statistics();
+  const uint64_t known = now.ready() + now.unacknowledged() + now.delayed() +
+                         now.counters().acknowledged() + now.counters().dropped() +
+                         now.counters().dead_lettered();
+  return PublishedTo(queue) - std::min(PublishedTo(queue), known);
 }
 
 }  // namespace
@@ -250,6 +261,15 @@ void QueueRestore::End() {
           " messages; if a length limit or a TTL is the cause, lift it and restore with --as NEW "
           "--point ",
           FormatPointTime(WallTime(progress_.point_ms)))));
+    if (name_ == request_.queue && image_->bindings().size() > info_.bindings + kMostListedBindings)
+      Warn(StrCat(image_->bindings().size() - info_.bindings,
+                  " bindings were not restored, of which only the first are listed"));
+    if (const uint64_t purged = PurgedFrom(queue); purged > 0)
+      info_.stale_partitions.push_back(ToValidUtf8(
+          StrCat("queue ", QuoteText(name_), ": ", purged,
+                 " messages were purged after the restore began; to get all of them, restore with "
+                 "--as NEW --point ",
+                 FormatPointTime(WallTime(progress_.point_ms)))));
     if (info_.messages == 0)
       Warn("the queue is empty in this point; --point chooses an earlier one");
     if (!recorded_) return Finish({});
@@ -269,9 +289,13 @@ void QueueRestore::Bind(size_t binding) {
       lifetime_.GuardOn(parts_.home, [this, binding, exchange](const absl::Status& status) {
         if (status.ok()) {
           ++info_.bindings;
-        } else {
-          Warn(StrCat("the binding to exchange ", QuoteText(exchange),
-                      " was not restored: ", MessageOf(status)));
+        } else if (info_.stale_partitions.size() < kMostListedBindings) {
+          const stored::RouteBinding& failed = image_->bindings()[binding];
+          info_.stale_partitions.push_back(ToValidUtf8(StrCat(
+              "queue ", QuoteText(name_), ": its binding to exchange ", QuoteText(exchange),
+              " with the key ", QuoteText(failed.routing_key()),
+              failed.arguments().ByteSizeLong() > 0 ? " and arguments" : "", " was not restored (",
+              MessageOf(status), "); remove the cause and run 'varve exchange bind'")));
         }
         Bind(binding + 1);
       }));
@@ -284,7 +308,14 @@ void QueueRestore::Warn(std::string warning) {
 
 // The operator must learn that a part of the queue exists, so no client may repeat the request.
 void QueueRestore::Finish(const absl::Status& status) {
-  if (!status.ok() && stored_name_.empty()) return reply_(PointSource::Explain(status));
+  if (!status.ok() && stored_name_.empty()) {
+    absl::Status why = PointSource::Explain(status);
+    if (ReasonOf(why) == Reason::DATA_LOSS && ErrorDetail("advice", why).empty())
+      SetErrorDetail("advice",
+                     "Put the object back into the object store, or use another restore point.",
+                     &why);
+    return reply_(why);
+  }
   if (!status.ok()) {
     absl::Status why =
         MakeError(Reason::QUEUE_PRECONDITION_FAILED, "the restore has stopped after ",
