@@ -85,7 +85,9 @@ ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> crede
 
 ClientCore::~ClientCore() {
   mailbox_->Close();
-  executor_.reset();  // waits for the task that runs
+  // This waits for the running task, which may still use executor_. reset() would clear it first.
+  executor_.get_deleter()(executor_.get());
+  [[maybe_unused]] const Executor* const deleted = executor_.release();
 }
 
 Nanos ClientCore::BackoffFor(uint32_t failures) {
