@@ -34,6 +34,8 @@ kafka:
   # Whether a Kafka client's request for a missing topic creates it, and with how many partitions.
   auto_create_topics: true
   auto_create_partitions: 1
+  # Whether a request for two replicas gets three, which survive the loss of a broker.
+  raise_two_replicas: true
   # The broker closes a connection that has sent no request for this long.
   idle_timeout: 10m
   # A SASL login must be repeated within this time; 0s: never.
@@ -77,6 +79,8 @@ security:
   # Unless authentication is required, anyone who reaches a port can read, write and delete everything. The broker
   # then listens beyond loopback only if this is true.
   allow_anonymous: false
+  # Whether AMQP, HTTP and Kafka's PLAIN accept passwords without TLS from other machines.
+  allow_plaintext_passwords: false
   # With an issuer and an audience, that provider's tokens log in on every listener. See docs/operations/oidc.md.
   oidc:
     issuer: ""
@@ -156,9 +160,8 @@ log:
   # debug, info, warn or error.
   level: info
 
-# mirror:
-#   # The directory of the files with which mirrors log in to their sources.
-#   credentials_dir: /etc/varve/mirrors
+# The directory of the files with which mirrors log in to their sources.
+# mirror.credentials_dir: /etc/varve/mirrors
 
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB

@@ -110,10 +110,10 @@ TEST_F(RoleSourcesTest, AProfileComesBeforeTheRoleAndIsNeverReplacedByIt) {
   EXPECT_EQ(provider.Get().value().key_id, "file");
 }
 
-TEST_F(RoleSourcesTest, SilenceIsAPassingFaultOnceTheInstanceHasAnswered) {
+TEST_F(RoleSourcesTest, SilenceOfTheInstanceIsAPassingFault) {
   CredentialProvider provider(Sources({}), disk_, service_, scheduler_.clock());
   service_.down = true;
-  EXPECT_EQ(StoreFaultOf(provider.Get().status()), StoreFault::kCredentials);
+  EXPECT_EQ(StoreFaultOf(provider.Get().status()), StoreFault::kUnreachable);
   service_.down = false;
   provider.Refused(provider.Get().value());
   service_.down = true;

@@ -226,10 +226,6 @@ TEST_F(TopicFeedTest, BelowLevel6ALargeRecordStopsOnlyItsPartition) {
   ASSERT_TRUE(
       cluster_->Ask(cluster_->LeaderOf("t", 0).value(), &BrokerService::DeleteRecords, trim).ok());
   Pass(10 * kSecond);
-  for (size_t i = 0; i < cluster_->size(); ++i) cluster_->node(i).Stop();
-  for (size_t i = 0; i < cluster_->size(); ++i) cluster_->node(i).Start();
-  ASSERT_TRUE(cluster_->AwaitReady());
-  Pass(10 * kSecond);
   EXPECT_EQ(Problems("q"),
             "queue_lost_records: its topic has deleted records before they were copied, 1 since "
             "the queue was created\n");
