@@ -136,7 +136,7 @@ def test_a_stopped_feed_shows_its_cause(make_cluster):
     wait_for(lambda: describe(cluster, "jobs")["ready"] == 2, "the copy to go on", pause=0.3)
     assert receive(cluster, "jobs") == ["first", "last"]
     wait_for(lambda: not cause(cluster, "queue_feed_stopped"), "the condition to end", pause=0.3)
-    assert "its topic has deleted 4 of the records" in cluster.cli.attempt("doctor").stderr
+    assert "4 since the queue was created" in cause(cluster, "queue_lost_records")
 
 
 def test_doctor_names_a_redelivery_loop(cluster):
