@@ -48,7 +48,7 @@ class KeyComparison {
     resolving_ = !resolving_ && !suspects_.empty();
     if (resolving_) return {};
     const Values* first = nullptr;
-    for (const auto& [key, values] : suspects_)
+    for (const auto& [key, values] : suspects_)  // check-allow(hash-order): it takes the minimum
       if (values.here != values.source && (first == nullptr || values.latest() < first->latest()))
         first = &values;
     std::string difference = first == nullptr ? "" : Describe(*first);

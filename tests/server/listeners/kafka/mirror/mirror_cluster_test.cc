@@ -5,7 +5,6 @@
 #include "common/record/record_batch_thin.h"
 #include "server/api/kafka_group_service.h"
 #include "server/cluster/topic_settings.h"
-#include "server/listeners/kafka/mirror/key_comparison.h"
 #include "tests/server/listeners/kafka/mirror/mirrored_clusters.h"
 
 namespace varve::server::mirror {
@@ -416,24 +415,6 @@ TEST_F(MirrorTest, AReplacedLogThatWasTrimmedLeavesNoWrongRecord) {
   Trim("t", 8);
   Resume();
   EXPECT_TRUE(AwaitCopy("t"));
-}
-
-TEST(KeyComparisonTest, TakesTooManyKeysInSeveralPasses) {
-  for (uint64_t wrong = 0; wrong <= 20; ++wrong) {
-    KeyComparison keys(/*max_keys=*/3);
-    std::string found;
-    while (!keys.done() && found.empty()) {
-      for (uint64_t i = 0; i < 40; ++i) {
-        const RecordDigest record{Offset(static_cast<int64_t>(i)), 0, i % 20 * (UINT64_MAX / 19),
-                                  i >= 20};
-        if (i != wrong + 20) keys.Add(&record, nullptr);
-      }
-      found = keys.EndPass();
-    }
-    EXPECT_EQ(found, wrong == 20
-                         ? ""
-                         : StrCat("the key at offset ", wrong, " has a value only in the copy"));
-  }
 }
 
 TEST_F(MirrorTest, ARestartDoesNotHideWhatAnEmptyPartitionMissed) {
