@@ -23,6 +23,16 @@ absl::Status CheckOmitted(const std::set<std::string>& names, const Manifest& po
   return absl::OkStatus();
 }
 
+// Each broker has only its share of the logs. One whose logs begin after a jump would pass for a
+// witness to that time, so a gap before the point becomes a lag, which no peer can refute.
+void KeepGapBefore(WallTime point_time, ClockWatch& watch) {
+  ClockRecord record = watch.Record();
+  // The gap since the point has had that effect already.
+  if (!record.report.history.WatchedSince(point_time)) return;
+  record.report.history.NoteGap(WallTime{}, record.report.time);
+  watch.Resume(record, /*same_boot=*/true);
+}
+
 }  // namespace
 
 ClusterRestore::ClusterRestore(RestoreParts parts, RestoreOptions options)
@@ -271,7 +281,10 @@ void ClusterRestore::Finish(WallTime point_time, bool has_logs) {
                              now - point_time > kOldPointMs ? now + kRestorePauseMs : WallTime{}};
   ApplyPause(marker);
   // The brokers that join later learn of the unproven time with the first heartbeat.
-  if (has_logs) ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
+  if (has_logs) {
+    ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
+    KeepGapBefore(point_time, parts_.clock_watch);
+  }
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
   if (!written.ok() || !terms_) return done_(written);
   exchange_.Forget();

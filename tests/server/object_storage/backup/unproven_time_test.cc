@@ -100,6 +100,24 @@ TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
   ExpectRecordsToLastTheirRetention(restored);
 }
 
+// The broker that loads "other" has a later gap, and its logs know nothing of the jump.
+TEST_P(UnprovenTimeTest, AShareThatBeginsAfterAJumpIsNoWitness) {
+  ASSERT_EQ(live_.Alter("t", {{"retention.ms", "600000"}}), absl::OkStatus());
+  RestartWithoutClockFiles(live_, kMonthMs);
+  ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
+  ASSERT_TRUE(live_.Write({"other", "x"}).ok());
+  for (int i = 0; i < 3; ++i) {
+    live_.RunFor(25 * kSecond);
+    ASSERT_TRUE(live_.Write({"t", std::string(70'000, 'x')}).ok());
+  }
+  ASSERT_TRUE(live_.Backup().ok());
+  TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
+                         live_.bucket().objects());
+  restored.sim.scheduler.SetWall(live_.Wall());
+  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+  EXPECT_EQ(StartAfter(restored, 10 * kSecond), Offset(0));
+}
+
 TEST_P(UnprovenTimeTest, ARightClockDelaysNothing) {
   RestartWithoutClockFiles(live_, 0);
   EXPECT_EQ(live_.sim.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1}), 0);
