@@ -113,7 +113,8 @@ def allow_writing(cluster, user, topic):
 def test_the_protos_keep_the_names_of_generated_code():
     for proto in SOURCE.glob("proto/varve/v1/*.proto"):
         text = proto.read_text()
-        outer = proto.stem.title().replace("_", "") + ("OuterClass" if proto.stem in ("topic", "queue") else "")
+        suffix = {"topic": "OuterClass", "queue": "OuterClass", "mirror": "Proto"}.get(proto.stem, "")
+        outer = proto.stem.title().replace("_", "") + suffix
         for option in ('go_package = "varve/v1;varvev1"', 'java_package = "varve.v1"', 'csharp_namespace = "Varve.V1"',
                        f'java_outer_classname = "{outer}"'):
             assert f"option {option};" in text, proto
