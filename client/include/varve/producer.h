@@ -40,6 +40,7 @@ struct VARVE_API ProducerOptions {
   size_t buffer_bytes = 32 * 1024 * 1024;
   WhenFull when_full = WhenFull::kBlock;
   // From Send to the report, waiting and retries included; also bounds how long Send blocks.
+  // It starts again while a broker says that a quota holds this producer back.
   std::chrono::milliseconds delivery_timeout{120'000};
   // Numbers the records, so that a broker knows a batch that is sent again: each record is in the
   // log once and in order, whatever fails. Needs brokers with the feature "idempotence".
