@@ -181,9 +181,12 @@ absl::Status ImportPlanner::PlanExchanges() {
            StrCat("It is left out: ", EscapeText(MessageOf(status), 512), "."));
       return absl::OkStatus();
     }
-    if (creates) plan_.missing.exchanges.push_back(std::move(request));
-    if (!creates) ++plan_.existing["exchanges"];
-    return creates ? status : KeepIfDifferent("exchange", NameOf(request), status);
+    if (!creates) {
+      ++plan_.existing["exchanges"];
+      return KeepIfDifferent("exchange", NameOf(request), status);
+    }
+    plan_.missing.exchanges.push_back(std::move(request));
+    return status;
   };
   return Validate<v1::CreateExchangeReply>(std::span(wanted_.exchanges), use);
 }
@@ -201,9 +204,12 @@ absl::Status ImportPlanner::PlanQueues() {
     return left_out;
   });
   const auto use = [&](v1::CreateQueueRequest& request, const absl::Status& status, bool creates) {
-    if (creates) plan_.missing.queues.push_back(std::move(request));
-    if (!creates) ++plan_.existing["queues"];
-    return creates ? status : KeepIfDifferent("queue", NameOf(request), status);
+    if (!creates) {
+      ++plan_.existing["queues"];
+      return KeepIfDifferent("queue", NameOf(request), status);
+    }
+    plan_.missing.queues.push_back(std::move(request));
+    return status;
   };
   return Validate<v1::CreateQueueReply>(std::span(wanted_.queues), use);
 }

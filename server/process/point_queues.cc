@@ -75,7 +75,7 @@ void PointQueues::ReadOn(ImageReader& reader, ObjectStore::Done done) {
 
 // The definitions sort before the other records.
 absl::StatusOr<std::vector<QueueInPoint>> PointQueues::Queues() const {
-  const absl::Status unparsed = MakeError(Reason::DATA_LOSS, "a record of @queues does not parse");
+  absl::Status unparsed = MakeError(Reason::DATA_LOSS, "a record of @queues does not parse");
   std::map<uint64_t, QueueInPoint> by_id;
   for (const auto& [key, value] : values_) {
     const auto kind = static_cast<queues::KeyKind>(key.front());

@@ -187,7 +187,7 @@ absl::StatusOr<SecurityPlan> PlanConversion(const SecurityData& data, const Secu
   if (!HasPendingHash(user)) return SecurityPlan{};
   Verifiers verifiers(alter.add().begin(), alter.add().end());
   for (const ScramVerifier& newer : user.verifiers()) {
-    const absl::Status added = AddVerifier(alter.name(), newer, /*beside_hash=*/false, &verifiers);
+    absl::Status added = AddVerifier(alter.name(), newer, /*beside_hash=*/false, &verifiers);
     // The user may have added the password that the hash is of.
     if (ReasonOf(added) == Reason::INVALID_CREDENTIAL) verifiers.push_back(newer);
     if (ReasonOf(added) == Reason::OVERLOADED) return added;

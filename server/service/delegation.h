@@ -19,7 +19,7 @@ inline std::string DelegatingUser(const Catalogue& catalogue, const Identity& ca
   const bool is_user =
       caller.method != LoginMethod::kAnonymous && caller.method != LoginMethod::kInternal;
   if (is_user && catalogue.feature_level() >= kFeatureLevel6) {
-    const std::string user = UserWithGroups(caller);
+    std::string user = UserWithGroups(caller);
     if (catalogue.feature_level() >= kFeatureLevel9) return user;
     return user.substr(0, user.find("\n" + std::string(kDenialOnlyMark)));
   }

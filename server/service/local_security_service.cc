@@ -416,7 +416,7 @@ void LocalSecurityService::CreateVirtualHost(RequestContext context,
         VARVE_RETURN_IF_ERROR(
             parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
         VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
-        const absl::Status level =
+        absl::Status level =
             parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting of a virtual host");
         const auto reduce = [&](const SecurityData& data) {
           return ReduceToCreation(data, &change);

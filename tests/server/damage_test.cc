@@ -346,9 +346,9 @@ TEST(DamageTest, AMissingFileIsGivenUpOnlyByTheOperator) {
   for (const bool comes_back : {true, false}) {
     SCOPED_TRACE(comes_back);
     DamagedCluster world({});
-    std::vector<std::string> paths;
+    std::vector<std::string> paths(3);
     for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Stop();
-    for (size_t i = 0; i < 3; ++i) paths.push_back(world.MoveAway(i, 8));
+    for (size_t i = 0; i < 3; ++i) paths[i] = world.MoveAway(i, 8);
     for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Start();
     world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
     EXPECT_THAT(world.Findings(0), HasSubstr("put the file back"));

@@ -49,8 +49,9 @@ absl::Status ReadPaging(const ApiCall& call, ListQuery& query) {
     return absl::OkStatus();
   }
   absl::StatusOr<Pattern> filter = Pattern::Compile(name, Pattern::Case::kIgnored);
-  if (filter.ok()) query.filter = *std::move(filter);
-  return AddContext(filter.status(), "name");
+  if (!filter.ok()) return AddContext(filter.status(), "name");
+  query.filter = *std::move(filter);
+  return absl::OkStatus();
 }
 
 // Goes through a whole list, and keeps the items up to the end of the page. Without an order it

@@ -18,7 +18,7 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeClientContext(const ClientTls& tls)
     return MakeError(Reason::CONFIG_FILE_INVALID, "cannot use ", file, ": ", TakeOpenSslError());
   };
   ERR_clear_error();
-  const std::shared_ptr<SSL_CTX> context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
+  std::shared_ptr<SSL_CTX> context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
   SSL_CTX* const raw = context.get();
   if (raw == nullptr) return unusable("TLS");
   SSL_CTX_set_min_proto_version(raw, TLS1_2_VERSION);

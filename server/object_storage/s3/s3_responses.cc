@@ -58,7 +58,7 @@ std::optional<WallTime> ParseWallTime(const char* format, const std::string& tex
 // AWS names the cause of a denial last, after two ARNs of any length.
 std::string ShortenMessage(std::string_view message) {
   constexpr size_t kHeadBytes = 160, kTailBytes = 240;
-  const std::string text = EscapeText(message);
+  std::string text = EscapeText(message);
   if (text.size() <= kHeadBytes + kTailBytes) return text;
   size_t tail = text.size() - kTailBytes;
   while (tail < text.size() && (text[tail] & 0xc0) == 0x80) ++tail;  // inside a character

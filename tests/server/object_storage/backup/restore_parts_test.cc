@@ -308,6 +308,7 @@ TEST(TermReservationTest, RestoresSideBySideGetDisjointTerms) {
     }
     ASSERT_TRUE(scheduler.RunUntil([&] { return finished == 3; }, 60 * kSecond));
     std::vector<uint64_t> terms;
+    terms.reserve(3);
     for (const TermReservation& restore : restores) terms.push_back(restore.term().value());
     std::ranges::sort(terms);
     EXPECT_GE(std::min(terms[1] - terms[0], terms[2] - terms[1]), 1000) << seed;
