@@ -79,7 +79,12 @@ class Installation {
     const absl::Status status = !before ? Create<v1::SetPolicyReply>(std::vector{*after})
                                 : after ? Replace(*after, *before)
                                         : Delete(*before);
-    if (!status.ok() && InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED) {
+    // A policy from before feature level 9 with one of these keys would come back with RabbitMQ's
+    // matching rules, and leave its classic queues to a lower policy.
+    const bool cannot_return =
+        before && (before->policy().definition().contains("delivery-limit") ||
+                   before->policy().definition().contains("dead-letter-strategy"));
+    if (status.ok() ? cannot_return : InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED) {
       in_doubt_ = true;
       undo_.clear();
     }

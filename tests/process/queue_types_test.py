@@ -219,7 +219,7 @@ class ProxyThatLosesAnAnswer(rpc.grpc.GenericRpcHandler):
                     call(request, timeout=20)
                     if not self.repeats:
                         context.abort(rpc.grpc.StatusCode.INTERNAL, "the answer was lost")
-                elif not change.validate_only and change.policy.pattern == "last":
+                elif not change.validate_only and change.policy.name == "last":
                     change.policy.pattern = "("
                     request = change.SerializeToString()
             try:
@@ -231,8 +231,8 @@ class ProxyThatLosesAnAnswer(rpc.grpc.GenericRpcHandler):
         return rpc.grpc.unary_unary_rpc_method_handler(forward)
 
 
-@pytest.mark.parametrize("repeats", [False, True])
-def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, repeats):
+@pytest.mark.parametrize(("repeats", "replaces"), [(False, False), (True, False), (True, True)])
+def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, repeats, replaces):
     address = reserved_address()
     cluster = make_cluster(1, {"advertise": address})
     api, proxy = Management.of(cluster[1]), ProxyThatLosesAnAnswer(cluster[1], repeats)
@@ -248,10 +248,15 @@ def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_clu
         for _ in range(3):
             api.call("POST", "exchanges/%2F/amq.default/publish",
                      {"properties": {}, "routing_key": "work", "payload": "x", "payload_encoding": "string"})
+        if replaces:
+            api.call("PUT", "policies/%2F/keep", policy("keep", {"delivery-limit": 5}, priority=2))
         failed = cluster.cli.attempt("definitions", "import", "-", "--vhost", "/", stdin=json.dumps(file))
-        assert ("was undone" if repeats else "may remain") in failed.stderr
+        assert ("was undone" if repeats and not replaces else "may remain") in failed.stderr
         assert api.get("queues/%2F/work")["messages"] == 3
-        assert {each["name"] for each in api.get("policies")} == (set() if repeats else {"keep", "rest"})
+        if replaces:
+            assert api.get("policies/%2F/keep")["definition"] == {"max-length": 9}
+        else:
+            assert {each["name"] for each in api.get("policies")} == (set() if repeats else {"keep", "rest"})
         proxy.active = False
         load(cluster, file, "--vhost", "/")
         assert (api.get("queues/%2F/work")["messages"], len(api.get("policies"))) == (3, 3)
