@@ -250,6 +250,7 @@ def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_clu
                      {"properties": {}, "routing_key": "work", "payload": "x", "payload_encoding": "string"})
         if replaces:
             api.call("PUT", "policies/%2F/keep", policy("keep", {"delivery-limit": 5}, priority=2))
+            api.call("PUT", "policies/%2F/last", policy("last", {"max-length": 2}, pattern="last", priority=3))
         failed = cluster.cli.attempt("definitions", "import", "-", "--vhost", "/", stdin=json.dumps(file))
         assert ("was undone" if repeats and not replaces else "may remain") in failed.stderr
         assert api.get("queues/%2F/work")["messages"] == 3
