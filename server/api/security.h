@@ -102,7 +102,14 @@ class Registration {
   virtual ~Registration() = default;
 };
 
-enum class Traffic : uint8_t { kProduce, kConsume };
+enum class Traffic : uint8_t {
+  kProduce,
+  kConsume,
+  // Producers whose requests are stored even while their quota is in debt. They count against the
+  // quota of kProduce. The other producers do not wait for all of the debt that these build: they
+  // run at half the rate until it is paid.
+  kProduceAhead,
+};
 
 // Quotas apply to users and client ids on each broker. Listeners and services use the byte quotas
 // through Throttle. Thread-safe.

@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/produce_ahead.h"
 
 namespace varve::server {
 namespace {
@@ -78,30 +77,32 @@ void UserQuotas::DropUnused(MonoTime now) {
   if (now < next_drop_) return;
   next_drop_ = now + kSecond;
   std::erase_if(meters_, [now](const auto& entry) {
-    return entry.first.first != kProduceAhead && entry.second.paid_at <= now - kQuotaSavings;
+    return entry.first.first != Traffic::kProduceAhead &&
+           entry.second.paid_at <= now - kQuotaSavings;
   });
   std::erase_if(meters_, [this](const auto& entry) {
-    return entry.first.first == kProduceAhead &&
+    return entry.first.first == Traffic::kProduceAhead &&
            !meters_.contains({Traffic::kProduce, entry.first.second});
   });
   std::erase_if(connections_, [](const auto& entry) { return entry.second->load() == 0; });
 }
 
 // The entry under Traffic::kProduce counts all produced bytes. Once a producer has run ahead, an
-// entry under kProduceAhead holds the part of that debt for which the other producers wait.
+// entry under Traffic::kProduceAhead holds the part of that debt for which the other producers
+// wait.
 UserQuotas::Meter& UserQuotas::MeterOf(const Limit& limit, Traffic traffic, MonoTime now) {
   DropUnused(now);
-  std::pair key(traffic == kProduceAhead ? Traffic::kProduce : traffic, limit.payer.Key());
+  std::pair key(traffic == Traffic::kProduceAhead ? Traffic::kProduce : traffic, limit.payer.Key());
   if (limit.for_any_client_id && meters_.size() >= kMaxMeters && !meters_.contains(key))
     key.second = QuotaEntity{limit.payer.user, kWildcard}.Key();
   Meter& meter = meters_[key];
   // A new quota forgives the debt, so raising one helps at once.
   if (meter.rate != limit.rate) {
     meter = {limit.rate, now - kQuotaSavings, now};
-    if (traffic != Traffic::kConsume) meters_.erase({kProduceAhead, key.second});
+    if (traffic != Traffic::kConsume) meters_.erase({Traffic::kProduceAhead, key.second});
   }
   if (traffic != Traffic::kProduce) return meter;
-  const auto part = meters_.find({kProduceAhead, key.second});
+  const auto part = meters_.find({Traffic::kProduceAhead, key.second});
   return part != meters_.end() ? part->second : meter;
 }
 
@@ -131,10 +132,10 @@ Nanos UserQuotas::Charge(const Identity& identity, std::string_view client_id, T
   const auto paid_after = [now](const Meter& before, Nanos added) {
     return std::min(std::max(before.paid_at, now - kQuotaSavings) + added, now + kMaxQuotaDebt);
   };
-  Meter& whole = traffic == Traffic::kProduce ? MeterOf(limit, kProduceAhead, now) : meter;
-  if (traffic == kProduceAhead && bytes > 0 && paid_after(whole, cost) > now &&
+  Meter& whole = traffic == Traffic::kProduce ? MeterOf(limit, Traffic::kProduceAhead, now) : meter;
+  if (traffic == Traffic::kProduceAhead && bytes > 0 && paid_after(whole, cost) > now &&
       meters_.contains({Traffic::kProduce, limit.payer.Key()}))
-    meters_.try_emplace({kProduceAhead, limit.payer.Key()}, whole);
+    meters_.try_emplace({Traffic::kProduceAhead, limit.payer.Key()}, whole);
   whole.paid_at = paid_after(whole, cost);
   if (&meter != &whole) meter.paid_at = std::min(paid_after(meter, 2 * cost), whole.paid_at);
   const Nanos delay = std::max<Nanos>(meter.paid_at - now, 0);

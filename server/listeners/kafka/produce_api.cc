@@ -12,7 +12,6 @@
 #include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
-#include "server/api/produce_ahead.h"
 #include "server/listeners/kafka/produce_pipeline.h"
 #include "server/listeners/kafka/produce_window.h"
 #include "server/listeners/kafka/record_apis.h"
@@ -120,7 +119,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
     }
     const QuotaPatience patience(request_.timeout_ms);
     response_.throttle_time_ms =
-        call_->ChargeQuota(kProduceAhead, received, patience.pause(), patience.told());
+        call_->ChargeQuota(Traffic::kProduceAhead, received, patience.pause(), patience.told());
     const bool granted = claim_->Acquire(
         [self = shared_from_this()] { self->call_->Post([self] { self->SubmitAll(); }); });
     if (granted) SubmitAll();

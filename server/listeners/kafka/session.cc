@@ -7,7 +7,6 @@
 #include "common/base/error.h"
 #include "server/api/connection_memory.h"
 #include "server/api/connection_registry.h"
-#include "server/api/produce_ahead.h"
 #include "server/listeners/kafka/wire/api_versions.h"
 #include "server/listeners/kafka/wire/fetch.h"
 
@@ -140,7 +139,7 @@ void Session::StartWaiting() {
 
 void Session::AwaitProduceQuota(const RequestHeader& header, Nanos patience, Task start) {
   if (std::exchange(has_produced_, true)) return start();
-  const Throttle throttle = ThrottleOf(header, kProduceAhead);
+  const Throttle throttle = ThrottleOf(header, Traffic::kProduceAhead);
   if (throttle.Pause() == 0) return start();
   awaits_quota_ = true;
   throttle.WhenPaid(
