@@ -37,6 +37,14 @@ constexpr auto kRows = std::to_array<ApiRights>({
     {"ConsumerGroupDescribe", {.topic = kDescribe, .group = kDescribe}},
     {"DeleteGroups", {.group = kDelete}},
 
+    {"ShareGroupHeartbeat", {.topic = kDescribe, .group = kRead}},
+    {"ShareGroupDescribe", {.topic = kDescribe, .group = kDescribe}},
+    {"ShareFetch", {.topic = kRead, .group = kRead}},
+    {"ShareAcknowledge", {.topic = kRead, .group = kRead}},
+    {"DescribeShareGroupOffsets", {.topic = kDescribe, .group = kDescribe}},
+    {"AlterShareGroupOffsets", {.topic = kRead, .group = kRead}},
+    {"DeleteShareGroupOffsets", {.topic = kRead, .group = kDelete}},
+
     // Without a transactional id it needs the right on the cluster, or Write on any topic.
     {"InitProducerId", {.transactional_id = kWrite, .cluster = kIdempotentWrite}},
     {"AddPartitionsToTxn", {.topic = kWrite, .transactional_id = kWrite}},

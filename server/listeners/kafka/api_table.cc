@@ -1,8 +1,16 @@
 #include "server/listeners/kafka/api_table.h"
 
 #include "common/base/check.h"
+#include "server/api/feature_level.h"
+#include "server/api/topology.h"
 
 namespace varve::server::kafka {
+
+bool ApiTable::Row::Offered(const Services& services) const {
+  const bool for_share_groups =
+      (api->key >= 76 && api->key <= 79) || (api->key >= 90 && api->key <= 92);
+  return !for_share_groups || services.topology.FeatureLevel() >= kFeatureLevel9;
+}
 
 void ApiTable::AddRow(Row row) {
   const ApiInfo& api = *row.api;
@@ -23,6 +31,7 @@ const ApiTable& AllApis() {
     AddRecordApis(*table);
     AddTransactionApis(*table);
     AddGroupApis(*table);
+    AddShareApis(*table);
     AddAdminApis(*table);
     return table;
   }();

@@ -34,6 +34,8 @@ class ApiTable {
     // The result may be invoked only if the decoder's status is OK.
     std::function<Start(Decoder&)> decode;
     const ApiRights* rights = nullptr;
+    // Whether the cluster's feature level allows the API.
+    [[nodiscard]] bool Offered(const Services& services) const;
   };
 
   // `handler` is called as handler(const CallPtr&, Request).
@@ -65,6 +67,7 @@ void AddSaslApis(ApiTable& table);         // sasl_apis.cc
 void AddRecordApis(ApiTable& table);       // record_apis.cc
 void AddTransactionApis(ApiTable& table);  // transaction_apis.cc
 void AddGroupApis(ApiTable& table);        // group_apis.cc
+void AddShareApis(ApiTable& table);        // share/share_apis.cc
 void AddAdminApis(ApiTable& table);        // admin_apis.cc
 
 // The table with all areas. It is never destroyed.

@@ -33,7 +33,8 @@ void HandleApiVersions(const ApiTable& table, Call& call, const wire::ApiVersion
     return call.Respond(std::move(response));
   }
   for (const auto& [key, row] : table.rows())
-    response.api_keys.push_back({key, row.min_version, row.max_version});
+    if (row.Offered(call.services()))
+      response.api_keys.push_back({key, row.min_version, row.max_version});
   call.ConnectionState<OffsetCommitWatch>()->NoteSoftware(request.client_software_name);
   for (const Feature& feature : table.features()) {
     // Clients older than version 4 fail on a feature whose minimum level is 0.

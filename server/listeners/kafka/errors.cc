@@ -18,6 +18,8 @@ ApiKind KindOfApi(int16_t key) {
     case 2:   // ListOffsets
     case 23:  // OffsetForLeaderEpoch
     case 61:  // DescribeProducers
+    case 78:  // ShareFetch
+    case 79:  // ShareAcknowledge
       return ApiKind::kPartitionRead;
     case 22:  // InitProducerId
     case 24:  // AddPartitionsToTxn
@@ -30,6 +32,11 @@ ApiKind KindOfApi(int16_t key) {
     case 66:  // ListTransactions
     case 68:  // ConsumerGroupHeartbeat
     case 69:  // ConsumerGroupDescribe
+    case 76:  // ShareGroupHeartbeat
+    case 77:  // ShareGroupDescribe
+    case 90:  // DescribeShareGroupOffsets
+    case 91:  // AlterShareGroupOffsets
+    case 92:  // DeleteShareGroupOffsets
       return ApiKind::kCoordinator;
     case 19:  // CreateTopics
     case 20:  // DeleteTopics

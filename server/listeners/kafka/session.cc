@@ -13,8 +13,10 @@
 namespace varve::server::kafka {
 namespace {
 
-// Fetch, JoinGroup and SyncGroup wait for other clients, possibly for minutes.
-bool IsLongPoll(int16_t api_key) { return api_key == 1 || api_key == 11 || api_key == 14; }
+// Fetch, JoinGroup, SyncGroup and ShareFetch wait for other clients, possibly for minutes.
+bool IsLongPoll(int16_t api_key) {
+  return api_key == 1 || api_key == 11 || api_key == 14 || api_key == 78;
+}
 
 // For the requests in flight on a connection that has lost a right.
 constexpr Nanos kLostRightGrace = 2 * kSecond;
@@ -163,6 +165,9 @@ absl::Status Session::Start(Waiting request) {
   const ApiTable::Row& row = found->second;
   if (!row.rights->before_login) VARVE_RETURN_IF_ERROR(login_.AdmitRequest());
   Identify(header.client_id);
+  if (!row.Offered(shared_->services))
+    return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name,
+                     " needs a higher feature level; finish the upgrade of all brokers");
   if (header.version < row.min_version || header.version > row.max_version) {
     if (header.api_key != kApiVersionsKey)
       return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name, " version ", header.version,

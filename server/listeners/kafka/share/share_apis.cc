@@ -1,0 +1,20 @@
+#include "server/listeners/kafka/share/share_apis.h"
+
+#include "server/api/feature_level.h"
+#include "server/api/topology.h"
+
+namespace varve::server::kafka {
+
+void AddShareApis(ApiTable& table) {
+  // For the group's coordinator.
+
+  // For the leaders of partitions.
+
+  // For operators.
+
+  table.AddFeature({"share.version", 1, [](const Services& services) -> int16_t {
+                      return services.topology.FeatureLevel() >= kFeatureLevel9 ? 1 : 0;
+                    }});
+}
+
+}  // namespace varve::server::kafka

@@ -1,0 +1,17 @@
+// The Kafka APIs of share groups (KIP-932). ApiTable offers them from feature level 9 on.
+#ifndef VARVE_SERVER_LISTENERS_KAFKA_SHARE_SHARE_APIS_H_
+#define VARVE_SERVER_LISTENERS_KAFKA_SHARE_SHARE_APIS_H_
+
+#include "server/listeners/kafka/api_table.h"
+
+namespace varve::server::kafka {
+
+// ShareGroupHeartbeat.
+
+// ShareFetch and ShareAcknowledge.
+
+// ShareGroupDescribe, and the requests that describe, alter and delete offsets.
+
+}  // namespace varve::server::kafka
+
+#endif  // VARVE_SERVER_LISTENERS_KAFKA_SHARE_SHARE_APIS_H_
