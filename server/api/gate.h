@@ -122,6 +122,8 @@ enum class Rpc : uint8_t {
   kResumeMirror,
   kPromoteMirror,
   kDeleteMirror,
+  kGetGroupConfig,
+  kAlterGroupConfig,
   kConsumeGroup,  // the last one
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;

@@ -180,6 +180,14 @@ constexpr auto kRows = std::to_array<RpcRow>({
     {Rpc::kResumeMirror, "varve.v1.MirrorService/ResumeMirror", {.cluster = kAlter}, kChange},
     {Rpc::kPromoteMirror, "varve.v1.MirrorService/PromoteMirror", {.cluster = kAlter}, kChange},
     {Rpc::kDeleteMirror, "varve.v1.MirrorService/DeleteMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kGetGroupConfig,
+     "varve.v1.GroupService/GetGroupConfig",
+     {.group = kDescribeConfigs},
+     kLookUp},
+    {Rpc::kAlterGroupConfig,
+     "varve.v1.GroupService/AlterGroupConfig",
+     {.group = kAlterConfigs},
+     kChange},
     {Rpc::kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", {.topic = kRead, .group = kRead}},
 });
 
