@@ -127,3 +127,4 @@ VARVE_ERROR(160, TOPIC_MIRRORED, ADMISSION, NOT_APPLIED, false, kFailedPrecondit
 VARVE_ERROR(161, UNKNOWN_MIRROR, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve mirror list'.")
 VARVE_ERROR(162, MIRROR_REFUSED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 1, "Remove the cause that the message names; see docs/guides/mirroring.md.")
 VARVE_ERROR(163, SOURCE_FAILED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 1, "Check the source's address and state, and the mirror's credentials file on every broker.")
+VARVE_ERROR(175, SHARE_STATE_FENCED, ADMISSION, NOT_APPLIED, true, kAborted, 124, 6, "Brokers recover by themselves: the offsets of the share group were reset, or the partition has another leader.")

@@ -179,6 +179,7 @@ struct DeleteGroupRequest {
 struct DeleteGroupReply {};
 
 class KafkaGroupService;
+class ShareGroupService;
 
 // Threads and replies as for BrokerService. Whoever does not coordinate the group answers
 // NOT_LEADER.

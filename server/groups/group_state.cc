@@ -78,6 +78,8 @@ std::string_view NameOf(GroupType type) {
       return "classic";
     case GroupType::kConsumer:
       return "consumer";
+    case GroupType::kShare:
+      return "share";
     case GroupType::kNone:
       break;
   }

@@ -16,6 +16,7 @@
 #include "common/env/clock.h"
 #include "common/log/transaction_state.h"
 #include "server/groups/assignor.h"
+#include "server/groups/share_messages.h"
 
 namespace varve::server {
 
@@ -25,9 +26,10 @@ using ConsumerGroupId = StrongInt<struct ConsumerGroupIdTag, uint64_t>;
 // Grows within a group with every change of what some member holds; 0: none yet.
 using GroupEpoch = StrongInt<struct GroupEpochTag, uint64_t>;
 
-// Values as in varve.state.v1. Any other is a newer version's: GroupCore::CheckType.
-enum class GroupType : int32_t { kNone = 0, kNative = 1, kClassic = 2, kConsumer = 3 };
-// "native", "classic", "consumer"; empty for any other.
+// Values as in varve.state.v1. Any other is a newer version's: GroupCore::CheckType. A share group
+// keeps its type when it has no members.
+enum class GroupType : int32_t { kNone = 0, kNative = 1, kClassic = 2, kConsumer = 3, kShare = 4 };
+// "native", "classic", "consumer", "share"; empty for any other.
 std::string_view NameOf(GroupType type);
 
 // Values as in varve.state.v1.
@@ -142,6 +144,21 @@ struct PendingOffset {
   bool operator==(const PendingOffset&) const = default;
 };
 
+// What the coordinator stores of a share group's window on one partition.
+struct StoredWindow {
+  // Whether the start offset is known. No member is assigned the partition before.
+  [[nodiscard]] bool started() const { return progress.start >= Offset(0); }
+  bool operator==(const StoredWindow&) const = default;
+
+  ShareProgress progress = {Offset(-1)};
+  uint64_t state_epoch = 0;  // no other window of the coordinator has had it
+  uint64_t sequence = 0;     // of the last write in that epoch
+  Term leader_epoch = {};    // of the last read
+  Term written_in = {};      // as in ReadShareStateReply; 0: no leader has seen `progress`
+  WallTime written = {};
+  Index metadata_index = {};  // the topic existed at this metadata entry; 0: not known
+};
+
 struct Group {
   [[nodiscard]] size_t member_count() const { return members.size() + classic_members; }
 
@@ -157,6 +174,7 @@ struct Group {
   std::map<std::string, GroupMember> members;  // not those of a classic group
   std::map<TopicPartition, CommittedOffset> offsets;
   std::map<TopicPartition, PendingOffset> pending;
+  std::map<TopicPartition, StoredWindow> windows;  // of a share group, instead of those two
 
   // Derived: how many members its ClassicGroup has.
   size_t classic_members = 0;

@@ -1,0 +1,96 @@
+// What members and partition leaders ask of a share group's coordinator, independent of any wire
+// format. docs/internals/groups.md has the rules.
+#ifndef VARVE_SERVER_GROUPS_SHARE_MESSAGES_H_
+#define VARVE_SERVER_GROUPS_SHARE_MESSAGES_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "common/base/topic_partition.h"
+#include "common/base/types.h"
+#include "server/groups/group_settings.h"
+
+namespace varve::server {
+
+// The ranges of one window, and of all windows in one write.
+inline constexpr size_t kMaxShareRanges = 8'192;
+inline constexpr size_t kMaxShareRangesPerWrite = 8 * kMaxShareRanges;
+// The windows in one read or write.
+inline constexpr size_t kMaxShareWindowsPerCall = 1'000;
+
+// A lock is not durable, so an acquired record is stored as available. The values are Kafka's.
+enum class StoredRecordState : uint8_t { kAvailable = 0, kAcknowledged = 2, kArchived = 4 };
+
+struct StoredShareRange {
+  Offset first;
+  Offset last;  // inclusive
+  StoredRecordState state = StoredRecordState::kAvailable;
+  uint16_t delivery_count = 0;
+  bool operator==(const StoredShareRange&) const = default;
+};
+
+// The durable part of a group's window on a partition. The group has finished with all records
+// below `start`. A later record that no range covers is available and has not been delivered.
+struct ShareProgress {
+  // How many offsets at or above `start` are acknowledged or archived.
+  [[nodiscard]] int64_t completed() const {
+    int64_t count = 0;
+    for (const StoredShareRange& range : ranges)
+      if (range.state != StoredRecordState::kAvailable) count += range.last - range.first + 1;
+    return count;
+  }
+  bool operator==(const ShareProgress&) const = default;
+
+  Offset start;
+  std::vector<StoredShareRange> ranges = {};  // ascending, disjoint, and none below `start`
+};
+
+// A leader takes windows over. Each read returns a new state epoch, which fences all earlier ones.
+struct ReadShareStateRequest {
+  struct Item {
+    TopicPartition partition;
+    Term leader_epoch;
+  };
+  std::string group;
+  std::vector<Item> windows;
+};
+struct ReadShareStateReply {
+  struct Result {
+    // NOT_LEADER: a leader with a higher epoch has read the window. UNKNOWN_PARTITION: the group
+    // has no window there, so no member was assigned the partition. The rest is set when OK.
+    absl::Status status;
+    uint64_t state_epoch = 0;
+    ShareProgress progress = {};  // `start` may lie below the start of the log
+    // The leader epoch in which `progress` was written. If the log's records of that epoch end
+    // below an offset that `progress` names, records were lost and their offsets may be reused.
+    Term written_in = {};
+  };
+  std::vector<Result> results;  // in the order of the request
+  ShareDeliverySettings settings;
+};
+
+struct WriteShareStateRequest {
+  struct Item {
+    TopicPartition partition;
+    uint64_t state_epoch = 0;
+    // Counts the writes of a state epoch from 1. One that was overtaken is OK and has no effect.
+    uint64_t sequence = 0;
+    // Replaces what is stored. Absent: only the state epoch is checked.
+    std::optional<ShareProgress> progress = {};
+  };
+  std::string group;
+  std::vector<Item> windows;
+};
+struct WriteShareStateReply {
+  // In the order of the request; OK means durable. SHARE_STATE_FENCED: the window was read again,
+  // reset or deleted. OVERLOADED: the coordinator has no memory for more ranges.
+  std::vector<absl::Status> results;
+  ShareDeliverySettings settings;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_GROUPS_SHARE_MESSAGES_H_
