@@ -87,9 +87,9 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
     VARVE_ASSIGN_OR_RETURN(broker->store_, open_store());
     return absl::OkStatus();
   }));
-  broker->host_ =
-      std::make_unique<PartitionHost>(*broker->directory_, broker->executors_.shards, clock,
-                                      broker->view_, broker->catalogue_, random.Next());
+  broker->host_ = std::make_unique<PartitionHost>(
+      *broker->directory_, broker->executors_.shards, clock, broker->view_, broker->catalogue_,
+      random.Next(), broker->executors_.metadata, broker->executors_.requests);
   broker->ResumeClock();
   if (broker->options_.make_transport) broker->MakeRelay();
   broker->transaction_links_ = std::make_unique<TransactionLinks>(
@@ -133,7 +133,7 @@ void Broker::MakeControllerClients() {
   producer_ids_ = std::make_unique<ProducerIds>(
       ProducerIdsParts{
           .view = view_, .self = self, .client = options_.peer_client, .controller = controller},
-      host_->ShardOf(kMetadataGroup));
+      host_->ShardOf(kMetadataGroup), host_->requests());
   controller_client_ = std::make_unique<ControllerClient>(
       ControllerClientParts{catalogue_, view_, clock_, host_->ShardOf(kMetadataGroup), self,
                             options_.peer_client, controller});
@@ -278,8 +278,8 @@ void Broker::MakeServices() {
 absl::Status Broker::MakeSecurityServices() {
   Executor& home = host_->ShardOf(kMetadataGroup);
   security_service_ = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
-      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, *controller_client_,
-      [this](queues::VirtualHost host, QueueHost::Removed done) {
+      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, host_->requests(),
+      *controller_client_, [this](queues::VirtualHost host, QueueHost::Removed done) {
         queues_->RemoveVirtualHost(std::move(host), std::move(done));
       }});
   const std::string password = std::exchange(options_.security.admin_password, {});
@@ -308,9 +308,7 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
 
 std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& partition) {
   auto take_producer_id = [this](absl::AnyInvocable<void(absl::StatusOr<int64_t>)> done) {
-    host_->ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
-      producer_ids_->Take(std::move(done));
-    });
+    producer_ids_->Take(std::move(done));
   };
   auto coordinator = std::make_unique<TransactionCoordinator>(
       partition, TransactionCoordinatorParts{
@@ -376,7 +374,6 @@ void Broker::MakePeers() {
       .transactions = *transaction_links_,
       .home = *executors_.peers,
       .clock = clock_,
-      .shards = executors_.shards,
       .controller = [this] { return controller_.get(); },
       .self = Self(),
       .known = options_.entry.known,
@@ -585,17 +582,25 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     controller_client_->Stop();
     if (relay_calls_) relay_calls_->Stop();
     if (controller_) controller_->Stop();
-    auto close = [this, done = std::move(done)]() mutable {
+    // Tasks of requests may post to the shards, so those that are queued go first.
+    host_->requests().Post(
+        [this, done = std::move(done)]() mutable { StopPartitions(std::move(done)); });
+  });
+}
+
+void Broker::StopPartitions(absl::AnyInvocable<void(absl::Status)> done) {
+  // The answers that stopping partitions have posted must not outlive the broker.
+  auto close = [this, done = std::move(done)]() mutable {
+    host_->requests().Post([this, done = std::move(done)]() mutable {
       directory_->Close(
           [done = std::move(done)](absl::Status status) mutable { done(std::move(status)); });
-    };
-    host_->StopAll([this, close = std::move(close)]() mutable {
-      if (peers_ == nullptr) return close();
-      // Peers post tasks to the shards until they stop. The second pass waits for those tasks,
-      // which would otherwise outlive the host.
-      peers_->Stop(
-          [this, close = std::move(close)]() mutable { host_->StopAll(std::move(close)); });
     });
+  };
+  host_->StopAll([this, close = std::move(close)]() mutable {
+    if (peers_ == nullptr) return close();
+    // Peers post tasks to the shards until they stop. The second pass waits for those tasks,
+    // which would otherwise outlive the host.
+    peers_->Stop([this, close = std::move(close)]() mutable { host_->StopAll(std::move(close)); });
   });
 }
 

@@ -62,6 +62,10 @@ struct BrokerExecutors {
   std::vector<Executor*> workers = {};
   Executor* backup = nullptr;   // packs and manifests; required with a store
   Executor* archive = nullptr;  // segments of tiered topics; likewise
+  // The shard of the metadata partition and the controller. Its tasks may be long, so it must not
+  // be borrowable. Null: the first shard runs them.
+  Executor* metadata = nullptr;
+  Executor* requests = nullptr;  // see PartitionHost::requests; likewise
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -217,6 +221,7 @@ class Broker {
   // `led`: what the step before left.
   void Drain(size_t step, size_t led, Task done);
   void StopParts(absl::AnyInvocable<void(absl::Status)> done);
+  void StopPartitions(absl::AnyInvocable<void(absl::Status)> done);
   void StartController(absl::AnyInvocable<void(absl::Status)> ready);
 
   const Clock& clock_;
@@ -247,7 +252,7 @@ class Broker {
   bool deletion_was_paused_ = false;  // at the previous NoteConditions
   MonoTime next_condition_count_;
   MonoTime next_commit_record_;
-  // Touched on the metadata partition's shard only.
+  // Touched on the metadata partition's shard only, except for ProducerIds::Take.
   std::unique_ptr<Controller> controller_;
   std::unique_ptr<ProducerIds> producer_ids_;
   std::unique_ptr<ControllerClient> controller_client_;

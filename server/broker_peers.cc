@@ -25,15 +25,23 @@ constexpr Nanos kAddressInterval = 1500 * kMillisecond;
 // Until a broker that was taken out of the cluster asks again.
 constexpr Nanos kLeftInterval = 5 * kSecond;
 
+// The metadata shard is the last.
+std::vector<Executor*> AllShards(const PartitionHost& host) {
+  std::vector<Executor*> shards;
+  for (size_t i = 0; i <= host.shard_count(); ++i) shards.push_back(&host.ShardAt(i));
+  return shards;
+}
+
 }  // namespace
 
 BrokerPeers::BrokerPeers(BrokerPeersParts parts)
     : parts_(std::move(parts)),
       hub_({.self = parts_.self.node,
             .process_epoch = parts_.directory.process_epoch(),
-            .recovery_number = parts_.directory.recovery_number()},
+            .recovery_number = parts_.directory.recovery_number(),
+            .metadata_shard = true},
            parts_.transport, parts_.host, static_cast<raft::PeerHubListener&>(*this), parts_.home,
-           parts_.clock, parts_.shards),
+           parts_.clock, AllShards(parts_.host)),
       self_(std::make_shared<BrokerPeers*>(this)) {}
 
 BrokerPeers::~BrokerPeers() {

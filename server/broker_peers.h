@@ -38,7 +38,6 @@ struct BrokerPeersParts {
   TransactionLinks& transactions;
   Executor& home;  // of the hub
   const Clock& clock;
-  std::vector<Executor*> shards;
   // The controller, on the metadata partition's shard; null before the broker is ready.
   std::function<Controller*()> controller;
   BrokerInfo self;

@@ -17,6 +17,7 @@
 #include "storage/partition_log.h"
 #include "storage/restored_image.h"
 #include "storage/scrub_report.h"
+#include "storage/segment/segment_writer_stats.h"
 
 namespace varve::storage {
 
@@ -212,6 +213,7 @@ class DataDirectory {
   [[nodiscard]] virtual std::vector<LogStats> log_stats() const = 0;
   // Segment files that trims removed since the start.
   [[nodiscard]] virtual uint64_t trimmed_segments() const = 0;
+  [[nodiscard]] virtual SegmentWriterStats segment_writer_stats() const = 0;
   // Writes and syncs everything, seals, and closes the journal; `done` runs on the journal's
   // executor. All logs must have been destroyed.
   virtual void Close(PartitionLog::Done done) = 0;

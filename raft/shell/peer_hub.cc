@@ -28,6 +28,12 @@ PeerHub::~PeerHub() {
   if (!stopped_) *self_ = nullptr;
 }
 
+size_t PeerHub::ShardIndex(GroupId group) const {
+  if (!options_.metadata_shard) return group.value() % shards_.size();
+  const size_t last = shards_.size() - 1;
+  return group == kMetadataGroup ? last : group.value() % last;
+}
+
 void PeerHub::Post(Task task) {
   home_.Post([self = self_, task = std::move(task)]() mutable {
     if (*self != nullptr) task();
@@ -80,7 +86,7 @@ void PeerHub::SetPeers(std::map<NodeId, std::string> addresses) {
 // that tick together, that one packet called, or that one commit of the journal served.
 void PeerHub::Send(std::vector<Message> messages) {
   if (messages.empty()) return;
-  const size_t shard = messages.front().group.value() % shards_.size();
+  const size_t shard = ShardIndex(messages.front().group);
   lanes_.Add(std::move(messages));
   if (outbox_->flush_posted[shard].exchange(true)) return;
   shards_[shard]->Post([weak = std::weak_ptr(outbox_), shard] {

@@ -31,6 +31,8 @@ struct PeerHubOptions {
   Nanos silence = 350 * kMillisecond;
   // A shard that does not run a task for so long is not vouched for.
   Nanos shard_silence = 500 * kMillisecond;
+  // Whether the last shard runs the metadata group and no other.
+  bool metadata_shard = false;
 };
 
 // An executor ran nothing of the hub's for longer than `shard_silence`, and does again: a task of
@@ -38,6 +40,7 @@ struct PeerHubOptions {
 struct ExecutorStall {
   std::optional<size_t> shard;  // none: the hub's own executor
   Nanos length = 0;  // since it was last heard of, so up to a heartbeat interval too much
+  bool metadata_shard = false;
 };
 
 // What else the node learns of the others, and of itself. Called on the hub's executor; must not
@@ -78,7 +81,7 @@ struct PeerState {
 class PeerHub final : public GroupPeers, private TransportListener {
  public:
   // All must outlive the hub. `shards` are watched; a group's is the one at its id modulo their
-  // number.
+  // number, not counting a metadata shard.
   PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& router,
           PeerHubListener& listener, Executor& home, const Clock& clock,
           std::vector<Executor*> shards);
@@ -114,6 +117,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
     Leadership leadership;
     uint64_t generation = 0;  // of its row in the table
   };
+
+  [[nodiscard]] size_t ShardIndex(GroupId group) const;
 
   // Transport's threads.
   void OnPacket(NodeId from, Lane lane, SharedBytes bytes) override;

@@ -184,9 +184,7 @@ void PeerHub::PublishRow(GroupId group, OwnGroup& own) {
 // --- Shards
 // ---------------------------------------------------------------------------------------
 
-bool PeerHub::OnStalledShard(GroupId group) const {
-  return watches_[group.value() % watches_.size()].stalled;
-}
+bool PeerHub::OnStalledShard(GroupId group) const { return watches_[ShardIndex(group)].stalled; }
 
 // A group is vouched for only while its shard runs: a leader that hangs must be found out.
 void PeerHub::WatchShards() {
@@ -218,13 +216,13 @@ void PeerHub::OnShardRan(size_t shard, MonoTime when) {
 void PeerHub::NoteSilence(std::optional<size_t> shard, Nanos length) {
   if (length <= options_.shard_silence) return;
   ++stalls_;
-  listener_.OnStall({shard, length});
+  listener_.OnStall({shard, length, options_.metadata_shard && shard == shards_.size() - 1});
 }
 
 void PeerHub::SetShardStalled(size_t shard, bool stalled) {
   watches_[shard].stalled = stalled;
   for (auto& [group, own] : led_)
-    if (group.value() % watches_.size() == shard) PublishRow(group, own);
+    if (ShardIndex(group) == shard) PublishRow(group, own);
 }
 
 }  // namespace varve::raft

@@ -11,13 +11,31 @@ constexpr Nanos kBlockTimeout = 5 * kSecond;
 
 }  // namespace
 
-ProducerIds::ProducerIds(ProducerIdsParts parts, Executor& home)
-    : parts_(std::move(parts)), home_(home), self_(std::make_shared<ProducerIds*>(this)) {}
+ProducerIds::ProducerIds(ProducerIdsParts parts, Executor& home, Executor& requests)
+    : parts_(std::move(parts)),
+      home_(home),
+      requests_(requests),
+      self_(std::make_shared<ProducerIds*>(this)) {}
 
 ProducerIds::~ProducerIds() { *self_ = nullptr; }
 
+std::optional<int64_t> ProducerIds::TakeFromBlock() {
+  const std::lock_guard lock(mutex_);
+  if (block_.first >= block_.end) return std::nullopt;
+  return block_.first++;
+}
+
 void ProducerIds::Take(Done done) {
-  if (waiting_.empty() && block_.first < block_.end) return done(block_.first++);
+  if (const std::optional<int64_t> id = TakeFromBlock())
+    return requests_.Post([done = std::move(done), id = *id]() mutable { done(id); });
+  home_.Post([self = self_, done = std::move(done)]() mutable {
+    if (*self == nullptr) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    (*self)->TakeOrWait(std::move(done));
+  });
+}
+
+void ProducerIds::TakeOrWait(Done done) {
+  if (const std::optional<int64_t> id = TakeFromBlock()) return done(*id);
   waiting_.push_back(std::move(done));
   if (waiting_.size() == 1) AskForBlock();
 }
@@ -47,10 +65,13 @@ void ProducerIds::AskForBlock() {
 // Whoever asked while the block was under way gets of it, too; more than it holds ask again.
 void ProducerIds::OnBlock(absl::StatusOr<ProducerIdBlock> block) {
   std::vector<Done> waiting = std::exchange(waiting_, {});
-  if (block.ok()) block_ = *block;
+  if (block.ok()) {
+    const std::lock_guard lock(mutex_);
+    block_ = *block;
+  }
   for (Done& done : waiting) {
     if (block.ok()) {
-      Take(std::move(done));
+      TakeOrWait(std::move(done));
     } else {
       done(block.status());
     }

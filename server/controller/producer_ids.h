@@ -4,6 +4,8 @@
 
 #include <functional>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <vector>
 
 #include "server/api/peer_service.h"
@@ -20,30 +22,35 @@ struct ProducerIdsParts {
   std::function<Controller*()> controller;
 };
 
-// Confined to the metadata partition's shard, `home`. Nobody gets an id that anybody had before;
-// those that are left when the broker stops are never used.
+// Take is thread-safe, and needs the metadata partition's shard, `home`, only when the block is
+// used up. Everything else runs on `home`. Nobody gets an id that anybody had before; those that
+// are left when the broker stops are never used.
 class ProducerIds {
  public:
   using Done = absl::AnyInvocable<void(absl::StatusOr<int64_t>)>;
 
-  ProducerIds(ProducerIdsParts parts, Executor& home);
+  ProducerIds(ProducerIdsParts parts, Executor& home, Executor& requests);
   ~ProducerIds();
 
   // LEADER_UNKNOWN and what the controller says, when a new block cannot be had now: all may be
-  // tried again.
+  // tried again. `done` runs on one of the two executors, never within the call.
   void Take(Done done);
   // Answers whoever waits; nothing may be asked afterwards.
   void Stop();
 
  private:
+  std::optional<int64_t> TakeFromBlock();
+  void TakeOrWait(Done done);
   void AskForBlock();
   void OnBlock(absl::StatusOr<ProducerIdBlock> block);
 
   const ProducerIdsParts parts_;
   Executor& home_;
+  Executor& requests_;
+  std::mutex mutex_;  // guards block_ only
   ProducerIdBlock block_;
   std::vector<Done> waiting_;
-  std::shared_ptr<ProducerIds*> self_;
+  const std::shared_ptr<ProducerIds*> self_;
 };
 
 }  // namespace varve::server

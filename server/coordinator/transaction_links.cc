@@ -67,8 +67,8 @@ void TransactionLinks::Mark(GroupId partition, const TransactionMarker& marker, 
 void TransactionLinks::EnlistHere(EnlistRequest request, Reply<EnlistReply> reply) {
   const absl::StatusOr<GroupId> at = CoordinatorOf(parts_.catalogue, request.id);
   if (!at.ok()) {
-    parts_.host.ShardOf(kMetadataGroup)
-        .Post([reply = std::move(reply), why = at.status()]() mutable { reply(why); });
+    parts_.host.requests().Post(
+        [reply = std::move(reply), why = at.status()]() mutable { reply(why); });
     return;
   }
   parts_.host.With(*at, [this, at = *at, request = std::move(request),

@@ -14,15 +14,17 @@ namespace varve::server {
 
 PartitionHost::PartitionHost(storage::DataDirectory& directory, std::vector<Executor*> shards,
                              const Clock& clock, ClusterView& view, const Catalogue& catalogue,
-                             uint64_t seed)
+                             uint64_t seed, Executor* metadata, Executor* requests)
     : directory_(directory),
       clock_(clock),
       view_(view),
       catalogue_(catalogue),
       seed_(seed),
+      requests_(requests != nullptr ? *requests : *shards.at(0)),
       clock_watch_(clock, directory.newest_append_time()),
       recovery_pace_(clock) {
   VARVE_CHECK(!shards.empty());
+  shards.push_back(metadata != nullptr ? metadata : shards.front());
   for (Executor* executor : shards) {
     shards_.push_back(std::make_shared<Shard>());
     shards_.back()->executor = executor;
@@ -31,8 +33,12 @@ PartitionHost::PartitionHost(storage::DataDirectory& directory, std::vector<Exec
 
 PartitionHost::~PartitionHost() = default;
 
+size_t PartitionHost::IndexOf(GroupId group) const {
+  return group == kMetadataGroup ? shard_count() : group.value() % shard_count();
+}
+
 PartitionHost::Shard& PartitionHost::ShardFor(GroupId group) const {
-  return *shards_[group.value() % shards_.size()];
+  return *shards_[IndexOf(group)];
 }
 
 Executor& PartitionHost::ShardOf(GroupId group) const { return *ShardFor(group).executor; }
@@ -352,7 +358,7 @@ void PartitionHost::Deliver(std::vector<raft::Message> messages) {
   std::vector<std::map<GroupId, std::vector<raft::Message>>> by_shard(shards_.size());
   for (raft::Message& message : messages) {
     const GroupId group = message.group;
-    by_shard[group.value() % shards_.size()][group].push_back(std::move(message));
+    by_shard[IndexOf(group)][group].push_back(std::move(message));
   }
   for (size_t i = 0; i < shards_.size(); ++i) {
     if (by_shard[i].empty()) continue;
@@ -385,8 +391,7 @@ void PartitionHost::TellLost(NodeId node) {
 
 void PartitionHost::Tell(std::vector<raft::PeerNews> news) {
   std::vector<std::vector<raft::PeerNews>> by_shard(shards_.size());
-  for (const raft::PeerNews& item : news)
-    by_shard[item.group.value() % shards_.size()].push_back(item);
+  for (const raft::PeerNews& item : news) by_shard[IndexOf(item.group)].push_back(item);
   for (size_t i = 0; i < shards_.size(); ++i) {
     if (by_shard[i].empty()) continue;
     shards_[i]->executor->Post([&shard = *shards_[i], mine = std::move(by_shard[i])] {

@@ -40,12 +40,15 @@ struct Placement {
 };
 
 // Thread-safe; every callback runs on the shard of the group it is about. A group's shard is a
-// function of its id and the number of shards, and never stored.
+// function of its id and the number of shards, and never stored. The metadata partition has an
+// additional shard to itself, so that the controller's long tasks delay no other partition.
 class PartitionHost final : public raft::GroupRouter {
  public:
   // All must outlive the host. `shards` is not empty. `seed`: of the partitions' elections.
+  // The first shard stands in for `metadata` and `requests` if they are null.
   PartitionHost(storage::DataDirectory& directory, std::vector<Executor*> shards,
-                const Clock& clock, ClusterView& view, const Catalogue& catalogue, uint64_t seed);
+                const Clock& clock, ClusterView& view, const Catalogue& catalogue, uint64_t seed,
+                Executor* metadata = nullptr, Executor* requests = nullptr);
   // Partitions must have been stopped (StopAll) or their shards no longer run.
   ~PartitionHost() override;
 
@@ -95,6 +98,11 @@ class PartitionHost final : public raft::GroupRouter {
   // take a stopping broker for a deleted topic.
   [[nodiscard]] absl::Status WhyMissing(GroupId group) const;
   [[nodiscard]] Executor& ShardOf(GroupId group) const;
+  // `index` is below shard_count(), or equal to it for the metadata shard.
+  [[nodiscard]] Executor& ShardAt(size_t index) const { return *shards_.at(index)->executor; }
+  // Runs what belongs to a request and to no partition: deadlines, quota pauses, and answers that
+  // must not come within the call. Its tasks must be short.
+  [[nodiscard]] Executor& requests() const { return requests_; }
   // Only on the group's shard.
   [[nodiscard]] Partition* Find(GroupId group) const;
 
@@ -105,10 +113,12 @@ class PartitionHost final : public raft::GroupRouter {
   [[nodiscard]] uint64_t recovery_number() const { return directory_.recovery_number(); }
   [[nodiscard]] RecoveryPace& recovery_pace() { return recovery_pace_; }
   [[nodiscard]] ReplicationThrottle& throttle() { return throttle_; }
-  // Counts what is here now, shard by shard: `take` runs on each shard with its number. A shard
-  // that stands still answers when it runs again; one whose partitions were stopped may not answer.
+  // Counts what is here now, shard by shard: `take` runs on each shard with its index, as ShardAt
+  // has it. A shard that stands still answers when it runs again; one whose partitions were stopped
+  // may not answer.
   void Count(std::function<void(size_t shard, const PartitionCensus&)> take);
-  [[nodiscard]] size_t shard_count() const { return shards_.size(); }
+  // Without the metadata shard.
+  [[nodiscard]] size_t shard_count() const { return shards_.size() - 1; }
   // Sums of the shards' cells. On any thread.
   [[nodiscard]] PartitionTotals Totals() const;
   // Makes up at once for what a pause of retention held back.
@@ -127,6 +137,7 @@ class PartitionHost final : public raft::GroupRouter {
     std::set<GroupId> changing;
     std::map<GroupId, std::vector<Task>> waiting;
   };
+  [[nodiscard]] size_t IndexOf(GroupId group) const;
   [[nodiscard]] Shard& ShardFor(GroupId group) const;
   void PlaceOnShard(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
   void ForceSoleVoter(Shard& shard, Placement placement,
@@ -156,6 +167,7 @@ class PartitionHost final : public raft::GroupRouter {
   ClusterView& view_;
   const Catalogue& catalogue_;
   const uint64_t seed_;
+  Executor& requests_;
   raft::GroupPeers* peers_ = nullptr;
   ReplicaReports* reports_ = nullptr;
   Enlister* enlister_ = nullptr;
@@ -164,7 +176,7 @@ class PartitionHost final : public raft::GroupRouter {
   ClockWatch clock_watch_;
   RecoveryPace recovery_pace_;
   ProposalHold hold_;
-  std::vector<std::shared_ptr<Shard>> shards_;
+  std::vector<std::shared_ptr<Shard>> shards_;  // the metadata shard is the last
   std::atomic<uint64_t> size_{0};
   std::atomic<bool> stopping_{false};
   std::atomic<bool> draining_{false};

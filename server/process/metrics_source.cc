@@ -101,7 +101,7 @@ void MetricsSource::AskThreads(Broker& broker, MetricsInput::BrokerPart* part) c
   const bool has_peers = broker.peers() != nullptr;
   std::unique_lock lock(board_->mutex);
   const uint64_t round = ++board_->round;
-  board_->shards.resize(shards);
+  board_->shards.resize(shards + 1);  // The metadata shard is the last.
   lock.unlock();
   const size_t coordinators = Ask(broker, round);
   lock.lock();
@@ -124,6 +124,8 @@ void MetricsSource::AskThreads(Broker& broker, MetricsInput::BrokerPart* part) c
     part->census.Add(shard.census);
     part->shard_cpu_seconds.push_back(shard.cpu_seconds);
   }
+  part->metadata_cpu_seconds = part->shard_cpu_seconds.back();
+  part->shard_cpu_seconds.pop_back();
   for (const auto& [number, known] : board_->coordinators)
     part->groups.insert(part->groups.end(), known.groups.begin(), known.groups.end());
   part->links = board_->links;
@@ -151,6 +153,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
       .disk_watch = broker.directory().disk_watch_stats(),
       .scrub = broker.directory().scrub_stats(),
       .trimmed_segments = broker.directory().trimmed_segments(),
+      .segment_writer = broker.directory().segment_writer_stats(),
       .dirty_bytes = broker.directory().dirty_bytes(),
       .dirty_budget_bytes = view_.dirty_budget_bytes,
       .request_memory_bytes = broker.gate().memory_used(),

@@ -121,6 +121,8 @@ void BrokerProcess::MakeExecutors() {
   if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
   for (size_t i = 0; i < shards; ++i)
     executors_.shards.push_back(threads_.emplace_back(BorrowableExecutor(ShardName(i))).get());
+  executors_.metadata = AddExecutor("metadata");
+  executors_.requests = AddExecutor("requests");
   for (size_t i = 0; i < std::max<size_t>(shards, 2); ++i)
     executors_.workers.push_back(AddExecutor(StrCat("worker-", i)));
   executors_.storage.journal = AddExecutor("journal");

@@ -26,7 +26,8 @@ void StallLog::OnDisk(const storage::DiskEvent& event) {
 
 void StallLog::OnThread(const raft::ExecutorStall& stall) {
   // As the threads are named.
-  const std::string thread = stall.shard ? StrCat("shard-", *stall.shard) : "peers";
+  std::string thread = stall.shard ? StrCat("shard-", *stall.shard) : "peers";
+  if (stall.metadata_shard) thread = "metadata";
   LogShort("varved",
            "a thread did not get to its tasks: one of them took long, or the machine is short of "
            "processors, or the process was frozen",

@@ -17,7 +17,7 @@ struct Admission {
   Gate& gate;
   BrokerMetrics& metrics;
   const Clock& clock;
-  Executor& home;      // runs deadlines
+  Executor& home;      // runs deadlines and refusals: PartitionHost::requests
   bool audits = true;  // false: the caller audits a change itself
 
   // Null when the request was refused (and answered, posted).

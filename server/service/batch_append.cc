@@ -138,10 +138,8 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
 void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppend append) {
   const auto refuse = [&, named = append.item.partition](absl::Status status) {
     ProduceResult result{.status = std::move(status), .partition = named.value_or(PartitionId{})};
-    parts.host.ShardOf(kMetadataGroup)
-        .Post([done = std::move(append.done), result = std::move(result)]() mutable {
-          done(std::move(result));
-        });
+    parts.host.requests().Post([done = std::move(append.done),
+                                result = std::move(result)]() mutable { done(std::move(result)); });
   };
   if (append.abandoned()) return refuse(MakeError(Reason::CANCELLED, "the caller went away"));
   if (parts.gate.closed())

@@ -33,7 +33,7 @@ struct BatchAppend {
   // True once nobody waits for the result; the batch is then dropped unless it is validated
   // already. It must not become false again, or the order of batches would get a gap.
   absl::AnyInvocable<bool()> abandoned;
-  // Called once, on a shard. It must own the MemoryPermit of the item.
+  // Called once, never within the call. It must own the MemoryPermit of the item.
   absl::AnyInvocable<void(ProduceResult)> done;
 };
 

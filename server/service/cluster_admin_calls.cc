@@ -111,7 +111,7 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
       parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
   if (!request.set.empty()) valid.Update(storable);
   if (!valid.ok() || !storable.ok())
-    return parts_.host.ShardOf(kMetadataGroup).Post([answer, valid] { answer(valid); });
+    return parts_.host.requests().Post([answer, valid] { answer(valid); });
   context.forward = true;
   AskController(context, std::move(request),
                 [answer](const absl::StatusOr<TopicRef>& result) { answer(result.status()); });
@@ -121,7 +121,7 @@ void LocalService::GetTopicDefaults(RequestContext context, GetTopicDefaultsRequ
                                     Reply<TopicDefaultsReply> reply) {
   auto pending = Admit(context, Rpc::kGetTopicDefaults, request, std::move(reply));
   if (!pending) return;
-  parts_.host.ShardOf(kMetadataGroup).Post([pending, &catalogue = parts_.catalogue] {
+  parts_.host.requests().Post([pending, &catalogue = parts_.catalogue] {
     pending->Answer(TopicDefaultsReply{DescribeTopicDefaults(catalogue.topic_defaults())});
   });
 }
@@ -133,8 +133,7 @@ void LocalService::AlterTopicDefaults(RequestContext context, AlterTopicDefaults
   const absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
   absl::Status valid = change.status();
   valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a default for topics"));
-  if (!valid.ok())
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, valid] { pending->Answer(valid); });
+  if (!valid.ok()) return parts_.host.requests().Post([pending, valid] { pending->Answer(valid); });
   context.forward = true;
   // When the controller has answered, this broker's catalogue has caught up with it.
   AskController(

@@ -37,9 +37,7 @@ void LocalService::CompactTopic(RequestContext context, CompactTopicRequest requ
   if (!pending) return;
   const absl::StatusOr<TopicRef> topic = FindCompacted(parts_.catalogue, request.name);
   if (!topic.ok()) {
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, why = topic.status()] {
-      pending->Answer(why);
-    });
+    return parts_.host.requests().Post([pending, why = topic.status()] { pending->Answer(why); });
   }
   auto asking = std::make_shared<CompactionAsking>(std::move(pending));
   for (const PartitionPlacement& placement : (*topic)->partitions) {

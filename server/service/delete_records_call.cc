@@ -32,7 +32,7 @@ void LocalService::DeleteRecords(RequestContext context, DeleteRecordsRequest re
                                  Reply<DeleteRecordsReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteRecords, request, std::move(reply));
   if (!pending) return;
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  Executor& home = parts_.host.requests();
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())
     return home.Post([pending, refused] { pending->Answer(refused); });
   auto gathering = std::make_shared<DeletionsGathering>();

@@ -7,10 +7,11 @@ bool DownloadPatience::BeginRead(Task give_up) {
   if (expired_) return false;
   give_up_ = std::move(give_up);
   if (local_.empty()) return true;
+  Executor& shard = host_.ShardOf(local_.front().front().group);
   auto watch = [self = shared_from_this(), local = std::exchange(local_, {})]() mutable {
     self->wait_->Begin(std::move(local), self->until_, [self] { self->Expire(); });
   };
-  host_.ShardOf(kMetadataGroup).RunAt(clock_.Now() + kGrace, std::move(watch));
+  shard.RunAt(clock_.Now() + kGrace, std::move(watch));
   return true;
 }
 

@@ -36,6 +36,13 @@ constexpr size_t kPlainMemoryFactor = 4;
 // More partitions with records are read shard by shard, and not in the order of the request.
 constexpr size_t kMostReadsInOrder = 8;
 
+// A fetch starts on a shard that it must visit anyway.
+Executor& FirstShard(const LocalServiceParts& parts, const FetchRequest& request) {
+  const FetchPartition& first = request.partitions.front();
+  const absl::StatusOr<GroupId> group = parts.catalogue.FindGroup(first.topic, first.partition);
+  return group.ok() ? parts.host.ShardOf(*group) : parts.host.requests();
+}
+
 // One fetch under way. A round visits each shard once to find the partitions that have something
 // to read. It reads those one after another, so that what it holds in memory stays within the limit
 // and nothing but the waiting needs a lock. A read from the object store may be given up for the
@@ -47,6 +54,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
       : parts_(parts),
         client_(client ? std::move(client) : std::make_shared<ClientShare>()),
         request_(std::move(request)),
+        home_(FirstShard(parts, request_)),
         max_bytes_(
             std::min<size_t>(request_.max_bytes == 0 ? kDefaultFetchBytes : request_.max_bytes,
                              limits::kMaxFetchBytes)),
@@ -58,7 +66,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     answer_by_ = deadline - kAnswerMargin;
     give_up_ = std::min(
         parts_.clock.Now() + static_cast<Nanos>(request_.max_wait_ms) * kMillisecond, answer_by_);
-    home().Post([self = shared_from_this()] { self->Round(); });
+    home_.Post([self = shared_from_this()] { self->Round(); });
     // A caller that goes away, or a deadline, leaves no waiter and no timer behind.
     pending_->WhenAnswered([wait = wait_] { wait->Close(); });
   }
@@ -74,8 +82,6 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     Executor* shard;
     std::vector<Place> places;
   };
-
-  Executor& home() { return parts_.host.ShardOf(kMetadataGroup); }
 
   // Reads every partition once.
   void Round() {
@@ -199,7 +205,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     memory_pause_ = std::clamp(2 * memory_pause_, kMillisecond, kLongestMemoryPause);
     const MonoTime next = parts_.clock.Now() + memory_pause_;
     if (next >= answer_by_) return pending_->Answer(refusal);
-    home().RunAt(next, [self = shared_from_this()] {
+    home_.RunAt(next, [self = shared_from_this()] {
       if (!self->pending_->answered()) self->Round();
     });
   }
@@ -318,7 +324,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
       woken_ = true;
       return Round();
     }
-    home().RunAt(next, [self = shared_from_this()] {
+    home_.RunAt(next, [self = shared_from_this()] {
       if (!self->pending_->answered()) self->Round();
     });
   }
@@ -367,6 +373,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   const LocalServiceParts& parts_;
   const ClientRef client_;
   const FetchRequest request_;
+  Executor& home_;  // starts the rounds that no partition wakes
   size_t max_bytes_;
   const std::shared_ptr<PendingReply<FetchReply>> pending_;
   const std::shared_ptr<FetchWait> wait_;
@@ -429,7 +436,7 @@ void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<Fet
   auto pending = Admit(context, Rpc::kFetch, request,
                        GuardedFetchReply(parts_.gate, context, std::move(reply)));
   if (!pending) return;
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  Executor& home = parts_.host.requests();
   const Throttle throttle(parts_.gate, context, Traffic::kConsume);
   const Nanos pause = throttle.Pause();
   const MonoTime start = parts_.clock.Now() + pause;

@@ -12,9 +12,9 @@ void FetchWait::Begin(std::vector<std::vector<Position>> shards, MonoTime until,
   const uint64_t wait = wait_;
   const auto owned = std::make_shared<Task>(std::move(wake));
   wake_ = owned;
-  timer_ = host_.ShardOf(kMetadataGroup).RunAt(until, [self = shared_from_this(), wait, owned] {
-    self->Wake(wait);
-  });
+  timer_home_ = shards.empty() ? &host_.requests() : &host_.ShardOf(shards.front().front().group);
+  timer_ =
+      timer_home_->RunAt(until, [self = shared_from_this(), wait, owned] { self->Wake(wait); });
   lock.unlock();
   for (std::vector<Position>& positions : shards) {
     Executor& shard = host_.ShardOf(positions.front().group);
@@ -57,9 +57,10 @@ std::shared_ptr<Task> FetchWait::End(std::unique_lock<std::mutex> lock) {
   ++wait_;
   auto wake = std::exchange(wake_, {}).lock();
   auto shards = std::exchange(waiters_, {});
+  Executor& timer_home = *timer_home_;
   const TimerId timer = timer_;
   lock.unlock();
-  host_.ShardOf(kMetadataGroup).Cancel(timer);
+  timer_home.Cancel(timer);
   for (std::vector<Waiter>& waiters : shards) {
     if (waiters.empty()) continue;
     Executor& shard = host_.ShardOf(waiters.front().group);

@@ -23,8 +23,8 @@ class FetchWait : public std::enable_shared_from_this<FetchWait> {
 
   FetchWait(PartitionHost& host, Isolation isolation) : host_(host), isolation_(isolation) {}
 
-  // Runs `wake` once, on some shard, and by `until`. Each inner list has the positions of one shard
-  // and is not empty.
+  // Runs `wake` once, on any executor, and by `until`. Each inner list has the positions of one
+  // shard and is not empty.
   void Begin(std::vector<std::vector<Position>> shards, MonoTime until, Task wake);
   // Drops the current wait and all later ones.
   void Close();
@@ -44,8 +44,9 @@ class FetchWait : public std::enable_shared_from_this<FetchWait> {
   const Isolation isolation_;
   std::mutex mutex_;  // Guards what follows.
   bool closed_ = false;
-  uint64_t wait_ = 0;         // Changes when a wait ends, so that its late tasks do nothing.
-  std::weak_ptr<Task> wake_;  // The timer owns it, because it may own this object.
+  uint64_t wait_ = 0;               // Changes when a wait ends, so that its late tasks do nothing.
+  std::weak_ptr<Task> wake_;        // The timer owns it, because it may own this object.
+  Executor* timer_home_ = nullptr;  // the first shard of the wait
   TimerId timer_;
   std::vector<std::vector<Waiter>> waiters_;  // by shard
 };

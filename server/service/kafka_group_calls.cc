@@ -199,7 +199,7 @@ absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, Gr
 template <class T, class Use>
 void KafkaGroupCalls::Route(const RequestContext& context, KafkaGroupCall call, Reply<T> reply,
                             Use use) {
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  Executor& home = parts_.host.requests();
   if (absl::Status named = CheckKafkaGroupName(call.group); !named.ok()) call.valid = named;
   auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home}.Admit(
       context, call.rpc, call, std::move(reply));

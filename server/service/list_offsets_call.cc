@@ -118,7 +118,7 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
                                Reply<ListOffsetsReply> reply) {
   auto pending = Admit(context, Rpc::kListOffsets, request, std::move(reply));
   if (!pending) return;
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  Executor& home = parts_.host.requests();
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())
     return home.Post([pending, refused] { pending->Answer(refused); });
 

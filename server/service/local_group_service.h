@@ -67,8 +67,8 @@ class LocalGroupService final : public GroupService {
   template <class T, class Request>
   std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
                                          const Request& request, Reply<T> reply) {
-    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, request, std::move(reply));
+    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
+        context, rpc, request, std::move(reply));
   }
   template <class T, class Use>
   void WithCoordinator(std::string group, std::shared_ptr<PendingReply<T>> pending, Use use) {
@@ -88,10 +88,8 @@ class LocalGroupService final : public GroupService {
   }
   template <class T>
   void Refuse(std::shared_ptr<PendingReply<T>> pending, absl::Status status) {
-    parts_.host.ShardOf(kMetadataGroup)
-        .Post([pending = std::move(pending), status = std::move(status)] {
-          pending->Answer(status);
-        });
+    parts_.host.requests().Post(
+        [pending = std::move(pending), status = std::move(status)] { pending->Answer(status); });
   }
   // Waits for transactions that are not decided.
   void FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,

@@ -156,22 +156,23 @@ void LocalSecurityService::ConvertHash(const PasswordLogin& login, const UserVal
 template <class T>
 LocalSecurityService::Pending<T> LocalSecurityService::Admit(const RequestContext& context,
                                                              const Call& call, Done<T> reply) {
-  const Admission admission{parts_.gate, parts_.metrics, parts_.clock, parts_.home, false};
+  const Admission admission{parts_.gate, parts_.metrics, parts_.clock, parts_.requests, false};
   return admission.Admit(context, call.rpc, call, std::move(reply));
 }
 
-// The detour over the shard keeps a pool without threads from answering within the call.
+// The detour keeps a pool without threads from answering within the call.
 template <class T>
 void LocalSecurityService::OnWorker(const RequestContext& context, const Pending<T>& pending,
                                     Task work) {
   ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
-  parts_.home.Post([this, client = std::move(client), pending, work = std::move(work)]() mutable {
-    if (parts_.gate.closed())
-      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    parts_.workers.Post(client, [pending, task = std::move(work)]() mutable {
-      if (!pending->answered()) task();
-    });
-  });
+  parts_.requests.Post(
+      [this, client = std::move(client), pending, work = std::move(work)]() mutable {
+        if (parts_.gate.closed())
+          return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        parts_.workers.Post(client, [pending, task = std::move(work)]() mutable {
+          if (!pending->answered()) task();
+        });
+      });
 }
 
 template <class T, class Prepare, class Convert>

@@ -24,7 +24,8 @@ struct LocalSecurityServiceParts {
   BrokerMetrics& metrics;
   BrokerSecurity& security;
   const Catalogue& catalogue;
-  Executor& home;  // the metadata partition's shard
+  Executor& home;      // the metadata partition's shard
+  Executor& requests;  // PartitionHost::requests
   ControllerClient& controller_client;
   // Removes the queues and routes of a deleted virtual host. Thread-safe.
   std::function<void(queues::VirtualHost, SecurityService::Done<DeleteVirtualHostReply>)>

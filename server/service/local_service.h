@@ -44,7 +44,6 @@ struct LocalServiceParts {
   std::string advertised_address;
   // Asks another broker to lead a group; empty: this one is alone.
   std::function<void(TransferRequest, Reply<TransferReply>)> ask_to_lead;
-  // On the metadata partition's shard.
   ProducerIds& producer_ids;
   LocalTransactionService& transactions;
   // On the metadata partition's shard.
@@ -128,8 +127,8 @@ class LocalService final : public BrokerService {
   template <class T, class Request>
   std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
                                          const Request& request, Reply<T> reply) {
-    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, request, std::move(reply));
+    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
+        context, rpc, request, std::move(reply));
   }
   // Runs `use(controller, pending)` on the metadata partition's shard.
   template <class T, class Use>

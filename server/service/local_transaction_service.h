@@ -58,14 +58,14 @@ class LocalTransactionService final : public TransactionService {
   template <class T, class Request>
   std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
                                          const Request& request, Reply<T> reply) {
-    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, request, std::move(reply));
+    return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
+        context, rpc, request, std::move(reply));
   }
-  // Answers on the home shard, never within the call.
+  // Answers later, never within the call.
   template <class T>
   void AnswerLater(std::shared_ptr<PendingReply<T>> pending, absl::StatusOr<T> answer) {
-    parts_.host.ShardOf(kMetadataGroup)
-        .Post([pending = std::move(pending), answer = std::move(answer)]() mutable {
+    parts_.host.requests().Post(
+        [pending = std::move(pending), answer = std::move(answer)]() mutable {
           pending->Answer(std::move(answer));
         });
   }

@@ -48,8 +48,8 @@ void LocalService::TransferLeader(RequestContext context, TransferLeaderRequest 
     if (status.ok() && !possible)
       status = MakeError(Reason::UNKNOWN_BROKER, "node ", request.to,
                          " is not in the cluster, which has a single broker");
-    return parts_.host.ShardOf(kMetadataGroup)
-        .Post([done = AnswerDone(std::move(pending)), status]() mutable { done(status); });
+    return parts_.host.requests().Post(
+        [done = AnswerDone(std::move(pending)), status]() mutable { done(status); });
   }
   parts_.ask_to_lead({*group, request.to},
                      [done = AnswerDone(std::move(pending))](

@@ -42,9 +42,7 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
   auto pending = Admit(context, Rpc::kProduce, request, std::move(reply));
   if (!pending) return;
   const auto refuse = [&](absl::Status status) {
-    parts_.host.ShardOf(kMetadataGroup).Post([pending, status = std::move(status)] {
-      pending->Answer(status);
-    });
+    parts_.host.requests().Post([pending, status = std::move(status)] { pending->Answer(status); });
   };
   if (absl::Status status = CheckItemCount(request.items.size()); !status.ok())
     return refuse(std::move(status));
@@ -65,7 +63,7 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
     // The acknowledgement must still arrive in time.
     const MonoTime now = parts_.clock.Now();
     gathering->not_before = now + std::min(pause, (context.deadline - now) / 2);
-    gathering->delaying = &parts_.host.ShardOf(kMetadataGroup);
+    gathering->delaying = &parts_.host.requests();
   }
   gathering->left = request.items.size();
   gathering->reply.results.resize(request.items.size());

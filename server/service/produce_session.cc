@@ -28,7 +28,7 @@ LocalProduceSession::Shared::Shared(const LocalServiceParts& parts, const Reques
                                     ProduceEvents& e)
     : gate(parts.gate),
       clock(parts.clock),
-      home(parts.host.ShardOf(kMetadataGroup)),
+      home(parts.host.requests()),
       client(context.client ? context.client : std::make_shared<ClientShare>()),
       throttle(parts.gate, context, Traffic::kProduce),
       initial_credit(InitialCreditAt(throttle.rate())),
@@ -154,7 +154,7 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
   const absl::StatusOr<TopicRef> opened =
       supported.ok() ? OpenTopic(handle, name, std::move(transactional_id), acks) : supported;
   const bool first = !std::exchange(credit_announced_, true);
-  parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, handle, opened, first] {
+  parts_.host.requests().Post([shared = shared_, handle, opened, first] {
     if (first) {
       shared->throttle.WhenPaid(
           shared->clock, shared->home,
@@ -221,7 +221,7 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
 // Posted, so that the door is never called from within its own call.
 void LocalProduceSession::Refuse(const Slot& slot, absl::Status status) {
   parts_.metrics.CountError(Rpc::kProduceStream, ReasonOf(status));
-  parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, slot, status = std::move(status)] {
+  parts_.host.requests().Post([shared = shared_, slot, status = std::move(status)] {
     shared->Ack(slot, {.status = status, .partition = slot->lane.second});
   });
 }

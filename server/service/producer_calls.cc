@@ -12,13 +12,10 @@ void LocalService::InitProducer(RequestContext context, InitProducerRequest requ
   if (!pending) return;
   if (!request.transactional_id.empty())
     return parts_.transactions.Open(request, std::move(pending));
-  parts_.host.ShardOf(kMetadataGroup)
-      .Post([&ids = parts_.producer_ids, pending = std::move(pending)] {
-        ids.Take([pending](absl::StatusOr<int64_t> id) {
-          if (!id.ok()) return pending->Answer(id.status());
-          pending->Answer(InitProducerReply{*id, 0});
-        });
-      });
+  parts_.producer_ids.Take([pending](absl::StatusOr<int64_t> id) {
+    if (!id.ok()) return pending->Answer(id.status());
+    pending->Answer(InitProducerReply{*id, 0});
+  });
 }
 
 void LocalService::DescribeProducer(RequestContext context, DescribeProducerRequest request,
@@ -27,9 +24,8 @@ void LocalService::DescribeProducer(RequestContext context, DescribeProducerRequ
   if (!pending) return;
   const auto group = parts_.catalogue.FindGroup(request.topic, request.partition);
   if (!group.ok())
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status = group.status()] {
-      pending->Answer(status);
-    });
+    return parts_.host.requests().Post(
+        [pending, status = group.status()] { pending->Answer(status); });
   parts_.host.With(*group, [pending, group = *group, &host = parts_.host,
                             producer = request.producer_id](Partition* partition) {
     if (partition == nullptr) return pending->Answer(host.WhyMissing(group));

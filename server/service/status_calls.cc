@@ -349,7 +349,7 @@ void LocalService::DescribePartitions(RequestContext context, DescribePartitions
                                       Reply<DescribePartitionsReply> reply) {
   auto pending = Admit(context, Rpc::kDescribePartitions, request, std::move(reply));
   if (!pending) return;
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  Executor& home = parts_.host.requests();
   auto page = std::make_shared<Page>();
   page->pending = pending;
   page->reply.node = parts_.self;

@@ -72,7 +72,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   using Ticket = SubscribeTicket;
   using Lane = SubscribeLane;
 
-  Executor& home() { return parts_.host.ShardOf(kMetadataGroup); }
+  Executor& home() { return parts_.host.requests(); }
   Handle* Find(Ticket ticket);    // null when stale or closed; mutex_ held
   void PushReady(Ticket ticket);  // mutex_ held
   void Resolve(Ticket ticket, GroupId group, Position position, Term leader_epoch);

@@ -161,8 +161,8 @@ void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest reques
   const bool internal = IsInternalTopic(request.name);
   if (internal && parts_.gate.Allows(context, Operation::kNone, kClusterResource))
     context.identity.method = LoginMethod::kInternal;
-  const Admission admission{parts_.gate, parts_.metrics, parts_.clock,
-                            parts_.host.ShardOf(kMetadataGroup), !internal};
+  const Admission admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests(),
+                            !internal};
   auto pending = admission.Admit(context, Rpc::kCreateTopic, admitted_as, std::move(reply));
   if (!pending) return;
   context.forward = true;
@@ -181,7 +181,7 @@ void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
       topic ? pending->ReserveReply(topic->partitions.size() * kDescribedPartitionBytes)
             : UnknownTopic(request.name);
   if (!status.ok())
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
+    return parts_.host.requests().Post([pending, status] { pending->Answer(status); });
   DescribeTopic(topic, [pending](TopicInfo info) { pending->Answer(std::move(info)); });
 }
 
@@ -199,14 +199,12 @@ void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
   out->topics.resize(topics.size());
   if (!request.with_partitions || topics.empty()) {
     for (size_t i = 0; i < topics.size(); ++i) out->topics[i] = Summarise(*topics[i]);
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, out] {
-      pending->Answer(std::move(*out));
-    });
+    return parts_.host.requests().Post([pending, out] { pending->Answer(std::move(*out)); });
   }
   size_t bytes = 0;
   for (const TopicRef& topic : topics) bytes += topic->partitions.size() * kDescribedPartitionBytes;
   if (const absl::Status status = pending->ReserveReply(bytes); !status.ok())
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
+    return parts_.host.requests().Post([pending, status] { pending->Answer(status); });
   struct Gathered {
     std::mutex mutex;
     size_t left;
@@ -231,9 +229,8 @@ void LocalService::GetFeatures(RequestContext context, GetFeaturesRequest reques
   GetFeaturesReply out;
   out.version = kVersion;
   for (const std::string_view feature : SupportedFeatures()) out.features.emplace_back(feature);
-  parts_.host.ShardOf(kMetadataGroup).Post([pending, out = std::move(out)]() mutable {
-    pending->Answer(std::move(out));
-  });
+  parts_.host.requests().Post(
+      [pending, out = std::move(out)]() mutable { pending->Answer(std::move(out)); });
 }
 
 void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
@@ -266,9 +263,8 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     if (broker.node != parts_.self) add(broker);
   std::sort(out.brokers.begin(), out.brokers.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
-  parts_.host.ShardOf(kMetadataGroup).Post([pending, out = std::move(out)]() mutable {
-    pending->Answer(std::move(out));
-  });
+  parts_.host.requests().Post(
+      [pending, out = std::move(out)]() mutable { pending->Answer(std::move(out)); });
 }
 
 void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest request,
@@ -281,7 +277,7 @@ void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest requ
   // The other brokers contradict the operator.
   const bool refused = !watch.WhyPaused().empty();
   parts_.host.ReviewRetention();
-  parts_.host.ShardOf(kMetadataGroup).Post([pending, refused, out = std::move(out)]() mutable {
+  parts_.host.requests().Post([pending, refused, out = std::move(out)]() mutable {
     if (!refused) return pending->Answer(std::move(out));
     pending->Answer(MakeError(Reason::INVALID_REQUEST, "the clock cannot be confirmed, because ",
                               out.paused_because, "; correct it with NTP"));

@@ -124,7 +124,7 @@ void LocalTransactionService::ListTransactions(RequestContext context,
   const TopicRef topic = parts_.catalogue.Find(kTransactionsTopic);
   auto gathering = std::make_shared<TransactionsGathering>(
       std::move(pending), topic ? topic->partitions.size() : 0, request.page_size, required);
-  parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Begin(); });
+  parts_.host.requests().Post([gathering] { gathering->Begin(); });
   if (!topic) return;
   const Visibility visible(parts_.gate, context);
   for (size_t index = 0; index < topic->partitions.size(); ++index) {

@@ -64,6 +64,9 @@ class LocalDirectory final : public DataDirectory {
   [[nodiscard]] size_t dirty_bytes() const override { return budget_->used(); }
   [[nodiscard]] std::vector<LogStats> log_stats() const override;
   [[nodiscard]] uint64_t trimmed_segments() const override { return writer_->trimmed_segments(); }
+  [[nodiscard]] SegmentWriterStats segment_writer_stats() const override {
+    return writer_->stats();
+  }
   void Close(PartitionLog::Done done) override;
 
  private:

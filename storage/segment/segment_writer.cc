@@ -218,6 +218,7 @@ absl::Status SegmentWriter::CarryFiles(FileWork& work) {
   for (FileWork::Append& append : work.appends) {
     VARVE_RETURN_IF_ERROR(CarryAppend(work, append));
     directory_changed = directory_changed || append.create;
+    if (append.create) ++created_;
     touched.push_back(append.segment);
   }
   std::lock_guard lock(replica.mutex);
@@ -350,7 +351,10 @@ void SegmentWriter::Sync(const SyncSchedule::Replicas& replicas) {
   for (const auto& replica : replicas) {
     if (!health().ok()) return;
     if (ClaimForPass(*replica)) {
+      const MonoTime began = parts_.clock.Now();
       if (absl::Status status = SyncReplica(*replica); !status.ok()) return Fail(status);
+      ++syncs_;
+      sync_time_ += parts_.clock.Now() - began;
       continue;
     }
     {

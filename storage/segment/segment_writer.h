@@ -17,6 +17,7 @@
 #include "storage/segment/entry_cache.h"
 #include "storage/segment/file_work.h"
 #include "storage/segment/replica_files.h"
+#include "storage/segment/segment_writer_stats.h"
 #include "storage/segment/sync_schedule.h"
 #include "storage/segment/tail_buffer.h"
 
@@ -78,6 +79,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   void Fail(const absl::Status& why);
   // Files removed because a trim left them behind the log start, since the start.
   [[nodiscard]] uint64_t trimmed_segments() const { return trimmed_segments_.load(); }
+  [[nodiscard]] SegmentWriterStats stats() const { return {created_, syncs_, sync_time_}; }
   [[nodiscard]] bool waits_for_space() const { return waits_for_space_.load(); }
   // The directory is going away, and the executors after it, in any order: nothing is posted to
   // them any more.
@@ -121,6 +123,9 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   std::atomic<size_t> unwritten_ = 0;       // of held_
   std::atomic<size_t> unsynced_files_ = 0;  // in `unsynced` of all replicas
   std::atomic<uint64_t> trimmed_segments_ = 0;
+  std::atomic<uint64_t> created_ = 0;
+  std::atomic<uint64_t> syncs_ = 0;
+  std::atomic<Nanos> sync_time_ = 0;
   Journal* journal_ = nullptr;
   mutable std::mutex mutex_;
   absl::Status failure_;

@@ -35,6 +35,8 @@ absl::Status SimBroker::Start() {
   executors.storage.sync = make("sync");
   executors.storage.reader = make("reader");
   executors.background = make("background");
+  executors.metadata = make("metadata");
+  executors.requests = make("requests");
   auto opened = server::Broker::Open(*files_, scheduler_.clock(), *random_,
                                      storage::OpenMemoryStateStore(fold_disk_),
                                      {.directory = options_.directory}, std::move(executors));

@@ -69,7 +69,7 @@ void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
 
 BrokerBackup::BrokerBackup(BackupParts parts, Gate& gate, BrokerMetrics& metrics)
     : parts_(std::move(parts)),
-      admission_{gate, metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)},
+      admission_{gate, metrics, parts_.clock, parts_.host.requests()},
       owned_(parts_.options.store != nullptr ? std::make_shared<BackupEngine>(parts_, status_)
                                              : nullptr),
       engine_(owned_) {}

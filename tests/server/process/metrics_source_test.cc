@@ -17,7 +17,7 @@ TEST(MetricsSource, ThreadsThatStandStillHoldNoScrapeUp) {
   MetricsInput first = source.Collect();
   ASSERT_TRUE(first.broker.has_value());
   EXPECT_GT(first.broker->shards, 0);
-  EXPECT_EQ(first.broker->shards_stalled, first.broker->shards);
+  EXPECT_EQ(first.broker->shards_stalled, first.broker->shards + 1) << "and the metadata shard";
   EXPECT_EQ(first.broker->census.leaders, 0) << "nothing is known yet";
   EXPECT_EQ(first.broker->cluster.brokers, 1);
   EXPECT_TRUE(first.broker->cluster.is_controller);
@@ -27,9 +27,10 @@ TEST(MetricsSource, ThreadsThatStandStillHoldNoScrapeUp) {
   // The answer comes late, and is shown the next time.
   sim.scheduler.RunFor(10 * kMillisecond);
   const MetricsInput second = source.Collect();
-  EXPECT_EQ(second.broker->shards_stalled, second.broker->shards);
+  EXPECT_EQ(second.broker->shards_stalled, second.broker->shards + 1);
   EXPECT_EQ(second.broker->census.leaders, 6) << "five partitions and the metadata";
   EXPECT_GT(second.broker->shard_cpu_seconds.at(0), 0);
+  EXPECT_GT(second.broker->metadata_cpu_seconds, 0);
   EXPECT_EQ(second.broker->census.without_leader, 0);
   EXPECT_EQ(second.broker->census.under_replicated, 0);
   EXPECT_EQ(second.broker->census.without_spare, 6) << "they have one replica each";

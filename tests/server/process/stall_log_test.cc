@@ -34,10 +34,11 @@ TEST_F(StallLogTest, SaysWhatStoodStillAndForHowLong) {
     log.OnDisk({DiskEvent::Kind::kOk, "data", 4 * kSecond});
     log.OnThread({size_t{2}, 900 * kMillisecond});
     log.OnThread({std::nullopt, 600 * kMillisecond});
+    log.OnThread({size_t{8}, 800 * kMillisecond, true});
   });
   for (const char* end : {"directory=data stalled_ms=700\n", "directory=data waiting_ms=3000\n",
                           "directory=data stalled_ms=4000\n", "thread=shard-2 stalled_ms=900\n",
-                          "thread=peers stalled_ms=600\n"})
+                          "thread=peers stalled_ms=600\n", "thread=metadata stalled_ms=800\n"})
     EXPECT_THAT(lines, HasSubstr(end));
 }
 

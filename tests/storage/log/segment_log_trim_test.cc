@@ -219,6 +219,8 @@ TEST_F(TrimTest, ShowsInTheDirectorysFigures) {
   EXPECT_LT(after[0].bytes, before[0].bytes);
   EXPECT_EQ(after[0].segments, 1u);
   EXPECT_EQ(host.directory->trimmed_segments(), 1u);
+  EXPECT_GE(host.directory->segment_writer_stats().created, 2u);
+  EXPECT_GT(host.directory->segment_writer_stats().syncs, 0u);
 }
 
 // What was written says nothing about segments that began later, whatever left the set meanwhile.

@@ -96,6 +96,8 @@ class SimBroker {
     executors.storage.sync = Make("sync");
     executors.storage.reader = Make("reader");
     executors.background = Make("background");
+    executors.metadata = Make("metadata");
+    executors.requests = Make("requests");
     executors.workers = {Make("worker0"), Make("worker1")};
     BrokerOptions options;
     options.directory.path = "data";

@@ -209,6 +209,8 @@ void SimNode::OpenBroker(const Formed* formed) {
   executors.storage.reader = Make("reader");
   executors.storage.watch = Make("watch");
   executors.background = Make("background");
+  executors.metadata = Make("metadata");
+  executors.requests = Make("requests");
   executors.peers = Make("peers");
   BrokerOptions options;
   if (options_.connect_store) {

@@ -187,6 +187,13 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
                "Segment files removed by trimming, compaction or repair.", broker.trimmed_segments);
   AddDisk(page, broker);
   AddScrub(page, broker.scrub);
+  const storage::SegmentWriterStats& writer = broker.segment_writer;
+  page.Counter("varve_segments_created_total", "Segment files started by appends.", writer.created);
+  page.Counter("varve_segment_syncs_total", "Background syncs of one replica's segments.",
+               writer.syncs);
+  Page::AddCounter(page.Add("varve_segment_sync_seconds_total", MetricType::Counter,
+                            "Total duration of background syncs of segments."),
+                   static_cast<double>(writer.sync_time) / kNanosPerSecond, {});
   page.Gauge("varve_dirty_bytes", "Bytes in the journal that are not yet in segments.",
              static_cast<double>(broker.dirty_bytes));
   page.Gauge("varve_dirty_budget_bytes", "Dirty bytes at which appends start to wait.",

@@ -27,6 +27,7 @@
 #include "storage/disk/space_class.h"
 #include "storage/journal.h"
 #include "storage/scrub_report.h"
+#include "storage/segment/segment_writer_stats.h"
 
 namespace varve::server {
 
@@ -71,6 +72,7 @@ struct MetricsInput {
     PartitionCensus census;  // of shards that stand still, the one before
     uint64_t shards = 0, shards_stalled = 0;
     std::vector<double> shard_cpu_seconds;
+    double metadata_cpu_seconds = 0;
     raft::PeerHubStats links;
     std::vector<PeerRow> peers;
     std::vector<GroupSight> groups;  // that this broker coordinates
@@ -79,6 +81,7 @@ struct MetricsInput {
     storage::DiskWatchStats disk_watch;
     storage::ScrubStats scrub;
     uint64_t trimmed_segments = 0;
+    storage::SegmentWriterStats segment_writer;
     std::vector<LogRow> logs;
     // Of logs beyond kMaxLogSeries, and of internal ones.
     uint64_t other_log_bytes = 0, other_log_segments = 0;

@@ -44,6 +44,7 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
                                "Processor time used by each shard.");
   for (size_t i = 0; i < broker.shard_cpu_seconds.size(); ++i)
     MetricFamilies::AddCounter(cpu, broker.shard_cpu_seconds[i], {{"shard", StrCat(i)}});
+  MetricFamilies::AddCounter(cpu, broker.metadata_cpu_seconds, {{"shard", "metadata"}});
 }
 
 void AddGroups(MetricFamilies& page, const PartitionCensus& census) {

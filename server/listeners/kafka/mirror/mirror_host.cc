@@ -94,8 +94,7 @@ class LocalMirrorHost final : public MirrorHost {
                 broker_.gate(),
                 std::make_shared<ClientShare>()},
         home_(*source_.runtime.home),
-        admission_{broker_.gate(), broker_.metrics(), parts.clock,
-                   broker_.partitions().ShardOf(kMetadataGroup)},
+        admission_{broker_.gate(), broker_.metrics(), parts.clock, broker_.partitions().requests()},
         local_(broker_, source_.runtime, source_.memory,
                [this](stored::MirrorCall call) { return Serve(std::move(call)); }),
         admin_(local_, source_, [this](const std::string& name) { return FindSupervisor(name); }) {

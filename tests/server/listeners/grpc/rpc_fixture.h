@@ -42,6 +42,8 @@ class RpcFixture : public ::testing::Test {
     executors.storage.sync = Make("sync");
     executors.storage.reader = Make("reader");
     executors.background = Make("background");
+    executors.metadata = Make("metadata");
+    executors.requests = Make("requests");
     executors.workers = {Make("worker-0"), Make("worker-1")};
     timers_ = Make("timers");
     BrokerOptions options;

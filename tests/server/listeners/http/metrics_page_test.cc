@@ -26,6 +26,7 @@ MetricsInput Input(BrokerMetrics& metrics) {
   input.broker->links.stalls = 9;
   input.broker->scrub = {4096, 2, 1, 3, 5'000'000'000};
   input.broker->trimmed_segments = 6;
+  input.broker->segment_writer = {.created = 3, .syncs = 4, .sync_time = 1500 * kMillisecond};
   input.broker->logs = {{"orders", 1, Offset{40}, Offset{50}, 600, 12}};
   input.broker->other_log_bytes = 70;
   input.broker->other_log_segments = 13;
@@ -77,6 +78,9 @@ TEST(MetricsPage, ShowsWhatWasCounted) {
         "varve_stalls_total{cause=\"disk\"} 8\n",
         "varve_stalls_total{cause=\"thread\"} 9\n",
         "varve_trimmed_segments_total 6\n",
+        "varve_segments_created_total 3\n",
+        "varve_segment_syncs_total 4\n",
+        "varve_segment_sync_seconds_total 1.5\n",
         "varve_logged_messages_total{level=\"warn\"} 14\n",
         "varve_scrubbed_bytes_total 4096\n",
         "varve_scrub_passes_total 2\n",
