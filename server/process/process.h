@@ -60,6 +60,8 @@ class BrokerProcess {
   bool RequestStop(bool abruptly = false);
   // Has the TLS files read again in the background. Thread-safe.
   void RequestReload() { tls_.RequestReload(config_); }
+  // For tests, once `on_ready` has been called.
+  [[nodiscard]] Broker& broker() { return *broker_; }
 
  private:
   absl::Status StartDoorsAndBroker();
