@@ -14,6 +14,7 @@ RECORD_BYTES = 1024
 # Records without a key stay in one partition until they fill a batch, so a light load would reach few of them.
 SPREAD = ("--keys", "1000000")
 Figures = dict[str, float]
+Stall = dict[str, float | str]
 
 
 class BenchmarkError(Exception):
@@ -27,6 +28,7 @@ class Bench:
         self.build, self.directory, self.tiny = build.resolve(), directory.resolve(), tiny
         self.varved, self.program = self.built("server/varved"), self.built("client/cli/varve")
         self.cli = CommandLine(str(self.program), {})
+        self.stalls: list[Stall] = []  # of the row that is running
 
     def built(self, path: str) -> Path:
         program = self.build / path
@@ -73,12 +75,24 @@ class Bench:
 
 @dataclass(frozen=True)
 class Row:
-    """`run` returns the figures of one run, or a list of its own rounds. `met` judges their medians."""
+    """`run` returns the figures of one run, or a list of its own rounds. `met` judges their medians, or with
+    `every_round` each round."""
 
     name: str
     budget: str
     run: Callable[[Bench], Figures | list[Figures]]
     met: Callable[[Figures], bool]
+    every_round: bool = False
+
+
+def load_seconds(bench: Bench) -> int:
+    """The length of a throughput round."""
+    return bench.size("SECONDS", 20, 1)
+
+
+def latency_seconds(bench: Bench, tiny: int = 1) -> int:
+    """The length of a latency round. A shorter one meets a stall only by chance, so its p99 does not repeat."""
+    return bench.size("SECONDS", 60, tiny)
 
 
 def perf(cli: CommandLine, *arguments: object) -> Any:

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from benchmark_broker import RECORD_BYTES, Bench, Figures, Row, perf
-from benchmark_kafka import CLIENT, System, load, load_seconds, rounds, varve_system
+from benchmark_broker import RECORD_BYTES, Bench, Figures, Row, load_seconds, perf
+from benchmark_kafka import CLIENT, System, load, rounds, varve_system
 from varve_harness import Cluster
 
 RECORDS = ("--size", RECORD_BYTES, "--keys", 1_000_000, "--warmup", "0s")

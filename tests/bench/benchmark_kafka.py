@@ -8,13 +8,14 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import java_programs
 import registry_clients
-from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row, perf
+from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row, latency_seconds, load_seconds
+from benchmark_stalls import Recorder, Watched
 from varve_harness import Cluster, reserved_ports
 
 # At 2,000 records/s a broker fills a journal file in about 16 s, and syncs all partitions once for each.
@@ -23,6 +24,13 @@ TMPFS = Path(os.environ.get("BENCHMARK_TMPFS", "/dev/shm"))
 # The same for both systems. Retention bounds the space of eight partitions at about 5 GB.
 TOPIC_SETTINGS = ("retention.bytes=134217728", "segment.bytes=67108864", "min.insync.replicas=2")
 CLIENT = "tests/bench/kafka_load"
+CLIENT_GAVE_UP = 3  # its exit code
+MODERATE_RATE = 15_000_000 // RECORD_BYTES
+MEMORY_BUDGET = "192 MiB resident"
+
+
+class OverloadError(BenchmarkError):
+    """The client fell further behind its rate than its setting give_up_ms allows."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +40,7 @@ class System:
     name: str
     bootstrap: str
     pids: list[int]
+    metrics_urls: tuple[str | None, ...] = (None, None, None)
 
     def cpu_seconds(self) -> float:
         return sum(process_cpu_seconds(pid) for pid in self.pids)
@@ -40,10 +49,6 @@ class System:
         """Of the largest broker, since its start."""
         return max(int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0])
                    for pid in self.pids) / 1024
-
-
-def load_seconds(bench: Bench) -> int:
-    return bench.size("SECONDS", 8, 1)
 
 
 def rounds(bench: Bench) -> range:
@@ -109,18 +114,19 @@ def create_varve_topic(cluster: Cluster, name: str, partitions: int) -> None:
 def varve_system(bench: Bench, cluster: Cluster) -> System:
     """Creates the topic, and writes until the brokers have made their journal files, which they then reuse."""
     create_varve_topic(cluster, "load", 8)
-    varve = System("varve", cluster.bootstrap, [broker.pid for broker in cluster])
+    varve = System("varve", cluster.bootstrap, [broker.pid for broker in cluster],
+                   tuple(f"http://{broker.http}/metrics" for broker in cluster))
     load(bench, varve, "produce", 20_000, 1 if bench.tiny else 12)
     return varve
 
 
-def create_topic(system: System) -> None:
-    java_programs.tool(system.bootstrap, "topics", "--create", "--topic", "load", "--partitions", "8",
+def create_topic(system: System, name: str = "load", partitions: int = 8) -> None:
+    java_programs.tool(system.bootstrap, "topics", "--create", "--topic", name, "--partitions", str(partitions),
                        "--replication-factor", "3", *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
 def load(bench: Bench, system: System, mode: str, number: int, seconds: int = 0, topic: str = "load",
-         settings: tuple[str, ...] = ()) -> Figures:
+         settings: tuple[str, ...] = ()) -> dict[str, Any]:
     """Runs tests/bench/kafka_load, and then syncs, so that no system pays for the other's dirty pages."""
     seconds = seconds or load_seconds(bench)
     cpu, written = system.cpu_seconds(), bench.written_bytes()
@@ -128,9 +134,10 @@ def load(bench: Bench, system: System, mode: str, number: int, seconds: int = 0,
                            str(number), *settings], capture_output=True, text=True, timeout=seconds + 120, check=False)
     cpu = system.cpu_seconds() - cpu
     if done.returncode != 0:
-        raise BenchmarkError(f"{system.name}: {done.stderr.strip()}")
+        kind = OverloadError if done.returncode == CLIENT_GAVE_UP else BenchmarkError
+        raise kind(f"{system.name}: {done.stderr.strip()}")
     os.sync()
-    report: Figures = json.loads(done.stdout)
+    report: dict[str, Any] = json.loads(done.stdout)
     total = (report["count"] + report["warm_up"]) * RECORD_BYTES
     return report | {"MB/s": report["count"] * RECORD_BYTES / report["seconds"] / 1e6, "CPU s/GB": cpu / total * 1e9,
                      "device bytes per byte and replica": (bench.written_bytes() - written) / total / 3}
@@ -141,27 +148,40 @@ def named(prefix: str, figures: Figures, *names: str) -> Figures:
 
 
 def deliver(bench: Bench, system: System, rate: int, topic: str = "load", seconds: int = 0) -> Figures:
-    """The latency from producer to consumer, and that of 50 bare syncs a second on the same disk meanwhile."""
-    seconds = seconds or load_seconds(bench)
-    with ThreadPoolExecutor() as pool:
-        bare = pool.submit(perf, bench.cli, "fsync", "--dir", str(bench.directory), "--rate", "50",
-                           "--duration", f"{seconds + 1}s")
-        report = load(bench, system, "deliver", rate, seconds, topic)
+    """The latency from producer to consumer, and that of 50 bare syncs a second on the same disk meanwhile.
+
+    Each second with a stall is added to `bench.stalls`, after a typical second to compare it with.
+    """
+    brokers = [Watched(pid, url) for pid, url in zip(system.pids, system.metrics_urls, strict=True)]
+    with Recorder(brokers, bench.directory) as recorder:
+        report = load(bench, system, "deliver", rate, seconds or latency_seconds(bench), topic)
+    start, slowest = report["start"], report["slowest"]
+    threshold = bench.size("STALL_MS", 50, 1)
+    typical = sorted(slowest, key=lambda record: record[1])[len(slowest) // 2]
+    for kind, (due, ms) in [("typical", typical), *(("stall", each) for each in slowest if each[1] >= threshold)]:
+        bench.stalls.append({"round": f"{system.name}, {topic}, {rate} records/s", "kind": kind,
+                             "at s": round(due - start, 1), **recorder.describe(due, ms)})
     return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "CPU s/GB": report["CPU s/GB"],
-            "bare sync p99 ms": bare.result()["latency_us"]["p99"] / 1e3}
+            "bare sync p99 ms": recorder.bare_sync_p99_ms(start, start + report["seconds"])}
+
+
+def read_backlog(bench: Bench, system: System) -> Figures:
+    """varve's first two readers wait for the disk, and the second one fills the page cache."""
+    bench.rest()
+    figures: Figures = {}
+    for name in ("first read ", "second read ", "third read "):
+        figures |= named(name, load(bench, system, "read", 0), "MB/s", "CPU s/GB")
+    return figures
 
 
 def measure(bench: Bench, system: System) -> Figures:
     """One round. Light loads come first, and a rest follows the heavy one, whose retention stalls the disk."""
     figures = named("100 records/s ", deliver(bench, system, 100), "p50 ms", "p99 ms", "bare sync p99 ms")
-    figures |= named("15 MB/s ", deliver(bench, system, 15_000_000 // RECORD_BYTES))
+    figures |= named("15 MB/s ", deliver(bench, system, MODERATE_RATE))
     report = load(bench, system, "transactions", 1, max(load_seconds(bench) // 2, 1))
     figures["transactions/s"] = report["count"] / report["seconds"]
     figures |= named("", load(bench, system, "produce", 0), "MB/s", "CPU s/GB", "device bytes per byte and replica")
-    bench.rest()
-    # varve's first two readers wait for the disk, and the second one fills the page cache.
-    for name in ("first read ", "second read ", "third read "):
-        figures |= named(name, load(bench, system, "read", 0), "MB/s", "CPU s/GB")
+    figures |= read_backlog(bench, system)
     return named(f"{system.name}: ", figures | {"peak resident MiB": system.peak_resident_mib()})
 
 
@@ -212,7 +232,7 @@ def kafka_partitions(bench: Bench) -> Figures:
         create_varve_topic(cluster, "thousand", 12 if bench.tiny else 1000)
         load(bench, varve, "produce", 2000, topic="thousand")  # The first record of a partition creates its files.
         figures = named("8 partitions: ", deliver(bench, varve, 2000))
-        seconds = 1 if bench.tiny else JOURNAL_CYCLE_SECONDS
+        seconds = 1 if bench.tiny else max(latency_seconds(bench), JOURNAL_CYCLE_SECONDS)
         figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand", seconds))
         # The client's queue is too small to fill a batch for each partition.
         report = load(bench, varve, "produce", 0, topic="hundred", settings=("linger.ms=100",))
@@ -221,10 +241,14 @@ def kafka_partitions(bench: Bench) -> Figures:
                           "bare synced stream MB/s": bench.bare_stream()}
 
 
+def memory_met(figures: Figures) -> bool:
+    return figures["varve: peak resident MiB"] <= 192
+
+
 def own_budgets_met(figures: Figures) -> bool:
     return (figures["varve: 15 MB/s CPU s/GB"] <= 3 * figures["varve: CPU s/GB"]
             and 3 * figures["varve: MB/s"] >= 0.9 * figures["bare synced stream MB/s"]
-            and figures["varve: peak resident MiB"] <= 192)
+            and memory_met(figures))
 
 
 def versus_kafka_met(figures: Figures) -> bool:
@@ -234,17 +258,17 @@ def versus_kafka_met(figures: Figures) -> bool:
 
 
 def partitions_met(figures: Figures) -> bool:
-    return (figures["1,000 partitions: p50 ms"] <= 3 * figures["8 partitions: p50 ms"]
+    return (figures["1,000 partitions: p50 ms"] <= 2.5 * figures["8 partitions: p50 ms"]
             and 3 * figures["100 partitions: MB/s"] >= 0.9 * figures["bare synced stream MB/s"]
             and figures["peak resident MiB"] <= 192)
 
 
-DISK_BUDGETS = "three replicas at 0.9 x a bare synced stream; 192 MiB resident"
+DISK_BUDGETS = f"three replicas at 0.9 x a bare synced stream; {MEMORY_BUDGET}"
 OWN_BUDGETS = f"at 15 MB/s, 3 x the CPU per GB of saturation; {DISK_BUDGETS}"
 ROWS = [Row("versus-kafka",
             f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
             versus_kafka, versus_kafka_met),
         Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
             lambda figures: figures["varve / Kafka: on tmpfs MB/s"] >= 2),
-        Row("kafka-partitions", f"p50 over 1,000 partitions at most 3 x that over 8; {DISK_BUDGETS}", kafka_partitions,
-            partitions_met)]
+        Row("kafka-partitions", f"p50 over 1,000 partitions at most 2.5 x that over 8; {DISK_BUDGETS}",
+            kafka_partitions, partitions_met)]

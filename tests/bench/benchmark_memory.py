@@ -1,11 +1,11 @@
-"""The rows memory-limit, idle-queues and fair-shares of scripts/benchmark."""
+"""The rows memory-limit, idle-queues, fair-shares and beside-a-flood of scripts/benchmark."""
 
 import contextlib
 import itertools
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
-from benchmark_broker import Bench, Figures, Row
+from benchmark_broker import Bench, Figures, Row, latency_seconds
 from varve_harness import Cluster, wait_for
 from varve_harness.crowd import BEHAVIOURS
 
@@ -82,9 +82,9 @@ def p99_ms(round_trip: Callable[[int], None], record_bytes: int, seconds: float)
     return 1000 * sorted(times)[len(times) * 99 // 100]
 
 
-def fair_shares(bench: Bench) -> Figures:
+def beside_crowds(bench: Bench, behaviours: Iterable[str], seconds: int, clients: int) -> Figures:
     from varve_harness import fairness
-    figures, seconds = {}, bench.size("SECONDS", 5, 1)
+    figures = {}
     for name, row in fairness.LISTENERS.items():
         with limited_broker(bench) as cluster, contextlib.ExitStack() as cleanup:
             stage = fairness.Stage(cluster)
@@ -92,11 +92,16 @@ def fair_shares(bench: Bench) -> Figures:
             round_trip(fairness.SMALL_BYTES)
             alone = figures[f"{name}: p99 ms alone"] = p99_ms(round_trip, fairness.SMALL_BYTES, seconds)
             # A flood comes last, because the disk is busy for some time after it.
-            for behaviour in sorted(BEHAVIOURS, key="flooding".__eq__):
-                with stage.crowd([(name, behaviour)] * bench.size("CLIENTS", 10, 1)):
+            for behaviour in sorted(behaviours, key="flooding".__eq__):
+                with stage.crowd([(name, behaviour)] * clients):
                     time.sleep(1)
                     figures[f"{name}: {behaviour}: ratio"] = p99_ms(round_trip, fairness.SMALL_BYTES, seconds) / alone
+            figures[f"{name}: peak resident MiB"] = cluster[1].memory_mib("VmHWM")
     return figures
+
+
+def ratios_met(figures: Figures) -> bool:
+    return all(value <= 3 for name, value in figures.items() if name.endswith("ratio"))
 
 
 ROWS = [
@@ -104,6 +109,10 @@ ROWS = [
         lambda figures: all(value <= LIMIT_MIB for name, value in figures.items() if "resident" in name)),
     Row("idle-queues", "at most 2 KiB resident for each queue", idle_queues,
         lambda figures: all(value <= 2048 for name, value in figures.items() if name.startswith("bytes"))),
-    Row("fair-shares", "p99 beside misbehaving clients at most 3 times the p99 alone", fair_shares,
-        lambda figures: all(value <= 3 for name, value in figures.items() if name.endswith("ratio"))),
+    Row("fair-shares", "p99 beside misbehaving clients at most 3 times the p99 alone",
+        lambda bench: beside_crowds(bench, BEHAVIOURS, bench.size("SECONDS", 5, 1), bench.size("CLIENTS", 10, 1)),
+        ratios_met),
+    Row("beside-a-flood", "a quiet client's p99 beside a flooding one at most 3 times the p99 alone; 192 MiB resident",
+        lambda bench: beside_crowds(bench, ["flooding"], latency_seconds(bench), 1),
+        lambda figures: ratios_met(figures) and all(value <= 192 for name, value in figures.items() if "MiB" in name)),
 ]

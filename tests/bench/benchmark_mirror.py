@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import java_programs
 import registry_clients
-from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row
-from benchmark_kafka import CLIENT, System, kafka_cluster, load, load_seconds, named, process_cpu_seconds, rounds
+from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row, latency_seconds
+from benchmark_kafka import CLIENT, System, kafka_cluster, load, named, process_cpu_seconds, rounds
 from confluent_kafka import OFFSET_END, Consumer, KafkaException, TopicPartition
 from varve_harness import Cluster, wait_for
 
@@ -95,7 +95,7 @@ def lag_under_load(bench: Bench, kafka: System, topic: str, written: Callable[[]
     """At a constant rate, the missing records give the lag. Asking the source last can only overstate it."""
     lags = []
     with ThreadPoolExecutor() as pool:
-        writing = pool.submit(load, bench, kafka, "produce", LIVE_RATE, 2 * load_seconds(bench), topic)
+        writing = pool.submit(load, bench, kafka, "produce", LIVE_RATE, latency_seconds(bench, 2), topic)
         while not writing.done():
             here = copied()
             lags.append(max(written() - here, 0) / LIVE_RATE)

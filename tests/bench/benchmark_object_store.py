@@ -10,7 +10,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 
-from benchmark_broker import SPREAD, Bench, BenchmarkError, Figures, Row, perf
+from benchmark_broker import SPREAD, Bench, BenchmarkError, Figures, Row, latency_seconds, perf
 from benchmark_kafka import CLIENT, System, load
 from varve_harness import Cluster, run, wait_for
 
@@ -74,7 +74,7 @@ def copy_rates(bench: Bench, store: pathlib.Path) -> tuple[float, float]:
 def backup_latency(bench: Bench) -> Figures:
     """Runs without, with, with and without a backup, so that a drift of the machine affects both alike."""
     latencies: dict[bool, list[dict[str, float]]] = {False: [], True: []}
-    seconds, points = bench.size("SECONDS", 10, 2), 0
+    seconds, points = latency_seconds(bench, 2), 0
     for backup in (False, True, True, False):
         with store_directory(bench) as store:
             settings = {"object_store.url": f"file://{store}", "backup.interval": "1s"} if backup else {}

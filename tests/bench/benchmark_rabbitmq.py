@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import registry_clients
-from benchmark_broker import Bench, BenchmarkError, Figures, Row
+from benchmark_broker import Bench, BenchmarkError, Figures, Row, latency_seconds
 from varve_harness import reserved_ports
 
 PACKAGES = Path(__file__).resolve().parents[2] / "tests/differential/rabbitmq_packages.txt"
@@ -138,7 +138,7 @@ def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
     so a stall in any second raises them.
     """
     figures = {}
-    summary, warm = run_warm(bench, system, f"light-{number}", seconds, LIGHT_LOAD)
+    summary, warm = run_warm(bench, system, f"light-{number}", latency_seconds(bench, 4), LIGHT_LOAD)
     for kind, name in (("consumer", "delivery"), ("confirm", "confirm")):
         figures[f"100/s {name} p50 ms"] = mean_ms(warm, f"median {kind} latency")
         figures[f"100/s {name} p99 ms"] = mean_ms(warm, f"99th p. {kind} latency")

@@ -5,10 +5,12 @@
 //   kafka_load BOOTSTRAP TOPIC 0 read 0                    (the whole topic)
 //   kafka_load BOOTSTRAP TOPIC SECONDS transactions SIZE   (records in each transaction)
 //
-// Further arguments of the form NAME=VALUE are settings of librdkafka.
+// Further arguments of the form NAME=VALUE are settings of librdkafka, except for give_up_ms: the
+// program exits with 3 when it falls so far behind its rate.
 // Records are 1 KiB of random bytes with a key, for librdkafka's own partitioner. They are sent
 // with idempotence and acks=all. One JSON object reports the count, the time, and the latency from
-// when a record was due until it was acknowledged or, with `deliver`, consumed.
+// when a record was due until it was acknowledged or, with `deliver`, consumed. `slowest` has
+// the due time, in seconds of the monotonic clock, and the latency of each second's slowest record.
 #include <librdkafka/rdkafka.h>
 
 #include <algorithm>
@@ -18,6 +20,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <future>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <random>
@@ -32,10 +35,16 @@ using Clock = std::chrono::steady_clock;
 using Settings = std::vector<std::pair<std::string, std::string>>;
 constexpr size_t kRecordBytes = 1024;
 constexpr int kTimeoutMs = 60'000;
+constexpr int kGaveUp = 3;
 
-[[noreturn]] void Fail(const std::string& why) {
+struct Latency {
+  Clock::time_point due;
+  double ms = 0;
+};
+
+[[noreturn]] void Fail(const std::string& why, int code = 1) {
   std::fprintf(stderr, "kafka_load: %s\n", why.c_str());
-  std::_Exit(1);
+  std::_Exit(code);
 }
 
 void Check(rd_kafka_error_t* error) {
@@ -57,11 +66,12 @@ double SecondsSince(Clock::time_point start) {
 }
 
 // A record's key is the time at which it was due.
-double AgeInMs(const rd_kafka_message_t& message) {
+Latency LatencyOf(const rd_kafka_message_t& message) {
   Clock::rep due = 0;
   if (message.key_len != sizeof due) Fail("the topic has a record of another program");
   std::memcpy(&due, message.key, sizeof due);
-  return SecondsSince(Clock::time_point(Clock::duration(due))) * 1e3;
+  const Clock::time_point time{Clock::duration(due)};
+  return {time, SecondsSince(time) * 1e3};
 }
 
 // A consumer of all partitions of a topic.
@@ -100,10 +110,10 @@ class Reader {
     return {count, std::chrono::duration<double>(last - first).count()};
   }
 
-  std::vector<double> ReadAges(size_t count) {
-    std::vector<double> ages;
+  std::vector<Latency> ReadAges(size_t count) {
+    std::vector<Latency> ages;
     while (ages.size() < count)
-      if (const Message message = Next(); !message->err) ages.push_back(AgeInMs(*message));
+      if (const Message message = Next(); !message->err) ages.push_back(LatencyOf(*message));
     return ages;
   }
 
@@ -157,8 +167,8 @@ class Load {
     for (size_t seen = 0; (seen = acknowledged_.load()) != sent_;) acknowledged_.wait(seen);
   }
 
-  // Returns the latencies since the last call, in milliseconds.
-  std::vector<double> TakeLatencies() {
+  // Returns the latencies since the last call.
+  std::vector<Latency> TakeLatencies() {
     if (rd_kafka_flush(producer_, kTimeoutMs) != RD_KAFKA_RESP_ERR_NO_ERROR)
       Fail("records were not acknowledged in time");
     AwaitAcknowledgements();
@@ -170,7 +180,7 @@ class Load {
     if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) Fail(rd_kafka_err2str(message->err));
     auto& load = *static_cast<Load*>(opaque);
     const std::lock_guard lock(load.mutex_);
-    load.latencies_.push_back(AgeInMs(*message));
+    load.latencies_.push_back(LatencyOf(*message));
     ++load.acknowledged_;
     load.acknowledged_.notify_one();
   }
@@ -180,13 +190,13 @@ class Load {
   rd_kafka_topic_t* topic_ = nullptr;
   size_t sent_ = 0;
   std::atomic<size_t> acknowledged_ = 0;
-  std::mutex mutex_;               // A flush serves delivery reports beside the poller.
-  std::vector<double> latencies_;  // Guarded by mutex_ while records are in flight.
+  std::mutex mutex_;                // A flush serves delivery reports beside the poller.
+  std::vector<Latency> latencies_;  // Guarded by mutex_ while records are in flight.
   std::jthread poller_;
 };
 
 // Each of these returns how many records or transactions it completed.
-size_t Produce(Load& load, Clock::duration length, int rate) {
+size_t Produce(Load& load, Clock::duration length, int rate, Clock::duration give_up) {
   const Clock::time_point start = Clock::now();
   for (int64_t count = 0;; ++count) {
     const Clock::time_point due =
@@ -196,6 +206,7 @@ size_t Produce(Load& load, Clock::duration length, int rate) {
     std::this_thread::sleep_until(rate > 1000 ? std::chrono::ceil<std::chrono::milliseconds>(due)
                                               : due);
     load.Send(due);
+    if (Clock::now() - due > give_up) Fail("the brokers do not keep up with the rate", kGaveUp);
   }
 }
 
@@ -211,8 +222,28 @@ size_t RunTransactions(Load& load, Clock::duration length, int records) {
   return count;
 }
 
+double ClockSeconds(Clock::time_point time) {
+  return std::chrono::duration<double>(time.time_since_epoch()).count();
+}
+
+// Prints the last members of the report.
+void PrintLatencies(std::vector<Latency> latencies, Clock::time_point start) {
+  std::sort(latencies.begin(), latencies.end(),
+            [](const Latency& a, const Latency& b) { return a.ms < b.ms; });
+  std::map<int64_t, Latency> slowest;
+  for (const Latency& each : latencies)
+    slowest[(each.due - start) / std::chrono::seconds(1)] = each;
+  std::printf(R"("p50_ms": %f, "p99_ms": %f, "start": %f, "slowest": [)",
+              latencies[latencies.size() / 2].ms, latencies[latencies.size() * 99 / 100].ms,
+              ClockSeconds(start));
+  const char* separator = "";
+  for (const auto& [second, each] : slowest)
+    std::printf("%s[%f, %f]", std::exchange(separator, ", "), ClockSeconds(each.due), each.ms);
+  std::printf("]}");
+}
+
 void Write(const Settings& common, const std::string& topic, int seconds, const std::string& mode,
-           int number) {
+           int number, Clock::duration give_up) {
   const bool transactional = mode == "transactions";
   const bool light = transactional || (number > 0 && number <= 1000);
   // While a partition has a batch in flight, librdkafka spins as soon as a waiting record is older
@@ -225,7 +256,7 @@ void Write(const Settings& common, const std::string& topic, int seconds, const 
   settings.insert(settings.end(), common.begin(), common.end());
   Load load(settings, topic);
   if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
-  std::future<std::vector<double>> delivered;
+  std::future<std::vector<Latency>> delivered;
   if (mode == "deliver") {
     Reader reader(common, topic, RD_KAFKA_OFFSET_END);
     reader.ReadToEnd();
@@ -234,19 +265,20 @@ void Write(const Settings& common, const std::string& topic, int seconds, const 
       return reader.ReadAges(static_cast<size_t>(number) * seconds);
     });
   }
-  const auto run = transactional ? RunTransactions : Produce;
-  const size_t warm_up = run(load, std::chrono::seconds(1), number);
+  const auto run = [&](std::chrono::seconds length) {
+    return transactional ? RunTransactions(load, length, number)
+                         : Produce(load, length, number, give_up);
+  };
+  const size_t warm_up = run(std::chrono::seconds(1));
   load.TakeLatencies();
   const Clock::time_point start = Clock::now();
-  const size_t count = run(load, std::chrono::seconds(seconds), number);
-  std::vector<double> latencies = load.TakeLatencies();
+  const size_t count = run(std::chrono::seconds(seconds));
+  std::vector<Latency> latencies = load.TakeLatencies();
   if (delivered.valid()) latencies = delivered.get();
   const double taken = SecondsSince(start);
   if (latencies.empty()) Fail("no record was sent");
-  std::sort(latencies.begin(), latencies.end());
-  std::printf(R"({"count": %zu, "warm_up": %zu, "seconds": %f, "p50_ms": %f, "p99_ms": %f})", count,
-              warm_up, taken, latencies[latencies.size() / 2],
-              latencies[latencies.size() * 99 / 100]);
+  std::printf(R"({"count": %zu, "warm_up": %zu, "seconds": %f, )", count, warm_up, taken);
+  PrintLatencies(std::move(latencies), start);
 }
 
 }  // namespace
@@ -260,16 +292,22 @@ int main(int argc, char** argv) {
         "[NAME=VALUE...]");
   }
   Settings settings = {{"bootstrap.servers", words[0]}, {"socket.nagle.disable", "true"}};
+  Clock::duration give_up = Clock::duration::max();
   for (size_t at = 5; at < words.size(); ++at) {
     const size_t equals = words[at].find('=');
     if (equals == std::string::npos) Fail("expected NAME=VALUE, not " + words[at]);
-    settings.emplace_back(words[at].substr(0, equals), words[at].substr(equals + 1));
+    const std::string name = words[at].substr(0, equals);
+    const std::string value = words[at].substr(equals + 1);
+    if (name == "give_up_ms")
+      give_up = std::chrono::milliseconds(std::stoi(value));
+    else
+      settings.emplace_back(name, value);
   }
   if (words[3] == "read") {
     const auto [count, seconds] = Reader(settings, words[1], RD_KAFKA_OFFSET_BEGINNING).ReadToEnd();
     std::printf(R"({"count": %zu, "warm_up": 0, "seconds": %f})", count, seconds);
   } else {
-    Write(settings, words[1], std::stoi(words[2]), words[3], std::stoi(words[4]));
+    Write(settings, words[1], std::stoi(words[2]), words[3], std::stoi(words[4]), give_up);
   }
   std::puts("");
   std::fflush(stdout);
