@@ -17,7 +17,7 @@
 #include "storage/partition_log.h"
 #include "storage/restored_image.h"
 #include "storage/scrub_report.h"
-#include "storage/segment/segment_writer_stats.h"
+#include "storage/segment_writer_stats.h"
 
 namespace varve::storage {
 

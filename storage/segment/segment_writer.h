@@ -17,9 +17,9 @@
 #include "storage/segment/entry_cache.h"
 #include "storage/segment/file_work.h"
 #include "storage/segment/replica_files.h"
-#include "storage/segment/segment_writer_stats.h"
 #include "storage/segment/sync_schedule.h"
 #include "storage/segment/tail_buffer.h"
+#include "storage/segment_writer_stats.h"
 
 namespace varve::storage {
 

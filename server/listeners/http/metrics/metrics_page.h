@@ -27,7 +27,7 @@
 #include "storage/disk/space_class.h"
 #include "storage/journal.h"
 #include "storage/scrub_report.h"
-#include "storage/segment/segment_writer_stats.h"
+#include "storage/segment_writer_stats.h"
 
 namespace varve::server {
 

@@ -1,6 +1,6 @@
 // SegmentWriterStats: the background work on segment files since the start.
-#ifndef VARVE_STORAGE_SEGMENT_SEGMENT_WRITER_STATS_H_
-#define VARVE_STORAGE_SEGMENT_SEGMENT_WRITER_STATS_H_
+#ifndef VARVE_STORAGE_SEGMENT_WRITER_STATS_H_
+#define VARVE_STORAGE_SEGMENT_WRITER_STATS_H_
 
 #include <cstdint>
 
@@ -16,4 +16,4 @@ struct SegmentWriterStats {
 
 }  // namespace varve::storage
 
-#endif  // VARVE_STORAGE_SEGMENT_SEGMENT_WRITER_STATS_H_
+#endif  // VARVE_STORAGE_SEGMENT_WRITER_STATS_H_
