@@ -269,6 +269,8 @@ void Broker::MakeServices() {
       .catalogue = catalogue_,
       .host = *host_,
       .lookup = lookup,
+      .links = GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client),
+      .broker = *service_,
       .controller = controller,
   });
   MakeQueues();
@@ -301,7 +303,7 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
                             topic_tables_, metrics_.groups, transaction_links_.get(),
-                            &host_->clock_watch(), options_.offsets_retention});
+                            &host_->clock_watch(), options_.offsets_retention, &gate_.memory()});
   coordinator->Start();
   return coordinator;
 }

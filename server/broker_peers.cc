@@ -10,6 +10,7 @@
 #include "server/cluster/mark_note.h"
 #include "server/cluster/relay/relay_transport.h"
 #include "server/controller/controller_client.h"
+#include "server/coordinator/group_links.h"
 
 namespace varve::server {
 namespace {
@@ -276,6 +277,8 @@ void BrokerPeers::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<Producer
 void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
   if (auto* call = std::get_if<BackupPeerRequest>(&request))
     return backup_(std::move(*call), std::move(reply));
+  if (const auto* call = std::get_if<GroupPeerRequest>(&request))
+    return ServeGroupCall(parts_.host, *call, std::move(reply));
   if (auto* call = std::get_if<MirrorPeerRequest>(&request)) {
     if (mirror_) return mirror_(std::move(*call), std::move(reply));
     return parts_.home.Post([reply = std::move(reply)]() mutable {

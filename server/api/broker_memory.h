@@ -17,10 +17,11 @@ struct BrokerMemory {
   MemoryCounters used{};  // By MemoryUse.
   MemoryPlan plan;
   InputPool input;
-  std::atomic<size_t> publishes{0};    // Of queue messages that have no outcome yet.
-  std::atomic<size_t> throttled{0};    // The part of `publishes` that waits for a quota.
-  std::atomic<size_t> queues{0};       // Of the queues that this broker leads.
-  std::atomic<uint64_t> evictions{0};  // Connections that were closed to free memory.
+  std::atomic<size_t> publishes{0};     // Of queue messages that have no outcome yet.
+  std::atomic<size_t> throttled{0};     // The part of `publishes` that waits for a quota.
+  std::atomic<size_t> queues{0};        // Of the queues that this broker leads.
+  std::atomic<size_t> share_groups{0};  // Of the group coordinators on this broker.
+  std::atomic<uint64_t> evictions{0};   // Connections that were closed to free memory.
 };
 
 }  // namespace varve::server

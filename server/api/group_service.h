@@ -204,6 +204,8 @@ class GroupService {
                            Reply<DeleteGroupReply> reply) = 0;
   // The calls of Kafka clients, for the same groups.
   virtual KafkaGroupService& kafka() = 0;
+  // Share groups, and the settings of all groups.
+  virtual ShareGroupService& share() = 0;
 };
 
 }  // namespace varve::server

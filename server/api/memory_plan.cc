@@ -20,6 +20,7 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.publishes = total / 128 * 3;
   plan.max_publishes = plan.publishes + plan.input + 2 * kLargestTransferBytes;
   plan.queues = std::max(total, plan.limit) / 4;
+  plan.share_groups = total / 32;
   plan.http = total / 32;
   plan.object_store = total / 16;
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);

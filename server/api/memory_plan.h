@@ -30,6 +30,9 @@ struct MemoryPlan {
   // The queues that this broker leads. With a limit, each partition of @queues gets an equal part,
   // because a failover may bring all of them here.
   size_t queues = 0;
+  // The stored state of share groups, and the settings of groups. Each partition of @groups gets an
+  // equal part.
+  size_t share_groups = 0;
   size_t grpc_transport = 0;  // The library's own quota. It overlaps with `input`.
   // With an object store. Half is the cache of remote reads; the rest is four packs of the backup
   // and four parts of archived segments.

@@ -93,7 +93,8 @@ struct ProducerIdsRequest {};
 // Where positions lie in partitions that the broker leads.
 struct LookUpItem {
   GroupId group;
-  Position position;  // an offset is moved into the log's bounds
+  Position position;          // an offset is moved into the log's bounds
+  bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
 };
 struct LookUpRequest {
   std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems
@@ -162,11 +163,18 @@ struct MirrorPeerRequest {
   std::string call;  // a serialized varve.state.v1.MirrorCall
 };
 
+// A call to a group coordinator. Every broker takes it.
+struct GroupPeerRequest {
+  std::string call;     // a serialized varve.state.v1.GroupCall, answered with a GroupAnswer
+  bool direct = false;  // for the caller: the answer is small, so a direct connection can carry it
+};
+
 // A client's request that only the controller can carry out.
-using ForwardRequest = std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest,
-                                    DeleteTopicRequest, MovePartitionRequest, EnsureTopicRequest,
-                                    ChangeSecurityRequest, AlterBrokerSettingsRequest,
-                                    DescribeQuorumRequest, BackupPeerRequest, MirrorPeerRequest>;
+using ForwardRequest =
+    std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
+                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest,
+                 AlterBrokerSettingsRequest, DescribeQuorumRequest, BackupPeerRequest,
+                 MirrorPeerRequest, GroupPeerRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic

@@ -42,6 +42,7 @@ struct GroupSettingsRequest {
   std::string group;
   GroupSettingsChange change = {};  // of AlterSettings
   bool validate_only = false;
+  std::vector<std::string> required_features = {};
 };
 struct GroupSettingsReply {
   GroupOverrides overrides;  // after the change; GroupSettingRows has the defaults
@@ -71,14 +72,15 @@ class ShareGroupService {
 
   virtual void GetSettings(RequestContext context, GroupSettingsRequest request,
                            Reply<GroupSettingsReply> reply) = 0;
-  // INVALID_CONFIG.
+  // INVALID_CONFIG, GROUP_FULL; UNSUPPORTED_FEATURE below feature level 9.
   virtual void AlterSettings(RequestContext context, GroupSettingsRequest request,
                              Reply<GroupSettingsReply> reply) = 0;
   // The groups that have overrides, of those whose settings the caller may read.
   virtual void ListConfiguredGroups(RequestContext context, Reply<ConfiguredGroupsReply> reply) = 0;
 
   // --- For partition leaders, on any broker. These calls check no rights. They ask the
-  // coordinator once and answer within 5 s, on any executor and never from within the call.
+  // coordinator once, and answer on any executor and never from within the call. A coordinator on
+  // another broker has 5 s.
   // UNKNOWN_GROUP and INVALID_REQUEST are final; after any other error of the whole call, a write
   // may or may not have happened, and the caller can repeat it.
 

@@ -49,6 +49,7 @@ GroupCoordinator::~GroupCoordinator() {
 }
 
 void GroupCoordinator::Stop() {
+  Charge(0);
   partition_.shard().Cancel(timer_);
   gate_.Clear(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
   log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
@@ -73,6 +74,7 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
       .settled = [this](GroupCore* core) { OnSettled(core); },
       .refused =
           [this](const absl::Status& why) {
+            Charge(0);
             WakeForTransactions(true);
             classic_.FailAccepted(why);
             for (auto& [name, waiting] : std::exchange(waiting_, {})) waiting.answer(why);
@@ -81,6 +83,9 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
 }
 
 void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
+  if (parts_.memory != nullptr)
+    core.SetShareBudget(
+        std::min(parts_.memory->plan.share_groups / kGroupsPartitions, kMaxShareCoordinatorBytes));
   ClockWatch* const watch = parts_.clock_watch;
   const Nanos retention = parts_.offsets_retention;
   core.Advance(times, watch == nullptr ? retention : watch->Extend(retention),
@@ -88,6 +93,7 @@ void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
 }
 
 void GroupCoordinator::OnSettled(GroupCore* core) {
+  Charge(core == nullptr ? 0 : core->share_bytes());
   if (core == nullptr) classic_.FailAccepted(TermEnded());
   if (core != nullptr) Count(*core);
   if (core != nullptr) WakeWaiting(*core);
@@ -288,6 +294,12 @@ void GroupCoordinator::Count(GroupCore& core) {
   }
 }
 
+void GroupCoordinator::Charge(size_t share_bytes) {
+  if (parts_.memory == nullptr || share_bytes == charged_) return;
+  parts_.memory->share_groups += share_bytes;
+  parts_.memory->share_groups -= std::exchange(charged_, share_bytes);
+}
+
 void GroupCoordinator::ForgetCounts(const std::set<std::string>& groups) {
   for (const std::string& name : groups) parts_.counts.Forget(name);
 }
@@ -303,7 +315,13 @@ std::vector<CoordinatedGroup> GroupCoordinator::Look() {
       counted_.insert(name);
       (void)parts_.counts.Of(name);
       out.push_back({name, group.member_count(), parts_.counts.HasOwn(name), {}});
+      out.back().share = group.type == GroupType::kShare;
       if (!out.back().own_series) continue;
+      for (const auto& [partition, window] : group.windows) {
+        if (!window.started()) continue;
+        out.back().positions.emplace(partition, window.progress.start);
+        out.back().completed.emplace(partition, window.progress.completed());
+      }
       for (const auto& [partition, offset] : group.offsets)
         out.back().positions.emplace(partition, offset.offset);
       for (const auto& [partition, holder] : group.holders)

@@ -12,6 +12,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/broker_memory.h"
 #include "server/api/broker_metrics.h"
 #include "server/coordinator/classic_waiters.h"
 #include "server/coordinator/topic_tables.h"
@@ -33,6 +34,7 @@ struct GroupCoordinatorParts {
   Enlister* enlister = nullptr;       // as in TransactionGateParts
   ClockWatch* clock_watch = nullptr;  // pauses the expiry of groups; null: nothing does
   Nanos offsets_retention = kDefaultOffsetsRetention;
+  BrokerMemory* memory = nullptr;      // bounds and counts share groups; null: nothing does
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
 
@@ -45,6 +47,9 @@ struct CoordinatedGroup {
   // series of its own.
   std::map<TopicPartition, Offset> positions;
   size_t count = 1;  // One entry without a name stands for all unloaded groups.
+  // Of a share group, `positions` has the start offsets, and this the finished records above them.
+  bool share = false;
+  std::map<TopicPartition, int64_t> completed = {};
 };
 
 // Confined to the partition's shard.
@@ -162,6 +167,7 @@ class GroupCoordinator final : public Coordinator {
   void ArmTimer();
   void Review();
   void Count(GroupCore& core);
+  void Charge(size_t share_bytes);
   void ForgetCounts(const std::set<std::string>& groups);
 
   const uint32_t number_;
@@ -177,6 +183,7 @@ class GroupCoordinator final : public Coordinator {
   TimerId timer_;
   bool reviewing_ = false;         // it is asked which sessions have ended
   std::set<std::string> counted_;  // groups that have cells
+  size_t charged_ = 0;             // to BrokerMemory::share_groups
   std::shared_ptr<GroupCoordinator*> self_;
   Log log_;
 };

@@ -43,8 +43,9 @@ absl::Status CheckConsumerRequest(const ConsumerHeartbeatRequest& request) {
 
 // Kafka's "uniform" assignor moves as few partitions as possible, like the native "sticky".
 absl::StatusOr<Subscription> UpdatedSubscription(Subscription wants,
-                                                 const ConsumerHeartbeatRequest& request) {
-  wants.session_timeout = kDefaultSessionTimeout;
+                                                 const ConsumerHeartbeatRequest& request,
+                                                 const MembershipSettings& settings) {
+  wants.session_timeout = settings.session_timeout;
   if (request.rebalance_timeout)
     wants.progress_timeout =
         std::clamp(*request.rebalance_timeout, kMinSessionTimeout, kMaxProgressTimeout);
@@ -61,8 +62,8 @@ absl::StatusOr<Subscription> UpdatedSubscription(Subscription wants,
 
 // A join always begins a new session, because the client has dropped all its partitions.
 absl::Status PrepareJoin(const Group* group, const ConsumerHeartbeatRequest& request,
-                         MemberHeartbeat* beat) {
-  VARVE_ASSIGN_OR_RETURN(beat->subscription, UpdatedSubscription({}, request));
+                         const MembershipSettings& settings, MemberHeartbeat* beat) {
+  VARVE_ASSIGN_OR_RETURN(beat->subscription, UpdatedSubscription({}, request, settings));
   beat->consumer = {request.id.instance, request.rack.value_or(""), request.client_host};
   beat->session = 1;
   if (group == nullptr) return absl::OkStatus();
@@ -83,7 +84,7 @@ absl::Status PrepareJoin(const Group* group, const ConsumerHeartbeatRequest& req
 }
 
 absl::Status PrepareHeartbeat(const GroupMember& member, const ConsumerHeartbeatRequest& request,
-                              MemberHeartbeat* beat) {
+                              const MembershipSettings& settings, MemberHeartbeat* beat) {
   beat->session = member.session;
   beat->consumer = member.consumer;
   if (request.epoch == kStaticLeaveEpoch) {
@@ -98,7 +99,8 @@ absl::Status PrepareHeartbeat(const GroupMember& member, const ConsumerHeartbeat
                      request.epoch);
   if (request.rack) beat->consumer->rack = *request.rack;
   beat->held = request.owned;
-  VARVE_ASSIGN_OR_RETURN(Subscription wants, UpdatedSubscription(member.subscription, request));
+  VARVE_ASSIGN_OR_RETURN(Subscription wants,
+                         UpdatedSubscription(member.subscription, request, settings));
   if (wants != member.subscription) beat->subscription = std::move(wants);
   return absl::OkStatus();
 }
@@ -106,9 +108,9 @@ absl::Status PrepareHeartbeat(const GroupMember& member, const ConsumerHeartbeat
 // A client sends all fields again after an error or a lost response, and expects the assignment.
 ConsumerHeartbeatReply ReplyToConsumer(const Group& group, const std::string& id,
                                        const ConsumerHeartbeatRequest& request,
-                                       MemberAnswer answer) {
+                                       const MembershipSettings& settings, MemberAnswer answer) {
   ConsumerHeartbeatReply reply{id, static_cast<int32_t>(answer.epoch.value()),
-                               answer.heartbeat_interval, std::move(answer.assignment)};
+                               settings.heartbeat_interval, std::move(answer.assignment)};
   if (!GroupCore::IsStable(group)) reply.heartbeat_interval = kRebalancingHeartbeatInterval;
   if (!reply.assignment && request.rebalance_timeout && request.owned) {
     reply.assignment.emplace();
@@ -135,16 +137,19 @@ absl::StatusOr<ConsumerHeartbeatReply> HandleConsumerHeartbeat(
   VARVE_RETURN_IF_ERROR(CheckConsumerRequest(request));
   VARVE_RETURN_IF_ERROR(core.CheckKafkaGroups());
   const Group* group = core.Find(request.group);
+  if (group != nullptr && group->type == GroupType::kShare)
+    return MakeError(Reason::UNKNOWN_GROUP, "group \"", request.group, "\" is a share group");
+  const MembershipSettings& settings = core.SettingsOf(request.group).consumer;
   MemberHeartbeat beat;
   beat.group = request.group;
   beat.member = request.id.member.empty() && request.epoch == 0 ? new_id : request.id.member;
   beat.client_id = request.client_id;
   if (request.epoch == 0) {
     if (group != nullptr && group->type == GroupType::kClassic) {
-      VARVE_RETURN_IF_ERROR(UpdatedSubscription({}, request).status());
+      VARVE_RETURN_IF_ERROR(UpdatedSubscription({}, request, settings).status());
       VARVE_RETURN_IF_ERROR(GroupMigration(core, request.group).Upgrade(times.now));
     }
-    VARVE_RETURN_IF_ERROR(PrepareJoin(group, request, &beat));
+    VARVE_RETURN_IF_ERROR(PrepareJoin(group, request, settings, &beat));
   } else {
     if (group == nullptr) return NoConsumer();
     VARVE_ASSIGN_OR_RETURN(const GroupMember* member, FindConsumer(*group, request.id));
@@ -153,12 +158,13 @@ absl::StatusOr<ConsumerHeartbeatReply> HandleConsumerHeartbeat(
       VARVE_RETURN_IF_ERROR(core.Leave(times.now, beat.group, beat.member, member->session));
       return ConsumerHeartbeatReply{beat.member, request.epoch, 0, std::nullopt};
     }
-    VARVE_RETURN_IF_ERROR(PrepareHeartbeat(*member, request, &beat));
+    VARVE_RETURN_IF_ERROR(PrepareHeartbeat(*member, request, settings, &beat));
   }
   VARVE_ASSIGN_OR_RETURN(MemberAnswer answer, core.Heartbeat(times, beat));
   if (request.epoch == kStaticLeaveEpoch)
     return ConsumerHeartbeatReply{beat.member, request.epoch, 0, std::nullopt};
-  return ReplyToConsumer(*core.Find(request.group), beat.member, request, std::move(answer));
+  return ReplyToConsumer(*core.Find(request.group), beat.member, request, settings,
+                         std::move(answer));
 }
 
 }  // namespace varve::server

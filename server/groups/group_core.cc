@@ -12,6 +12,8 @@
 #include "server/groups/group_migration.h"
 #include "server/groups/pattern_cost.h"
 #include "server/groups/reconciliation.h"
+#include "server/groups/share_protocol.h"
+#include "server/groups/share_windows.h"
 
 namespace varve::server {
 namespace {
@@ -77,6 +79,11 @@ bool IsFormer(const GroupMember& member, const MemberHeartbeat& join) {
   return std::find(former.begin(), former.end(), join.session) != former.end();
 }
 
+GroupType TypeOf(const MemberHeartbeat& beat) {
+  if (beat.share) return GroupType::kShare;
+  return beat.consumer ? GroupType::kConsumer : GroupType::kNative;
+}
+
 // Whether the coordinator has waited long enough for the member.
 bool IsOver(const GroupMember& member, MonoTime now) {
   const Subscription& wants = member.subscription;
@@ -101,7 +108,8 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
   Group& group = groups_.at(beat.group);
   // No coordinator gave it, or to a membership that ended.
   if (beat.epoch > member->epoch || beat.epoch < member->joined_epoch ||
-      beat.consumer.has_value() != member->consumer.has_value())
+      beat.consumer.has_value() != member->consumer.has_value() ||
+      beat.share != (group.type == GroupType::kShare))
     return NotMember(beat.group, beat.member);
   member->Hear(times.now);
   if (std::exchange(member->progress, beat.progress) != beat.progress)
@@ -130,8 +138,8 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
     return MakeError(Reason::INVALID_REQUEST, "a member joins with a subscription");
   if (const Group* group = Find(beat.group); group != nullptr)
     VARVE_RETURN_IF_ERROR(CheckJoin(*group, beat));
-  VARVE_ASSIGN_OR_RETURN(NamedGroup * named,
-                         FindOrCreate(beat.group, times.wall, beat.consumer.has_value()));
+  VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(beat.group, times.wall,
+                                                          TypeOf(beat) == GroupType::kConsumer));
   Group& group = named->second;
   if (!beat.replaces.empty()) RenameMember(beat.replaces, beat.member, &group);
   GroupMember& member = group.members[beat.member];
@@ -150,14 +158,14 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
 }
 
 absl::Status GroupCore::CheckJoin(const Group& group, const MemberHeartbeat& beat) const {
-  VARVE_RETURN_IF_ERROR(
-      CheckJoinable(beat.group, group, beat.consumer ? GroupType::kConsumer : GroupType::kNative));
+  VARVE_RETURN_IF_ERROR(CheckJoinable(beat.group, group, TypeOf(beat)));
   VARVE_RETURN_IF_ERROR(CheckTopics(group));
   if (const auto at = group.members.find(beat.member); at != group.members.end())
     return IsFormer(at->second, beat) ? Fenced(beat.group, beat.member) : absl::OkStatus();
-  if (!beat.replaces.empty() || group.members.size() < kMaxGroupMembers) return absl::OkStatus();
+  const size_t limit = beat.share ? kMaxShareGroupMembers : kMaxGroupMembers;
+  if (!beat.replaces.empty() || group.members.size() < limit) return absl::OkStatus();
   return MakeError(beat.consumer ? Reason::GROUP_FULL : Reason::OVERLOADED, "group \"", beat.group,
-                   "\" has ", kMaxGroupMembers, " members already");
+                   "\" has ", limit, " members already");
 }
 
 void GroupCore::RenameMember(const std::string& from, const std::string& to, Group* group) {
@@ -173,7 +181,7 @@ void GroupCore::RenameMember(const std::string& from, const std::string& to, Gro
 // one cannot commit it any more.
 void GroupCore::BeginSession(const GroupTimes& times, const MemberHeartbeat& beat, Group* group,
                              GroupMember* member) {
-  group->type = beat.consumer ? GroupType::kConsumer : GroupType::kNative;
+  group->type = TypeOf(beat);
   group->classic.protocol_type.clear();
   ++group->epoch;
   if (const uint64_t former = std::exchange(member->session, beat.session); former != 0) {
@@ -185,7 +193,7 @@ void GroupCore::BeginSession(const GroupTimes& times, const MemberHeartbeat& bea
   member->joined = times.wall;
   member->epoch = member->joined_epoch = group->epoch;
   member->asked.reset();
-  if (beat.consumer) member->acknowledged.emplace();
+  if (group->type == GroupType::kConsumer) member->acknowledged.emplace();
   ReleaseSurplus(group, member);
   for (auto& [partition, holding] : member->held) holding.since = group->epoch;
   changed_[group->id].group = true;
@@ -222,7 +230,8 @@ void GroupCore::RemoveMember(const std::string& name, Group* group) {
 }
 
 void GroupCore::BecomeEmpty(Group* group) {
-  group->type = GroupType::kNone;
+  if (group->type != GroupType::kShare) group->type = GroupType::kNone;
+  group->next_assignment = {};
   if (group->idle_since) group->idle_since = std::max(*group->idle_since, wall_);
   changed_[group->id].group = true;
 }
@@ -270,13 +279,16 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
     // A change of rights can take a topic from one member and leave it to another.
     bool same = true;
     for (auto& [member, known] : group.members) {
-      const std::set<TopicId> former = std::exchange(known.topics, {});
+      const std::set<TopicId> had = std::exchange(known.topics, {});
       Resolve(&known);
-      same = same && known.topics == former;
+      same = same && known.topics == had;
     }
+    const auto former = std::exchange(group.topics, SubscribedTopics(group));
+    if (group.type == GroupType::kShare)
+      ShareWindows(*this, name).Open(wall_ - kNewTopicLookBack / kMillisecond);
     // A coordinator that has just begun does not know by which topics the targets were made.
-    if (same && !group.topics.empty() && SubscribedTopics(group) == group.topics) continue;
-    Retarget(&group);
+    if (same && !former.empty() && former == group.topics) continue;
+    group.assignment_due = true;
     Settle(now, &group);
   }
 }
@@ -316,6 +328,12 @@ size_t GroupCore::StartSubscribers(const GroupTimes& times, const std::string& t
       continue;
     size_t added = 0;
     for (const OffsetToCommit& item : offsets) {
+      if (group.type == GroupType::kShare) {
+        if (ShareWindows(*this, name)
+                .Reset(times.wall, item.partition, item.offset, /*keeps=*/true))
+          ++added;
+        continue;
+      }
       if (!group.offsets.emplace(item.partition, NewOffset(item, times.wall)).second) continue;
       changed_[group.id].offsets.insert(item.partition);
       ++added;
@@ -346,25 +364,32 @@ Assignor GroupCore::AssignorOf(const Group& group) {
 // Also who gets nothing gets it by these topics: a coordinator that knows older ones might give it
 // something that is gone.
 void GroupCore::MembersChanged(Group* group) {
-  Retarget(group);
+  group->topics = SubscribedTopics(*group);
+  group->assignment_due = true;
+  if (group->type == GroupType::kShare) ShareWindows(*this, names_.at(group->id)).Open(WallTime{});
   if (group->metadata_index == topics_->revision) return;
   group->metadata_index = topics_->revision;
   changed_[group->id].group = true;
 }
 
-void GroupCore::Retarget(Group* group) {
-  group->topics = SubscribedTopics(*group);
+void GroupCore::Retarget(MonoTime now, Group* group) {
+  const bool share = group->type == GroupType::kShare;
+  const GroupSettings& settings = SettingsOf(names_.at(group->id));
+  group->assignment_due = false;
+  if (!group->members.empty() && group->type != GroupType::kNative)
+    group->next_assignment = now + (share ? settings.share : settings.consumer).assignment_interval;
   std::map<std::string, std::set<TopicId>> subscriptions;
   Assignment former;
   for (const auto& [name, member] : group->members) {
     subscriptions.emplace(name, member.topics);
     std::set<TopicPartition>& stays = former.emplace(name, member.target).first->second;
     // Free partitions that only wait for the member's heartbeat should move before those it reads.
-    if (member.consumer)
+    if (member.consumer && !share)
       std::erase_if(stays,
                     [&](const TopicPartition& one) { return !group->holders.contains(one); });
   }
-  Assignment next = Assign(AssignorOf(*group), group->topics, subscriptions, former);
+  Assignment next = share ? AssignShared(group->topics, subscriptions, former)
+                          : Assign(AssignorOf(*group), group->topics, subscriptions, former);
   bool changed = false;
   for (auto& [name, member] : group->members) {
     if (member.target == next[name]) continue;
@@ -379,14 +404,16 @@ void GroupCore::Retarget(Group* group) {
 
 // The assignment of a running KIP-848 member changes only in the reply to its own heartbeat.
 void GroupCore::Settle(MonoTime now, Group* group, const GroupMember* caller) {
+  if (group->assignment_due && now >= group->next_assignment) Retarget(now, group);
+  const bool share = group->type == GroupType::kShare;
   for (auto& [name, member] : group->members)
     if (member.consumer && member.consumer->away && ReleaseSurplus(group, &member))
       changed_[group->id].assignments.insert(name);
   const GroupEpoch next = group->epoch + 1;
   for (auto& [name, member] : group->members) {
     if (!member.consumer || member.consumer->away || &member == caller)
-      Reconcile(name, next, group, &member);
-    const bool gives_up = HasSurplus(member);
+      share ? ReconcileShared(*group, next, &member) : Reconcile(name, next, group, &member);
+    const bool gives_up = !share && HasSurplus(member);
     if (!gives_up) member.asked.reset();
     if (gives_up && !member.asked) member.asked = now;
     if (member.epoch != next) continue;
@@ -399,9 +426,9 @@ void GroupCore::Settle(MonoTime now, Group* group, const GroupMember* caller) {
 
 bool GroupCore::IsStable(const Group& group) {
   if (group.type == GroupType::kClassic) return group.classic.state == ClassicState::kStable;
-  return std::all_of(group.members.begin(), group.members.end(), [](const auto& named) {
+  return std::all_of(group.members.begin(), group.members.end(), [&](const auto& named) {
     const GroupMember& member = named.second;
-    return member.held.size() == member.target.size() && !member.asked;
+    return !group.assignment_due && member.held.size() == member.target.size() && !member.asked;
   });
 }
 

@@ -20,7 +20,9 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/base/error.h"
 #include "server/groups/classic_group.h"
+#include "server/groups/group_settings.h"
 #include "server/groups/group_state.h"
 #include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
@@ -54,6 +56,7 @@ struct MemberHeartbeat {
   bool rejoin = false;                           // of a join: its session was the member before
   std::optional<ConsumerDetails> consumer = {};  // present for Kafka's consumer protocol
   std::string replaces = {};  // of such a join: the static member whose place it takes
+  bool share = false;         // of a share group; `consumer` is present too
 };
 struct MemberAnswer {
   GroupEpoch epoch;
@@ -98,7 +101,7 @@ struct GroupCounts {
 // when the batch of TakeChanges is committed. Whoever answers earlier, or goes on with a core whose
 // batch was not committed, breaks every promise of the groups.
 //
-// Between two calls, of each group:
+// Between two calls, of each group that is no share group and has no assignment due:
 //   - a partition is held by at most one member;
 //   - a partition that some member subscribes to is the target of exactly one;
 //   - a target that nobody else holds is held, or waits for the heartbeat of a KIP-848 member.
@@ -167,8 +170,9 @@ class GroupCore {
                      const std::vector<OffsetToCommit>& offsets);
   // These set offsets of a topic that is being restored, and that no member can hold yet. The first
   // creates the group if necessary; OVERLOADED.
+  // It skips a group that has become a share group since, or with `share` is one no longer.
   absl::Status RestoreOffsets(const GroupTimes& times, const std::string& group, bool expires,
-                              const std::vector<OffsetToCommit>& offsets);
+                              const std::vector<OffsetToCommit>& offsets, bool share = false);
   // Gives each group with a member that subscribes to `topic` those offsets that it lacks. Returns
   // the number of groups that lacked all of them.
   size_t StartSubscribers(const GroupTimes& times, const std::string& topic,
@@ -202,6 +206,21 @@ class GroupCore {
   absl::StatusOr<std::vector<absl::Status>> DeleteOffsets(
       const std::string& group, const std::vector<TopicPartition>& partitions);
 
+  // --- Settings and share groups. share_protocol.h and share_windows.h have the rest of the
+  // latter.
+
+  // STARTING while the cluster's feature level does not allow their formats.
+  [[nodiscard]] absl::Status CheckShareGroups() const;
+  // The group need not exist.
+  [[nodiscard]] const GroupSettings& SettingsOf(const std::string& group) const;
+  // INVALID_REQUEST, GROUP_FULL, STARTING.
+  absl::Status SetSettings(const std::string& group, GroupSettings settings);
+  // Of the groups that have overrides.
+  [[nodiscard]] const std::map<std::string, GroupSettings>& settings() const { return settings_; }
+  // The memory of windows and settings, and how far it may grow.
+  [[nodiscard]] size_t share_bytes() const { return share_bytes_; }
+  void SetShareBudget(size_t bytes) { share_budget_ = bytes; }
+
   // Adds a change that changes nothing: when it is committed, what is read now was the newest.
   void Confirm() { coordinator_changed_ = true; }
   // Loads the group if necessary. Null if it does not exist.
@@ -229,6 +248,7 @@ class GroupCore {
 
  private:
   friend class GroupMigration;
+  friend class ShareWindows;
   using NamedGroup = std::pair<const std::string, Group>;
   using ClassicGroups = std::map<ConsumerGroupId, ClassicGroup>;
 
@@ -261,10 +281,22 @@ class GroupCore {
   // What members subscribe to, of the topics that exist.
   [[nodiscard]] std::map<TopicId, uint32_t> SubscribedTopics(const Group& group) const;
   void MembersChanged(Group* group);
-  void Retarget(Group* group);
+  void Retarget(MonoTime now, Group* group);
   // `caller` is the member whose heartbeat is being answered, if any.
   void Settle(MonoTime now, Group* group, const GroupMember* caller = nullptr);
   [[nodiscard]] MemberAnswer Answer(const GroupMember& member, GroupEpoch known) const;
+
+  // For a group's id or a window's state epoch. No number is used twice.
+  uint64_t NextNumber() {
+    coordinator_changed_ = true;
+    return next_group_++;
+  }
+
+  // group_core_settings.cc
+  void KeepSettings(const std::string& group, GroupSettings settings);
+  // GROUP_FULL unless so many bytes of new windows or settings fit.
+  [[nodiscard]] absl::Status CheckShareCapacity(size_t bytes) const;
+  [[nodiscard]] absl::Status NoShareMemory(Reason reason) const;
 
   // group_core_idle.cc
   using Groups = std::map<std::string, Group>;
@@ -299,6 +331,9 @@ class GroupCore {
   std::function<bool(const std::string&)> watched_;
   std::optional<std::string> expired_through_;  // the position of the pass over unloaded groups
   MonoTime next_unloaded_expiry_;
+  std::map<std::string, GroupSettings> settings_;  // by the name of the group
+  size_t share_bytes_ = 0;
+  size_t share_budget_ = SIZE_MAX;
 
   // Changed since TakeChanges; what is not there any more gets a tombstone.
   struct Changed {
@@ -309,6 +344,7 @@ class GroupCore {
     std::set<std::string> assignments;
     std::set<TopicPartition> offsets;
     std::set<TopicPartition> pending;
+    std::set<TopicPartition> windows;
   };
   void AddChanges(ConsumerGroupId id, const Changed& changed,
                   std::vector<storage::StateBatch::Change>* out) const;
@@ -316,6 +352,7 @@ class GroupCore {
                                                         const std::string& member) const;
   bool coordinator_changed_ = false;
   std::map<ConsumerGroupId, Changed> changed_;
+  std::set<std::string> changed_settings_;
   std::vector<std::pair<std::string, std::string>> news_;
   std::map<std::string, GroupCounts> counts_;
 };

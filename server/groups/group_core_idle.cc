@@ -67,7 +67,7 @@ absl::Status GroupCore::Attach(std::shared_ptr<storage::AppliedState> stored) {
   stored_->Scan(FirstKeyOf(GroupEntity::kMember), FirstKeyOf(GroupEntity::kOffset), load);
   for (const auto& [id, name] : names_) LoadOffsets(id);
   stored_->Scan(pending, index, load);
-  // Load refuses the types of a newer version.
+  // Windows and settings. Load refuses the types of a newer version.
   stored_->Scan(FirstKeyOf(index.front() + 1), storage::kAfterAllKeys, load);
   return read_failure();
 }

@@ -17,6 +17,11 @@ absl::Status NoKafkaMember(const std::string& group) {
   return MakeError(Reason::UNKNOWN_MEMBER, "group \"", group, "\" has no such member");
 }
 
+absl::Status HasNoCommittedOffsets(const std::string& group) {
+  return MakeError(Reason::UNKNOWN_GROUP, "group \"", group,
+                   "\" is a share group, which has no committed offsets");
+}
+
 absl::Status BehindTheMetadata() {
   return MakeError(Reason::STARTING, "the group's coordinator is reading the metadata");
 }
@@ -157,6 +162,7 @@ absl::Status GroupCore::AdmitKafkaCommit(MonoTime now, const Group* group,
   if (group == nullptr || (group->type == GroupType::kNone && commit.generation < 0))
     return absl::OkStatus();
   VARVE_RETURN_IF_ERROR(CheckType(commit.group, *group));
+  if (group->type == GroupType::kShare) return HasNoCommittedOffsets(commit.group);
   // Before version 3, TxnOffsetCommit cannot name a member.
   if (!from_member && commit.transaction && group->type != GroupType::kNative)
     return absl::OkStatus();
@@ -218,6 +224,7 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
   if (at == groups_.end())
     return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
   Group& group = at->second;
+  if (group.type == GroupType::kShare) return HasNoCommittedOffsets(name);
   VARVE_RETURN_IF_ERROR(CheckOffsetsReadable(group));
   VARVE_ASSIGN_OR_RETURN(const std::set<TopicId> in_use, TopicsInUse(name, group));
   Confirm();

@@ -9,6 +9,8 @@
 #include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/pending_offsets.h"
+#include "server/groups/share_values.h"
+#include "server/groups/share_windows.h"
 
 namespace varve::server {
 namespace {
@@ -33,9 +35,11 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::Commit(const GroupTimes& ti
                                                             const OffsetsToCommit& commit) {
   NamedGroup* named = nullptr;
   GroupMember* member = nullptr;
+  const Group* known = Find(commit.group);
+  if (known != nullptr && known->type == GroupType::kShare)
+    return CheckJoinable(commit.group, *known, GroupType::kNative);
   if (commit.member.empty()) {
-    if (const Group* known = Find(commit.group); known != nullptr)
-      VARVE_RETURN_IF_ERROR(CheckEmpty(commit.group, *known));
+    if (known != nullptr) VARVE_RETURN_IF_ERROR(CheckEmpty(commit.group, *known));
     VARVE_ASSIGN_OR_RETURN(named, FindOrCreate(commit.group, times.wall, false));
   } else {
     VARVE_ASSIGN_OR_RETURN(member, FindMember(commit.group, commit.member, commit.session));
@@ -110,6 +114,8 @@ void GroupCore::StoreOffset(NamedGroup* named, const TopicPartition& partition,
 // goes only with proof that its topic existed at an earlier revision: this coordinator saw the
 // topic, the offset says so, or a member held the partition.
 void GroupCore::DropDeletedTopics(const TopicTable& before, Group* group) {
+  if (group->type == GroupType::kShare)
+    return ShareWindows(*this, names_.at(group->id)).DropDeletedTopics(before);
   const auto drop = [&](const TopicPartition& partition, const CommittedOffset& offset,
                         std::set<TopicPartition> Changed::*changed) {
     if (topics_->partitions.contains(partition.topic)) return false;
@@ -178,6 +184,7 @@ absl::Status GroupCore::Reset(const GroupTimes& times, const std::string& group,
                               const std::vector<OffsetToCommit>& offsets) {
   VARVE_RETURN_IF_ERROR(CheckReset(group));
   const auto at = groups_.find(group);
+  if (at->second.type == GroupType::kShare) return ShareWindows(*this, group).Alter(times, offsets);
   for (const OffsetToCommit& item : offsets) {
     at->second.offsets[item.partition] = NewOffset(item, times.wall);
     changed_[at->second.id].offsets.insert(item.partition);
@@ -186,7 +193,17 @@ absl::Status GroupCore::Reset(const GroupTimes& times, const std::string& group,
 }
 
 absl::Status GroupCore::RestoreOffsets(const GroupTimes& times, const std::string& group,
-                                       bool expires, const std::vector<OffsetToCommit>& offsets) {
+                                       bool expires, const std::vector<OffsetToCommit>& offsets,
+                                       bool share) {
+  const Group* known = Find(group);
+  if (known != nullptr && share != (known->type == GroupType::kShare)) return absl::OkStatus();
+  if (share) {
+    ShareWindows windows(*this, group);
+    VARVE_RETURN_IF_ERROR(windows.Create(times.wall));
+    for (const OffsetToCommit& item : offsets)
+      windows.Reset(times.wall, item.partition, item.offset);
+    return absl::OkStatus();
+  }
   VARVE_ASSIGN_OR_RETURN(NamedGroup* const named, FindOrCreate(group, times.wall, expires));
   for (const OffsetToCommit& item : offsets) {
     named->second.offsets[item.partition] = NewOffset(item, times.wall);
@@ -211,6 +228,10 @@ absl::Status GroupCore::CheckType(const std::string& name, const Group& group) {
 
 absl::Status GroupCore::CheckJoinable(const std::string& name, const Group& group, GroupType type) {
   VARVE_RETURN_IF_ERROR(CheckType(name, group));
+  if (type == GroupType::kShare) return ShareWindows::CheckGroup(name, &group);
+  if (group.type == GroupType::kShare)
+    return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "group \"", name,
+                     "\" is a share group; use another name, or delete the group");
   if (group.type == GroupType::kNone || group.type == type) return absl::OkStatus();
   return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "group \"", name, "\" has members of the ",
                    NameOf(group.type), " protocol, and cannot also have one of the ", NameOf(type),
@@ -236,11 +257,10 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
     return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
                      " bytes, not ", name.size());
   Group group;
-  group.id = ConsumerGroupId(next_group_++ << kCoordinatorBits | partition_);
+  group.id = ConsumerGroupId(NextNumber() << kCoordinatorBits | partition_);
   group.created = now;
   if (by_kafka) group.idle_since = now;
   added_bytes_ += kIdleGroupBytes + name.size();
-  coordinator_changed_ = true;
   changed_[group.id].group = true;
   names_.emplace(group.id, name);
   return &*groups_.emplace(name, std::move(group)).first;
@@ -253,6 +273,8 @@ absl::Status GroupCore::Delete(const std::string& name) {
   const ConsumerGroupId id = at->second.id;
   for (const auto& [partition, offset] : at->second.offsets) changed_[id].offsets.insert(partition);
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
+  if (at->second.type == GroupType::kShare)
+    ShareWindows(*this, name).EraseIf([](const auto&...) { return true; });
   changed_[id].group = true;
   RemoveFromIndex(name, id);
   counts_[name];
@@ -270,6 +292,11 @@ absl::Status GroupCore::Load(std::string_view key, std::string_view value) {
   VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
   if (entity.type == GroupEntity::kCoordinator) {
     VARVE_ASSIGN_OR_RETURN(next_group_, ReadCoordinatorValue(value));
+    return absl::OkStatus();
+  }
+  if (entity.type == GroupEntity::kSettings) {
+    VARVE_ASSIGN_OR_RETURN(GroupSettings settings, ReadSettingsValue(value));
+    KeepSettings(entity.member, std::move(settings));
     return absl::OkStatus();
   }
   if (entity.type == GroupEntity::kGroup) {
@@ -293,6 +320,8 @@ absl::Status GroupCore::Load(std::string_view key, std::string_view value) {
     VARVE_ASSIGN_OR_RETURN(group.offsets[entity.partition], ReadOffsetValue(value));
     return absl::OkStatus();
   }
+  if (entity.type == GroupEntity::kWindow)
+    return ShareWindows(*this, named.first).Load(entity.partition, value);
   if (entity.type != GroupEntity::kPendingOffset) return LoadMember(entity, value, &named);
   VARVE_ASSIGN_OR_RETURN(PendingOffset pending, ReadPendingOffsetValue(value));
   undecided_[pending.transaction.pair].insert(group.id);
@@ -326,6 +355,7 @@ absl::Status GroupCore::Begin(MonoTime now, std::shared_ptr<const TopicTable> to
     for (auto& [member, known] : group.members) {
       known.heard = now;
       known.progressed = now;
+      if (group.type == GroupType::kShare) continue;
       for (const auto& [partition, holding] : known.held) {
         if (!group.holders.emplace(partition, member).second)
           return MakeError(Reason::DATA_LOSS, "two members of group \"", name,
@@ -348,6 +378,10 @@ std::vector<storage::StateBatch::Change> GroupCore::TakeChanges(size_t max_bytes
     out.push_back({EncodeGroupKey({}), CoordinatorValue(next_group_)});
   size_t bytes = 0;
   size_t counted = 0;
+  for (const std::string& name : std::exchange(changed_settings_, {})) {
+    out.push_back({EncodeGroupKey({GroupEntity::kSettings, {}, name, {}}), std::nullopt});
+    if (settings_.contains(name)) out.back().value = SettingsValue(settings_.at(name).overrides);
+  }
   while (!changed_.empty() && bytes < max_bytes) {
     const auto next = changed_.extract(changed_.begin());
     AddChanges(next.key(), next.mapped(), &out);
@@ -400,6 +434,11 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
     const bool decided = group == nullptr || !group->pending.contains(partition);
     out->push_back({EncodeGroupKey({GroupEntity::kPendingOffset, id, {}, partition}),
                     decided ? Value() : PendingOffsetValue(group->pending.at(partition))});
+  }
+  for (const TopicPartition& partition : changed.windows) {
+    const bool deleted = group == nullptr || !group->windows.contains(partition);
+    out->push_back({EncodeGroupKey({GroupEntity::kWindow, id, {}, partition}),
+                    deleted ? Value() : WindowValue(group->windows.at(partition))});
   }
 }
 

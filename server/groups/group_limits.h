@@ -70,6 +70,19 @@ inline constexpr Nanos kDefaultOffsetsRetention = 7 * 86'400 * kSecond;
 inline constexpr Nanos kBareGroupRetention = 600 * kSecond;
 inline constexpr Nanos kExpiryInterval = 60 * kSecond;
 
+// --- Share groups and group settings
+
+inline constexpr uint32_t kShareGroupsFeatureLevel = 9;
+inline constexpr size_t kMaxShareGroupMembers = 200;
+// The memory of a window without its ranges, and of one setting.
+inline constexpr size_t kShareWindowBytes = 160;
+inline constexpr size_t kGroupSettingBytes = 192;
+// What a coordinator has for both, however high the memory limit is. One batch can hold it all.
+inline constexpr size_t kMaxShareCoordinatorBytes = 8 * limits::kMiB;
+// If a topic appears while a share group subscribes to it, "latest" includes the records appended
+// this long before the coordinator noticed.
+inline constexpr Nanos kNewTopicLookBack = 60 * kSecond;
+
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_GROUPS_GROUP_LIMITS_H_

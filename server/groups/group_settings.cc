@@ -91,6 +91,7 @@ absl::StatusOr<std::string> Canonical(const GroupSettingRow& row, const std::str
     return MakeError(Reason::INVALID_CONFIG, row.name, " must be ", wanted..., ", not \"",
                      Printable(given), "\"");
   };
+  if (given.size() > kMaxSettingBytes) return refuse("at most ", kMaxSettingBytes, " bytes");
   if (row.type == Type::kInt) {
     int64_t number = 0;
     if (absl::SimpleAtoi(text, &number) && number >= row.min && number <= row.max)
@@ -157,11 +158,19 @@ const GroupSettings& DefaultGroupSettings() {
   return *kDefaults;
 }
 
+absl::Status CheckGroupSettingsChange(const GroupSettingsChange& change) {
+  for (const auto& [name, value] : change.values) {
+    VARVE_ASSIGN_OR_RETURN(const GroupSettingRow* row, FindRow(name));
+    if (value) VARVE_RETURN_IF_ERROR(Canonical(*row, *value).status());
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<GroupSettings> ChangedGroupSettings(GroupOverrides overrides,
                                                    const GroupSettingsChange& change) {
+  VARVE_RETURN_IF_ERROR(CheckGroupSettingsChange(change));
   if (change.replaces_all) overrides.clear();
   for (const auto& [name, value] : change.values) {
-    VARVE_RETURN_IF_ERROR(FindRow(name).status());
     overrides.erase(name);
     if (value) overrides.emplace(name, *value);
   }

@@ -69,6 +69,8 @@ struct GroupSettingsChange {
   std::map<std::string, std::optional<std::string>> values;  // absent: back to the default
   bool replaces_all = false;  // settings that `values` does not name go back to their defaults
 };
+// INVALID_CONFIG for a name or value that is wrong whatever the other settings are.
+absl::Status CheckGroupSettingsChange(const GroupSettingsChange& change);
 // Errors as ParseGroupSettings.
 absl::StatusOr<GroupSettings> ChangedGroupSettings(GroupOverrides overrides,
                                                    const GroupSettingsChange& change);

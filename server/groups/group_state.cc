@@ -44,15 +44,24 @@ bool Parse(std::string_view value, Message* out) {
 }
 
 bool IsOfPartition(GroupEntity type) {
-  return type == GroupEntity::kOffset || type == GroupEntity::kPendingOffset;
+  return type == GroupEntity::kOffset || type == GroupEntity::kPendingOffset ||
+         type == GroupEntity::kWindow;
+}
+
+bool HasNamespace(GroupEntity type) {
+  return type == GroupEntity::kGroup || type == GroupEntity::kSettings;
 }
 
 // What follows the type and version.
 bool ReadKeyBody(ByteReader& in, GroupKey* key) {
   if (key->type == GroupEntity::kCoordinator) return true;
-  if (key->type == GroupEntity::kGroup &&
+  if (HasNamespace(key->type) &&
       in.GetBytes(in.Get<uint8_t>()) != kDefaultNamespace)  // the only one that exists
     return false;
+  if (key->type == GroupEntity::kSettings) {
+    key->member = std::string(in.GetBytes(in.remaining()));
+    return !key->member.empty();
+  }
   const std::string_view group = in.GetBytes(8);
   if (!in.ok()) return false;
   key->group = ConsumerGroupId(LoadBig<uint64_t>(group.data()));
@@ -89,11 +98,11 @@ std::string_view NameOf(GroupType type) {
 std::string EncodeGroupKey(const GroupKey& key) {
   std::string out = {static_cast<char>(key.type), static_cast<char>(kKeyVersion)};
   if (key.type == GroupEntity::kCoordinator) return out;
-  if (key.type == GroupEntity::kGroup) {
+  if (HasNamespace(key.type)) {
     out.push_back(static_cast<char>(kDefaultNamespace.size()));
     out.append(kDefaultNamespace);
   }
-  PutBig(&out, key.group.value());
+  if (key.type != GroupEntity::kSettings) PutBig(&out, key.group.value());
   out.append(key.member);
   if (!IsOfPartition(key.type)) return out;
   out.append(BytesOf(key.partition.topic));
@@ -105,8 +114,8 @@ absl::StatusOr<GroupKey> DecodeGroupKey(std::string_view bytes) {
   ByteReader in(bytes);
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(GroupEntity::kPendingOffset) ||
-      version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(GroupEntity::kSettings) ||
+      type == static_cast<uint8_t>(GroupEntity::kNameIndex) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "key of type ", +type, " version ", +version,
                      " among the groups is not known to this version");
   GroupKey key;

@@ -155,6 +155,7 @@ struct StoredWindow {
   uint64_t sequence = 0;     // of the last write in that epoch
   Term leader_epoch = {};    // of the last read
   Term written_in = {};      // as in ReadShareStateReply; 0: no leader has seen `progress`
+  // Before the window has started, and unless 0: "latest" includes the records appended since then.
   WallTime written = {};
   Index metadata_index = {};  // the topic existed at this metadata entry; 0: not known
 };
@@ -178,11 +179,14 @@ struct Group {
 
   // Derived: how many members its ClassicGroup has.
   size_t classic_members = 0;
-  // Derived: who has each partition that some member has.
+  // Derived: who has each partition that some member has. Empty in a share group.
   std::map<TopicPartition, std::string> holders;
   // Volatile: topics that some member subscribes to, and their partitions, as the targets were
   // computed from them.
   std::map<TopicId, uint32_t> topics;
+  // Volatile: the targets are outdated, and are computed at `next_assignment` or later.
+  bool assignment_due = false;
+  MonoTime next_assignment;
 };
 
 // --- Keys
@@ -195,12 +199,14 @@ enum class GroupEntity : uint8_t {
   kOffset = 5,
   kPendingOffset = 6,
   kNameIndex = 7,  // feature level 6; see group_index.h
+  kWindow = 8,     // feature level 9, like the next
+  kSettings = 9,
 };
 // Only the fields that belong to the type are set.
 struct GroupKey {
   GroupEntity type = GroupEntity::kCoordinator;
   ConsumerGroupId group;
-  std::string member;
+  std::string member;  // for kSettings, the name of the group
   TopicPartition partition;
   bool operator==(const GroupKey&) const = default;
 };

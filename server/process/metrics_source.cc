@@ -45,6 +45,7 @@ void AddMemoryShares(const Gate& gate, size_t http_bytes, MetricsInput::BrokerPa
       {"streams", gate.memory_used(MemoryUse::kStreams), plan.streams},
       {"publishes", memory.publishes.load(), plan.publishes},
       {"queues", memory.queues.load(), plan.queues},
+      {"share_groups", memory.share_groups.load(), plan.share_groups},
       {"http", http_bytes, plan.http},
       {"object_store", part->archive->cached_bytes.load() + part->archive->buffered_bytes.load(),
        plan.object_store},

@@ -17,6 +17,7 @@
 #include "server/service/coordinator_route.h"
 #include "server/service/kafka_group_calls.h"
 #include "server/service/offset_lookup.h"
+#include "server/service/share_group_calls.h"
 
 namespace varve::server {
 
@@ -28,6 +29,8 @@ struct LocalGroupServiceParts {
   const Catalogue& catalogue;
   PartitionHost& host;
   OffsetLookup lookup;
+  GroupLinks links;
+  BrokerService& broker;
   // As in LocalServiceParts.
   std::function<Controller*()> controller;
 };
@@ -62,6 +65,7 @@ class LocalGroupService final : public GroupService {
   void DeleteGroup(RequestContext context, DeleteGroupRequest request,
                    Reply<DeleteGroupReply> reply) override;
   KafkaGroupService& kafka() override { return kafka_; }
+  ShareGroupService& share() override { return share_; }
 
  private:
   template <class T, class Request>
@@ -111,6 +115,7 @@ class LocalGroupService final : public GroupService {
   const LocalGroupServiceParts parts_;
   const CoordinatorRoute<GroupCoordinator> route_;
   KafkaGroupCalls kafka_{parts_, route_};
+  ShareGroupCalls share_{parts_, route_};
   std::atomic<uint64_t> calls_{0};  // heartbeats so far
 };
 

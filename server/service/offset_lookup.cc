@@ -91,17 +91,31 @@ void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpRe
       });
 }
 
+// The first record with such a timestamp, or else the high watermark.
+void LookUpTimestamp(Partition& partition, WallTime time, LookUpResult result,
+                     absl::AnyInvocable<void(LookUpResult)> done) {
+  partition.reader().Find(RecordTimeQuery{time}, Isolation::kReadUncommitted,
+                          [result = std::move(result), done = std::move(done)](
+                              const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
+                            result.status = found.status();
+                            result.offset = found.ok() && *found ? (*found)->offset
+                                                                 : result.bounds.high_watermark;
+                            done(std::move(result));
+                          });
+}
+
 // On the partition's shard.
-void LookUpOne(Partition& partition, const Position& position,
+void LookUpOne(Partition& partition, const LookUpItem& item,
                absl::AnyInvocable<void(LookUpResult)> done) {
+  const Position& position = item.position;
   LookUpResult result;
   if (!partition.serving()) {
     result.status = partition.WhyNotServing();
     return done(std::move(result));
   }
   if (!partition.KnowsStart().value_or(true))
-    return partition.reader().AwaitState([&partition, position, done = std::move(done)]() mutable {
-      LookUpOne(partition, position, std::move(done));
+    return partition.reader().AwaitState([&partition, item, done = std::move(done)]() mutable {
+      LookUpOne(partition, item, std::move(done));
     });
   result.status = partition.KnowsStart().status();
   if (!result.status.ok()) return done(std::move(result));
@@ -111,6 +125,8 @@ void LookUpOne(Partition& partition, const Position& position,
     const Offset from = result.offset;
     return AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
   }
+  if (const auto* time = std::get_if<TimePosition>(&position); time != nullptr && item.by_timestamp)
+    return LookUpTimestamp(partition, time->time, std::move(result), std::move(done));
   ResolvePosition(partition, position, Isolation::kReadUncommitted,
                   [result = std::move(result),
                    done = std::move(done)](absl::StatusOr<ResolvedOffset> found) mutable {
@@ -136,12 +152,11 @@ void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> r
                           });
   for (size_t i = 0; i < request.items.size(); ++i) {
     const GroupId group = request.items[i].group;
-    host.With(group, [gathering, i, group, &host,
-                      position = request.items[i].position](Partition* partition) {
+    host.With(group, [gathering, i, group, &host, item = request.items[i]](Partition* partition) {
       if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
-      ConfirmFor(position, *partition, [gathering, i, partition, position](absl::Status leads) {
+      ConfirmFor(item.position, *partition, [gathering, i, partition, item](absl::Status leads) {
         if (!leads.ok()) return gathering->Set(i, {.status = std::move(leads)});
-        LookUpOne(*partition, position,
+        LookUpOne(*partition, item,
                   [gathering, i](LookUpResult result) { gathering->Set(i, std::move(result)); });
       });
     });

@@ -37,6 +37,7 @@ SAMPLES = {
     "Heartbeat": (4, {"group_id": "g", "member_id": "m"}),
     "LeaveGroup": (5, {"group_id": "g", "members": [{"member_id": "m"}]}),
     "ConsumerGroupHeartbeat": (1, JOIN_MODERN),
+    "ShareGroupHeartbeat": (1, {"group_id": "shared", "member_id": "m", "subscribed_topic_names": ["t"]}),
     "OffsetCommit": (9, {"group_id": "g", "topics": INDEXED}),
     "OffsetFetch": (9, {"groups": [{"group_id": "g", "topics": LISTED}]}),
     "OffsetDelete": (0, {"group_id": "g", "topics": INDEXED}),
@@ -92,7 +93,7 @@ def prepare(admin):
 
     for key_type in (0, 1):
         succeeds("FindCoordinator", 3, key="g", key_type=key_type)
-    for name in ("g", "joined", "gone"):
+    for name in ("g", "joined", "gone", "shared"):
         succeeds("OffsetFetch", 7, group_id=name)
     succeeds("InitProducerId", 4, transactional_id="x", transaction_timeout_ms=600_000)
     producer = succeeds("InitProducerId", 4, transactional_id="open", transaction_timeout_ms=600_000)

@@ -62,7 +62,7 @@ def test_the_shares_follow_the_limit(broker):
     assert broker.metric("varve_memory_limit_bytes") == 256 * MIB
     assert broker.metric("varve_memory_share_bytes", share="replies") == SHARE
     assert broker.metric("varve_memory_share_bytes", share="queues") == 64 * MIB
-    assert broker.metric("varve_memory_share_bytes") < 192 * MIB
+    assert broker.metric("varve_memory_share_bytes") < 208 * MIB
     assert broker.metric("varve_connections_limit", listener="kafka") <= 2048
 
 

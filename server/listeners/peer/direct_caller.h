@@ -1,4 +1,5 @@
-// DirectCaller: the calls on a transaction's path, over direct connections.
+// DirectCaller: the calls on the path of a transaction or an acknowledgement, over direct
+// connections.
 #ifndef VARVE_SERVER_LISTENERS_PEER_DIRECT_CALLER_H_
 #define VARVE_SERVER_LISTENERS_PEER_DIRECT_CALLER_H_
 

@@ -39,7 +39,7 @@ std::string EncodeDirectError(const absl::Status& error);
 // Never OK.
 absl::Status DecodeDirectError(std::string_view payload);
 
-enum class DirectMethod : uint8_t { kEnlist = 1, kMark = 2 };
+enum class DirectMethod : uint8_t { kEnlist = 1, kMark = 2, kGroup = 3 };
 
 struct DirectCall {
   uint64_t id = 0;

@@ -17,6 +17,8 @@ namespace varve::server {
 namespace {
 
 constexpr int kMaxDirectCalls = 64;
+// Share groups have a limit of their own, so that they cannot stop transactions.
+constexpr int kMaxDirectGroupCalls = 1024;
 constexpr DecodeLimits kDirectRequestLimits{
     .bytes = kMaxDirectCallBytes, .fields = 1000, .objects = 1000, .allow_compression = false};
 
@@ -165,24 +167,30 @@ void DirectListener::Call(const DirectCall& call,
     return answer(MakeError(Reason::STARTING, "the peer broker is starting"));
   if (absl::Status foreign = CheckCallerCluster(call.cluster, cluster_); !foreign.ok())
     return answer(std::move(foreign));
-  (service_->*method)(*std::move(decoded), [permit = call_permit_, answer = std::move(answer)](
-                                               absl::StatusOr<Result> result) mutable {
-    permit.reset();
-    if (!result.ok()) return answer(result.status());
-    ProtoReply reply;
-    ToProto(*result, &reply);
-    answer(reply.SerializeAsString());
-  });
+  (service_->*method)(*std::move(decoded),
+                      [permit = call.method == DirectMethod::kGroup ? group_permit_ : call_permit_,
+                       answer = std::move(answer)](absl::StatusOr<Result> result) mutable {
+                        permit.reset();
+                        if (!result.ok()) return answer(result.status());
+                        ProtoReply reply;
+                        ToProto(*result, &reply);
+                        answer(reply.SerializeAsString());
+                      });
 }
 
 void DirectListener::Dispatch(const DirectCall& call, Answer answer) {
   namespace proto = varve::internal::v1;
-  if (call_permit_.use_count() > kMaxDirectCalls)
-    return answer(MakeError(Reason::OVERLOADED, "more than ", kMaxDirectCalls, " calls at once"));
+  const bool of_group = call.method == DirectMethod::kGroup;
+  const int limit = of_group ? kMaxDirectGroupCalls : kMaxDirectCalls;
+  if ((of_group ? group_permit_ : call_permit_).use_count() > limit)
+    return answer(MakeError(Reason::OVERLOADED, "more than ", limit, " calls at once"));
   switch (call.method) {
     case DirectMethod::kEnlist:
       return Call<proto::EnlistRequest, proto::EnlistReply>(call, &PeerService::Enlist,
                                                             std::move(answer));
+    case DirectMethod::kGroup:
+      return Call<proto::ForwardRequest, proto::ForwardReply>(call, &PeerService::Forward,
+                                                              std::move(answer));
     case DirectMethod::kMark:
       return Call<proto::MarkRequest, proto::MarkReply>(call, &PeerService::Mark,
                                                         std::move(answer));

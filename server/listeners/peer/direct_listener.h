@@ -51,6 +51,7 @@ class DirectListener {
   std::shared_ptr<QueueInbox> queue_inbox_;
   // Each call in flight holds a copy, so the use count says how many there are.
   std::shared_ptr<char> call_permit_ = std::make_shared<char>();
+  std::shared_ptr<char> group_permit_ = std::make_shared<char>();  // The same for kGroup.
   OpenLinks open_;
   std::shared_mutex mutex_;  // Guards the rest; shared while a call is made.
   PeerService* service_ = nullptr;

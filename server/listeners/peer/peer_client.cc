@@ -155,11 +155,16 @@ class GrpcPeerClient final : public RemotePeerClient {
   }
   void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
                Reply<ForwardReply> reply) override {
+    const auto* group = std::get_if<GroupPeerRequest>(&request);
+    if (group != nullptr && group->direct &&
+        TryDirect<pb::ForwardRequest, pb::ForwardReply>(address, DirectMethod::kGroup, request,
+                                                        timeout, reply))
+      return;
     // Proposals are held between two calls of a backup round, so those do not connect first.
     Begin<pb::ForwardRequest, pb::ForwardReply>(
         address, request, timeout, std::move(reply),
         [](Stub& stub, auto... arguments) { stub.async()->Forward(std::move(arguments)...); },
-        std::holds_alternative<BackupPeerRequest>(request) ? kept_ : nullptr);
+        group != nullptr || std::holds_alternative<BackupPeerRequest>(request) ? kept_ : nullptr);
   }
 
  private:

@@ -137,6 +137,10 @@ void WriteOperation(const MirrorPeerRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_MIRROR);
   out->set_mirror_call(in.call);
 }
+void WriteOperation(const GroupPeerRequest& in, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_GROUP);
+  out->set_group_call(in.call);
+}
 void WriteOperation(const BackupPeerRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_BACKUP);
   out->set_backup_call(in.call);
@@ -213,6 +217,8 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
                                         ReadForwardedSettings(in.subtract())};
     case ForwardMessage::OPERATION_MIRROR:
       return MirrorPeerRequest{in.mirror_call()};
+    case ForwardMessage::OPERATION_GROUP:
+      return GroupPeerRequest{in.group_call()};
     case ForwardMessage::OPERATION_BACKUP:
       return BackupPeerRequest{in.backup_call()};
     case ForwardMessage::OPERATION_DESCRIBE_QUORUM:

@@ -45,6 +45,7 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     pb::LookUpItem* to = out->add_items();
     to->set_group_id(item.group.value());
     WritePosition(item.position, to);
+    to->set_by_timestamp(item.by_timestamp);
   }
 }
 
@@ -57,7 +58,7 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
     if (item.group_id() == 0)
       return MakeError(Reason::INVALID_REQUEST, "an item's group_id must be given");
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
-    out.items.push_back({GroupId(item.group_id()), position});
+    out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp()});
   }
   return out;
 }

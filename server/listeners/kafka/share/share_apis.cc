@@ -7,6 +7,7 @@ namespace varve::server::kafka {
 
 void AddShareApis(ApiTable& table) {
   // For the group's coordinator.
+  AddShareHeartbeatApi(table);
 
   // For the leaders of partitions.
 

@@ -7,6 +7,7 @@
 namespace varve::server::kafka {
 
 // ShareGroupHeartbeat.
+void AddShareHeartbeatApi(ApiTable& table);
 
 // ShareFetch and ShareAcknowledge.
 

@@ -24,7 +24,7 @@ absl::StatusOr<std::string> WithoutMembers(std::string_view value, Term term, Wa
   VARVE_RETURN_IF_ERROR(ReadGroupValue(value, &name, &group));
   if (group.type != GroupType::kNone && group.idle_since)
     group.idle_since = std::max(*group.idle_since, now);
-  group.type = GroupType::kNone;
+  if (group.type != GroupType::kShare) group.type = GroupType::kNone;
   group.epoch = GroupEpoch(RestoredEpoch(group.epoch.value(), term));
   if (group.classic != ClassicHeader{})
     group.classic = {

@@ -43,10 +43,14 @@ void AddRestoredGroup(const std::string& name, const Group& group, const Pending
   decided.offsets = group.offsets;
   for (const auto& [partition, pending] : group.pending)
     ApplyPending(pending, markers, partition, &decided);
+  // A share group restarts at its start offsets, and gets the records above them again.
+  for (const auto& [partition, window] : group.windows)
+    decided.offsets[partition].offset = window.progress.start;
   if (decided.offsets.empty()) return;
   stored::RestoredGroup& restored = out->emplace_back();
   restored.set_name(name);
   restored.set_expires(group.idle_since.has_value());
+  restored.set_share(group.type == GroupType::kShare);
   for (const auto& [partition, committed] : decided.offsets) {
     stored::RestoredGroup::Partition& offset = *restored.add_offsets();
     offset.set_partition(partition.partition.value());
@@ -96,7 +100,8 @@ absl::StatusOr<stored::BackupAnswer> ApplyOffsets(const stored::BackupCall& call
                          offset.metadata(),
                          offset.leader_epoch()});
     if (!group.name().empty()) {
-      VARVE_RETURN_IF_ERROR(core.RestoreOffsets(times, group.name(), group.expires(), offsets));
+      VARVE_RETURN_IF_ERROR(
+          core.RestoreOffsets(times, group.name(), group.expires(), offsets, group.share()));
       continue;
     }
     const size_t started = core.StartSubscribers(times, call.new_name(), offsets);
@@ -187,6 +192,7 @@ void TopicOffsets::AddCalls(const TopicEntry& topic, GroupId coordinator,
       part = calls_.back().add_groups();
       part->set_name(group.name());
       part->set_expires(group.expires());
+      part->set_share(group.share());
     }
     *part->add_offsets() = offset;
     ++offsets_in_last_call_;

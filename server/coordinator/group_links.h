@@ -1,0 +1,40 @@
+// GroupLinks: how any broker reaches the coordinator of a group.
+#ifndef VARVE_SERVER_COORDINATOR_GROUP_LINKS_H_
+#define VARVE_SERVER_COORDINATOR_GROUP_LINKS_H_
+
+#include "server/api/peer_service.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/partition_host.h"
+
+namespace varve::state::v1 {
+class GroupAnswer;
+class GroupCall;
+}  // namespace varve::state::v1
+
+namespace varve::server {
+
+// Thread-safe. All references outlive it.
+class GroupLinks {
+ public:
+  // `client` is null when this broker is alone.
+  GroupLinks(PartitionHost& host, const ClusterView& view, NodeId self, PeerClient* client)
+      : host_(host), view_(view), self_(self), client_(client) {}
+
+  // Asks the coordinator that the call names, once. The answer comes on any thread, never from
+  // within this function, and only when its effects are durable.
+  void Call(varve::state::v1::GroupCall call, Reply<varve::state::v1::GroupAnswer> reply) const;
+
+ private:
+  PartitionHost& host_;
+  const ClusterView& view_;
+  const NodeId self_;
+  PeerClient* const client_;
+};
+
+// Answers another broker's call.
+void ServeGroupCall(PartitionHost& host, const GroupPeerRequest& request,
+                    Reply<ForwardReply> reply);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_COORDINATOR_GROUP_LINKS_H_

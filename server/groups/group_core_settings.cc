@@ -1,0 +1,64 @@
+// GroupCore: the settings of groups, and the memory that they share with the windows of share
+// groups.
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/groups/group_core.h"
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+size_t SettingsMemory(const std::string& group, const GroupSettings& settings) {
+  return settings.overrides.empty()
+             ? 0
+             : group.size() + (2 + settings.overrides.size()) * kGroupSettingBytes;
+}
+
+}  // namespace
+
+absl::Status GroupCore::CheckShareGroups() const {
+  if (topics_->feature_level >= kShareGroupsFeatureLevel) return absl::OkStatus();
+  return MakeError(Reason::STARTING, "share groups and group settings require feature level ",
+                   kShareGroupsFeatureLevel, ", which the cluster reaches when every broker ",
+                   "has been upgraded");
+}
+
+const GroupSettings& GroupCore::SettingsOf(const std::string& group) const {
+  const auto at = settings_.find(group);
+  return at == settings_.end() ? DefaultGroupSettings() : at->second;
+}
+
+absl::Status GroupCore::SetSettings(const std::string& group, GroupSettings settings) {
+  VARVE_RETURN_IF_ERROR(CheckShareGroups());
+  if (group.empty() || group.size() > kMaxGroupNameBytes)
+    return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
+                     " bytes, not ", group.size());
+  const size_t before = SettingsMemory(group, SettingsOf(group));
+  const size_t after = SettingsMemory(group, settings);
+  if (after > before) VARVE_RETURN_IF_ERROR(CheckShareCapacity(after - before));
+  KeepSettings(group, std::move(settings));
+  changed_settings_.insert(group);
+  return absl::OkStatus();
+}
+
+void GroupCore::KeepSettings(const std::string& group, GroupSettings settings) {
+  share_bytes_ -= SettingsMemory(group, SettingsOf(group));
+  share_bytes_ += SettingsMemory(group, settings);
+  settings_.erase(group);
+  if (!settings.overrides.empty()) settings_.emplace(group, std::move(settings));
+}
+
+// A quarter of the budget is left for the acknowledgements of the windows that exist.
+absl::Status GroupCore::CheckShareCapacity(size_t bytes) const {
+  if (bytes == 0 || share_bytes_ + bytes <= share_budget_ / 4 * 3) return absl::OkStatus();
+  return NoShareMemory(Reason::GROUP_FULL);
+}
+
+absl::Status GroupCore::NoShareMemory(Reason reason) const {
+  return MakeError(reason, "the group's coordinator uses ", share_bytes_, " of its ", share_budget_,
+                   " bytes for share groups and group settings (the share share_groups of ",
+                   "memory.limit); delete unused share groups, or raise memory.limit");
+}
+
+}  // namespace varve::server

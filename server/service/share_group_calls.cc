@@ -1,0 +1,380 @@
+#include "server/service/share_group_calls.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/groups/group_call.h"
+#include "server/groups/share_protocol.h"
+#include "server/groups/share_windows.h"
+#include "server/service/local_group_service.h"
+
+namespace varve::server {
+
+static_assert(kShareGroupsFeatureLevel == kFeatureLevel9);
+
+// What admission needs to know of a request.
+struct ShareGroupCall {
+  Rpc rpc;
+  std::optional<std::string> group;
+  size_t bytes = 0;         // of memory that the request holds
+  absl::Status valid = {};  // if not OK, the request is refused with it
+  std::set<std::string> topics = {};
+  const Rights* rights = nullptr;  // null: those of `rpc`
+  std::string details = {};        // for the audit log
+  bool validate_only = false;
+  std::vector<std::string> required_features = {};
+};
+
+static std::string ChangeDetails(const ShareGroupCall& call) { return call.details; }
+
+static RequestScope ScopeOf(const ShareGroupCall& call) {
+  RequestScope scope;
+  if (!call.valid.ok()) return scope;
+  if (call.group) scope.AddGroup(*call.group);
+  for (const std::string& topic : call.topics)
+    if (CheckTopicName(topic).ok()) scope.AddTopic(topic);  // No topic has any other name.
+  scope.bytes = call.bytes;
+  scope.rights = call.rights;
+  return scope;
+}
+
+namespace {
+
+constexpr Nanos kStartLookUpTimeout = 2 * kSecond;
+constexpr Nanos kSettingsRetryPause = 100 * kMillisecond;
+constexpr size_t kShareHeartbeatBytes = 512;
+constexpr size_t kMaxAuditedBytes = 2 * limits::kKiB;
+
+GroupCall ToCoordinator(GroupCall call) {
+  call.set_coordinator(PartitionForKey(call.group(), kGroupsPartitions));
+  return call;
+}
+
+absl::Status CheckShareText(std::string_view text) {
+  return IsUtf8(text) ? absl::OkStatus()
+                      : MakeError(Reason::INVALID_REQUEST, "a name in the request is not UTF-8");
+}
+
+LookUpItem StartQueryOf(GroupId log, const ShareOffsetReset& reset, const UnstartedWindow& window,
+                        WallTime now) {
+  if (reset.kind == ShareOffsetReset::Kind::kEarliest) return {log, StartPosition{}};
+  if (reset.kind == ShareOffsetReset::Kind::kByDuration)
+    return {log, TimePosition{WallTime(std::max<int64_t>(0, now.value() - reset.age_ms))},
+            /*by_timestamp=*/true};
+  if (window.since != WallTime{}) return {log, TimePosition{window.since}};
+  return {log, EndPosition{}};
+}
+
+// Kafka reports a name that no topic can have as an unknown topic.
+ShareOffsetsReply::Result FindShareTopic(const Catalogue& catalogue, const std::string& name,
+                                         PartitionId partition = {}) {
+  const TopicRef topic = IsInternalTopic(name) ? nullptr : catalogue.Find(name);
+  if (!topic) return {{}, MakeError(Reason::UNKNOWN_TOPIC, "the topic does not exist")};
+  return {topic->id, CheckPartition(*topic, partition)};
+}
+
+}  // namespace
+
+template <class T>
+ShareGroupCalls::Pending<T> ShareGroupCalls::Admit(const RequestContext& context,
+                                                   ShareGroupCall call, Reply<T> reply) const {
+  if (call.group &&
+      (call.group->empty() || call.group->size() > kMaxGroupNameBytes || !IsUtf8(*call.group)))
+    call.valid = MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
+                           kMaxGroupNameBytes, " bytes of UTF-8");
+  Executor& home = parts_.host.requests();
+  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home}.Admit(
+      context, call.rpc, call, std::move(reply));
+  if (!pending || call.valid.ok()) return pending;
+  home.Post([pending, why = call.valid] { pending->Answer(why); });
+  return nullptr;
+}
+
+template <class T>
+void ShareGroupCalls::Decide(std::string group, Pending<T> pending, size_t bytes,
+                             GroupCoordinator::Decide<T> decide) const {
+  route_.With(std::move(group), std::move(pending),
+              [bytes, decide = std::move(decide)](GroupCoordinator& coordinator,
+                                                  Pending<T> answer) mutable {
+                coordinator.Ask<T>(bytes, std::move(decide), [answer](absl::StatusOr<T> got) {
+                  answer->Answer(std::move(got));
+                });
+              });
+}
+
+// --- Members
+
+void ShareGroupCalls::Heartbeat(RequestContext context, ConsumerHeartbeatRequest request,
+                                Reply<ConsumerHeartbeatReply> reply) {
+  request.client_id = context.client_id;
+  const std::string rack = request.rack.value_or("");
+  ShareGroupCall call{Rpc::kHeartbeat, request.group,
+                      kShareHeartbeatBytes + request.client_id.size() + rack.size(),
+                      CheckShareText(request.id.member)};
+  call.valid.Update(CheckShareText(rack));
+  if (request.topics) call.topics = *request.topics;
+  for (const std::string& topic : call.topics) {
+    call.bytes += topic.size();
+    call.valid.Update(CheckShareText(topic));
+  }
+  const size_t bytes = call.bytes + (request.epoch == 0 ? kJoinWeightBytes : 0);
+  auto admitted = Admit(context, std::move(call), std::move(reply));
+  if (!admitted) return;
+  const auto beat = std::make_shared<const ConsumerHeartbeatRequest>(std::move(request));
+  route_.With(
+      beat->group, std::move(admitted),
+      [this, beat, bytes](GroupCoordinator& coordinator, Pending<ConsumerHeartbeatReply> pending) {
+        const auto now = std::make_shared<WallTime>();
+        coordinator.Ask<ShareHeartbeatOutcome>(
+            bytes,
+            [beat, now](GroupCore& core, const GroupTimes& times) {
+              *now = times.wall;
+              return HandleShareHeartbeat(core, times, *beat);
+            },
+            [this, beat, now, pending](absl::StatusOr<ShareHeartbeatOutcome> got) {
+              if (!got.ok()) return pending->Answer(got.status());
+              if (got->unstarted.empty()) return pending->Answer(std::move(got->reply));
+              StartWindows(*beat, *now, *std::move(got), pending);
+            });
+      });
+}
+
+void ShareGroupCalls::StartWindows(ConsumerHeartbeatRequest request, WallTime now,
+                                   ShareHeartbeatOutcome first,
+                                   Pending<ConsumerHeartbeatReply> pending) const {
+  std::vector<LookUpItem> items;
+  std::vector<UnstartedWindow> windows;
+  for (const UnstartedWindow& window : first.unstarted) {
+    const TopicRef topic = parts_.catalogue.FindById(window.partition.topic);
+    if (!topic || !CheckPartition(*topic, window.partition.partition).ok()) continue;
+    const GroupId log = topic->partitions[window.partition.partition.value()].group;
+    items.push_back(StartQueryOf(log, first.offset_reset, window, now));
+    windows.push_back(window);
+  }
+  if (items.empty()) return pending->Answer(std::move(first.reply));
+  request.epoch = first.reply.epoch;
+  request.topics.reset();
+  auto start = [request, now, windows = std::move(windows), before = std::move(first.reply)](
+                   const std::vector<LookUpResult>& found, GroupCore& core,
+                   const GroupTimes& times) -> absl::StatusOr<ConsumerHeartbeatReply> {
+    ShareWindows stored(core, request.group);
+    for (size_t i = 0; i < windows.size(); ++i)
+      found[i].status.ok()
+          ? stored.Start(times.wall, windows[i].partition, windows[i].state_epoch, found[i].offset)
+          : stored.PostponeStart(now, windows[i].partition, windows[i].state_epoch);
+    VARVE_ASSIGN_OR_RETURN(ShareHeartbeatOutcome again, HandleShareHeartbeat(core, times, request));
+    if (!again.reply.assignment) again.reply.assignment = before.assignment;
+    return std::move(again.reply);
+  };
+  parts_.lookup.Find(
+      items, kStartLookUpTimeout,
+      [this, group = std::move(request.group), start = std::move(start),
+       pending = std::move(pending)](std::vector<LookUpResult> found) mutable {
+        if (pending->answered()) return;
+        const size_t bytes = found.size() * kOffsetBytes;
+        Decide<ConsumerHeartbeatReply>(
+            std::move(group), std::move(pending), bytes,
+            [start = std::move(start), found = std::move(found)](
+                GroupCore& core, const GroupTimes& times) { return start(found, core, times); });
+      });
+}
+
+// --- Offsets. The topics are looked up on the shard, where the catalogue knows all that the core
+// does.
+
+void ShareGroupCalls::AlterOffsets(RequestContext context, AlterShareOffsetsRequest request,
+                                   Reply<ShareOffsetsReply> reply) {
+  static constexpr Rights kRights = {.topic = Operation::kRead, .group = Operation::kRead};
+  const size_t items = request.offsets.size();
+  ShareGroupCall call{Rpc::kResetOffsets,
+                      request.group,
+                      items * kOffsetBytes,
+                      items == 0 ? absl::OkStatus() : CheckItemCount(items),
+                      {},
+                      &kRights};
+  for (const auto& item : request.offsets) {
+    call.topics.insert(item.topic);
+    if (call.details.size() < kMaxAuditedBytes && CheckTopicName(item.topic).ok())
+      call.details += StrCat(", ", item.topic, "/", item.partition, " to ", item.start);
+  }
+  auto pending = Admit(context, std::move(call), std::move(reply));
+  if (!pending) return;
+  std::string group = request.group;
+  Decide<ShareOffsetsReply>(
+      std::move(group), std::move(pending), items * kOffsetBytes,
+      [&catalogue = parts_.catalogue, request = std::move(request)](
+          GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ShareOffsetsReply> {
+        ShareOffsetsReply out;
+        std::vector<OffsetToCommit> offsets;
+        for (const auto& item : request.offsets) {
+          out.results.push_back(FindShareTopic(catalogue, item.topic, item.partition));
+          if (out.results.back().status.ok())
+            offsets.push_back({{out.results.back().topic, item.partition}, item.start, "", 0});
+        }
+        VARVE_RETURN_IF_ERROR(ShareWindows(core, request.group).Alter(times, offsets));
+        return out;
+      });
+}
+
+void ShareGroupCalls::DeleteOffsets(RequestContext context, DeleteShareOffsetsRequest request,
+                                    Reply<ShareOffsetsReply> reply) {
+  static constexpr Rights kRights = {.topic = Operation::kRead, .group = Operation::kDelete};
+  const size_t items = request.topics.size();
+  auto pending = Admit(context,
+                       {Rpc::kResetOffsets,
+                        request.group,
+                        items * kOffsetBytes,
+                        items == 0 ? absl::OkStatus() : CheckItemCount(items),
+                        {request.topics.begin(), request.topics.end()},
+                        &kRights,
+                        ", delete offsets"},
+                       std::move(reply));
+  if (!pending) return;
+  std::string group = request.group;
+  Decide<ShareOffsetsReply>(
+      std::move(group), std::move(pending), items * kOffsetBytes,
+      [&catalogue = parts_.catalogue, request = std::move(request)](
+          GroupCore& core, const GroupTimes&) -> absl::StatusOr<ShareOffsetsReply> {
+        ShareOffsetsReply out;
+        std::set<TopicId> topics;
+        for (const std::string& name : request.topics)
+          topics.insert(out.results.emplace_back(FindShareTopic(catalogue, name)).topic);
+        VARVE_ASSIGN_OR_RETURN(topics, ShareWindows(core, request.group).Delete(topics));
+        for (ShareOffsetsReply::Result& result : out.results)
+          if (result.status.ok() && !topics.contains(result.topic))
+            result.status =
+                MakeError(Reason::UNKNOWN_PARTITION, "the group has no offsets of this topic");
+        return out;
+      });
+}
+
+// --- Settings. Kafka's admin clients do not retry these requests, so the broker does.
+
+bool ShareGroupCalls::MayHaveSettings() const {
+  return parts_.catalogue.feature_level() >= kShareGroupsFeatureLevel &&
+         parts_.catalogue.Find(kGroupsTopic) != nullptr;
+}
+
+template <class T, class Use>
+void ShareGroupCalls::CallUntilAnswered(GroupCall call, Pending<T> pending, Use use) const {
+  parts_.links.Call(call, [this, call, pending, use = std::move(use)](
+                              const absl::StatusOr<GroupAnswer>& answer) mutable {
+    if (pending->answered()) return;
+    if (answer.ok()) return use(*answer);
+    const Reason reason = ReasonOf(answer.status());
+    // UNKNOWN_TOPIC comes from a broker that has not yet heard of @groups.
+    if (!InfoOf(reason).retryable && reason != Reason::UNKNOWN_TOPIC)
+      return pending->Answer(answer.status());
+    parts_.host.requests().RunAt(
+        parts_.clock.Now() + kSettingsRetryPause,
+        [this, call = std::move(call), pending, use = std::move(use)]() mutable {
+          if (!pending->answered()) CallUntilAnswered(std::move(call), pending, std::move(use));
+        });
+  });
+}
+
+void ShareGroupCalls::AnswerWithSettings(GroupCall call,
+                                         Pending<GroupSettingsReply> pending) const {
+  CallUntilAnswered(ToCoordinator(std::move(call)), pending, [pending](const GroupAnswer& answer) {
+    pending->Answer(GroupSettingsReply{OverridesOf(answer)});
+  });
+}
+
+void ShareGroupCalls::GetSettings(RequestContext context, GroupSettingsRequest request,
+                                  Reply<GroupSettingsReply> reply) {
+  ShareGroupCall admitted{Rpc::kGetGroupConfig, request.group};
+  admitted.required_features = std::move(request.required_features);
+  auto pending = Admit(context, std::move(admitted), std::move(reply));
+  if (!pending) return;
+  if (!MayHaveSettings())
+    return parts_.host.requests().Post([pending] { pending->Answer(GroupSettingsReply{}); });
+  GroupCall call;
+  call.set_kind(GroupCall::KIND_GET_SETTINGS);
+  call.set_group(request.group);
+  AnswerWithSettings(std::move(call), std::move(pending));
+}
+
+void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest request,
+                                    Reply<GroupSettingsReply> reply) {
+  ShareGroupCall admitted{Rpc::kAlterGroupConfig, request.group};
+  admitted.validate_only = request.validate_only;
+  admitted.required_features = std::move(request.required_features);
+  absl::Status valid = CheckGroupSettingsChange(request.change);
+  if (request.change.replaces_all) admitted.details = ", replace all settings";
+  for (const auto& [name, value] : request.change.values)
+    if (valid.ok()) admitted.details += value ? StrCat(", ", name, "=", *value) : ", unset " + name;
+  auto pending = Admit(context, std::move(admitted), std::move(reply));
+  if (!pending) return;
+  if (parts_.catalogue.feature_level() < kShareGroupsFeatureLevel)
+    valid = MakeError(Reason::UNSUPPORTED_FEATURE, "group settings require feature level ",
+                      kShareGroupsFeatureLevel,
+                      ", which the cluster reaches when every broker has been upgraded");
+  if (!valid.ok()) return parts_.host.requests().Post([pending, valid] { pending->Answer(valid); });
+  GroupCall call = GroupCallOf(request.group, request.change, request.validate_only);
+  if (MayHaveSettings()) return AnswerWithSettings(std::move(call), std::move(pending));
+  parts_.broker.EnsureTopic(
+      std::move(context), {std::string(kGroupsTopic)},
+      [this, call = std::move(call), pending](const absl::StatusOr<EnsureTopicReply>& created) {
+        if (!created.ok()) return pending->Answer(created.status());
+        if (!pending->answered()) AnswerWithSettings(call, pending);
+      });
+}
+
+void ShareGroupCalls::ListConfiguredGroups(RequestContext context,
+                                           Reply<ConfiguredGroupsReply> reply) {
+  Reply<ConfiguredGroupsReply> filtered = [&gate = parts_.gate, context, reply = std::move(reply)](
+                                              absl::StatusOr<ConfiguredGroupsReply> all) mutable {
+    if (all.ok())
+      std::erase_if(all->groups, [&](const std::string& name) {
+        return !gate.Allows(context, Operation::kDescribeConfigs, {Resource::Kind::kGroup, name});
+      });
+    reply(std::move(all));
+  };
+  auto pending = Admit(context, {Rpc::kListGroups, std::nullopt}, std::move(filtered));
+  if (!pending) return;
+  if (MayHaveSettings()) return ListFrom(0, {}, std::move(pending));
+  parts_.host.requests().Post([pending] { pending->Answer(ConfiguredGroupsReply{}); });
+}
+
+void ShareGroupCalls::ListFrom(uint32_t coordinator, ConfiguredGroupsReply found,
+                               Pending<ConfiguredGroupsReply> pending) const {
+  if (coordinator == kGroupsPartitions) {
+    std::ranges::sort(found.groups);
+    return pending->Answer(std::move(found));
+  }
+  GroupCall call;
+  call.set_kind(GroupCall::KIND_LIST_CONFIGURED_GROUPS);
+  call.set_coordinator(coordinator);
+  CallUntilAnswered(
+      std::move(call), pending,
+      [this, coordinator, found = std::move(found), pending](const GroupAnswer& answer) mutable {
+        found.groups.insert(found.groups.end(), answer.groups().begin(), answer.groups().end());
+        ListFrom(coordinator + 1, std::move(found), pending);
+      });
+}
+
+// --- Leaders of partitions
+
+void ShareGroupCalls::ReadState(ReadShareStateRequest request, Reply<ReadShareStateReply> reply) {
+  parts_.links.Call(ToCoordinator(GroupCallOf(request)),
+                    [windows = request.windows.size(),
+                     reply = std::move(reply)](const absl::StatusOr<GroupAnswer>& answer) mutable {
+                      reply(answer.ok() ? ReadReplyOf(*answer, windows) : answer.status());
+                    });
+}
+
+void ShareGroupCalls::WriteState(WriteShareStateRequest request,
+                                 Reply<WriteShareStateReply> reply) {
+  parts_.links.Call(ToCoordinator(GroupCallOf(request)),
+                    [windows = request.windows.size(),
+                     reply = std::move(reply)](const absl::StatusOr<GroupAnswer>& answer) mutable {
+                      reply(answer.ok() ? WriteReplyOf(*answer, windows) : answer.status());
+                    });
+}
+
+}  // namespace varve::server
