@@ -73,10 +73,20 @@ GroupDescription DescriptionOf(const wire::DescribeGroupReply& reply) {
   out.id = reply.group_id();
   out.epoch = reply.epoch();
   out.assignor = out.summary.type == "classic" ? reply.protocol() : AssignorName(reply.assignor());
+  if (out.summary.type == "share") out.assignor = "simple";
   out.protocol_type = reply.protocol_type();
   for (const wire::GroupMember& member : reply.members()) out.members.push_back(FromWire(member));
   for (const wire::GroupPartition& partition : reply.partitions())
     out.partitions.push_back(FromWire(partition));
+  return out;
+}
+
+template <class Reply>
+std::vector<GroupSetting> GroupSettingsIn(const Reply& reply) {
+  std::vector<GroupSetting> out;
+  out.reserve(static_cast<size_t>(reply.settings_size()));
+  for (const wire::GroupSetting& setting : reply.settings())
+    out.push_back({setting.name(), setting.value(), setting.is_default()});
   return out;
 }
 
@@ -124,6 +134,31 @@ void Admin::ResetOffsetsAsync(std::string_view group, const std::vector<OffsetRe
                                });
 }
 
+void Admin::GetGroupConfigAsync(std::string_view group, Callback<std::vector<GroupSetting>> done) {
+  wire::GetGroupConfigRequest request;
+  request.set_group(std::string(group));
+  Ask<wire::GetGroupConfigReply>(*core_, CallKind::kRead, "/varve.v1.GroupService/GetGroupConfig",
+                                 std::move(request), std::move(done),
+                                 GroupSettingsIn<wire::GetGroupConfigReply>);
+}
+
+void Admin::AlterGroupConfigAsync(std::string_view group, const std::vector<GroupSetting>& set,
+                                  const std::vector<std::string>& unset, bool validate_only,
+                                  Callback<std::vector<GroupSetting>> done) {
+  wire::AlterGroupConfigRequest request;
+  request.set_group(std::string(group));
+  request.set_validate_only(validate_only);
+  for (const GroupSetting& setting : set) {
+    wire::GroupSetting* added = request.add_set();
+    added->set_name(setting.name);
+    added->set_value(setting.value);
+  }
+  for (const std::string& name : unset) request.add_unset(name);
+  Ask<wire::AlterGroupConfigReply>(*core_, validate_only ? CallKind::kRead : CallKind::kWrite,
+                                   "/varve.v1.GroupService/AlterGroupConfig", std::move(request),
+                                   std::move(done), GroupSettingsIn<wire::AlterGroupConfigReply>);
+}
+
 // --- The same, waiting
 
 Result<GroupDescription> Admin::DescribeGroup(std::string_view group) {
@@ -136,6 +171,15 @@ Result<std::vector<OffsetResetResult>> Admin::ResetOffsets(std::string_view grou
                                                            const std::vector<OffsetReset>& resets,
                                                            bool dry_run) {
   return Await(*core_, *this, &Admin::ResetOffsetsAsync, group, resets, dry_run);
+}
+Result<std::vector<GroupSetting>> Admin::GetGroupConfig(std::string_view group) {
+  return Await(*core_, *this, &Admin::GetGroupConfigAsync, group);
+}
+Result<std::vector<GroupSetting>> Admin::AlterGroupConfig(std::string_view group,
+                                                          const std::vector<GroupSetting>& set,
+                                                          const std::vector<std::string>& unset,
+                                                          bool validate_only) {
+  return Await(*core_, *this, &Admin::AlterGroupConfigAsync, group, set, unset, validate_only);
 }
 
 }  // namespace v0

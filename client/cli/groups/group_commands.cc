@@ -1,4 +1,4 @@
-// varve group list | describe | lag | reset | delete
+// varve group list | describe | lag | reset | delete | settings
 #include <poll.h>
 #include <unistd.h>
 
@@ -19,6 +19,7 @@ namespace {
 struct GroupOptions {
   std::string name;
   std::vector<std::string> names;
+  std::vector<std::string> set, unset;
   std::string topic;
   std::vector<uint32_t> partitions;
   std::string to;
@@ -175,6 +176,21 @@ CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   return Status();
 }
 
+CommandEnd GroupSettings(const GlobalOptions& global, const GroupOptions& options) {
+  const Result<std::vector<GroupSetting>> set = ParseTopicSettings(options.set);
+  if (!set.ok()) return set.status();
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  const Result<std::vector<GroupSetting>> settings =
+      set->empty() && options.unset.empty()
+          ? admin.GetGroupConfig(options.name)
+          : admin.AlterGroupConfig(options.name, *set, options.unset, options.dry_run);
+  if (!settings.ok()) return settings.status();
+  if (options.dry_run) Note(global, "nothing was changed");
+  return WriteOut(RenderGroupSettings(*settings, global.output, UseColour(STDOUT_FILENO)));
+}
+
 using Action = CommandEnd (*)(const GlobalOptions&, const GroupOptions&);
 
 void Finish(CLI::App& command, CommandContext& context, std::shared_ptr<GroupOptions> options,
@@ -186,7 +202,7 @@ void Finish(CLI::App& command, CommandContext& context, std::shared_ptr<GroupOpt
 }
 
 void AddViews(CLI::App& group, CommandContext& context) {
-  CLI::App* list = AddCommand(group, "list", "List the consumer groups by name",
+  CLI::App* list = AddCommand(group, "list", "List the groups by name",
                               {"varve group list", "varve group list -o jsonl | jq -r .group"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
   list->callback([&context] { context.action = [&] { return ListGroups(context.options); }; });
@@ -247,14 +263,34 @@ void AddGroupDelete(CLI::App& group, CommandContext& context) {
   Finish(*command, context, options, Delete);
 }
 
+void AddGroupSettings(CLI::App& group, CommandContext& context) {
+  auto options = std::make_shared<GroupOptions>();
+  CLI::App* command =
+      AddCommand(group, "settings", "Show or change the settings of a group of Kafka clients",
+                 {"varve group settings jobs",
+                  "varve group settings jobs --set share.record.lock.duration.ms=45s",
+                  "varve group settings jobs --unset share.auto.offset.reset"});
+  command->add_option("NAME", options->name, "Name of the group, which need not exist yet")
+      ->required();
+  command
+      ->add_option("--config,--set", options->set,
+                   "A setting, such as share.auto.offset.reset=earliest; may be repeated")
+      ->type_name("NAME=VALUE");
+  command->add_option("--unset", options->unset, "Restore a default; may be repeated")
+      ->type_name("NAME");
+  command->add_flag("--dry-run", options->dry_run, "Show the new settings; change nothing");
+  Finish(*command, context, options, GroupSettings);
+}
+
 }  // namespace
 
 void AddGroupCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand("group", "Inspect, reset and delete consumer groups");
+  CLI::App* group = root.add_subcommand("group", "Manage consumer groups and share groups");
   group->require_subcommand(1);
   AddViews(*group, context);
   AddReset(*group, context);
   AddGroupDelete(*group, context);
+  AddGroupSettings(*group, context);
 }
 
 }  // namespace varve::cli

@@ -91,16 +91,18 @@ std::string PartitionsText(const std::vector<TopicPartition>& partitions) {
   return text.empty() ? "-" : text;
 }
 
+// Many members of a share group read each partition, so its table names none.
 std::string LagTable(const GroupDescription& group, bool bold) {
+  const bool share = group.summary.type == "share";
   const bool any_pending =
       std::any_of(group.partitions.begin(), group.partitions.end(),
                   [](const GroupPartition& row) { return row.pending.has_value(); });
   std::vector<Table::Column> columns = {{"TOPIC"},
                                         {"PARTITION", Align::kRight},
-                                        {"COMMITTED", Align::kRight},
+                                        {share ? "START" : "COMMITTED", Align::kRight},
                                         {"LAG", Align::kRight},
-                                        {"BEHIND", Align::kRight},
-                                        {"MEMBER"}};
+                                        {"BEHIND", Align::kRight}};
+  if (!share) columns.push_back({"MEMBER"});
   if (any_pending) columns.push_back({"PENDING"});
   Table table(std::move(columns));
   for (const GroupPartition& row : group.partitions) {
@@ -109,8 +111,8 @@ std::string LagTable(const GroupDescription& group, bool bold) {
         std::to_string(row.partition.partition),
         row.committed < 0 ? "-" : std::to_string(row.committed),
         row.lag_records ? std::to_string(*row.lag_records) : "?",
-        row.lag_ms ? AgeText(static_cast<uint64_t>(*row.lag_ms)) : "?",
-        row.member.empty() ? "-" : row.member};
+        row.lag_ms ? AgeText(static_cast<uint64_t>(*row.lag_ms)) : "?"};
+    if (!share) cells.push_back(row.member.empty() ? "-" : row.member);
     if (any_pending)
       cells.push_back(row.pending ? std::to_string(row.pending->offset) + " in " +
                                         row.pending->transactional_id
@@ -130,9 +132,10 @@ std::string RenderGroupList(const std::vector<GroupSummary>& groups, OutputForma
     for (const GroupSummary& group : groups) objects.push_back(SummaryJson(group));
     return DumpJson(objects, format);
   }
-  Table table({{"GROUP"}, {"STATE"}, {"MEMBERS", Align::kRight}});
+  Table table({{"GROUP"}, {"STATE"}, {"MEMBERS", Align::kRight}, {"TYPE"}});
   for (const GroupSummary& group : groups)
-    table.AddRow({group.group, StateName(group.state), std::to_string(group.members)});
+    table.AddRow({group.group, StateName(group.state), std::to_string(group.members),
+                  group.type.empty() ? "-" : group.type});
   return table.Render(bold);
 }
 
@@ -177,6 +180,18 @@ std::string RenderGroupLag(const GroupDescription& group, OutputFormat format, b
   for (const GroupPartition& partition : group.partitions)
     objects.push_back(PartitionJson(partition));
   return DumpJson(objects, format);
+}
+
+std::string RenderGroupSettings(const std::vector<GroupSetting>& settings, OutputFormat format,
+                                bool bold) {
+  Table table({{"SETTING"}, {"VALUE"}, {"SOURCE"}});
+  std::vector<Json> objects;
+  for (const GroupSetting& setting : settings) {
+    const std::string source = setting.is_default ? "default" : "group";
+    table.AddRow({setting.name, setting.value, source});
+    objects.push_back({{"name", setting.name}, {"value", setting.value}, {"source", source}});
+  }
+  return format == OutputFormat::kTable ? table.Render(bold) : DumpJson(objects, format);
 }
 
 std::string RenderResets(const std::vector<OffsetResetResult>& results, OutputFormat format,

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "client/cli/core/command.h"
-#include "varve/group.h"
+#include "varve/admin.h"
 
 namespace varve::cli {
 
@@ -15,6 +15,8 @@ std::string RenderGroupList(const std::vector<GroupSummary>& groups, OutputForma
 std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool bold);
 // One row a partition; JSON: an array of these.
 std::string RenderGroupLag(const GroupDescription& group, OutputFormat format, bool bold);
+std::string RenderGroupSettings(const std::vector<GroupSetting>& settings, OutputFormat format,
+                                bool bold);
 std::string RenderResets(const std::vector<OffsetResetResult>& results, OutputFormat format,
                          bool bold);
 

@@ -32,6 +32,9 @@ struct TopicSetting {
   bool is_default = false;  // of a description: the topic does not set it
 };
 
+// A setting of a group of Kafka clients, such as share.auto.offset.reset.
+using GroupSetting = TopicSetting;
+
 struct NewTopic {
   std::string name;
   uint32_t partitions = 1;
@@ -178,7 +181,7 @@ class VARVE_API Admin {
   // The group that keeps the cluster's metadata.
   Result<PartitionReport> DescribeMetadata();
 
-  // Consumer groups. Each broker knows those that it coordinates.
+  // Consumer groups and Kafka's share groups. Each broker knows those that it coordinates.
   Result<GroupSurvey> ListGroups();
   // UNKNOWN_GROUP, as the next two. These also answer GROUP_NOT_EMPTY while it has members.
   Result<GroupDescription> DescribeGroup(std::string_view group);
@@ -188,6 +191,13 @@ class VARVE_API Admin {
   Result<std::vector<OffsetResetResult>> ResetOffsets(std::string_view group,
                                                       const std::vector<OffsetReset>& resets,
                                                       bool dry_run = false);
+  // All settings in order of name. The group need not exist.
+  Result<std::vector<GroupSetting>> GetGroupConfig(std::string_view group);
+  // Returns the settings with the change applied. INVALID_CONFIG names the setting.
+  Result<std::vector<GroupSetting>> AlterGroupConfig(std::string_view group,
+                                                     const std::vector<GroupSetting>& set,
+                                                     const std::vector<std::string>& unset,
+                                                     bool validate_only = false);
 
   // Transactions of all producers, those that are not in one at present included. Each broker knows
   // the transactional ids that it coordinates.
@@ -244,6 +254,10 @@ class VARVE_API Admin {
   void DeleteGroupAsync(std::string_view group, StatusCallback done);
   void ResetOffsetsAsync(std::string_view group, const std::vector<OffsetReset>& resets,
                          bool dry_run, Callback<std::vector<OffsetResetResult>> done);
+  void GetGroupConfigAsync(std::string_view group, Callback<std::vector<GroupSetting>> done);
+  void AlterGroupConfigAsync(std::string_view group, const std::vector<GroupSetting>& set,
+                             const std::vector<std::string>& unset, bool validate_only,
+                             Callback<std::vector<GroupSetting>> done);
   void ListTransactionsAsync(Callback<TransactionSurvey> done);
   void DescribeTransactionAsync(std::string_view transactional_id,
                                 Callback<TransactionDescription> done);

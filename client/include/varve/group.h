@@ -26,7 +26,7 @@ struct GroupSummary {
   GroupState state = GroupState::kUnknown;
   uint32_t members = 0;
   // The protocol of its members: "native", or Kafka's "classic" or "consumer". Empty without
-  // members.
+  // members. A Kafka share group has the type "share", with or without members.
   std::string type = {};
 };
 
@@ -52,11 +52,12 @@ struct GroupMember {
 
 struct GroupPartition {
   TopicPartition partition;
-  int64_t committed = -1;  // -1: nothing was
+  int64_t committed = -1;  // -1: nothing was; of a share group: its start offset
   int64_t committed_ms = 0;
   std::string metadata;
-  std::string member;  // who has it; empty: nobody
-  // Up to the high watermark. Absent while the partition's leader does not answer.
+  std::string member;  // who has it; empty: nobody, or the group is a share group
+  // Up to the high watermark, less the records that a share group has finished. Absent while the
+  // partition's leader does not answer, or a share group has no start offset.
   std::optional<int64_t> lag_records;
   std::optional<int64_t> lag_ms;  // since the first of these records was appended
   // What an open transaction makes of `committed` when it commits; until then nobody else does.

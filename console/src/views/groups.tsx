@@ -1,4 +1,4 @@
-// Consumer groups: the list, and one group with its members and its lag.
+// Consumer groups and share groups: the list, and one group with its members and its lag.
 import type { DescribeGroupReply, GroupMember, GroupPartition, GroupSummary, TopicPartitions } from 'wire';
 import { change, read } from '../api';
 import { listGroups } from '../cluster';
@@ -15,7 +15,7 @@ import { ResetDialog } from './reset';
 const totalLag = (group: DescribeGroupReply) => sum(group.partitions, (partition) => partition.lagRecords ?? 0);
 const longestLagMs = (group: DescribeGroupReply) =>
   group.partitions.reduce((longest, partition) => Math.max(longest, Number(partition.lagMs ?? 0)), 0);
-// A partition has no lag while its leader does not answer.
+// A partition has no lag while its leader does not answer, or a share group has no start offset in it.
 const lagIsKnown = (group: DescribeGroupReply) => group.partitions.every((partition) => partition.lagRecords !== undefined);
 const lagText = (group: DescribeGroupReply) => `${lagIsKnown(group) ? '' : 'at least '}${count(totalLag(group))}`;
 
@@ -36,7 +36,7 @@ function Lag({ name }: { name: string }) {
   return data && !error ? <>{lagText(data)}</> : <Unknown error={error} />;
 }
 
-const PROTOCOLS: Record<string, string> = { native: 'varve', classic: 'Kafka classic', consumer: 'Kafka consumer' };
+const PROTOCOLS: Record<string, string> = { native: 'varve', classic: 'Kafka classic', consumer: 'Kafka consumer', share: 'Kafka share' };
 const GROUP_COLUMNS: Column<GroupSummary>[] = [
   { title: 'Name', cell: (group) => <NameLink section="groups" name={group.group} />, sort: (group) => group.group },
   { title: 'State', cell: (group) => <State group={group} />, sort: (group) => group.state },
@@ -96,6 +96,9 @@ const PARTITION_COLUMNS: Column<GroupPartition>[] = [
     </>
   ) },
 ];
+// Many members of a share group read each partition.
+const SHARE_PARTITION_COLUMNS = PARTITION_COLUMNS.filter(({ title }) => title !== 'Member')
+  .map((column) => (column.title === 'Committed offset' ? { ...column, title: 'Start offset' } : column));
 
 function GroupActions({ name, group }: { name: string; group: DescribeGroupReply }) {
   const remove = async () => {
@@ -122,7 +125,8 @@ export function GroupPage({ name }: { name: string }) {
   const polled = usePoll(() => describeGroup(name), 2000);
   const summary = polled.data?.group;
   return (
-    <Page title={name} parent="groups" badge={summary && <State group={summary} />} actions={polled.data && <GroupActions name={name} group={polled.data} />}>
+    <Page title={name} parent="groups" badge={summary && <><State group={summary} />{summary.type === 'share' && <Badge tone="neutral">share group</Badge>}</>}
+      actions={polled.data && <GroupActions name={name} group={polled.data} />}>
       <Loaded polled={polled}>
         {(group) => (
           <>
@@ -137,7 +141,7 @@ export function GroupPage({ name }: { name: string }) {
                 empty={<Empty title="No members">Start a consumer to work off the lag. Until then, you can reset the offsets.</Empty>} />
             </Card>
             <Card title="Partitions">
-              <Table label="partitions" rows={group.partitions} columns={PARTITION_COLUMNS} sortedBy="Topic"
+              <Table label="partitions" rows={group.partitions} columns={summary?.type === 'share' ? SHARE_PARTITION_COLUMNS : PARTITION_COLUMNS} sortedBy="Topic"
                 rowKey={(row) => `${row.committed?.topicId}/${row.committed?.partition}`}
                 searchText={(row) => `${topicOf(row)}/${row.committed?.partition} ${row.member}`}
                 empty={<Empty title="No partitions">They appear when a member is assigned some, or commits an offset.</Empty>} />
