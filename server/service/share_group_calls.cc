@@ -88,7 +88,9 @@ ShareGroupCalls::Pending<T> ShareGroupCalls::Admit(const RequestContext& context
     call.valid = MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
                            kMaxGroupNameBytes, " bytes of UTF-8");
   Executor& home = parts_.host.requests();
-  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home}.Admit(
+  // A mirror moves start offsets every few seconds, which would flood the audit log.
+  const bool audits = context.identity.method != LoginMethod::kInternal;
+  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home, audits}.Admit(
       context, call.rpc, call, std::move(reply));
   if (!pending || call.valid.ok()) return pending;
   home.Post([pending, why = call.valid] { pending->Answer(why); });

@@ -4,8 +4,12 @@
 
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
-#include "server/api/kafka_group_service.h"
+#include "server/api/feature_level.h"
+#include "server/api/share_group_service.h"
+#include "server/listeners/kafka/admin_apis.h"
+#include "server/listeners/kafka/wire/describe_configs.h"
 #include "server/listeners/kafka/wire/describe_groups.h"
+#include "server/listeners/kafka/wire/describe_share_group_offsets.h"
 #include "server/listeners/kafka/wire/list_groups.h"
 #include "server/listeners/kafka/wire/offset_fetch.h"
 
@@ -18,6 +22,8 @@ constexpr size_t kOffsetCallBytes = 256 * limits::kKiB;
 // The controller holds all copied offsets in memory.
 constexpr size_t kMaxSourceOffsetBytes = 32 * limits::kMiB;
 constexpr size_t kSourceOffsetOverhead = 128;
+// A value that is cut to this length is too long for any setting.
+constexpr size_t kMaxSourceSettingBytes = 256;
 
 Problem OffsetProblem(const std::string& group, std::string_view what, bool blocking = true) {
   return {kOffsetsNotCopied, StrCat("group ", QuoteText(group), " ", what), {}, blocking};
@@ -45,6 +51,65 @@ AsyncOr<GroupOffsets> FetchGroupOffsets(SourceClient& source, const std::string&
   }
   if (error != kafka::ErrorCode::NONE)
     co_return MakeErrorText(Reason::SOURCE_FAILED, DescribeSourceError(error));
+  co_return out;
+}
+
+AsyncOr<GroupOffsets> FetchShareOffsets(SourceClient& source, const std::string& broker,
+                                        const std::string& group,
+                                        const std::set<std::string>& topics) {
+  kafka::wire::DescribeShareGroupOffsetsRequest request;
+  request.groups.emplace_back().group_id = group;
+  request.groups.back().topics.reset();
+  VARVE_CO_ASSIGN_OR_RETURN(const auto response, co_await source.Ask(broker, request, 0, 1));
+  if (response.groups.size() != 1)
+    co_return MakeError(Reason::SOURCE_FAILED, "the source does not describe it");
+  GroupOffsets out;
+  kafka::ErrorCode error = response.groups[0].error_code;
+  for (const auto& topic : response.groups[0].topics) {
+    if (!topics.contains(topic.topic_name)) continue;
+    for (const auto& partition : topic.partitions) {
+      if (partition.error_code != kafka::ErrorCode::NONE) error = partition.error_code;
+      if (partition.start_offset < 0) continue;
+      out[{topic.topic_name, partition.partition_index}].offset = Offset(partition.start_offset);
+    }
+  }
+  if (error != kafka::ErrorCode::NONE)
+    co_return MakeErrorText(Reason::SOURCE_FAILED, DescribeSourceError(error));
+  co_return out;
+}
+
+// Leaves out the settings that do not exist here, which are those of streams groups.
+AsyncOr<GroupOverrides> FetchGroupSettings(SourceClient& source, const std::string& broker,
+                                           const std::string& group) {
+  constexpr int8_t kGroupResource = 32;
+  kafka::wire::DescribeConfigsRequest request;
+  request.resources.push_back({kGroupResource, group, std::nullopt});
+  VARVE_CO_ASSIGN_OR_RETURN(const auto response, co_await source.Ask(broker, request, 1, 4));
+  if (response.results.size() != 1)
+    co_return MakeError(Reason::SOURCE_FAILED, "the source does not describe its settings");
+  if (const auto error = response.results[0].error_code; error != kafka::ErrorCode::NONE)
+    co_return MakeError(Reason::SOURCE_FAILED, "DescribeConfigs: ", DescribeSourceError(error));
+  GroupOverrides out;
+  for (const auto& config : response.results[0].configs)
+    if (config.config_source == kafka::kGroupConfigSource && config.value &&
+        std::ranges::count(GroupSettingRows(), config.name, &GroupSettingRow::name) > 0)
+      out[config.name] = config.value->substr(0, kMaxSourceSettingBytes);
+  co_return out;
+}
+
+// A classic group may also call its protocol "share", so committed offsets are tried first.
+AsyncOr<SourceGroup> FetchGroup(SourceClient& source, const std::string& broker,
+                                const kafka::wire::ListGroupsResponse::ListedGroup& listed,
+                                const std::set<std::string>& topics, bool require_stable) {
+  const std::string& name = listed.group_id;
+  SourceGroup out;
+  VARVE_CO_ASSIGN_OR_RETURN(
+      out.offsets, co_await FetchGroupOffsets(source, broker, name, topics, require_stable));
+  out.share = out.offsets.empty() && listed.protocol_type == "share";
+  if (!out.share) co_return out;
+  VARVE_CO_ASSIGN_OR_RETURN(out.offsets, co_await FetchShareOffsets(source, broker, name, topics));
+  if (out.offsets.empty()) co_return out;
+  VARVE_CO_ASSIGN_OR_RETURN(out.settings, co_await FetchGroupSettings(source, broker, name));
   co_return out;
 }
 
@@ -83,13 +148,13 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
     }
     for (const auto& group : listed->groups) {
       if (!scope.groups.Matches(group.group_id)) continue;
-      auto offsets =
-          co_await FetchGroupOffsets(scope.source, broker, group.group_id, topics, require_stable);
-      if (!offsets.ok())
+      auto read = co_await FetchGroup(scope.source, broker, group, topics, require_stable);
+      if (!read.ok())
         problems->push_back(
-            OffsetProblem(group.group_id, StrCat("cannot be read: ", MessageOf(offsets.status()))));
-      if (!offsets.ok() || offsets->empty()) continue;
-      for (const auto& [name, offset] : *offsets)
+            OffsetProblem(group.group_id, StrCat("cannot be read: ", MessageOf(read.status()))));
+      if (!read.ok() || read->offsets.empty()) continue;
+      bytes += read->settings.size() * kMaxSourceSettingBytes;
+      for (const auto& [name, offset] : read->offsets)
         bytes += kSourceOffsetOverhead + group.group_id.size() + name.first.size() +
                  offset.metadata.size();
       if (bytes > kMaxSourceOffsetBytes) {
@@ -107,8 +172,8 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
           problems->push_back(OffsetProblem(
               group.group_id, StrCat("cannot be read: ", MessageOf(described.status()))));
       }
-      groups[group.group_id] = {!state.empty() && state != "Empty" && state != "Dead",
-                                *std::move(offsets)};
+      read->has_members = !state.empty() && state != "Empty" && state != "Dead";
+      groups[group.group_id] = *std::move(read);
     }
   }
   co_return groups;
@@ -125,6 +190,10 @@ Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Pro
       ends[{partition.topic(), partition.partition()}] = Offset(partition.end_offset());
   for (const auto& entry : groups) {
     const std::string& group = entry.first;
+    if (const absl::Status set = co_await SendSettings(group, entry.second); !set.ok()) {
+      problems->push_back(OffsetProblem(group, StrCat("cannot be stored here: ", MessageOf(set))));
+      continue;
+    }
     GroupOffsets changed;
     for (const auto& [name, offset] : entry.second.offsets) {
       const auto end = ends.find(name);
@@ -135,7 +204,7 @@ Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Pro
     }
     if (changed.empty()) continue;
     for (const auto& [name, offset] : changed) sent_[group].erase(name);
-    const absl::StatusOr<bool> used_here = co_await SendGroup(group, changed);
+    const absl::StatusOr<bool> used_here = co_await SendGroup(group, entry.second.share, changed);
     if (!used_here.ok()) {
       problems->push_back(
           OffsetProblem(group, StrCat("cannot be stored here: ", MessageOf(used_here.status()))));
@@ -152,7 +221,27 @@ Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Pro
   co_return Finished();
 }
 
-AsyncOr<bool> OffsetSender::SendGroup(const std::string& group, const GroupOffsets& offsets) {
+Async<absl::Status> OffsetSender::SendSettings(const std::string& group,
+                                               const SourceGroup& source) {
+  if (!source.share) co_return absl::OkStatus();
+  LocalCluster& local = scope_.local;
+  // An older broker would take the start offsets for committed offsets.
+  if (local.catalogue().feature_level() < kFeatureLevel9)
+    co_return MakeError(Reason::UNSUPPORTED_FEATURE, "share groups need feature level 9");
+  if (const auto sent = sent_settings_.find(group);
+      sent != sent_settings_.end() && sent->second == source.settings)
+    co_return absl::OkStatus();
+  GroupSettingsRequest request{group};
+  request.change.values.insert(source.settings.begin(), source.settings.end());
+  request.change.replaces_all = true;
+  const auto altered = co_await local.Ask(local.services().groups.share(),
+                                          &ShareGroupService::AlterSettings, request);
+  if (altered.ok()) sent_settings_[group] = source.settings;
+  co_return altered.status();
+}
+
+AsyncOr<bool> OffsetSender::SendGroup(const std::string& group, bool share,
+                                      const GroupOffsets& offsets) {
   LocalCluster& local = scope_.local;
   if (local.catalogue().Find(kGroupsTopic) == nullptr) {
     const EnsureTopicRequest ensure{std::string(kGroupsTopic)};
@@ -165,6 +254,7 @@ AsyncOr<bool> OffsetSender::SendGroup(const std::string& group, const GroupOffse
   for (auto at = offsets.begin(); at != offsets.end();) {
     stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_OFFSETS, scope_.spec.name());
     call.set_group(group);
+    call.set_share(share);
     call.set_controller_term(term_.value());
     call.set_sent_ns(local.Now().value());
     for (size_t bytes = 0; at != offsets.end() && bytes < kOffsetCallBytes; ++at) {
@@ -193,12 +283,7 @@ AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& c
   const bool used = group.ok() && HasHadMembers(group->summary);
   std::map<PartitionName, Offset> own;
   if (used) {
-    const KafkaFetchOffsetsRequest fetch{call.group()};
-    VARVE_CO_ASSIGN_OR_RETURN(
-        const FetchOffsetsReply fetched,
-        co_await local_.Ask(groups.kafka(), &KafkaGroupService::FetchOffsets, fetch));
-    for (const FetchedOffset& one : fetched.offsets)
-      if (one.committed) own[{one.topic, one.partition.value()}] = one.committed->offset;
+    VARVE_CO_ASSIGN_OR_RETURN(own, co_await OwnOffsets(call));
   }
   const std::pair<uint64_t, int64_t> sent(call.controller_term(), call.sent_ns());
   if (sent < newest_[call.mirror()])
@@ -211,6 +296,8 @@ AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& c
     if (topic != nullptr && !topic->mirrored) continue;
     const auto at = own.find({one.topic(), one.partition()});
     const Offset current = at == own.end() ? Offset{-1} : at->second;
+    // Setting a start offset again would discard the acknowledgements after it.
+    if (call.share() && current == Offset(one.offset())) continue;
     if (!used || (group->summary.members == 0 && current <= Offset(one.offset()))) {
       commit.offsets.push_back(
           {one.topic(), {}, PartitionId(one.partition()), Offset(one.offset()), one.metadata()});
@@ -219,12 +306,49 @@ AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& c
     }
   }
   if (commit.offsets.empty()) co_return answer;
+  VARVE_CO_RETURN_IF_ERROR(co_await Store(commit, call.share()));
+  co_return answer;
+}
+
+AsyncOr<std::map<PartitionName, Offset>> OffsetReceiver::OwnOffsets(
+    const stored::MirrorCall& call) {
+  GroupService& groups = local_.services().groups;
+  FetchOffsetsReply fetched;
+  if (call.share()) {
+    const DescribeGroupRequest describe{call.group(), {}};
+    VARVE_CO_ASSIGN_OR_RETURN(const DescribeGroupReply group,
+                              co_await local_.Ask(groups, &GroupService::DescribeGroup, describe));
+    for (const DescribedPartition& one : group.partitions) fetched.offsets.push_back(one.committed);
+  } else {
+    const KafkaFetchOffsetsRequest fetch{call.group()};
+    VARVE_CO_ASSIGN_OR_RETURN(
+        fetched, co_await local_.Ask(groups.kafka(), &KafkaGroupService::FetchOffsets, fetch));
+  }
+  std::map<PartitionName, Offset> own;
+  for (const FetchedOffset& one : fetched.offsets)
+    if (one.committed) own[{one.topic, one.partition.value()}] = one.committed->offset;
+  co_return own;
+}
+
+Async<absl::Status> OffsetReceiver::Store(const KafkaCommitRequest& commit, bool share) {
+  GroupService& groups = local_.services().groups;
+  if (share) {
+    AlterShareOffsetsRequest alter{commit.group, {}};
+    for (const CommitOffsetsRequest::Item& one : commit.offsets)
+      alter.offsets.push_back({one.topic, one.partition, one.offset});
+    VARVE_CO_ASSIGN_OR_RETURN(
+        const ShareOffsetsReply altered,
+        co_await local_.Ask(groups.share(), &ShareGroupService::AlterOffsets, alter));
+    for (const ShareOffsetsReply::Result& result : altered.results)
+      VARVE_CO_RETURN_IF_ERROR(result.status);
+    co_return absl::OkStatus();
+  }
   VARVE_CO_ASSIGN_OR_RETURN(
       const CommitOffsetsReply reply,
       co_await local_.Ask(groups.kafka(), &KafkaGroupService::CommitOffsets, commit));
   for (const CommitOffsetsReply::Result& result : reply.results)
     VARVE_CO_RETURN_IF_ERROR(result.status);
-  co_return answer;
+  co_return absl::OkStatus();
 }
 
 }  // namespace varve::server::mirror

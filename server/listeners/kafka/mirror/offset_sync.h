@@ -1,4 +1,5 @@
-// Copies the committed offsets of the source's groups.
+// Copies the committed offsets of the source's groups, and the start offsets and settings of its
+// share groups.
 #ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_OFFSET_SYNC_H_
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_OFFSET_SYNC_H_
 
@@ -7,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "server/api/kafka_group_service.h"
 #include "server/listeners/kafka/mirror/mirror_scope.h"
 
 namespace varve::server::mirror {
@@ -21,6 +23,8 @@ using GroupOffsets = std::map<PartitionName, GroupOffset>;
 struct SourceGroup {
   bool has_members = false;
   GroupOffsets offsets;
+  bool share = false;
+  std::map<std::string, std::string> settings = {};  // that a share group sets
 };
 using SourceGroups = std::map<std::string, SourceGroup>;
 
@@ -40,15 +44,20 @@ class OffsetSender {
   // known to match the source.
   Job Send(const SourceGroups& groups, const pb::Mirror& status, Problems* problems);
   // The next call sends every offset.
-  void Forget() { sent_.clear(); }
+  void Forget() {
+    sent_.clear();
+    sent_settings_.clear();
+  }
 
  private:
   // Returns whether the group's use here has kept an offset from being copied.
-  AsyncOr<bool> SendGroup(const std::string& group, const GroupOffsets& offsets);
+  AsyncOr<bool> SendGroup(const std::string& group, bool share, const GroupOffsets& offsets);
+  Async<absl::Status> SendSettings(const std::string& group, const SourceGroup& source);
 
   MirrorScope& scope_;
   const Term term_;
   std::map<std::string, GroupOffsets> sent_;
+  std::map<std::string, std::map<std::string, std::string>> sent_settings_;
   MonoTime forget_at_;
 };
 
@@ -59,6 +68,9 @@ class OffsetReceiver {
   AsyncOr<stored::MirrorAnswer> Commit(const stored::MirrorCall& call);
 
  private:
+  AsyncOr<std::map<PartitionName, Offset>> OwnOffsets(const stored::MirrorCall& call);
+  Async<absl::Status> Store(const KafkaCommitRequest& commit, bool share);
+
   LocalCluster& local_;
   std::map<std::string, std::pair<uint64_t, int64_t>> newest_;  // term and time, by mirror
 };
