@@ -136,6 +136,8 @@ struct DescribedPartition {
   std::optional<int64_t> lag_records;
   Nanos lag = 0;  // since the first of them was appended
   std::optional<PendingOffset> pending = {};
+  // Of a share group, whose start offset is `committed`: the later records that it has finished.
+  int64_t completed = 0;
 };
 struct DescribeGroupReply {
   GroupSummary summary;

@@ -44,6 +44,9 @@ struct GroupSettingsRequest {
   bool validate_only = false;
   std::vector<std::string> required_features = {};
 };
+// INVALID_REQUEST if a name occurs twice.
+absl::StatusOr<GroupSettingsChange> GroupSettingsChangeOf(const std::vector<TopicSetting>& set,
+                                                          const std::vector<std::string>& unset);
 struct GroupSettingsReply {
   GroupOverrides overrides;  // after the change; GroupSettingRows has the defaults
 };

@@ -76,7 +76,7 @@ DescribedMember DescribeClassicMember(const ClassicHeader& group, const std::str
 
 size_t DescribedMembersBytes(const GroupCore& core, const Group& group) {
   constexpr size_t kBytesPerName = 80;
-  size_t bytes = group.holders.size() * sizeof(DescribedPartition);
+  size_t bytes = (group.holders.size() + group.windows.size()) * sizeof(DescribedPartition);
   for (const auto& [name, member] : group.members) {
     bytes += sizeof(DescribedMember) + member.subscription.pattern.size();
     for (const std::string& topic : member.subscription.topics)
@@ -192,6 +192,16 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
          holder == holders.end() ? "" : holder->second});
     if (const auto pending = group.pending.find(partition); pending != group.pending.end())
       out.partitions.back().pending = pending->second;
+  }
+  for (const auto& [partition, window] : group.windows) {
+    if (!parts_.catalogue.FindById(partition.topic)) continue;
+    CommittedOffset start;
+    start.offset = window.progress.start;
+    start.leader_epoch = static_cast<uint32_t>(window.leader_epoch.value());
+    start.committed = window.written;
+    out.partitions.emplace_back().committed =
+        NameOffset(partition, window.started() ? &start : nullptr);
+    out.partitions.back().completed = window.progress.completed();
   }
   return out;
 }

@@ -12,6 +12,16 @@ constexpr Nanos kLookUpTimeout = 2 * kSecond;
 // What an offset takes in the log.
 constexpr size_t kResetOffsetBytes = 96;
 
+// The committed offset, or the start offset of a share group.
+std::optional<Offset> GroupPositionIn(const Group& group, const TopicPartition& partition) {
+  if (const auto at = group.offsets.find(partition); at != group.offsets.end())
+    return at->second.offset;
+  if (const auto at = group.windows.find(partition);
+      at != group.windows.end() && at->second.started())
+    return at->second.progress.start;
+  return std::nullopt;
+}
+
 }  // namespace
 
 // Partitions whose leader does not answer are shown without. An answer may come when this broker is
@@ -24,6 +34,7 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     const FetchedOffset& committed = described.partitions[i].committed;
     const TopicRef topic = parts_.catalogue.FindById(committed.id);
     if (!topic || !CheckPartition(*topic, committed.partition).ok()) continue;
+    if (described.summary.type == GroupType::kShare && !committed.committed) continue;
     const Offset from = committed.committed ? committed.committed->offset : Offset(0);
     items.push_back({topic->partitions[committed.partition.value()].group, from});
     places.push_back(i);
@@ -37,7 +48,7 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
                        for (size_t k = 0; k < places.size(); ++k) {
                          if (!results[k].status.ok()) continue;
                          DescribedPartition& partition = described.partitions[places[k]];
-                         const Lag lag = LagOf(results[k], now);
+                         const Lag lag = LagOf(results[k], now, partition.completed);
                          partition.lag_records = lag.records;
                          partition.lag = lag.time;
                        }
@@ -100,12 +111,12 @@ void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest
                         0,
                         [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
                           VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group));
-                          const auto& offsets = core.Find(reset->group)->offsets;
+                          const Group& group = *core.Find(reset->group);
                           for (size_t i = 0; i < reset->partitions.size(); ++i) {
                             ResetOffsetsReply::Result& result = reset->reply.results[i];
-                            const auto at = offsets.find(reset->partitions[i]);
-                            if (at != offsets.end()) result.former = at->second.offset;
-                            if (result.status.ok() && at == offsets.end() &&
+                            const auto former = GroupPositionIn(group, reset->partitions[i]);
+                            if (former) result.former = *former;
+                            if (result.status.ok() && !former &&
                                 std::holds_alternative<OffsetShift>(reset->to[i]))
                               result.status = MakeError(Reason::INVALID_REQUEST,
                                                         "there is no committed offset to shift");

@@ -1,7 +1,6 @@
 #include "server/service/group_survey.h"
 
 #include <algorithm>
-#include <map>
 #include <utility>
 
 #include "server/coordinator/group_coordinator.h"
@@ -22,34 +21,32 @@ size_t GroupSurvey::Look(const Take& take) const {
     host_.With(at, [this, at, number, take](Partition*) {
       auto* coordinator = static_cast<GroupCoordinator*>(host_.FindCoordinator(at));
       if (coordinator == nullptr) return take(number, {});
-      std::vector<GroupSight> groups;
-      std::vector<std::map<TopicPartition, Offset>> positions;
-      for (CoordinatedGroup& group : coordinator->Look()) {
-        groups.push_back(
-            {std::move(group.name), group.members, group.own_series, std::nullopt, group.count});
-        positions.push_back(std::move(group.positions));
-      }
-      AddLag(number, std::move(groups), positions, take);
+      AddLag(number, coordinator->Look(), take);
     });
   }
   return topic->partitions.size();
 }
 
 // An answer may come when this broker is gone: it touches only what it brings.
-void GroupSurvey::AddLag(uint32_t coordinator, std::vector<GroupSight> groups,
-                         const std::vector<std::map<TopicPartition, Offset>>& positions,
+void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGroup>& coordinated,
                          const Take& take) const {
+  std::vector<GroupSight> groups;
   std::vector<LookUpItem> items;
-  std::vector<size_t> places;  // of the groups that the items are about
-  for (size_t i = 0; i < groups.size(); ++i) {
-    if (!groups[i].own_series || items.size() + positions[i].size() > kMaxSurveyedPartitions)
+  // For each item: its group's place, and the records that a share group has finished.
+  std::vector<std::pair<size_t, int64_t>> places;
+  for (const CoordinatedGroup& group : coordinated) {
+    groups.push_back(
+        {group.name, group.members, group.own_series, std::nullopt, group.count, group.share});
+    if (!group.own_series || items.size() + group.positions.size() > kMaxSurveyedPartitions)
       continue;
-    groups[i].lag.emplace();
-    for (const auto& [partition, offset] : positions[i]) {
+    groups.back().lag.emplace();
+    for (const auto& [partition, offset] : group.positions) {
       const TopicRef topic = catalogue_.FindById(partition.topic);
       if (!topic || !CheckPartition(*topic, partition.partition).ok()) continue;
       items.push_back({topic->partitions[partition.partition.value()].group, offset});
-      places.push_back(i);
+      const auto completed = group.completed.find(partition);
+      places.emplace_back(groups.size() - 1,
+                          completed == group.completed.end() ? 0 : completed->second);
     }
   }
   if (items.empty()) return take(coordinator, std::move(groups));
@@ -57,10 +54,10 @@ void GroupSurvey::AddLag(uint32_t coordinator, std::vector<GroupSight> groups,
                [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
                 places = std::move(places)](const std::vector<LookUpResult>& results) mutable {
                  for (size_t k = 0; k < places.size(); ++k) {
-                   std::optional<Lag>& sum = groups[places[k]].lag;
+                   std::optional<Lag>& sum = groups[places[k].first].lag;
                    if (!results[k].status.ok()) sum.reset();
                    if (!sum) continue;
-                   const Lag lag = LagOf(results[k], now);
+                   const Lag lag = LagOf(results[k], now, places[k].second);
                    sum->records += lag.records;
                    sum->time = std::max(sum->time, lag.time);
                  }

@@ -17,6 +17,8 @@
 
 namespace varve::server {
 
+struct CoordinatedGroup;
+
 struct GroupSight {
   std::string name;
   size_t members = 0;
@@ -25,6 +27,7 @@ struct GroupSight {
   // one of them does not answer.
   std::optional<Lag> lag;
   size_t count = 1;  // One entry without a name stands for the unloaded groups of a coordinator.
+  bool share = false;
 };
 
 // Of one coordinator so many partitions are looked at; groups beyond have no lag.
@@ -43,8 +46,7 @@ class GroupSurvey {
   size_t Look(const Take& take) const;
 
  private:
-  void AddLag(uint32_t coordinator, std::vector<GroupSight> groups,
-              const std::vector<std::map<TopicPartition, Offset>>& positions,
+  void AddLag(uint32_t coordinator, const std::vector<CoordinatedGroup>& coordinated,
               const Take& take) const;
 
   const Clock& clock_;

@@ -139,10 +139,10 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
 
 }  // namespace
 
-Lag LagOf(const LookUpResult& result, WallTime now) {
-  if (!result.append_time) return {};
-  return {result.bounds.high_watermark - result.offset,
-          std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
+Lag LagOf(const LookUpResult& result, WallTime now, int64_t completed) {
+  const int64_t records = result.bounds.high_watermark - result.offset - completed;
+  if (!result.append_time || (completed > 0 && records <= 0)) return {};
+  return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
 }
 
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply) {

@@ -15,7 +15,7 @@ INTENDED = {
             lambda m: m.signature in {("delete_records", "error", 0, 44), ("delete_records", "error", 1, 44)},
             [Op("create", policy="compact"), Op("delete_records")], diverges=True),
         "config_resources": Difference(
-            "ListConfigResources lists only topics and brokers.",
+            "ListConfigResources lists only topics, groups and brokers.",
             lambda m: (m.kind, m.varve, m.reference) == ("loggers", 0, 1),
             [Op("create"), Op("config_resources")]),
         "offsets_partition": Difference(

@@ -18,5 +18,6 @@ varve_kafka_client_test(rebalance_test)
 varve_kafka_client_test(records_test)
 varve_kafka_client_test(rights_test)
 varve_kafka_client_test(security_test)
+varve_kafka_client_test(share_admin_test)
 
 add_subdirectory(clients)

@@ -7,7 +7,7 @@ from wire_client import APIS, error_codes
 
 DENIALS = {"topic": 29, "group": 30, "cluster": 31, "transactional_id": 53}
 TABLE = {api: dict(re.findall(r"\.(\w+) = k(\w+)", rights)) for api, rights in
-         re.findall(r'\{"(\w+)", \{(.*?)\}', (SOURCE / "server/listeners/kafka/api_rights.cc").read_text())}
+         re.findall(r'\{"(\w+)",\s+\{(.*?)\}', (SOURCE / "server/listeners/kafka/api_rights.cc").read_text())}
 BEFORE_LOGIN = {"ApiVersions", "SaslHandshake", "SaslAuthenticate"}
 
 INDEXED = [{"name": "t", "partitions": [{"partition_index": 0}]}]
@@ -18,6 +18,8 @@ JOIN_MODERN = {"group_id": "modern", "member_id": "m", "rebalance_timeout_ms": 6
                "subscribed_topic_names": ["t"], "topic_partitions": []}
 SETTINGS = {"resources": [{"resource_type": 2, "resource_name": "t"}]}
 BROKER_SETTINGS = {"resources": [{"resource_type": 4, "resource_name": "1"}]}
+GROUP_SETTINGS = {"resources": [{"resource_type": 32, "resource_name": "g"}]}
+SHARE_OFFSETS = {"group_id": "reset", "topics": [{"topic_name": "t", "partitions": [{}]}]}
 
 # A version and a request for each API. A key (API, kind) has the request for one right of its row.
 SAMPLES = {
@@ -45,6 +47,11 @@ SAMPLES = {
     "DescribeGroups": (5, {"groups": ["g"]}),
     "ConsumerGroupDescribe": (1, {"group_ids": ["modern"]}),
     "DeleteGroups": (2, {"groups_names": ["gone"]}),
+    "ShareGroupDescribe": (1, {"group_ids": ["described"]}),
+    "DescribeShareGroupOffsets": (1, {"groups": [{"group_id": "reset",
+                                                  "topics": [{"topic_name": "t", "partitions": [0]}]}]}),
+    "AlterShareGroupOffsets": (0, SHARE_OFFSETS),
+    "DeleteShareGroupOffsets": (0, {"group_id": "reset", "topics": [{"topic_name": "t"}]}),
     "InitProducerId": (4, {"transactional_id": "x", "transaction_timeout_ms": 60_000}),
     ("InitProducerId", "cluster"): (4, {}),
     "AddPartitionsToTxn": (3, {"v3_and_below_transactional_id": "x",
@@ -60,10 +67,13 @@ SAMPLES = {
     "DeleteTopics": (5, {"topic_names": ["gone"]}),
     "CreatePartitions": (3, {"topics": [{"name": "t", "count": 2}], "validate_only": True}),
     "DescribeConfigs": (4, SETTINGS),
+    ("DescribeConfigs", "group"): (4, GROUP_SETTINGS),
     ("DescribeConfigs", "cluster"): (4, BROKER_SETTINGS),
     "AlterConfigs": (2, SETTINGS),
+    ("AlterConfigs", "group"): (2, GROUP_SETTINGS),
     ("AlterConfigs", "cluster"): (2, BROKER_SETTINGS),
     "IncrementalAlterConfigs": (1, SETTINGS),
+    ("IncrementalAlterConfigs", "group"): (1, GROUP_SETTINGS),
     ("IncrementalAlterConfigs", "cluster"): (1, BROKER_SETTINGS),
     "AlterPartitionReassignments": (0, {"topics": INDEXED}),
     "ListPartitionReassignments": (0, {}),
@@ -83,7 +93,8 @@ SAMPLES = {
 }
 # Without these rights a response has no error, but leaves out this name.
 HIDDEN = {("ListGroups", "group"): "modern", ("ListTransactions", "transactional_id"): "open",
-          ("DescribeTransactions", "topic"): "t", ("ConsumerGroupDescribe", "topic"): "t"}
+          ("DescribeTransactions", "topic"): "t", ("ConsumerGroupDescribe", "topic"): "t",
+          ("ShareGroupDescribe", "topic"): "t"}
 
 
 def prepare(admin):
@@ -101,6 +112,8 @@ def prepare(admin):
              v3_and_below_producer_id=producer["producer_id"], v3_and_below_producer_epoch=producer["producer_epoch"],
              v3_and_below_topics=[{"name": "t", "partitions": [0]}])
     succeeds("ConsumerGroupHeartbeat", 1, **JOIN_MODERN)
+    succeeds("ShareGroupHeartbeat", 1, group_id="described", member_id="m", subscribed_topic_names=["t"])
+    succeeds("AlterShareGroupOffsets", 0, **SHARE_OFFSETS)
     succeeds("ListGroups", 5)
     succeeds("ListTransactions", 1)
 

@@ -17,7 +17,8 @@ GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "S
 KAFKA_TRAFFIC = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "FindCoordinator", "Produce", "OffsetFetch",
                  "OffsetForLeaderEpoch", "JoinGroup", "SyncGroup", "Heartbeat", "ConsumerGroupHeartbeat",
                  "ConsumerGroupDescribe", "InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit",
-                 "EndTxn", "AlterReplicaLogDirs"}
+                 "EndTxn", "AlterReplicaLogDirs", "ShareGroupHeartbeat", "ShareGroupDescribe", "ShareFetch",
+                 "ShareAcknowledge"}
 AMQP_TRAFFIC = re.compile("Connection|Channel|Access|Basic|Confirm|Tx|.*(Ok|Method)$")
 
 
@@ -88,6 +89,8 @@ def change_topics_and_groups(audit, cluster):
     audit.run("ResetOffsets", '"t" partition 0 from 1 to 2', "group reset g --topic t --to latest")
     cluster.api.call("Heartbeat", group="g", member="m", session=1, subscription={"pattern": "t"})
     audit.call("LeaveGroup", 'group "g"', group="g", member="m", session=1)
+    audit.call("AlterGroupConfig", 'group "g", share.delivery.count.limit=3', group="g",
+               set=[{"name": "share.delivery.count.limit", "value": "3"}])
     audit.call("DeleteGroup", 'group "g"', group="g")
     open_transaction(cluster, "t")
     audit.call("AbortTransaction", 'transactional_id "t"', transactional_id="t")
@@ -185,6 +188,9 @@ def test_kafka(secured):
     audit.ask("OffsetDelete", 0, 'delete offsets, "k" partition 0 OK', group_id="kg", topics=first)
     audit.ask("LeaveGroup", 5, 'group "kg"', group_id="kg", members=[{"member_id": "m"}])
     audit.ask("DeleteGroups", 2, 'group "kg"', groups_names=["kg"])
+    audit.ask("AlterShareGroupOffsets", 0, 'group "ks", topic "k"', group_id="ks",
+              topics=[{"topic_name": "k", "partitions": [{}]}])
+    audit.ask("DeleteShareGroupOffsets", 0, "delete offsets", group_id="ks", topics=[{"topic_name": "k"}])
     audit.ask("AlterUserScramCredentials", 0, 'user "kim"', upsertions=[upsertion("kim")])
     audit.ask("CreateAcls", 3, 'allow user "kim"', creations=[acl("kim", "Read", "topic")])
     audit.ask("DeleteAcls", 3, 'allow user "kim"', filters=[

@@ -107,8 +107,7 @@ std::string LagTable(const GroupDescription& group, bool bold) {
   Table table(std::move(columns));
   for (const GroupPartition& row : group.partitions) {
     std::vector<std::string> cells = {
-        row.partition.topic,
-        std::to_string(row.partition.partition),
+        row.partition.topic, std::to_string(row.partition.partition),
         row.committed < 0 ? "-" : std::to_string(row.committed),
         row.lag_records ? std::to_string(*row.lag_records) : "?",
         row.lag_ms ? AgeText(static_cast<uint64_t>(*row.lag_ms)) : "?"};

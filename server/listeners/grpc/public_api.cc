@@ -136,6 +136,10 @@ void PublicApi::AddGroups(GroupService& groups) {
                                                       &GroupService::ResetOffsets);
   Add<v1::DeleteGroupRequest, v1::DeleteGroupReply>(Rpc::kDeleteGroup, groups,
                                                     &GroupService::DeleteGroup);
+  Add<v1::GetGroupConfigRequest, v1::GetGroupConfigReply>(Rpc::kGetGroupConfig, groups.share(),
+                                                          &ShareGroupService::GetSettings);
+  Add<v1::AlterGroupConfigRequest, v1::AlterGroupConfigReply>(
+      Rpc::kAlterGroupConfig, groups.share(), &ShareGroupService::AlterSettings);
   AddStream<grpc::ByteBuffer>(RowOf(Rpc::kConsumeGroup).method,
                               [this](auto* call) { return NewConsumeGroupStream(parts_, call); });
   AddStream<v1::HeartbeatReply>(RowOf(Rpc::kSession).method, [this, &groups](auto* call) {

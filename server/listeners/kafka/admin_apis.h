@@ -29,6 +29,7 @@ inline constexpr int8_t kBrokerConfigSource = 2;
 inline constexpr int8_t kClusterConfigSource = 3;
 inline constexpr int8_t kStaticBrokerConfigSource = 4;
 inline constexpr int8_t kDefaultConfigSource = 5;
+inline constexpr int8_t kGroupConfigSource = 8;
 inline int8_t ConfigSourceOf(const TopicSetting& setting) {
   if (setting.from_cluster) return kClusterConfigSource;
   return setting.is_default ? kDefaultConfigSource : kTopicConfigSource;

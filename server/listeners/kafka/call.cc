@@ -74,7 +74,7 @@ bool Call::Allows(Operation operation, const Resource& resource) const {
 int32_t Call::AuthorizedOperations(const Resource& resource) const {
   // The operations that Kafka defines for each kind, as bits numbered like Operation.
   const int32_t defined = resource.kind == Resource::Kind::kTopic   ? 0x0df8
-                          : resource.kind == Resource::Kind::kGroup ? 0x0148
+                          : resource.kind == Resource::Kind::kGroup ? 0x0d48
                                                                     : 0x1fa0;
   int32_t allowed = 0;
   for (int bit = 0; defined >> bit != 0; ++bit)

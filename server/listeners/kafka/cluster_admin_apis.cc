@@ -3,6 +3,7 @@
 #include <utility>
 #include "common/base/host_port.h"
 #include "server/api/broker_service.h"
+#include "server/api/share_group_service.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/endpoints.h"
 #include "server/listeners/kafka/wire/describe_quorum.h"
@@ -60,7 +61,7 @@ void HandleDescribeQuorum(const CallPtr& call, const wire::DescribeQuorumRequest
       }));
 }
 
-// Only topics and brokers have settings here, so the lists of Kafka's other types are empty.
+// Only topics, groups and brokers have settings here, so the lists of the other types are empty.
 // Version 0 asks for client metrics.
 void HandleListConfigResources(const CallPtr& call,
                                const wire::ListConfigResourcesRequest& request) {
@@ -82,7 +83,17 @@ void HandleListConfigResources(const CallPtr& call,
     for (const TopicSummary& topic : call->services().topology.Topics())
       if (call->MayDescribeTopic(topic.name))
         response.config_resources.push_back({topic.name, kTopics});
-  call->Respond(std::move(response));
+  if (!types.contains(kGroups)) return call->Respond(std::move(response));
+  call->services().groups.share().ListConfiguredGroups(
+      call->Context(), call->Then([call, response = std::move(response)](
+                                      const absl::StatusOr<ConfiguredGroupsReply>& reply) mutable {
+        response.error_code = call->Error(reply.status());
+        if (!reply.ok()) response.config_resources.clear();
+        if (reply.ok())
+          for (const std::string& group : reply->groups)
+            response.config_resources.push_back({group, int8_t{kGroups}});
+        call->Respond(std::move(response));
+      }));
 }
 
 }  // namespace

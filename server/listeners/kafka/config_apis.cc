@@ -15,6 +15,7 @@
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/dynamic_broker_configs.h"
 #include "server/listeners/kafka/login.h"
+#include "server/listeners/kafka/share/group_configs.h"
 #include "server/listeners/kafka/wire/alter_configs.h"
 #include "server/listeners/kafka/wire/describe_configs.h"
 #include "server/listeners/kafka/wire/incremental_alter_configs.h"
@@ -27,6 +28,8 @@ using DescribedConfig = wire::DescribeConfigsResponse::DescribeConfigsResourceRe
 
 constexpr int8_t kTopicResource = 2;
 constexpr int8_t kBrokerResource = 4;
+constexpr int8_t kGroupResource = 32;
+constexpr char kNoSuchConfigs[] = "only topics, groups and brokers have settings";
 enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
 
 std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config,
@@ -54,6 +57,7 @@ std::string SecurityProtocolOf(const Login& login) {
 }
 
 absl::Status AuthorizeConfigs(const Call& call, int8_t resource_type, const std::string& name) {
+  if (resource_type == kGroupResource) return call.Authorize({Resource::Kind::kGroup, name});
   return call.Authorize(resource_type == kTopicResource ? Resource{Resource::Kind::kTopic, name}
                                                         : kClusterResource);
 }
@@ -113,8 +117,7 @@ void DescribeResource(const Call& call, DescribedResource* result) {
     return;
   }
   if (result->resource_type != kBrokerResource)
-    return SetAdminError(ErrorCode::INVALID_REQUEST, "only topics and brokers have settings",
-                         result);
+    return SetAdminError(ErrorCode::INVALID_REQUEST, kNoSuchConfigs, result);
   // The empty name asks for the dynamic defaults of all brokers.
   if (result->resource_name.empty())
     return DescribeDynamicConfigs(call, NodeId{}, &result->configs);
@@ -132,26 +135,35 @@ constexpr auto kResourceKey = [](const auto& resource) {
   return std::pair(resource.resource_type, resource.resource_name);
 };
 
+void KeepAskedConfigs(const std::optional<std::vector<std::string>>& asked, bool with_synonyms,
+                      DescribedResource* result) {
+  if (asked && !asked->empty()) {
+    const std::set<std::string> keys(asked->begin(), asked->end());
+    std::erase_if(result->configs,
+                  [&](const DescribedConfig& config) { return !keys.contains(config.name); });
+  }
+  if (!with_synonyms)
+    for (DescribedConfig& config : result->configs) config.synonyms.clear();
+}
+
 void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest request) {
   if (!AdmitLookUp(*call)) return;
   // Repeating a resource must not inflate the response.
   RemoveRepeated(&request.resources, kResourceKey);
-  wire::DescribeConfigsResponse response;
-  for (const auto& resource : request.resources) {
-    DescribedResource& result = response.results.emplace_back();
-    result.resource_type = resource.resource_type;
-    result.resource_name = resource.resource_name;
-    DescribeResource(*call, &result);
-    if (resource.configuration_keys && !resource.configuration_keys->empty()) {
-      const std::set<std::string> keys(resource.configuration_keys->begin(),
-                                       resource.configuration_keys->end());
-      std::erase_if(result.configs,
-                    [&](const DescribedConfig& config) { return !keys.contains(config.name); });
-    }
-    if (!request.include_synonyms)
-      for (DescribedConfig& config : result.configs) config.synonyms.clear();
-  }
-  call->Respond(std::move(response));
+  const auto run = [call, with_synonyms = request.include_synonyms](
+                       const auto& resource, DescribedResource* result, Task done) {
+    result->resource_type = resource.resource_type;
+    result->resource_name = resource.resource_name;
+    Task finish = [&resource, with_synonyms, result, done = std::move(done)]() mutable {
+      KeepAskedConfigs(resource.configuration_keys, with_synonyms, result);
+      done();
+    };
+    if (resource.resource_type == kGroupResource)
+      return DescribeGroupConfigs(call, result, std::move(finish));
+    DescribeResource(*call, result);
+    finish();
+  };
+  RespondPerItem(call, std::move(request.resources), &wire::DescribeConfigsResponse::results, run);
 }
 
 // AlterConfigs replaces all settings, so a null value means the default.
@@ -182,15 +194,16 @@ absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::Altera
   return absl::OkStatus();
 }
 
-// Returns whether the controller has anything to do for the resource.
+// Returns whether a service has anything to do for the resource.
 template <class Alterable>
 absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Alterable& resource,
                                            AlterTopicRequest* out) {
   VARVE_RETURN_IF_ERROR(AuthorizeConfigs(call, resource.resource_type, resource.resource_name));
   for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
-  if (resource.resource_type == kBrokerResource) return true;
+  if (resource.resource_type == kBrokerResource || resource.resource_type == kGroupResource)
+    return true;
   if (resource.resource_type != kTopicResource)
-    return MakeError(Reason::INVALID_REQUEST, "only topics and brokers have settings");
+    return MakeError(Reason::INVALID_REQUEST, kNoSuchConfigs);
   if (out->replace_settings || !resource.configs.empty()) return true;
   VARVE_RETURN_IF_ERROR(call.services().topology.FindTopic(resource.resource_name).status());
   return false;
@@ -230,6 +243,8 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
     };
     if (resource.resource_type == kBrokerResource) {
       AlterDynamicConfigs(*call, context, std::move(alter), std::move(altered));
+    } else if (resource.resource_type == kGroupResource) {
+      AlterGroupConfigs(*call, alter, std::move(altered));
     } else {
       call->services().broker.AlterTopic(
           context, std::move(alter),

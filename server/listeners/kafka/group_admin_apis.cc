@@ -20,6 +20,7 @@
 #include "server/listeners/kafka/wire/delete_groups.h"
 #include "server/listeners/kafka/wire/describe_groups.h"
 #include "server/listeners/kafka/wire/list_groups.h"
+#include "server/listeners/kafka/wire/share_group_describe.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -30,13 +31,23 @@ bool IsClassicGroup(const GroupSummary& group) {
   return !group.classic.protocol_type.empty() || !group.was_assigned;
 }
 
+std::string KafkaGroupType(const GroupSummary& group) {
+  if (group.type == GroupType::kShare) return "share";
+  return IsClassicGroup(group) ? "classic" : "consumer";
+}
+
+// Kafka reports a group whose type does not suit the request as missing.
+absl::Status WrongGroupType(const GroupSummary& group) {
+  return MakeError(Reason::UNKNOWN_GROUP, "the group is a ", KafkaGroupType(group), " group");
+}
+
 std::string KafkaProtocolType(const GroupSummary& group) {
-  return IsClassicGroup(group) ? group.classic.protocol_type : std::string(kConsumerProtocolType);
+  return IsClassicGroup(group) ? group.classic.protocol_type : KafkaGroupType(group);
 }
 
 std::string KafkaGroupState(const GroupSummary& group) {
   if (group.members == 0) return "Empty";
-  if (group.stable) return "Stable";
+  if (group.stable || group.type == GroupType::kShare) return "Stable";
   if (!IsClassicGroup(group)) return "Reconciling";
   return group.classic.state == ClassicState::kCompletingRebalance ? "CompletingRebalance"
                                                                    : "PreparingRebalance";
@@ -99,7 +110,7 @@ void ReduceGroupFilter(std::vector<std::string>* filter) {
   if (filter->empty()) return;
   std::vector<std::string> reduced = {""};  // matches nothing
   for (const char* known : {"Empty", "Stable", "Reconciling", "PreparingRebalance",
-                            "CompletingRebalance", "classic", "consumer"})
+                            "CompletingRebalance", "classic", "consumer", "share"})
     if (std::any_of(filter->begin(), filter->end(), [known](const std::string& value) {
           return absl::EqualsIgnoreCase(value, known);
         }))
@@ -127,7 +138,7 @@ void ListGroupsFrom(const CallPtr& call, const std::shared_ptr<GroupListing>& li
         std::vector<wire::ListGroupsResponse::ListedGroup> rows;
         for (const GroupSummary& group : reply->groups) {
           const std::string state = KafkaGroupState(group);
-          const std::string type = IsClassicGroup(group) ? "classic" : "consumer";
+          const std::string type = KafkaGroupType(group);
           if (PassesGroupFilter(listing->request.states_filter, state) &&
               PassesGroupFilter(listing->request.types_filter, type))
             rows.push_back({group.group, KafkaProtocolType(group), state, type});
@@ -189,6 +200,8 @@ void HandleDescribeGroups(const CallPtr& call, wire::DescribeGroupsRequest reque
                  if (with_operations)
                    out->authorized_operations =
                        call->AuthorizedOperations({Resource::Kind::kGroup, out->group_id});
+                 if (reply.ok() && reply->summary.type == GroupType::kShare)
+                   reply = WrongGroupType(reply->summary);
                  if (reply.ok()) return DescribeAsClassic(*std::move(reply), out);
                  const bool unknown = ReasonOf(reply.status()) == Reason::UNKNOWN_GROUP;
                  if (unknown) out->group_state = "Dead";
@@ -198,59 +211,80 @@ void HandleDescribeGroups(const CallPtr& call, wire::DescribeGroupsRequest reque
                });
 }
 
-// --- ConsumerGroupDescribe
+// --- ConsumerGroupDescribe and ShareGroupDescribe
 
-wire::ConsumerGroupDescribeResponse::Assignment UnionOfPartitions(
-    const std::vector<TopicPartitions>& first, const std::vector<TopicPartitions>& second) {
+template <class Assignment>
+Assignment UnionOfPartitions(const std::vector<TopicPartitions>& first,
+                             const std::vector<TopicPartitions>& second) {
   std::map<std::pair<std::string, TopicId>, std::set<int32_t>> all;
   for (const auto* topics : {&first, &second})
     for (const TopicPartitions& topic : *topics)
       for (const PartitionId partition : topic.partitions)
         if (!topic.topic.empty())
           all[{topic.topic, *topic.id}].insert(static_cast<int32_t>(partition.value()));
-  wire::ConsumerGroupDescribeResponse::Assignment out;
+  Assignment out;
   for (const auto& [topic, partitions] : all)
     out.topic_partitions.push_back(
         {topic.second, topic.first, {partitions.begin(), partitions.end()}});
   return out;
 }
 
-void DescribeAsConsumer(const DescribeGroupReply& group,
-                        wire::ConsumerGroupDescribeResponse::DescribedGroup* out) {
+// Fills in the fields that both responses have.
+template <class Described>
+void DescribeAssignedGroup(const DescribeGroupReply& group, Described* out) {
   out->group_state = KafkaGroupState(group.summary);
   out->group_epoch = out->assignment_epoch = static_cast<int32_t>(group.epoch.value());
-  out->assignor_name = KafkaAssignorName(group.assignor);
   for (const DescribedMember& member : group.members) {
     auto& to = out->members.emplace_back();
     to.member_id = member.member;
-    to.instance_id = NullIfEmpty(member.kafka.instance_id);
     to.rack_id = NullIfEmpty(member.kafka.rack);
     to.member_epoch = member.kafka.away ? -2 : static_cast<int32_t>(member.epoch.value());
     to.client_id = member.client_id;
     to.client_host = KafkaClientHost(member);
     to.subscribed_topic_names.assign(member.subscription.topics.begin(),
                                      member.subscription.topics.end());
-    to.subscribed_topic_regex = NullIfEmpty(member.subscription.pattern);
-    to.assignment = UnionOfPartitions(member.assigned, {});
-    to.target_assignment = UnionOfPartitions(member.assigned, member.awaited);
-    to.member_type = member.kafka.classic_protocols.empty() ? 1 : 0;  // consumer or classic
+    to.assignment = UnionOfPartitions<decltype(to.assignment)>(member.assigned, {});
   }
 }
 
-// After GROUP_ID_NOT_FOUND a client tries DescribeGroups.
-void HandleConsumerGroupDescribe(const CallPtr& call, wire::ConsumerGroupDescribeRequest request) {
+absl::Status DescribeAs(const DescribeGroupReply& group,
+                        wire::ConsumerGroupDescribeResponse::DescribedGroup* out) {
+  if (KafkaGroupType(group.summary) != "consumer") return WrongGroupType(group.summary);
+  DescribeAssignedGroup(group, out);
+  out->assignor_name = KafkaAssignorName(group.assignor);
+  for (size_t i = 0; i < group.members.size(); ++i) {
+    const DescribedMember& member = group.members[i];
+    auto& to = out->members[i];
+    to.instance_id = NullIfEmpty(member.kafka.instance_id);
+    to.subscribed_topic_regex = NullIfEmpty(member.subscription.pattern);
+    to.target_assignment =
+        UnionOfPartitions<decltype(to.target_assignment)>(member.assigned, member.awaited);
+    to.member_type = member.kafka.classic_protocols.empty() ? 1 : 0;  // consumer or classic
+  }
+  return absl::OkStatus();
+}
+
+absl::Status DescribeAs(const DescribeGroupReply& group,
+                        wire::ShareGroupDescribeResponse::DescribedGroup* out) {
+  if (group.summary.type != GroupType::kShare) return WrongGroupType(group.summary);
+  DescribeAssignedGroup(group, out);
+  out->assignor_name = "simple";
+  return absl::OkStatus();
+}
+
+// After GROUP_ID_NOT_FOUND from ConsumerGroupDescribe, a client tries DescribeGroups.
+template <class Request>
+void HandleDescribeOfOneType(const CallPtr& call, Request request) {
   const bool with_operations = request.include_authorized_operations;
-  AskEachGroup(call, std::move(request.group_ids), &wire::ConsumerGroupDescribeResponse::groups,
+  AskEachGroup(call, std::move(request.group_ids), &Request::Response::groups,
                &GroupService::DescribeGroup, DescribeGroupRequest{"", {}, /*members_only=*/true},
-               [call, with_operations](absl::StatusOr<DescribeGroupReply> reply, auto* out) {
+               [call, with_operations](const absl::StatusOr<DescribeGroupReply>& reply, auto* out) {
                  if (with_operations)
                    out->authorized_operations =
                        call->AuthorizedOperations({Resource::Kind::kGroup, out->group_id});
-                 if (reply.ok() && IsClassicGroup(reply->summary))
-                   reply = MakeError(Reason::UNKNOWN_GROUP, "the group is a classic group");
-                 out->error_code = GroupAdminError(*call, reply.status());
-                 out->error_message = ErrorMessage(reply.status());
-                 if (reply.ok()) DescribeAsConsumer(*reply, out);
+                 const absl::Status status = reply.ok() ? DescribeAs(*reply, out) : reply.status();
+                 out->error_code = GroupAdminError(*call, status);
+                 out->error_message = ErrorMessage(status);
                });
 }
 
@@ -267,7 +301,10 @@ void HandleDeleteGroups(const CallPtr& call, wire::DeleteGroupsRequest request) 
 void AddGroupAdminApis(ApiTable& table) {
   table.Add<wire::ListGroupsRequest>(0, 5, HandleListGroups);
   table.Add<wire::DescribeGroupsRequest>(0, 6, HandleDescribeGroups);
-  table.Add<wire::ConsumerGroupDescribeRequest>(0, 1, HandleConsumerGroupDescribe);
+  table.Add<wire::ConsumerGroupDescribeRequest>(
+      0, 1, HandleDescribeOfOneType<wire::ConsumerGroupDescribeRequest>);
+  table.Add<wire::ShareGroupDescribeRequest>(
+      1, 1, HandleDescribeOfOneType<wire::ShareGroupDescribeRequest>);
   table.Add<wire::DeleteGroupsRequest>(0, 2, HandleDeleteGroups);
 }
 

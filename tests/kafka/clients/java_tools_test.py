@@ -61,6 +61,37 @@ def test_console_clients_and_consumer_groups():
         assert json.loads(cluster.varve("group", "list", "-o", "json")) == []
 
 
+def test_share_groups():
+    with Cluster(3) as cluster:
+        share = functools.partial(tool, cluster.bootstrap, "share-groups")
+        configs = functools.partial(tool, cluster.bootstrap, "configs", "--entity-type", "groups")
+
+        def consume(count):
+            return tool(cluster.bootstrap, "console-share-consumer", "--topic", "t", "--group", "jobs",
+                        "--max-messages", str(count), "--timeout-ms", "60000").split()
+
+        def offsets():
+            described = share("--describe", "--group", "jobs", "--verbose").split("no active members.")[-1]
+            return [(row["START-OFFSET"], row["LAG"]) for row in rows(described)] if described.strip() else []
+
+        cluster.varve("topic", "create", "t", "--partitions", "1")
+        cluster.varve("produce", "t", stdin="a\nb\nc\n")
+        configs("--entity-name", "jobs", "--alter", "--add-config", "share.auto.offset.reset=earliest")
+        assert "share.auto.offset.reset=earliest" in configs("--describe")
+        assert consume(3) == ["a", "b", "c"]
+        cluster.varve("produce", "t", stdin="d\n")
+        assert offsets() == [("3", "1")]
+        assert rows(share("--list", "--state")) == [{"GROUP": "jobs", "STATE": "Empty"}]
+        assert rows(tool(cluster.bootstrap, "groups", "--list")) == [
+            {"GROUP": "jobs", "TYPE": "Share", "PROTOCOL": "share"}]
+        share("--reset-offsets", "--group", "jobs", "--all-topics", "--to-earliest", "--execute")
+        assert consume(4) == ["a", "b", "c", "d"]
+        assert "Successful" in share("--delete-offsets", "--group", "jobs", "--topic", "t")
+        assert offsets() == []
+        assert "was successful" in share("--delete", "--group", "jobs")
+        assert json.loads(cluster.varve("group", "list", "-o", "json")) == []
+
+
 def test_transactions():
     with Cluster() as cluster:
         transactions = functools.partial(tool, cluster.bootstrap, "transactions")

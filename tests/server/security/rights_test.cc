@@ -83,6 +83,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"FetchOffsets", "topic:describe group:describe"},
     {"DescribeGroup", "group:describe"},
     {"DeleteGroup", "group:delete"},
+    {"GetGroupConfig", "group:describe_configs"},
+    {"AlterGroupConfig", "group:alter_configs"},
     {"ResetOffsets", "topic:read group:read"},
     {"InitProducer", "transactional_id:write"},
     {"EndTransaction", "transactional_id:write"},

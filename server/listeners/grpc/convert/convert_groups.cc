@@ -132,6 +132,17 @@ void WriteMember(const DescribedMember& in, v1::GroupMember* out) {
   out->set_silent_ms(static_cast<uint32_t>(in.silent / kMillisecond));
 }
 
+void WriteGroupSettings(const GroupOverrides& overrides,
+                        google::protobuf::RepeatedPtrField<v1::GroupSetting>* out) {
+  for (const GroupSettingRow& row : GroupSettingRows()) {
+    v1::GroupSetting* to = out->Add();
+    to->set_name(std::string(row.name));
+    const auto own = overrides.find(to->name());
+    to->set_is_default(own == overrides.end());
+    to->set_value(to->is_default() ? std::string(row.default_value) : own->second);
+  }
+}
+
 }  // namespace
 
 // --- Requests
@@ -225,6 +236,19 @@ absl::StatusOr<DeleteGroupRequest> FromProto(const v1::DeleteGroupRequest& in) {
   return DeleteGroupRequest{in.group(), FeaturesOf(in.required_features())};
 }
 
+absl::StatusOr<GroupSettingsRequest> FromProto(const v1::GetGroupConfigRequest& in) {
+  return GroupSettingsRequest{in.group(), {}, false, FeaturesOf(in.required_features())};
+}
+
+absl::StatusOr<GroupSettingsRequest> FromProto(const v1::AlterGroupConfigRequest& in) {
+  std::vector<TopicSetting> set;
+  for (const v1::GroupSetting& setting : in.set()) set.push_back({setting.name(), setting.value()});
+  VARVE_ASSIGN_OR_RETURN(GroupSettingsChange change,
+                         GroupSettingsChangeOf(set, {in.unset().begin(), in.unset().end()}));
+  return GroupSettingsRequest{in.group(), std::move(change), in.validate_only(),
+                              FeaturesOf(in.required_features())};
+}
+
 // --- Replies
 // --------------------------------------------------------------------------------------
 
@@ -291,5 +315,13 @@ void ToProto(const ResetOffsetsReply& in, v1::ResetOffsetsReply* out) {
 }
 
 void ToProto(const DeleteGroupReply& /*in*/, v1::DeleteGroupReply* /*out*/) {}
+
+void ToProto(const GroupSettingsReply& in, v1::GetGroupConfigReply* out) {
+  WriteGroupSettings(in.overrides, out->mutable_settings());
+}
+
+void ToProto(const GroupSettingsReply& in, v1::AlterGroupConfigReply* out) {
+  WriteGroupSettings(in.overrides, out->mutable_settings());
+}
 
 }  // namespace varve::server

@@ -4,6 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/api/group_service.h"
+#include "server/api/share_group_service.h"
 #include "varve/v1/group.pb.h"
 
 namespace varve::server {
@@ -17,6 +18,8 @@ absl::StatusOr<ListGroupsRequest> FromProto(const varve::v1::ListGroupsRequest& 
 absl::StatusOr<DescribeGroupRequest> FromProto(const varve::v1::DescribeGroupRequest& in);
 absl::StatusOr<ResetOffsetsRequest> FromProto(const varve::v1::ResetOffsetsRequest& in);
 absl::StatusOr<DeleteGroupRequest> FromProto(const varve::v1::DeleteGroupRequest& in);
+absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::GetGroupConfigRequest& in);
+absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::AlterGroupConfigRequest& in);
 
 void ToProto(const HeartbeatReply& in, varve::v1::HeartbeatReply* out);
 void ToProto(const LeaveGroupReply& in, varve::v1::LeaveGroupReply* out);
@@ -26,6 +29,8 @@ void ToProto(const ListGroupsReply& in, varve::v1::ListGroupsReply* out);
 void ToProto(const DescribeGroupReply& in, varve::v1::DescribeGroupReply* out);
 void ToProto(const ResetOffsetsReply& in, varve::v1::ResetOffsetsReply* out);
 void ToProto(const DeleteGroupReply& in, varve::v1::DeleteGroupReply* out);
+void ToProto(const GroupSettingsReply& in, varve::v1::GetGroupConfigReply* out);
+void ToProto(const GroupSettingsReply& in, varve::v1::AlterGroupConfigReply* out);
 
 }  // namespace varve::server
 

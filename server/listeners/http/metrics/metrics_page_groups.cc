@@ -46,6 +46,11 @@ void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& bro
   if (others)
     MetricFamilies::AddGauge(members, static_cast<double>(other_members),
                              {{"group", kOtherSeries}});
+  MetricFamily& share = page.Add("varve_group_is_share", MetricType::Gauge,
+                                 "1 for a share group. Other groups have no series.");
+  for (const GroupSight& group : broker.groups)
+    if (group.own_series && group.share)
+      MetricFamilies::AddGauge(share, 1, {{"group", group.name}});
   const auto add = [&](const char* name, const char* help, auto value) {
     MetricFamily& family = page.Add(name, MetricType::Gauge, help);
     for (const GroupSight& group : broker.groups)

@@ -12,6 +12,7 @@ void AddShareApis(ApiTable& table) {
   // For the leaders of partitions.
 
   // For operators.
+  AddShareOffsetApis(table);
 
   table.AddFeature({"share.version", 1, [](const Services& services) -> int16_t {
                       return services.topology.FeatureLevel() >= kFeatureLevel9 ? 1 : 0;

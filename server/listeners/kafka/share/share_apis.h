@@ -11,7 +11,8 @@ void AddShareHeartbeatApi(ApiTable& table);
 
 // ShareFetch and ShareAcknowledge.
 
-// ShareGroupDescribe, and the requests that describe, alter and delete offsets.
+// The requests that describe, alter and delete offsets. AddGroupAdminApis adds ShareGroupDescribe.
+void AddShareOffsetApis(ApiTable& table);
 
 }  // namespace varve::server::kafka
 
