@@ -57,6 +57,8 @@ def populate(api, address):
         channel.exchange_declare("shop.events", "topic", durable=True)
         channel.queue_declare("shop.dead", durable=True)
         channel.queue_declare("shop.orders", durable=True, arguments={"x-queue-type": "quorum"})
+        channel.queue_declare("shop.mail", durable=True, arguments={"x-queue-type": "quorum"})
+        channel.basic_publish("", "shop.mail", b"welcome")
         channel.queue_bind("shop.orders", "shop.events", "order.#")
         for number in range(ORDERS):
             channel.basic_publish("shop.events", f"order.{number % 7}", b"%d" % number, pika.BasicProperties(
@@ -79,10 +81,10 @@ def test_the_guide_moves_an_application(source, make_cluster):
     dead_letters = populate(Management(management), rabbit)
     cluster = make_cluster(3, login=True)
     page = (SOURCE / "docs/guides/moving-from-rabbitmq.md").read_text()
-    copy_definitions, move = (textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", page, re.DOTALL))
+    copy_definitions, lift_limits, move = map(textwrap.dedent, re.findall(r"```sh\n(.*?) *```", page, re.DOTALL))
     environment = cluster.cli.environment | {
         "PATH": f"{pathlib.Path(cluster.cli.program).parent}:{os.environ['PATH']}", "RABBIT_LOGIN": "ops:ops-password",
-        "RABBIT": f"amqp://ops:ops-password@{rabbit}/shop", "RABBIT_API": f"http://{management}"}
+        "RABBIT": f"amqp://ops:ops-password@{rabbit}/shop", "RABBIT_API": f"http://{management}", "VHOST": "shop"}
 
     def step(script):
         return run(["bash", "-ec", f"cd {cluster.directory}\n{script}"], environment=environment)
@@ -91,7 +93,12 @@ def test_the_guide_moves_an_application(source, make_cluster):
         return cluster.cli.json("queue", "describe", name, "--vhost", "shop")[0]
 
     step(copy_definitions)
+    lifted = ("queue", "move", "--from", environment["RABBIT"], "--management", environment["RABBIT_API"], "shop.mail")
+    [refused] = cluster.cli.json(*lifted, code=8)["queues"]
+    assert refused["moved"] == 0 and "delivery limit" in refused["error"]
+    step(lift_limits)
     step(move)
+    assert queue("shop.mail")["ready"] == 1
     with connect(cluster[2].amqp) as connection:
         channel = connection.channel()
         assert take_all(channel, "shop.dead") == dead_letters
@@ -126,5 +133,23 @@ def test_a_quorum_queue_that_refuses_basic_get_moves_without_the_management_api(
         for number in range(600):
             channel.basic_publish("", "jobs", b"%d" % number)
     cluster.varve("queue", "create", "jobs")
-    assert cluster.cli.json("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "jobs")["moved"] == 600
+    command = ("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "jobs", "--accept-last-delivery")
+    assert cluster.cli.json(*command)["moved"] == 600
     assert cluster.cli.json("queue", "describe", "jobs")[0]["ready"] == 600
+
+
+def test_a_queue_that_would_drop_a_returned_message_stays_until_it_has_a_dead_letter_exchange(source, make_cluster):
+    rabbit, management = source
+    cluster, api = make_cluster(1), Management(management)
+    with pika.BlockingConnection(pika.URLParameters(f"amqp://{rabbit}")) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("once", durable=True, arguments={"x-queue-type": "quorum", "x-delivery-limit": 0})
+        channel.basic_publish("", "once", b"work")
+    cluster.varve("queue", "create", "once")
+    command = ("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "--management", f"http://{management}", "once")
+    [refused] = cluster.cli.json(*command, code=8)["queues"]
+    assert (refused["moved"], refused["left"]) == (0, 1) and "delivery limit" in refused["error"]
+    api.call("PUT", "policies/%2F/once", {"pattern": "^once$", "definition": {"dead-letter-exchange": "amq.fanout"}})
+    cluster.cli.await_success(*command)
+    assert cluster.varve("queue", "receive", "once") == "work\n"

@@ -26,6 +26,8 @@ class MessageSource {
  public:
   virtual ~MessageSource() = default;
 
+  // RabbitMQ's major version, or 0 if the source is another broker.
+  virtual Result<int> RabbitMqVersion() = 0;
   // UNKNOWN_QUEUE if the queue does not exist.
   virtual Result<SourceDepth> Depth(const std::string& queue) = 0;
   // Asks for at most `count` messages. With `subscribe` the broker pushes them, which is faster,

@@ -37,6 +37,7 @@ struct QueueMoveOptions {
   std::vector<std::string> queues;
   bool all = false;
   bool follow = false;
+  bool accept_last_delivery = false;
   std::string management;
   std::string password_file;
   SourceAddress tls;  // only its files
@@ -128,6 +129,7 @@ class MoveRun {
     QueueMover mover;
     Status error = {};
     bool stream = false;
+    bool drops_returned = false;
     uint64_t withheld = 0;  // as listed
     bool given_up = false;  // Another attempt would only use up deliveries of its first message.
   };
@@ -161,6 +163,12 @@ class MoveRun {
     if (queue.stream)
       return SourceError(Reason::QUEUE_NOT_EMPTY, "it is a stream, which cannot be moved",
                          "Copy what you need of it into a topic, and delete it.");
+    if (queue.drops_returned)
+      return SourceError(Reason::QUEUE_NOT_EMPTY,
+                         "it has a delivery limit and no dead-letter exchange, so the source could "
+                         "drop messages if this command fails",
+                         "At the source, set delivery-limit to -1 or give the queue a dead-letter "
+                         "exchange. Or give --accept-last-delivery.");
     return SourceError(Reason::QUEUE_NOT_EMPTY, "the source still has messages",
                        "Stop its publishers and consumers and run the command again.");
   }
@@ -183,8 +191,14 @@ class MoveRun {
 
   Status List() {
     const auto now = std::chrono::steady_clock::now();
-    if ((!options_.all && options_.management.empty()) || now < next_listing_) return {};
-    const Result<std::vector<ListedQueue>> listed = ListSourceQueues(address_, options_.management);
+    if (now < next_listing_) return {};
+    const Result<int> version = parts_.source.RabbitMqVersion();
+    if (!version.ok()) return version.status();
+    // Only the listing shows RabbitMQ's delivery limits.
+    const bool needs_limits = *version > 0 && !options_.accept_last_delivery;
+    if (!options_.all && options_.management.empty() && !needs_limits) return {};
+    const Result<std::vector<ListedQueue>> listed =
+        ListSourceQueues(address_, options_.management, *version);
     if (!listed.ok()) return listed.status();
     next_listing_ = now + kListingInterval;
     std::set<std::string> names;
@@ -196,6 +210,7 @@ class MoveRun {
       queue.mover.set_may_subscribe(!each.auto_delete);
       queue.stream = each.stream;
       queue.withheld = each.withheld;
+      queue.drops_returned = each.drops_returned && !options_.accept_last_delivery;
     }
     for (auto it = queues_.begin(); it != queues_.end();) {
       if (!options_.all || names.contains(it->first)) {
@@ -226,7 +241,9 @@ class MoveRun {
   }
 
   void GiveTurn(Queue& queue) {
-    if (queue.stream) return;
+    if (queue.drops_returned && queue.mover.depth().ready > 0)
+      Warn(InContext("queue " + QuoteText(queue.mover.name()), Outcome(queue)));
+    if (queue.stream || queue.drops_returned) return;
     QueueMover& mover = queue.mover;
     const uint64_t end = options_.follow ? mover.moved() + kTurnMessages : UINT64_MAX;
     while (queue.error.ok() && mover.depth().ready > 0 && mover.moved() < end && !Interrupted()) {
@@ -326,6 +343,9 @@ void AddQueueMove(CLI::App& queue, CommandContext& context) {
                    "The API that lists them; default: the source's port 15672, or 15671 with TLS")
       ->type_name("URL");
   command->add_flag("--follow", options->follow, "Keep moving new messages until interrupted");
+  command->add_flag(
+      "--accept-last-delivery", options->accept_last_delivery,
+      "Also move queues that drop messages at a delivery limit if this command fails");
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options, command] {
     context.action = [&context, options, virtual_host_given = command->count("--vhost") > 0] {

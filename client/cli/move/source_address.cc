@@ -70,7 +70,27 @@ Status ParseHostAndPort(std::string_view text, SourceAddress& address) {
   return {};
 }
 
-Result<std::vector<ListedQueue>> ParseListing(const std::string& body) {
+// The values that a queue's argument and its policies give to `key`.
+std::vector<nlohmann::json> ValuesOf(const nlohmann::json& queue, const std::string& key) {
+  std::vector<nlohmann::json> values;
+  for (const std::string& path : {"/arguments/x-" + key, "/effective_policy_definition/" + key}) {
+    const nlohmann::json::json_pointer pointer(path);
+    if (queue.contains(pointer)) values.push_back(queue[pointer]);
+  }
+  return values;
+}
+
+// Since version 4, quorum queues have a limit by default, which a negative one lifts.
+bool DropsReturnedMessages(const nlohmann::json& queue, int version) {
+  if (!queue.contains("type") || queue["type"] != "quorum") return false;
+  if (!ValuesOf(queue, "dead-letter-exchange").empty()) return false;
+  const std::vector<nlohmann::json> limits = ValuesOf(queue, "delivery-limit");
+  if (limits.empty()) return version >= 4;
+  return std::any_of(limits.begin(), limits.end(),
+                     [](const nlohmann::json& limit) { return !limit.is_number() || limit >= 0; });
+}
+
+Result<std::vector<ListedQueue>> ParseListing(const std::string& body, int version) {
   const nlohmann::json listing = nlohmann::json::parse(body, nullptr, false);
   const auto is_queue = [](const nlohmann::json& each) {
     return each.is_object() && each.contains("name") && each["name"].is_string();
@@ -86,7 +106,8 @@ Result<std::vector<ListedQueue>> ParseListing(const std::string& body) {
     };
     queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete"),
                       each.contains("type") && each["type"] == "stream",
-                      count("messages") - std::min(count("messages"), count("messages_ready"))});
+                      count("messages") - std::min(count("messages"), count("messages_ready")),
+                      DropsReturnedMessages(each, version)});
   }
   return queues;
 }
@@ -137,7 +158,8 @@ Status SourceError(Reason reason, const std::string& what, std::string advice) {
                  .outcome = RequestOutcome::kNotApplied});
 }
 
-Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url) {
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url,
+                                                  int version) {
   if (url.empty())
     url = address.tls ? "https://" + address.HostAndPort(15671)
                       : "http://" + address.HostAndPort(15672);
@@ -148,7 +170,8 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
   const absl::StatusOr<HttpClientResponse> answer =
       CurlHttpClient(address.ca_file)
           ->Send({.url = url + "/api/queues/" + PercentEncoded(address.virtual_host) +
-                         "?columns=name,exclusive,auto_delete,type,messages,messages_ready",
+                         "?columns=name,exclusive,auto_delete,type,messages,messages_ready,"
+                         "arguments,effective_policy_definition",
                   .headers = {{"Authorization", "Basic " + absl::Base64Escape(address.user + ":" +
                                                                               address.password)}},
                   .timeout = 60 * kSecond,
@@ -156,14 +179,15 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
   const std::string what = "the source's queues could not be listed: ";
   if (!answer.ok())
     return SourceError(Reason::UNAVAILABLE, what + std::string(MessageOf(answer.status())),
-                       "Give the management API's address with --management, or name the queues.");
-  if (answer->status == 200) return ParseListing(answer->body);
+                       "Give the management API's address with --management, or name the queues "
+                       "and give --accept-last-delivery.");
+  if (answer->status == 200) return ParseListing(answer->body, version);
   return SourceError(answer->status >= 500   ? Reason::UNAVAILABLE
                      : answer->status == 404 ? Reason::UNKNOWN_VIRTUAL_HOST
                                              : Reason::PERMISSION_DENIED,
                      what + url + " answered with status " + std::to_string(answer->status),
                      "Check the virtual host, and give the user of --from the tag management, or "
-                     "name the queues.");
+                     "name the queues and give --accept-last-delivery.");
 }
 
 }  // namespace varve::cli

@@ -42,10 +42,13 @@ struct ListedQueue {
   bool stream = false;
   // Messages that are not ready, such as unacknowledged ones. The count is some seconds old.
   uint64_t withheld = 0;
+  // It has a delivery limit and no dead-letter exchange, so it may drop a message that returns.
+  bool drops_returned = false;
 };
 // The queues of the address's virtual host, from RabbitMQ's management API at `url`. AMQP itself
-// cannot list them.
-Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url);
+// cannot list them. `version` is that of MessageSource::RabbitMqVersion.
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url,
+                                                  int version);
 
 }  // namespace varve::cli
 

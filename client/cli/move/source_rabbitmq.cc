@@ -5,7 +5,10 @@
 #include <sys/time.h>
 
 #include <algorithm>
+#include <charconv>
+#include <limits>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <utility>
 
@@ -38,6 +41,15 @@ class RabbitSource final : public MessageSource {
   }
   RabbitSource(const RabbitSource&) = delete;
   RabbitSource& operator=(const RabbitSource&) = delete;
+
+  Result<int> RabbitMqVersion() override {
+    if (Status status = OpenChannel(kDepthChannel); !status.ok()) return status;
+    if (ServerProperty("product") != "RabbitMQ") return 0;
+    const std::string version = ServerProperty("version");
+    int major = 0;
+    std::from_chars(version.data(), version.data() + version.size(), major);
+    return major > 0 ? major : std::numeric_limits<int>::max();  // as of a development build
+  }
 
   Result<SourceDepth> Depth(const std::string& queue) override {
     if (Status status = OpenChannel(kDepthChannel); !status.ok()) return status;
@@ -110,6 +122,16 @@ class RabbitSource final : public MessageSource {
     return channel == kDepthChannel ? depth_channel_open_ : round_channel_open_;
   }
   [[nodiscard]] std::string Name() const { return "the source " + address_.HostAndPort(); }
+
+  [[nodiscard]] std::string ServerProperty(std::string_view name) const {
+    const amqp_table_t* const table = amqp_get_server_properties(connection_.get());
+    for (const amqp_table_entry_t& entry :
+         std::span(table->entries, static_cast<size_t>(table->num_entries))) {
+      if (TextOf(entry.key) == name && entry.value.kind == AMQP_FIELD_KIND_UTF8)
+        return TextOf(entry.value.value.bytes);
+    }
+    return {};
+  }
 
   Status Connect() {
     connection_.reset(amqp_new_connection());
