@@ -1,7 +1,7 @@
 """Three brokers of each release are upgraded one at a time under load. One is rolled back, and some are killed.
 
-The test builds each release from the git history, in VARVE_RELEASE_BUILDS. VARVE_OLD_BUILD_0_0_1 (or VARVE_OLD_BUILD)
-and VARVE_OLD_BUILD_0_1_0 name existing build directories instead.
+The test builds each release from the git history, in VARVE_RELEASE_BUILDS. Variables such as
+VARVE_OLD_BUILD_0_2_0 (for 0.0.1 also VARVE_OLD_BUILD) name existing build directories instead.
 """
 import contextlib
 import os
@@ -22,7 +22,8 @@ class Release(NamedTuple):
     has_kafka_and_amqp: bool
 
 
-RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True)]
+RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
+            Release("0.2.0", "0e427675", 8, True)]
 PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
@@ -40,7 +41,7 @@ def build_of(release):
     source.mkdir(parents=True, exist_ok=True)
     # The files get the time of the commit, so a second run builds nothing.
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    # Both releases set their flags in this file, so an option cannot turn optimisation off.
+    # The releases set their flags in this file, so an option cannot turn optimisation off.
     toolchain = source / "cmake/VarveToolchain.cmake"
     toolchain.write_text(toolchain.read_text().replace("-O1", "-O0"))
     subprocess.run(["cmake", "--preset", "quick", "-DCMAKE_CXX_COMPILER=clang++-14"], cwd=source, check=True)
@@ -165,7 +166,7 @@ class Upgrade:
             # A controller of the old version calls the setting unknown.
             named = "feature level" in done.stderr or "value.format" in done.stderr
             assert done.returncode != 0 and named, (command, done.stderr)
-        for setting in ("max.message.bytes=10485760", "min.insync.replicas=3"):
+        for setting in ("max.message.bytes=10485760", "min.insync.replicas=3") if self.release.feature_level < 8 else ():
             done = self.cluster.command_line(node=node).attempt("topic", "alter", "plain", "--set", setting)
             assert done.returncode != 0 and setting.split("=")[0] in done.stderr, done.stderr
 
