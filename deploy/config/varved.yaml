@@ -88,8 +88,8 @@ security:
     # The claims that name the user and list its groups.
     user_claim: sub
     groups_claim: groups
-    # If true, a token without that claim is refused.
-    require_groups: false
+    # If false, the denies of every group apply to a token without that claim.
+    trust_missing_groups: false
     # Empty: the broker finds the keys through the issuer, and trusts the operating system's authorities.
     jwks_url: ""
     ca: ""

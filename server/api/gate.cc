@@ -9,11 +9,22 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"
+#include "server/api/denial_groups.h"
 #include "server/api/security.h"
+#include "server/api/token_login.h"
 #include "server/api/used_rights.h"
 
 namespace varve::server {
 namespace {
+
+constexpr std::string_view kUnknownGroupsHint =
+    "; its token has no groups claim, so the denies of every group apply";
+
+bool HasUnknownGroups(const Identity& identity) {
+  if (identity.token == nullptr) return false;
+  const TokenClaimsRef claims = identity.token->claims();
+  return !claims->groups.empty() && claims->groups.front() == kUnknownGroups;
+}
 
 constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
@@ -184,7 +195,8 @@ absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
   security_->Audit(AuditKind::kDenied, context, NameOf(operation), what);
   absl::Status denied =
       MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),
-                " lacks the right ", NameOf(operation), " on ", what);
+                " lacks the right ", NameOf(operation), " on ", what,
+                HasUnknownGroups(context.identity) ? kUnknownGroupsHint : "");
   denied.SetPayload(kDeniedKindPayload, absl::Cord(ToAbsl(NameOf(resource.kind))));
   return denied;
 }

@@ -204,11 +204,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "groups",
      .description = "The claim that lists the user's groups, which are group:NAME in ACLs. Dots "
                     "lead into nested claims."},
-    {.key = "security.oidc.require_groups",
+    {.key = "security.oidc.trust_missing_groups",
      .type = SettingType::kFlag,
      .initial = "false",
-     .description = "Refuses a token that lacks the groups claim. Turn it on if a group has a deny "
-                    "and a client can get a token without its groups, as by leaving out a scope."},
+     .description = "Lets a token without the groups claim pass the denies on groups. Turn it on "
+                    "only if the provider leaves the claim out just for users without groups."},
     {.key = "security.oidc.jwks_url",
      .type = SettingType::kText,
      .description = "The URL of the provider's keys, or file:///PATH. By default the broker finds "

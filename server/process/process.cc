@@ -16,7 +16,6 @@
 #include "server/process/backup_setup.h"
 #include "server/process/connection_arbiter.h"
 #include "server/process/fold_store.h"
-#include "server/process/group_deny_watch.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
 #include "server/process/machine_time.h"
@@ -27,7 +26,6 @@
 #include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
 #include "server/process/time_slices.h"
-#include "server/security/broker_security.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {
@@ -434,7 +432,6 @@ void BrokerProcess::WatchUntilStop() {
   std::string paused;
   bool off = false;
   std::string shortage;
-  GroupDenyWatch denies(config_, static_cast<BrokerSecurity*>(broker_->gate().security())->store());
   std::unique_lock lock(mutex_);
   while (!changed_.wait_for(lock, kHealthInterval, [&] { return stop_; })) {
     if (std::string why = broker_->partitions().clock_watch().WhyPaused(); why != paused) {
@@ -445,7 +442,6 @@ void BrokerProcess::WatchUntilStop() {
                                   "; when the clock is right: varve broker confirm-clock"));
     }
     broker_->NoteConditions();
-    denies.Look();
     const std::string why_off = broker_->partitions().clock_watch().Off();
     if (std::exchange(off, !why_off.empty()) != off)
       Log(off ? LogLevel::kError : LogLevel::kInfo, "clock",

@@ -26,7 +26,7 @@ TokenRules TokenRulesOf(const Config& config) {
                    .user_claim = config.Text("security.oidc.user_claim"),
                    .groups_claim = config.Text("security.oidc.groups_claim"),
                    .clock_skew = config.Number("security.oidc.clock_skew"),
-                   .require_groups = config.Flag("security.oidc.require_groups")};
+                   .trust_missing_groups = config.Flag("security.oidc.trust_missing_groups")};
   for (const absl::string_view audience :
        absl::StrSplit(config.Text("security.oidc.audience"), ',', absl::SkipWhitespace()))
     rules.audiences.emplace_back(absl::StripAsciiWhitespace(audience));
@@ -72,8 +72,6 @@ absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules
                      "security.oidc.issuer requires security.oidc.audience, so that tokens for "
                      "other services cannot log in");
   if (rules.user_claim.empty()) return MakeError(kInvalid, "security.oidc.user_claim is empty");
-  if (rules.require_groups && rules.groups_claim.empty())
-    return MakeError(kInvalid, "security.oidc.require_groups requires security.oidc.groups_claim");
   VARVE_RETURN_IF_ERROR(CheckKeySource(config, files));
   const std::string& ca = config.Text("security.oidc.ca");
   if (ca.empty()) return absl::OkStatus();

@@ -5,8 +5,9 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/denial_groups.h"
+#include "server/api/token_login.h"
 #include "server/security/crypto.h"
-#include "server/security/denial_groups.h"
 #include "server/security/security_data.h"
 
 namespace varve::server {
@@ -104,11 +105,17 @@ absl::Status CheckAcl(const Acl& acl) {
 void AclSet::Insert(Acl acl) {
   const auto [stored, added] = acls_.insert(std::move(acl));
   if (added && stored->virtual_host == kWildcard) ++of_every_virtual_host_;
+  if (added && !stored->allow && stored->user.starts_with(kTokenGroupPrefix))
+    ++denies_of_groups_[stored->user];
 }
 
 void AclSet::Erase(const Acl& acl) {
-  const bool of_every = acl.virtual_host == kWildcard;
-  if (acls_.erase(acl) > 0 && of_every) --of_every_virtual_host_;
+  const auto stored = acls_.find(acl);
+  if (stored == acls_.end()) return;
+  if (acl.virtual_host == kWildcard) --of_every_virtual_host_;
+  const auto denies = acl.allow ? denies_of_groups_.end() : denies_of_groups_.find(acl.user);
+  if (denies != denies_of_groups_.end() && --denies->second == 0) denies_of_groups_.erase(denies);
+  acls_.erase(stored);
 }
 
 AclVerdict AclSet::DecideAt(const Key& key, const AccessRequest& request) const {
@@ -151,12 +158,20 @@ AclVerdict AclSet::DecideIn(std::string_view user, std::string_view virtual_host
                    DecideByPrefix(user, virtual_host, request)});
 }
 
+AclVerdict AclSet::DecideFor(std::string_view user, const AccessRequest& request) const {
+  if (user == WithoutDenialMark(kUnknownGroups)) {
+    for (const auto& [group, count] : denies_of_groups_)
+      if (DecideFor(group, request) == AclVerdict::kDeny) return AclVerdict::kDeny;
+    return AclVerdict::kNone;
+  }
+  const AclVerdict own = DecideIn(user, AclVirtualHost(request.resource.virtual_host), request);
+  return of_every_virtual_host_ > 0 ? std::max(own, DecideIn(user, kWildcard, request)) : own;
+}
+
 AclVerdict AclSet::Decide(const AccessRequest& request) const {
   AclVerdict verdict = AclVerdict::kNone;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
-    const std::string_view user = PrincipalAt(request, i);
-    AclVerdict own = DecideIn(user, AclVirtualHost(request.resource.virtual_host), request);
-    if (of_every_virtual_host_ > 0) own = std::max(own, DecideIn(user, kWildcard, request));
+    const AclVerdict own = DecideFor(PrincipalAt(request, i), request);
     if (own == AclVerdict::kAllow && i >= 2 && IsDenialOnly(request.groups[i - 2])) continue;
     verdict = std::max(verdict, own);
   }
@@ -200,8 +215,10 @@ bool AclSet::AllowsEvery(AccessRequest request, bool granted) const {
   const AclVerdict verdict = Decide(request);
   if (verdict == AclVerdict::kDeny || (verdict == AclVerdict::kNone && !granted)) return false;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
-    const std::string user(PrincipalAt(request, i));
-    for (const Acl& deny : Find({.kind = request.resource.kind, .user = user, .allow = false})) {
+    AclFilter denies{.kind = request.resource.kind, .allow = false};
+    if (PrincipalAt(request, i) != WithoutDenialMark(kUnknownGroups))
+      denies.user = std::string(PrincipalAt(request, i));
+    for (const Acl& deny : Find(denies)) {
       request.resource.name = deny.name;
       if (deny.name.starts_with(prefix) && Decide(request) == AclVerdict::kDeny) return false;
     }

@@ -3,6 +3,8 @@
 #define VARVE_SERVER_SECURITY_ACL_SET_H_
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <set>
 #include <span>
 #include <string>
@@ -34,7 +36,8 @@ class AclSet {
   [[nodiscard]] bool Contains(const Acl& acl) const { return acls_.contains(acl); }
   [[nodiscard]] size_t size() const { return acls_.size(); }
 
-  // Takes a few look-ups of logarithmic time, and one more for each prefix that it passes.
+  // Takes a few look-ups of logarithmic time, and one more for each prefix that it passes. For
+  // unknown groups, it repeats that for every group that has a deny.
   [[nodiscard]] AclVerdict Decide(const AccessRequest& request) const;
   // Whether Decide allows the operation on some resource of the request's kind and virtual host.
   [[nodiscard]] bool AllowsAny(const AccessRequest& request) const;
@@ -72,11 +75,13 @@ class AclSet {
   // By the ACLs of one user, and of one virtual host or the wildcard.
   [[nodiscard]] AclVerdict DecideIn(std::string_view user, std::string_view virtual_host,
                                     const AccessRequest& request) const;
+  [[nodiscard]] AclVerdict DecideFor(std::string_view user, const AccessRequest& request) const;
   [[nodiscard]] bool AllowsAnyIn(std::string_view user, std::string_view virtual_host,
                                  AccessRequest request) const;
 
   std::set<Acl, Order> acls_;
   size_t of_every_virtual_host_ = 0;
+  std::map<std::string, size_t, std::less<>> denies_of_groups_;  // how many each group has
 };
 
 }  // namespace varve::server

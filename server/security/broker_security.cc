@@ -7,7 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/security/denial_groups.h"
+#include "server/api/denial_groups.h"
 #include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
@@ -317,7 +317,8 @@ std::string BrokerSecurity::WithoutUnusedGroups(std::string_view user) const {
   return store_.Read([user](const SecurityData& data) {
     std::string kept, checksums;
     for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n')) {
-      if (kept.empty() || data.acls.NamesUser(ToStd(principal))) {
+      if (kept.empty() || ToStd(principal) == kUnknownGroups ||
+          data.acls.NamesUser(ToStd(principal))) {
         kept.append(kept.empty() ? "" : "\n").append(ToStd(principal));
       } else {
         checksums += ChecksumOfGroup(WithoutDenialMark(ToStd(principal)));

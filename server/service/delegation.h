@@ -5,10 +5,10 @@
 #include <string>
 
 #include "server/api/access.h"
+#include "server/api/denial_groups.h"
 #include "server/api/feature_level.h"
 #include "server/api/token_login.h"
 #include "server/cluster/catalogue.h"
-#include "server/security/denial_groups.h"
 
 namespace varve::server {
 

@@ -33,7 +33,8 @@ def provider():
 @pytest.fixture(scope="module")
 def secured(make_shared_cluster, provider):
     """The group `staff` has every right on resources, and the group `barred` is denied topics and queues."""
-    cluster = make_shared_cluster(2, {**provider.settings, "security.oidc.clock_skew": "0s"}, login=True)
+    cluster = make_shared_cluster(2, {**provider.settings, "security.oidc.clock_skew": "0s",
+                                      "security.oidc.trust_missing_groups": True}, login=True)
     wait_for(lambda: all(each.http_get("/metrics")[0] == 200 for each in cluster), "the user admin")
     cluster.api.call("CreateAcls", acls=[
         *(acl("group:staff", kind) for kind in ("TOPIC", "GROUP", "QUEUE", "EXCHANGE")),
@@ -153,11 +154,27 @@ def test_groups_in_another_place_or_form_count_only_for_denies(secured, provider
         assert "fewer groups" in attempt(secured[1], provider.token(name, **claims)), claims
 
 
-def test_a_deny_on_a_group_warns_of_tokens_without_groups(secured, name):
-    assert "require_groups" not in secured.cli.attempt("acl", "deny", f"oidc:{name}", "--topic", name, "--all").stderr
-    assert "require_groups" in secured.cli.attempt("acl", "deny", f"group:{name}", "--topic", name, "--all").stderr
-    for broker in secured:
-        broker.await_log("because security.oidc.require_groups is off")
+def test_a_token_without_the_groups_claim_passes_no_deny_on_a_group(make_cluster, provider):
+    cluster = make_cluster(1, provider.settings, login=True)
+    for topic in ("salaries", "menu"):
+        cluster.create_topic(topic)
+    cluster.varve("acl", "allow", "*", "--topic", "*", "--read")
+    deny = ("group:contractors", "--topic", "salaries", "--all")
+    assert "without the groups claim" in cluster.cli.attempt("acl", "deny", *deny).stderr
+
+    def refusal(topic, **claims):
+        token = cluster.directory / "token"
+        token.write_text(provider.token(**claims))
+        reader = CommandLine(cluster.cli.program, {key: value for key, value in cluster.cli.environment.items()
+                                                   if key not in ("VARVE_USER", "VARVE_PASSWORD")})
+        done = reader.attempt("consume", topic, "-e", "--token-file", token)
+        return done.stderr if done.returncode else ""
+
+    assert "no groups claim" in refusal("salaries")
+    assert "lacks the right" in refusal("salaries", groups=["contractors"])
+    assert refusal("menu") == refusal("salaries", groups=[]) == refusal("salaries", groups=["staff"]) == ""
+    cluster.api.call("DeleteAcls", filters=[{"user": deny[0]}])
+    assert refusal("salaries") == ""
 
 
 @every_listener
@@ -347,12 +364,11 @@ def test_keys_come_from_a_provider_that_wants_a_login(make_cluster, tmp_path, so
         publish("first-token")
         broker = make_cluster(1, {**provider.settings, "security.authentication": "optional",
                                   f"security.oidc.{source}": file if source == "token_file" else f"file://{file}",
-                                  "security.oidc.groups_claim": "roles", "security.oidc.require_groups": True})[1]
+                                  "security.oidc.groups_claim": "roles"})[1]
         assert call(broker.channel, provider.token(roles=[], hasgroups=True)).user == "oidc:ann"
         provider.add_key("second")
         publish("second-token")
         assert call(broker.channel, provider.token(key="second", roles=[])).user == "oidc:ann"
-        assert "require_groups" in over_grpc(broker, provider.token())
         assert "hasgroups" in over_grpc(broker, provider.token(hasgroups=True))
         assert "first-token" not in broker.log()
 

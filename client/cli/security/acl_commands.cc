@@ -80,8 +80,8 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
   WarnIfUnknownUser(admin, global, acls->front().user);
   if (acls->front().deny && acls->front().user.starts_with("group:"))
     Note(global,
-         "warning: a token without the groups claim passes this deny, unless every broker has "
-         "security.oidc.require_groups");
+         "this deny also applies to tokens without the groups claim, unless the brokers have "
+         "security.oidc.trust_missing_groups");
   return ShowAcls(global, *acls);
 }
 

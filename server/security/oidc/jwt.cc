@@ -10,7 +10,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/json_fields.h"
-#include "server/security/denial_groups.h"
+#include "server/api/denial_groups.h"
 
 namespace varve::server {
 namespace {
@@ -181,8 +181,7 @@ void AddOtherSpellings(const json& object, std::string_view stem, int depth,
   }
 }
 
-// Entra ID, Cognito and Keycloak leave an empty claim out, so its absence alone means no groups.
-// This returns the groups that the token shows in another place or form.
+// Returns the groups that the token shows in another place or form.
 absl::StatusOr<std::vector<std::string>> MisplacedGroups(const json& claims,
                                                          std::string_view name) {
   const std::string stem = StemOfClaim(name);
@@ -208,13 +207,13 @@ absl::StatusOr<std::vector<std::string>> MisplacedGroups(const json& claims,
 absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims,
                                                        const TokenRules& rules) {
   const std::string_view name = rules.groups_claim;
-  if (name.empty()) return std::vector<std::string>();
+  std::set<std::string> groups;
+  if (!rules.trust_missing_groups && (name.empty() || FindClaim(claims, name).is_null()))
+    groups.emplace(kUnknownGroups);
+  if (name.empty()) return std::vector<std::string>(groups.begin(), groups.end());
   if (const std::string_view marker = OverageClaim(claims, name); !marker.empty())
     return BadToken("the provider has left the claim ", QuoteText(name), " out of the token (",
                     marker, "); let it send fewer groups");
-  if (rules.require_groups && FindClaim(claims, name).is_null())
-    return BadToken("the token lacks the claim ", QuoteText(name),
-                    ", which security.oidc.require_groups demands");
   VARVE_ASSIGN_OR_RETURN(std::vector<std::string> texts, TextsOfClaim(claims, name));
   if ((name == "scope" || name == "scp") && texts.size() == 1) {
     const std::string scopes = texts.front();
@@ -226,7 +225,6 @@ absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims,
         texts.back() += c;
     }
   }
-  std::set<std::string> groups;
   for (const std::string& text : texts)
     if (std::string group = StrCat(kTokenGroupPrefix, text); IsTokenPrincipal(group))
       groups.insert(std::move(group));

@@ -20,7 +20,7 @@ struct TokenRules {
   std::string user_claim = "sub";
   std::string groups_claim = "groups";  // empty: tokens have no groups
   Nanos clock_skew = 0;
-  bool require_groups = false;  // A token without the groups claim is refused.
+  bool trust_missing_groups = false;  // A token without the groups claim has no groups.
 };
 
 struct UnverifiedToken {
