@@ -7,6 +7,7 @@ varve_pytest(upgrade.level_8_sample_test level_8_sample_test.py LABELS process T
 varve_pytest(upgrade.level_9_sample_test level_9_sample_test.py LABELS process TIMEOUT 300)
 varve_pytest(upgrade.level_9_defaults_test level_9_defaults_test.py LABELS process TIMEOUT 300)
 varve_pytest(upgrade.level_9_mirror_test level_9_mirror_test.py LABELS process TIMEOUT 300)
+varve_pytest(upgrade.level_9_share_test level_9_share_test.py LABELS process TIMEOUT 300)
 
 # It first builds the earlier releases.
 varve_pytest(upgrade.rolling_upgrade_test rolling_upgrade_test.py LABELS upgrade TIMEOUT 3600)

@@ -1,0 +1,106 @@
+"""A share group and group settings of feature level 9 stay readable, in a data directory and in a backup.
+
+The sample is what a broker of 0.3.0, before its release, left when it was killed after `write_sample`.
+Never write it again with a newer broker. It was written with:
+
+    VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_9_share_test.py
+"""
+import pathlib
+import tarfile
+import tempfile
+
+import pytest
+from varve_harness import Cluster, wait_for
+from wire_client import WireClient, error_codes
+
+SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_9_share.tar.xz"
+GROUP = 32  # Kafka's resource type
+ACCEPT, RELEASE, REJECT = 1, 2, 3
+OVERRIDES = {"workers": {"share.delivery.count.limit": "7", "share.record.lock.duration.ms": "50000"},
+             "absent": {"consumer.session.timeout.ms": "50000"}}
+
+
+def settings(store):
+    return {"journal.file_bytes": "4MiB", "object_store.url": f"file://{store}", "backup.interval": "0s"}
+
+
+def succeeds(client, api, version, **fields):
+    return wait_for(lambda: not error_codes(response := client.ask(api, version, **fields)) and response, api)
+
+
+def join(client, member):
+    """Returns the id of the topic, once the member has been assigned its partition."""
+    def assigned():
+        response = succeeds(client, "ShareGroupHeartbeat", 1, group_id="workers", member_id=member,
+                            subscribed_topic_names=["jobs"])
+        return response["assignment"]["topic_partitions"]
+
+    succeeds(client, "FindCoordinator", 3, key="workers")
+    return wait_for(assigned, "the assignment")[0]["topic_id"]
+
+
+def acquire(client, member, topic_id):
+    """Opens a session. Returns the delivery count of each of the first eight offsets that the member gets."""
+    def fetch():
+        response = client.ask("ShareFetch", 1, group_id="workers", member_id=member, max_wait_ms=500, max_records=100,
+                              batch_size=100, topics=[{"topic_id": topic_id, "partitions": [{}]}])
+        return {offset: acquired["delivery_count"]
+                for topic in response["responses"] for acquired in topic["partitions"][0]["acquired_records"]
+                for offset in range(acquired["first_offset"], min(acquired["last_offset"] + 1, 8))}
+
+    return wait_for(fetch, "records")
+
+
+def write_sample():
+    with tempfile.TemporaryDirectory() as store, Cluster(1, settings(store)) as cluster:
+        cluster.create_topic("jobs")
+        cluster.api.produce("jobs", ["too early"])
+        with WireClient(cluster.bootstrap) as client:
+            succeeds(client, "IncrementalAlterConfigs", 1, resources=[
+                {"resource_type": GROUP, "resource_name": group,
+                 "configs": [{"name": name, "value": value} for name, value in overrides.items()]}
+                for group, overrides in OVERRIDES.items()])
+            topic_id = join(client, "first")
+            cluster.api.produce("jobs", [f"job {i}" for i in range(1, 7)])
+            assert acquire(client, "first", topic_id) == dict.fromkeys(range(1, 7), 1)
+            batch = {"first_offset": 1, "last_offset": 6,
+                     "acknowledge_types": [ACCEPT, RELEASE, ACCEPT, REJECT, RELEASE, ACCEPT]}
+            succeeds(client, "ShareAcknowledge", 1, group_id="workers", member_id="first", share_session_epoch=1,
+                     topics=[{"topic_id": topic_id, "partitions": [{"acknowledgement_batches": [batch]}]}])
+            cluster.api.produce("jobs", ["job 7"])
+            cluster.varve("backup", "now")
+            cluster[1].kill()
+        with tarfile.open(SAMPLE, "x:xz") as archive:
+            archive.add(cluster[1].data_dir, "data1")
+            archive.add(store, "store")
+
+
+@pytest.mark.parametrize("source", ["directory", "restored cluster", "restored topic"])
+def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, tmp_path, source):
+    store = tmp_path / "store"
+    restored = source == "restored cluster"
+    cluster = make_cluster(1, {"restore": f"file://{store}"} if restored else settings(store), start=False)
+    with tarfile.open(SAMPLE) as archive:
+        for member in archive:
+            if member.name.startswith("store"):
+                archive.extract(member, tmp_path)
+            elif not restored:
+                archive.extract(member, cluster.directory)
+    cluster.start()
+    expected = {2: 2, 5: 2, 7: 1}
+    if source == "restored topic":
+        cluster.api.call("DeleteTopic", name="jobs")
+        cluster.varve("topic", "restore", "jobs")
+        expected = dict.fromkeys(range(2, 8), 1)
+    with WireClient(cluster.bootstrap) as client:
+        for group, overrides in OVERRIDES.items():
+            described = succeeds(client, "DescribeConfigs", 4, resources=[
+                {"resource_type": GROUP, "resource_name": group, "configuration_keys": list(overrides)}])
+            assert {each["name"]: each["value"] for each in described["results"][0]["configs"]} == overrides
+        described = succeeds(client, "ShareGroupDescribe", 1, group_ids=["workers"])["groups"][0]
+        assert [member["member_id"] for member in described["members"]] == ([] if restored else ["first"])
+        assert acquire(client, "second", join(client, "second")) == expected
+
+
+if __name__ == "__main__":
+    write_sample()
