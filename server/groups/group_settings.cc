@@ -48,7 +48,7 @@ constexpr GroupSettingRow kRows[] = {
 };
 
 std::string Printable(std::string_view text) {
-  return absl::CHexEscape(text.substr(0, kMaxSettingBytes));
+  return absl::CHexEscape(ToAbsl(text.substr(0, kMaxSettingBytes)));
 }
 
 absl::StatusOr<const GroupSettingRow*> FindRow(std::string_view name) {
