@@ -116,7 +116,38 @@ def test_a_restore_from_damaged_metadata_respects_the_defaults(make_cluster, tmp
     cluster[1].stop()
     restored = make_cluster(1, {"restore": url, "restore.accept_loss": True})
     assert [sources(restored[1], TOPIC, topic, setting)[0][1] for topic in ("table", "events")
-            for setting in ("cleanup.policy", "retention.bytes")] == ["compact", "1048576", "delete", "-1"]
+            for setting in ("cleanup.policy", "retention.bytes")] == ["compact", "-1", "delete", "-1"]
+
+
+def test_settings_that_a_lost_pack_may_have_changed_delete_nothing(make_cluster, tmp_path):
+    url = f"file://{tmp_path}"
+    cluster = make_cluster(1, {"object_store.url": url, "backup.interval": "0s"})
+    cluster.varve("topic", "defaults", "--set", "retention.ms=3600000")
+    cluster.create_topic("inherits")
+    cluster.create_topic("own", settings={"retention.bytes": 1_000_000})
+    cluster.create_topic("table", settings={"cleanup.policy": "compact"})
+    cluster.varve("backup", "now")
+    intact = set(tmp_path.glob("backup/*/packs/*"))
+    cluster.varve("topic", "defaults", "--set", "retention.ms=7200000")
+    cluster.api.call("AlterTopic", name="own", set=[{"name": "retention.bytes", "value": "-1"}])
+    cluster.api.call("AlterTopic", name="table", set=[{"name": "cleanup.policy", "value": "delete"}])
+    cluster.varve("backup", "now")
+    cluster[1].stop()
+    for pack in set(tmp_path.glob("backup/*/packs/*")) - intact:
+        pack.unlink()
+    restored = make_cluster(1, {"restore": url, "restore.accept_loss": True})
+
+    def value(topic, setting):
+        return int(sources(restored[1], TOPIC, topic, setting)[0][1])
+
+    assert value("inherits", "retention.ms") == value("own", "retention.bytes") == -1
+    assert value("table", "min.compaction.lag.ms") > 10**11
+    for subject, setting in [("the topic defaults", "retention.ms=3600000"), ("own", "retention.bytes=1000000"),
+                             ("table", "min.compaction.lag.ms=0")]:
+        restored[1].await_log(f"{subject}: later settings or defaults may be lost, so no record is deleted until you "
+                              f"set these again: {setting}")
+    restored.varve("topic", "defaults", "--set", "retention.ms=7200000", "--yes")
+    wait_for(lambda: value("inherits", "retention.ms") == 7_200_000, "the default")
 
 
 def test_two_replicas_are_reported_with_the_cure(three, name):

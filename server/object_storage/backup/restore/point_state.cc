@@ -64,6 +64,26 @@ struct SurvivingRecords {
   }
 };
 
+// Turns retention and compaction off, and returns the values that it has replaced.
+std::string SuspendDeletion(TopicConfig* config) {
+  std::string replaced;
+  const auto replace = [&](std::string_view name, int64_t value) {
+    const int64_t former = EffectiveSetting(name, *config);
+    if (former == value) return;
+    replaced += StrCat(replaced.empty() ? "" : ", ", name, "=", former);
+    SetTopicSetting(name, StrCat(value), config).IgnoreError();  // The values are in range.
+  };
+  replace("retention.ms", kUnlimited);
+  replace("retention.bytes", kUnlimited);
+  if (IsCompacted(*config)) replace("min.compaction.lag.ms", kLongestSettingMs);
+  return replaced;
+}
+
+std::string SuspendedDeletion(const std::string& subject, const std::string& replaced) {
+  return StrCat(subject, ": later settings or defaults may be lost, so no record is deleted until ",
+                "you set these again: ", replaced);
+}
+
 }  // namespace
 
 void PointState::AddRead(const stored::LogImage& image, KeyedValues* values,
@@ -85,6 +105,7 @@ void PointState::Read(ObjectStore::Done done) {
       [this](const stored::LogExtent* extent, const absl::Status& why) {
         if (extent == nullptr) return;
         metadata_damaged_ = true;
+        metadata_before_loss_ = metadata_;
         report_(StrCat(
             "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
             " are lost, so users, passwords, ACLs, quotas, virtual hosts, policies, topic "
@@ -122,6 +143,26 @@ absl::Status PointState::Complete() {
   value = cluster.SerializeAsString();
   for (const KeyedChange& change : KeyedChanges({FeatureLevelChange(level)}))
     metadata_[change.key] = *change.value;
+  defaults_current_ = IsCurrent(TopicDefaultsKey());
+  return defaults_current_ ? absl::OkStatus() : SuspendDeletionInDefaults();
+}
+
+bool PointState::IsCurrent(const EntityKey& key) const {
+  const std::string encoded = EncodeEntityKey(key);
+  const auto now = metadata_.find(encoded);
+  const auto before = metadata_before_loss_.find(encoded);
+  return now != metadata_.end() &&
+         (before == metadata_before_loss_.end() || before->second != now->second);
+}
+
+absl::Status PointState::SuspendDeletionInDefaults() {
+  const auto at = metadata_.find(EncodeEntityKey(TopicDefaultsKey()));
+  if (at == metadata_.end()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(TopicConfig defaults, ReadTopicDefaults(at->second));
+  const std::string replaced = SuspendDeletion(&defaults);
+  if (replaced.empty()) return absl::OkStatus();
+  at->second = *TopicDefaultsChange(defaults).value;
+  report_(SuspendedDeletion("the topic defaults", replaced));
   return absl::OkStatus();
 }
 
@@ -149,7 +190,12 @@ absl::StatusOr<std::vector<TopicEntry>> PointState::RecoverTopics(const std::str
     for (const uint64_t group : listed.group_ids())
       topic.partitions.push_back(records.PlacementOf(GroupId(group)));
     if (HasRemoteSegments(listed)) topic.config.texts["remote.storage.enable"] = "true";
-    if (!IsInternalTopic(topic.name)) topic.config = WithDefaults(topic.config, records.defaults);
+    if (IsInternalTopic(topic.name)) continue;
+    topic.config = WithDefaults(topic.config, records.defaults);
+    // A lost change may have raised a limit, or turned retention or compaction off.
+    if (defaults_current_ && IsCurrent(TopicChange(topic).key)) continue;
+    if (const std::string replaced = SuspendDeletion(&topic.config); !replaced.empty())
+      report_(SuspendedDeletion(topic.name, replaced));
   }
   return topics;
 }

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "server/controller/entity_key.h"
 #include "server/object_storage/backup/partition_jobs.h"
 #include "server/object_storage/backup/restore/lost_records.h"
 #include "server/object_storage/backup/restored_state.h"
@@ -38,6 +39,9 @@ class PointState {
  private:
   void AddRead(const stored::LogImage& image, KeyedValues* values, ImageReader::OnDamage on_damage);
   absl::Status Complete();
+  // Whether the key was written behind the last lost extent of the metadata.
+  [[nodiscard]] bool IsCurrent(const EntityKey& key) const;
+  absl::Status SuspendDeletionInDefaults();
   [[nodiscard]] absl::StatusOr<std::vector<TopicEntry>> RecoverTopics(
       const std::string& only) const;
   [[nodiscard]] TopicEntry UndefinedTopic(const stored::ManifestTopic& listed) const;
@@ -48,9 +52,11 @@ class PointState {
   const Manifest& point_;
   const LossReport report_;
   KeyedValues metadata_;
+  KeyedValues metadata_before_loss_;
   KeyedValues transactions_;
   PendingMarkers markers_;
   bool metadata_damaged_ = false;
+  bool defaults_current_ = true;
   bool transactions_damaged_ = false;
   PartitionJobs jobs_;
 };
