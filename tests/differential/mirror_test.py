@@ -152,6 +152,8 @@ def fill(kafka):
              timestamp=int(time.time() * 1000) - 3_600_000, headers=[("a", b"\0\xff"), ("a", None), ("", b"")])
     kafka.create("stamped", message_timestamp_type="LogAppendTime")
     kafka.write("stamped", ["a", "b"], timestamp=1)
+    kafka.create("kept", cleanup_policy="")
+    kafka.create("__connect_offsets")
 
 
 def count_words(side, directory, total):
@@ -208,7 +210,7 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     kafka.trim("trimmed", 61)
     unread = stop_halfway(kafka, "billing")
 
-    cluster.varve(*promote)
+    assert "__connect_offsets: it is not copied" in cluster.varve(*promote)
     moved, partitions = varve.read(), kafka.partitions()
     assert moved == kafka.read()
     assert moved["trimmed", 0][0].offset == 61 and not any(b"aborted" in each.value for each in moved["payments", 0])
@@ -219,6 +221,7 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
                         ("prices", "cleanup.policy"), ("stamped", "message.timestamp.type")]:
         assert varve.setting(topic, name) == kafka.setting(topic, name)
     assert varve.setting("codecs", "max.message.bytes") == str(32 << 20)
+    assert varve.setting("kept", "retention.ms") == "-1"
     assert "source_written" not in cluster.varve(*describe)
     cluster.varve(*delete)
 
@@ -262,11 +265,16 @@ def test_a_login_with_the_rights_of_the_guide_copies_records_offsets_and_acls(st
             "sasl.mechanism": mechanism.upper(), "sasl.username": "mirror", "sasl.password": password_of("mirror")})
         cluster.varve("mirror", "check", *source)
     cluster.varve("mirror", "create", "old", *source, "--wait")
-    cluster.varve("mirror", "promote", "old")
+    assert "source_hides" not in cluster.varve("mirror", "promote", "old")
     assert Side(cluster.bootstrap).read("payments", "billing") == unread
     assert {(each["user"], each["permission"], each["operation"], each["name"], each["pattern"])
             for each in cluster.cli.json("acl", "list") if each["user"] != "mirror"} == {
         ("ann", "allow", "write", "pay", "prefixed"), ("eve", "deny", "read", "payments", "literal")}
+    with WireClient(kafka.address) as client:
+        assert not error_codes(client.ask("CreateAcls", 3, creations=[
+            acl("mirror", "Describe", kind, "secret", prefixed=True, allow=False) for kind in ("topic", "group")]))
+    wait_for(lambda: cluster.cli.attempt("mirror", "check", *source).stdout.count('begins with "secret"') == 2,
+             "the hidden names")
 
 
 def test_a_standby_takes_over_from_a_lost_primary(make_cluster):

@@ -220,12 +220,12 @@ def acl(user, kind, name="*", **fields):
     return {"user": user, "resource": f"ACL_RESOURCE_{kind}", "name": name, "operation": "ACL_OPERATION_ALL", **fields}
 
 
-def log_in(copy, source, changes, *command):
+def log_in(copy, source, changes, *command, topics=".*"):
     values = {"bootstrap.servers": source.bootstrap, "security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN",
               "ssl.ca.location": source.authority.cert, "sasl.username": "admin", "sasl.password": ADMIN_PASSWORD}
     (copy[1].settings["mirror.credentials_dir"] / "source.properties").write_text(
         "".join(f"{key}={value}\n" for key, value in (values | changes).items()))
-    return copy.cli.attempt("mirror", *(command or ["check"]), "--from", source.bootstrap, "--topics", ".*",
+    return copy.cli.attempt("mirror", *(command or ["check"]), "--from", source.bootstrap, "--topics", topics,
                             "--credentials", "source")
 
 
@@ -248,17 +248,38 @@ def test_a_failed_login_names_its_cause(secured, copy, tmp_path):
     copy.varve(*source, "--credentials", "../source", code=2)
 
 
-def test_check_names_what_the_source_hides(secured, copy):
+def test_nothing_reports_a_complete_copy_of_a_source_that_hides_names(secured, copy):
+    def hidden(topics, *options):
+        return re.findall("source_hides: (.*)", log_in(copy, secured, login, "check", *options, topics=topics).stdout)
+
+    secured.create_topic("eu.sales")
     secured.api.call("CreateUser", user="few", password="a long secret")
-    secured.api.call("CreateAcls", acls=[acl("few", "TOPIC", "orders"), acl("few", "CLUSTER", "")])
+    secured.api.call("CreateAcls", acls=[acl("few", "TOPIC", "orders"), acl("few", "GROUP", "billing"),
+                                         acl("few", "TOPIC", "eu.", prefixed=True)])
     login = {"sasl.username": "few", "sasl.password": "a long secret"}
-    shown = log_in(copy, secured, login).stdout
-    assert "may not describe every topic" in shown and "may not describe every group" in shown
-    secured.api.call("CreateAcls", acls=[acl("few", "TOPIC"), acl("few", "GROUP"),
-                                         acl("few", "TOPIC", "pay", deny=True)])
-    shown = log_in(copy, secured, login).stdout
-    assert shown.count("source_hides") == 1 and 'the topic "pay"' in shown
+    assert not hidden("orders", "--groups", "billing", "--no-acls")
+    assert "cannot be read" in hidden(r"eu\..*", "--groups", "billing", "--no-acls")[0]
+    secured.api.call("CreateAcls", acls=[acl("few", "CLUSTER", "")])
+    assert not hidden(r"orders|eu\..*", "--groups", "billing")
+    topics, groups = hidden(".*")
+    assert "may not describe every topic," in topics and "may not describe every group," in groups
+    secured.api.call("CreateAcls", acls=[acl("few", "GROUP"), acl("few", "TOPIC", "eu.pay", deny=True, prefixed=True)])
+    assert not hidden("orders") and not hidden(r"eu\..*", "--exclude", r"eu\.pay.*")
+    assert "may be incomplete" in log_in(copy, secured, login, topics=r"eu\..*").stderr
+
+    created = log_in(copy, secured, login, "create", "few", "--no-acls", "--wait", topics=r"eu\..*")
+    assert created.returncode == 0 and 'every topic that begins with "eu.pay"' in created.stdout
+    described = copy.varve("mirror", "describe", "few")
+    assert "incomplete" in described and "source_hides" in described and "100%" not in described
+    assert "hides" in copy.varve("mirror", "verify", "few")
+    copy.await_conditions("mirror_incomplete")
+    assert "--allow-hidden" in copy.varve("mirror", "promote", "few", "--wait", "0", code=1)
+    assert "warning source_hides" in copy.varve("mirror", "promote", "few", "--allow-hidden")
+    assert "source_hides" in copy.cli.attempt("mirror", "delete", "few").stderr
+    copy.varve("mirror", "pause", "few")
+    copy.varve("mirror", "delete", "few")
     secured.api.call("DeleteAcls", filters=[{"user": "few"}])
+    secured.api.call("DeleteTopic", name="eu.sales")
     assert "source_hides" not in log_in(copy, secured, {}).stdout
 
 

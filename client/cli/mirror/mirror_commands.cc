@@ -41,6 +41,7 @@ struct MirrorOptions {
   bool partitions = false;
   bool accept_loss = false;
   bool force = false;
+  bool allow_hidden = false;
   bool keep_topics = false;
   std::chrono::nanoseconds promote_wait = std::chrono::minutes(2);
 };
@@ -87,7 +88,9 @@ class MirrorCommand {
     if (!reply->problems().empty() && reply->problems(0).blocking())
       return MirrorFailure("the mirror cannot be created",
                            "Remove the errors; see docs/guides/mirroring.md.");
-    Note(global_, "nothing blocks the mirror");
+    Note(global_, HasMirrorProblem(reply->problems(), "source_hides")
+                      ? "the mirror can be created, but its copy may be incomplete"
+                      : "nothing blocks the mirror");
     return {};
   }
 
@@ -141,6 +144,8 @@ class MirrorCommand {
     text +=
         "not compared: records that the source no longer retains, group offsets, settings and "
         "ACLs\n";
+    if (HasMirrorProblem(mirror->problems(), "source_hides"))
+      text += "not compared: topics that the source hides from the mirror's user\n";
     for (const std::string& difference : total.differences) text += EscapeText(difference) + "\n";
     const Json json = {{"partitions", mirror->partitions_size()},
                        {"records", total.records},
@@ -167,6 +172,7 @@ class MirrorCommand {
     request.set_name(options_.name);
     request.set_topics(options_.topics);
     request.set_force(options_.force);
+    request.set_allow_hidden(options_.allow_hidden);
     const MirrorClock::time_point deadline = MirrorClock::now() + options_.promote_wait;
     Result<v1::PromoteMirrorReply> reply = Call<v1::PromoteMirrorReply>("PromoteMirror", request);
     for (MirrorStatusLine line(global_); MirrorClock::now() < deadline;) {
@@ -202,7 +208,8 @@ class MirrorCommand {
     if (!status.ok() || !mirror.ok()) return status;
     if (options_.keep_topics) Note(global_, "not checked: whether the source has later records");
     for (const v1::MirrorProblem& problem : mirror->problems())
-      if (problem.code() == "source_written" || problem.code() == "not_checked")
+      if (problem.code() == "source_written" || problem.code() == "not_checked" ||
+          problem.code() == "source_hides")
         Note(global_, StrCat(problem.code(), ": ", problem.topic(),
                              problem.topic().empty() ? "" : ": ", problem.message()));
     return status;
@@ -278,13 +285,19 @@ class MirrorCommand {
       const Result<v1::Mirror> mirror = Fetch();
       if (!mirror.ok()) return mirror.status();
       const std::string& state = mirror->state();
-      bool done = state == "following" || state == "promoted";
+      bool done = state == "following" || state == "incomplete" || state == "promoted";
+      for (const v1::MirrorProblem& problem : mirror->problems())
+        if (problem.code() == "transaction_open") goals[{problem.topic(), problem.partition()}] = 0;
       for (const v1::MirrorPartition& one : mirror->partitions()) {
         if (!one.checked()) continue;
         const int64_t goal =
             goals.try_emplace({one.topic(), one.partition()}, one.source_end_offset())
                 .first->second;
         done = done && (one.end_offset() >= goal || one.lag_ms() == 0);
+      }
+      if (done && state == "incomplete") {
+        line.Clear();
+        Note(global_, "the copy may be incomplete; 'varve mirror describe' shows why");
       }
       if (done) return {};
       if (state != "stopped" && state != "paused") worked = MirrorClock::now();
@@ -449,6 +462,8 @@ void AddMirrorChanges(MirrorCommands& commands) {
   MirrorCommands::AddPattern(promote, "--topics", options.topics, "Promote only these topics");
   promote.add_flag("--force", options.force,
                    "Do not contact the source; records that are not yet copied are lost");
+  promote.add_flag("--allow-hidden", options.allow_hidden,
+                   "Leave behind the topics and groups that the source may hide from the mirror");
   AddDuration(promote, "--wait", options.promote_wait,
               "How long to wait for the source to stand still");
   commands

@@ -108,11 +108,15 @@ Json MirrorJson(const google::protobuf::Message& message) {
 }
 
 std::string MirrorProgress(const v1::Mirror& mirror) {
-  if (mirror.state() == "promoted") return "100%";
   if (mirror.state() != "copying" && mirror.state() != "following") return "-";
   const auto copied = static_cast<double>(mirror.copied_records());
   const double all = copied + static_cast<double>(mirror.lag_records());
   return StrCat(all == 0 ? 100 : static_cast<int>(100 * copied / all), "%");
+}
+
+bool HasMirrorProblem(const MirrorProblems& problems, std::string_view code) {
+  return std::any_of(problems.begin(), problems.end(),
+                     [code](const v1::MirrorProblem& problem) { return problem.code() == code; });
 }
 
 std::string RenderMirrorProblems(const MirrorProblems& problems) {
@@ -137,9 +141,10 @@ std::string RenderMirrorCheck(const v1::CheckMirrorReply& check) {
   for (const v1::MirrorTopic& topic : check.topics()) partitions += topic.partitions();
   std::string text =
       StrCat("Source cluster: ", EscapeText(check.source_cluster_id()),
-             "\nTopics:         ", check.topics_size(), "\nPartitions:     ", partitions,
-             "\nOffsets:        ", check.records(), "\nGroups:         ", check.groups(),
-             "\nACLs:           ", check.acls(), "\n");
+             "\nTopics:         ", check.topics_size(),
+             HasMirrorProblem(check.problems(), "source_hides") ? " that the source shows" : "",
+             "\nPartitions:     ", partitions, "\nOffsets:        ", check.records(),
+             "\nGroups:         ", check.groups(), "\nACLs:           ", check.acls(), "\n");
   // Every obstacle is listed, also if several topics share one.
   for (const v1::MirrorProblem& problem : check.problems()) {
     MirrorProblems one;

@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_MIRROR_MIRROR_OUTPUT_H_
 
 #include <string>
+#include <string_view>
 
 #include "client/cli/core/status_json.h"
 #include "varve/v1/mirror.pb.h"
@@ -17,6 +18,7 @@ Json MirrorJson(const google::protobuf::Message& message);
 std::string RenderMirrorCheck(const v1::CheckMirrorReply& check);
 std::string RenderMirrorList(const v1::ListMirrorsReply& list);
 std::string RenderMirror(const v1::Mirror& mirror, bool with_partitions);
+bool HasMirrorProblem(const MirrorProblems& problems, std::string_view code);
 // One line for each cause, with the first of the topics or partitions that it affects.
 std::string RenderMirrorProblems(const MirrorProblems& problems);
 // "42%", of the offsets that the source has.

@@ -10,10 +10,10 @@
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_key.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
+#include "server/listeners/kafka/mirror/hidden_names.h"
 #include "server/listeners/kafka/mirror/offset_sync.h"
 #include "server/listeners/kafka/mirror/partition_copy.h"
 #include "server/listeners/kafka/mirror/topic_sync.h"
-#include "server/listeners/kafka/wire/describe_groups.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -23,9 +23,6 @@ constexpr size_t kVerifyReadBytes = limits::kMiB;
 constexpr size_t kMaxDigests = 200'000;
 constexpr size_t kMaxVerifications = 4;
 constexpr Nanos kVerificationPatience = 60 * kSecond;
-constexpr size_t kNamesPerProbe = 500;
-// Only a right on all names covers this one.
-constexpr char kProbeName[] = "0-varve-mirror-probe";
 constexpr int kMaxEmptyFetches = 10;
 constexpr size_t kMaxCheckProblems = 10'000;
 
@@ -269,78 +266,7 @@ Async<absl::Status> DismissDoubts(LocalCluster& local, TopicRef topic, uint32_t 
   co_return absl::OkStatus();
 }
 
-// Those of `names` that the user may not describe. A source says so whether they exist or not.
-AsyncOr<std::vector<std::string>> FindRefusedNames(SourceClient& source, bool topics,
-                                                   std::vector<std::string> names) {
-  std::vector<std::string> refused;
-  if (topics) {
-    const std::optional<std::vector<std::string>> asked = names;
-    VARVE_CO_ASSIGN_OR_RETURN(const SourceMetadata metadata, co_await source.Metadata(asked));
-    for (const auto& [name, topic] : metadata.topics)
-      if (topic.error == kafka::ErrorCode::TOPIC_AUTHORIZATION_FAILED) refused.push_back(name);
-    co_return refused;
-  }
-  kafka::wire::DescribeGroupsRequest request;
-  request.groups = names;
-  VARVE_CO_ASSIGN_OR_RETURN(const auto response,
-                            co_await source.Ask(source.any_broker(), request, 0, 5));
-  for (const auto& group : response.groups)
-    if (group.error_code == kafka::ErrorCode::GROUP_AUTHORIZATION_FAILED)
-      refused.push_back(group.group_id);
-  co_return refused;
-}
-
-// Asks for an arbitrary name, and for the names and prefixes in the source's ACLs.
-Job NoteHidden(MirrorScope& scope, bool topics, const std::vector<Acl>& acls, Problems* problems) {
-  const std::string kind = topics ? "topic" : "group";
-  std::map<std::string, std::string> subjects = {{kProbeName, "every " + kind}};
-  for (const Acl& acl : acls) {
-    if (acl.kind != (topics ? Resource::Kind::kTopic : Resource::Kind::kGroup)) continue;
-    if (acl.pattern != PatternType::kLiteral) {
-      subjects[acl.name] = StrCat("the ", kind, "s that begin with ", QuoteText(acl.name));
-    } else if (acl.name != kWildcard && (topics || scope.groups.Matches(acl.name))) {
-      subjects.try_emplace(acl.name, StrCat("the ", kind, " ", QuoteText(acl.name)));
-    }
-  }
-  for (auto at = subjects.begin(); at != subjects.end();) {
-    std::vector<std::string> names;
-    for (; at != subjects.end() && names.size() < kNamesPerProbe; ++at) names.push_back(at->first);
-    const auto refused = co_await FindRefusedNames(scope.source, topics, names);
-    if (!refused.ok()) {
-      problems->push_back(
-          {kNotChecked,
-           StrCat("whether the source hides ", kind, "s: ", MessageOf(refused.status())),
-           {},
-           false});
-      break;
-    }
-    for (const std::string& name : *refused)
-      if (subjects.contains(name))
-        problems->push_back({kSourceHides,
-                             StrCat("the mirror's user may not describe ", subjects[name],
-                                    "; what the source hides is not copied"),
-                             {},
-                             false});
-  }
-  co_return Finished();
-}
-
 }  // namespace
-
-Job NoteHiddenNames(MirrorScope& scope, Problems* problems) {
-  Problems unreadable;
-  const std::optional<std::vector<Acl>> read = co_await ReadSourceAcls(scope, &unreadable);
-  if (scope.spec.skip_acls())
-    problems->push_back(
-        {kNotChecked,
-         "whether an ACL of the source hides single topics or groups, because of --no-acls",
-         {},
-         false});
-  const std::vector<Acl> acls = read.value_or(std::vector<Acl>());
-  co_await NoteHidden(scope, /*topics=*/true, acls, problems);
-  co_await NoteHidden(scope, /*topics=*/false, acls, problems);
-  co_return Finished();
-}
 
 AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
   const std::optional<std::vector<std::string>> all;
@@ -374,7 +300,8 @@ AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
     reply.set_acls(static_cast<uint32_t>(acls->size()));
     co_await NoteMissingUsers(scope, *acls, &problems);
   }
-  co_await NoteHiddenNames(scope, &problems);
+  const HiddenNames hidden = co_await FindHiddenNames(scope);
+  problems.insert(problems.begin(), hidden.problems.begin(), hidden.problems.end());
   std::ranges::stable_sort(problems, std::greater<>(), &Problem::blocking);
   problems.resize(std::min(problems.size(), kMaxCheckProblems));
   for (const Problem& problem : problems) *reply.add_problems() = ToMessage(problem);

@@ -13,9 +13,6 @@ namespace varve::server::mirror {
 // Lists what the mirror would copy, and its obstacles. It fails only if the source does not answer.
 AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope);
 
-// Warns about topics and groups that the source does not show to the mirror's user.
-Job NoteHiddenNames(MirrorScope& scope, Problems* problems);
-
 // The comparison of a compacted partition, which lasts for several calls.
 struct Verification {
   GroupId group;

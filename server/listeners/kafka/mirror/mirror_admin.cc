@@ -5,6 +5,7 @@
 
 #include "common/base/text.h"
 #include "server/listeners/kafka/mirror/inspection.h"
+#include "server/listeners/kafka/mirror/source_watch.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -29,7 +30,15 @@ std::string StateOf(const stored::MirrorValue& mirror, const pb::Mirror& status)
       status.partitions(), [](const pb::MirrorPartition& one) { return one.checked(); });
   if (status.state().empty() || checked < static_cast<ptrdiff_t>(status.partition_count()))
     return "starting";
-  return status.lag_ms() >= kFollowingLagMs ? "copying" : "following";
+  const auto has = [&](bool (*matches)(std::string_view)) {
+    return std::ranges::any_of(status.problems(),
+                               [&](const pb::MirrorProblem& one) { return matches(one.code()); });
+  };
+  if (has([](std::string_view code) { return code == kTransactionOpen; })) return "incomplete";
+  if (status.lag_ms() >= kFollowingLagMs) return "copying";
+  if (has([](std::string_view code) { return code == kSourceHides || IsDoubt(code); }))
+    return "incomplete";
+  return "following";
 }
 
 }  // namespace

@@ -65,20 +65,22 @@ AdmittedMirrorRequest Admitted(Rpc rpc, const std::string& bytes) {
   }
 }
 
-void AddHealth(const std::string& name, bool paused, pb::Mirror status, uint64_t copied_bytes,
-               MirrorHealth* health) {
+void AddHealth(const std::string& name, const stored::MirrorValue& mirror, pb::Mirror status,
+               uint64_t copied_bytes, MirrorHealth* health) {
   AddUpPartitions(&status);
   MirrorMetrics metrics{name, status.lag_ms(), status.lag_records(), 0, copied_bytes};
   for (const pb::MirrorProblem& problem : status.problems()) {
     const bool stops = problem.blocking() && problem.has_partition();
     if (stops) ++metrics.stopped_partitions;
-    if (!problem.blocking() && problem.code() != kSourceWritten && !IsDoubt(problem.code()))
+    const bool hides = problem.code() == kSourceHides && !mirror.promoted();
+    if (!problem.blocking() && !hides && problem.code() != kSourceWritten &&
+        !IsDoubt(problem.code()))
       continue;
     std::string& cause = stops ? health->stopped : health->incomplete;
     if (cause.empty()) cause = StrCat("mirror ", name, ": ", DescribeProblem(problem));
   }
   if (status.lag_ms() > kBehindMs && health->behind.empty())
-    health->behind = StrCat("mirror ", name, paused ? " is paused, and" : "", " is ",
+    health->behind = StrCat("mirror ", name, mirror.paused() ? " is paused, and" : "", " is ",
                             status.lag_ms() / 1000, " s behind its source");
   health->mirrors.push_back(std::move(metrics));
 }
@@ -290,7 +292,7 @@ class LocalMirrorHost final : public MirrorHost {
     MirrorHealth health;
     for (const auto& [name, running] : mirrors_)
       if (const MirrorRef mirror = local_.catalogue().FindMirror(name); mirror && running.copier)
-        AddHealth(name, mirror->paused(), Status(name), running.copier->copied_bytes(), &health);
+        AddHealth(name, *mirror, Status(name), running.copier->copied_bytes(), &health);
     const std::lock_guard lock(mutex_);
     health_ = std::move(health);
   }

@@ -2,8 +2,11 @@
 
 #include <re2/re2.h>
 
+#include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 
@@ -13,6 +16,25 @@ namespace {
 constexpr size_t kMaxMirrorPatternBytes = 4'096;
 constexpr int kMaxMirrorServers = 16;
 constexpr size_t kMaxServerAddressBytes = 300;
+constexpr int kMaxRangeBytes = 255;
+
+// Splits "a|b" and "(a|b)". Any other pattern with groups, classes or quoting stays whole.
+std::vector<std::string> AlternativesOf(const std::string& pattern) {
+  const bool wrapped = pattern.starts_with('(') && pattern.ends_with(')') && pattern[1] != '?';
+  const std::string inner = wrapped ? pattern.substr(1, pattern.size() - 2) : pattern;
+  if (inner.find_first_of("()[") != std::string::npos || inner.find("\\|") != std::string::npos ||
+      inner.find("\\Q") != std::string::npos)
+    return {pattern};
+  return absl::StrSplit(inner, '|');
+}
+
+NamePattern::Range RangeOf(const std::string& pattern, const RE2::Options& options) {
+  NamePattern::Range range;
+  const RE2 expression(pattern, options);
+  if (expression.ok() && expression.PossibleMatchRange(&range.least, &range.most, kMaxRangeBytes))
+    return range;
+  return {};
+}
 
 }  // namespace
 
@@ -28,7 +50,12 @@ absl::StatusOr<NamePattern> NamePattern::Compile(std::string_view what, const st
   options.set_log_errors(false);
   options.set_max_mem(limits::kMiB);
   pattern.expression_ = std::make_shared<RE2>(text, options);
-  if (pattern.expression_->ok()) return pattern;
+  if (pattern.expression_->ok()) {
+    pattern.ranges_.clear();
+    for (const std::string& alternative : AlternativesOf(text))
+      pattern.ranges_.push_back(RangeOf(alternative, options));
+    return pattern;
+  }
   return MakeError(
       Reason::INVALID_REQUEST, "the pattern of ", what,
       " is no regular expression such as '.*': ", EscapeText(pattern.expression_->error(), 200));
@@ -36,6 +63,26 @@ absl::StatusOr<NamePattern> NamePattern::Compile(std::string_view what, const st
 
 bool NamePattern::Matches(const std::string& name) const {
   return expression_ == nullptr ? if_empty_ : RE2::FullMatch(name, *expression_);
+}
+
+bool NamePattern::MayMatchWithPrefix(const std::string& prefix) const {
+  return std::ranges::any_of(ranges_, [&](const Range& range) {
+    return prefix <= range.most && range.least.substr(0, prefix.size()) <= prefix;
+  });
+}
+
+// It ends before any byte that may be a part of a character.
+std::string NamePattern::Range::CommonPrefix() const {
+  size_t size = 0;
+  while (size < least.size() && size < most.size() && least[size] == most[size] &&
+         absl::ascii_isprint(static_cast<unsigned char>(least[size])))
+    ++size;
+  return least.substr(0, size);
+}
+
+std::string ProbeName(const std::string& prefix) {
+  constexpr size_t kLongestTopicName = 249;
+  return (prefix + "0-varve-mirror-probe").substr(0, std::max(prefix.size(), kLongestTopicName));
 }
 
 absl::StatusOr<std::unique_ptr<MirrorScope>> MirrorScope::Make(LocalCluster& local,

@@ -20,15 +20,30 @@ using Problems = std::vector<Problem>;
 // An RE2 expression that must match a whole name.
 class NamePattern {
  public:
+  // Bounds, in the order of bytes, of some of the names that match.
+  struct Range {
+    std::string least;
+    std::string most = "\xff";
+    [[nodiscard]] bool is_one_name() const { return least == most; }
+    [[nodiscard]] std::string CommonPrefix() const;
+  };
+
   // INVALID_REQUEST names `what`. An empty text matches every name or none, as `if_empty` says.
   static absl::StatusOr<NamePattern> Compile(std::string_view what, const std::string& text,
                                              bool if_empty);
   [[nodiscard]] bool Matches(const std::string& name) const;
+  // Every name that matches lies in one of them. There is at least one.
+  [[nodiscard]] const std::vector<Range>& ranges() const { return ranges_; }
+  [[nodiscard]] bool MayMatchWithPrefix(const std::string& prefix) const;
 
  private:
   std::shared_ptr<const re2::RE2> expression_;
+  std::vector<Range> ranges_ = {Range()};
   bool if_empty_ = false;
 };
+
+// A name that nobody uses, so that only a right on all names with this prefix covers it.
+std::string ProbeName(const std::string& prefix);
 
 struct MirrorScope {
   // INVALID_REQUEST for a spec that no mirror can have. The name is not checked.

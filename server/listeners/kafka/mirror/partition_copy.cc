@@ -21,10 +21,18 @@ constexpr Nanos kSlowCopyRetry = kSecond;
 constexpr Nanos kTroublePatience = 5 * kSecond;
 // A copy that was complete at a response this recent has no lag.
 constexpr Nanos kFreshResponse = 2 * kSecond;
+// A transaction that stays open for longer counts as lag. It is Kafka's default timeout.
+constexpr Nanos kTransactionPatience = 60 * kSecond;
 constexpr int kMaxUselessResponses = 50;
 constexpr int kFaultAttempts = 30;
 // An empty partition of this age has had the time to copy what the source has deleted since.
 constexpr int64_t kLongestFirstStartMs = 600'000;
+
+// Kafka Streams deletes the records of such a topic as soon as it has processed them.
+bool IsPurgedByStreams(const TopicEntry& topic) {
+  return topic.name.ends_with("-repartition") && !IsCompacted(topic.config) &&
+         EffectiveSetting("retention.ms", topic.config) == kUnlimited;
+}
 
 }  // namespace
 
@@ -215,6 +223,12 @@ bool PartitionCopy::IsCurrent(const FetchFrom& asked) const {
 Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
   if (!IsCurrent(asked)) co_return Finished();
   const Offset end = position_->end;
+  // An emptied copy has no record to compare. Its start once was the source's.
+  if (log_->start == end && fetched.log_start >= Offset{0} && fetched.log_start < end) {
+    Stop({kSourceTruncated, StrCat("the source's log start has gone back from offset ", end, " to ",
+                                   fetched.log_start, ", so it may have replaced its log")});
+    co_return Finished();
+  }
   if (!fetched.records.bytes.empty()) {
     position_->compacted = IsCompacted(topic_->config);
     const std::function<absl::StatusOr<CopyStep>()> copy =
@@ -257,6 +271,11 @@ void PartitionCopy::NoteSourceBounds(const FetchedPartition& fetched) {
   if (source_end_ == log_->committed) local_trouble_.reset();
   answered_ = local_.Now();
   source_stable_ = fetched.last_stable;
+  if (source_stable_ >= source_end_) {
+    held_.reset();
+  } else if (!held_ || held_->first != source_stable_) {
+    held_.emplace(source_stable_, *answered_);
+  }
   if (!goal_) goal_.emplace(source_stable_, *answered_);
   NoteProgress();
   const Offset start = std::min(fetched.log_start, log_->committed);
@@ -271,10 +290,10 @@ void PartitionCopy::NoteProgress() {
 
 // Until the promotion, `promoted_ends` has the source's ends at the creation of the topic here.
 // Whatever the source has taken since then must be copied.
-bool PartitionCopy::IsFirstStart(Offset source_start) const {
+bool PartitionCopy::PrecedesMirror(Offset source_start) const {
   const auto& ends = topic_->mirror->promoted_ends();
   const auto number = static_cast<int>(name_.second);
-  return !begun_ && number < ends.size() && source_start <= Offset(ends[number]);
+  return number < ends.size() && source_start <= Offset(ends[number]);
 }
 
 void PartitionCopy::TakeOutOfRange(const FetchFrom& asked, Offset source_start) {
@@ -289,11 +308,16 @@ void PartitionCopy::TakeOutOfRange(const FetchFrom& asked, Offset source_start) 
     return;
   }
   const stored::MirrorFault* missed = FindFault(kRecordsMissed);
-  if (IsFirstStart(source_start) ||
+  if (IsPurgedByStreams(*topic_) ||
       (missed != nullptr && missed->accepted() && Offset(missed->end_offset()) == end))
     return Apply(CopyGap(*position_, source_start));
-  Stop({kRecordsMissed, StrCat("the source deleted offsets ", end, " to ", source_start - 1,
-                               " before they were copied")});
+  Problem problem{kRecordsMissed, StrCat("the source deleted offsets ", end, " to ",
+                                         source_start - 1, " before they were copied")};
+  if (!PrecedesMirror(source_start)) return Stop(std::move(problem));
+  // The first copy begins with the records that expire next, so retention often overtakes it.
+  problem.blocking = false;
+  if (begun_) overtaken_ = std::move(problem);
+  Apply(CopyGap(*position_, source_start));
 }
 
 // --- The local log
@@ -397,6 +421,7 @@ void PartitionCopy::Describe(pb::Mirror* out) const {
     added.set_partition(name_.second);
   };
   if (unstored_fault_) add_problem(*unstored_fault_);
+  if (overtaken_) add_problem(*overtaken_);
   for (const stored::MirrorFault& fault : topic_->mirror->faults())
     if (fault.partition() == name_.second && !fault.accepted() && !unstored_fault_)
       add_problem({fault.code(), fault.message(), {}, !IsDoubt(fault.code())});
@@ -416,7 +441,17 @@ void PartitionCopy::Describe(pb::Mirror* out) const {
   partition.set_checked(answered_ && !source_trouble_);
   const bool complete =
       answered_ && now - *answered_ < kFreshResponse && log_->committed >= source_stable_;
-  partition.set_lag_ms(complete ? 0 : (now - caught_up_) / kMillisecond);
+  Nanos lag = complete ? 0 : now - caught_up_;
+  // Other producers' acknowledged records wait behind the transaction.
+  if (held_ && log_->committed >= held_->first && now - held_->second > kTransactionPatience) {
+    lag = std::max(lag, now - held_->second);
+    add_problem({kTransactionOpen,
+                 StrCat("a transaction at offset ", held_->first,
+                        " has been open at the source for over a minute, and holds up the copy"),
+                 {},
+                 false});
+  }
+  partition.set_lag_ms(lag / kMillisecond);
 }
 
 }  // namespace varve::server::mirror

@@ -69,7 +69,7 @@ class PartitionCopy {
   Job Trim(Offset before);
   [[nodiscard]] std::optional<Problem> FindNewDoubt(const CopyStep& step) const;
   [[nodiscard]] bool HasFault(std::string_view code, Offset end) const;
-  [[nodiscard]] bool IsFirstStart(Offset source_start) const;
+  [[nodiscard]] bool PrecedesMirror(Offset source_start) const;
   void Stop(Problem problem);
   Job StoreFault(Problem problem, Offset end);
   void NoteTrouble(std::optional<Trouble>* trouble, Problem problem) const;
@@ -92,7 +92,7 @@ class PartitionCopy {
   size_t bytes_in_flight_ = 0;
   size_t fetch_bytes_ = 256 * limits::kKiB;
   int useless_responses_ = 0;
-  // Whether the copy has begun at the source's log start; from then on a jump is a loss.
+  // Whether the copy has begun at the source's log start; from then on a jump is reported.
   bool begun_ = false;
 
   std::optional<MonoTime> answered_;  // the last good response since the last interruption
@@ -100,12 +100,15 @@ class PartitionCopy {
   Offset source_stable_{-1};
   MonoTime caught_up_;  // the copy has every record that the source had committed by then
   std::optional<std::pair<Offset, MonoTime>>
-      goal_;                             // the next value of `caught_up_`, and its offset
+      goal_;  // the next value of `caught_up_`, and its offset
+  // The source's last stable offset while it is below its end, and since when.
+  std::optional<std::pair<Offset, MonoTime>> held_;
   std::optional<MonoTime> complete_at_;  // like `caught_up_`, but it may lie before this term
 
   std::optional<Trouble> source_trouble_;
   std::optional<Trouble> local_trouble_;
   std::optional<Problem> unstored_fault_;
+  std::optional<Problem> overtaken_;  // by the source's retention, during the first copy
 
   // Last, because they use the members above.
   Job reading_;

@@ -17,6 +17,7 @@ inline constexpr std::string_view kRecordsMissed = "records_missed";
 inline constexpr std::string_view kTombstonesMissed = "tombstones_missed";
 inline constexpr std::string_view kSourceUnconfirmed = "source_unconfirmed";
 inline constexpr std::string_view kSourceHides = "source_hides";
+inline constexpr std::string_view kTransactionOpen = "transaction_open";
 inline constexpr std::string_view kNotChecked = "not_checked";
 inline constexpr std::string_view kCopyFailed = "copy_failed";
 inline constexpr std::string_view kTopicRefused = "topic_refused";

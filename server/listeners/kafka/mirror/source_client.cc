@@ -24,7 +24,13 @@ absl::StatusOr<SourceMetadata> ReadSourceMetadata(const kafka::wire::MetadataRes
   for (const auto& topic : response.topics) {
     // A valid name stays as it is.
     const std::string name = EscapeText(topic.name.value_or(""), 300);
-    if (topic.is_internal || name.starts_with("__")) continue;
+    const bool holds_offsets = name == "__consumer_offsets";
+    out.has_offsets_topic = out.has_offsets_topic || holds_offsets;
+    if (topic.is_internal || holds_offsets) continue;
+    if (name.starts_with("__")) {
+      out.left_out.push_back(name);
+      continue;
+    }
     SourceTopic& known = out.topics[name] = {topic.topic_id, topic.error_code, {}};
     known.partitions.resize(topic.partitions.size());
     for (const auto& partition : topic.partitions) {
@@ -64,7 +70,7 @@ kafka::wire::FetchRequest FetchRequestFor(const std::vector<FetchFrom>& partitio
 FetchedPartition ReadFetchedPartition(const kafka::wire::FetchResponse::PartitionData& in) {
   FetchedPartition out{.error = in.error_code};
   out.records.high_watermark = Offset(std::max<int64_t>(in.high_watermark, 0));
-  out.log_start = Offset(std::max<int64_t>(in.log_start_offset, 0));
+  out.log_start = Offset(std::max<int64_t>(in.log_start_offset, -1));
   out.last_stable =
       in.last_stable_offset < 0 ? out.records.high_watermark : Offset(in.last_stable_offset);
   if (!in.records.chunks.empty()) out.records.bytes = in.records.chunks.front();

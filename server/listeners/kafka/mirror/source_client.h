@@ -33,7 +33,9 @@ struct SourceTopic {
 struct SourceMetadata {
   std::string cluster_id;
   std::vector<std::string> brokers;
-  std::map<std::string, SourceTopic> topics;  // without the internal ones
+  std::map<std::string, SourceTopic> topics;  // without those that begin with "__"
+  std::vector<std::string> left_out;          // those of them that may belong to an application
+  bool has_offsets_topic = false;
 };
 
 struct SourceOffsets {
@@ -49,7 +51,7 @@ struct FetchFrom {
 struct FetchedPartition {
   kafka::ErrorCode error = kafka::ErrorCode::NONE;
   SourceRecords records;
-  Offset log_start;
+  Offset log_start;  // -1: not known
   Offset last_stable;
 };
 using FetchedPartitions = std::map<PartitionName, FetchedPartition>;

@@ -8,7 +8,8 @@
 #include "common/base/text.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
 #include "server/listeners/kafka/mirror/copier.h"
-#include "server/listeners/kafka/mirror/inspection.h"
+#include "server/listeners/kafka/mirror/source_coordinators.h"
+#include "server/listeners/kafka/mirror/source_watch.h"
 #include "server/listeners/kafka/mirror/topic_sync.h"
 
 namespace varve::server::mirror {
@@ -16,26 +17,20 @@ namespace {
 
 constexpr Nanos kOffsetInterval = 2 * kSecond;
 constexpr Nanos kTopicInterval = 4 * kSecond;
+// Each refused name is an entry in the source's audit log.
+constexpr Nanos kHiddenNamesInterval = 60 * kSecond;
 constexpr Nanos kFindingPatience = 5 * kSecond;
 // The source must take no record for this long before a promotion.
 constexpr Nanos kStandstill = kSecond;
 // A partition with a slow producer must stand still for twice its interval, up to this.
 constexpr Nanos kLongestStandstill = 30 * kSecond;
 constexpr int kMaxWaitingReasons = 20;
+constexpr int kMaxPromotionWarnings = 1'000;
 
 std::set<std::string> NamesOf(const std::vector<TopicRef>& topics) {
   std::set<std::string> names;
   for (const TopicRef& topic : topics) names.insert(topic->name);
   return names;
-}
-
-std::vector<SourceRoute> RoutesOf(const std::vector<TopicRef>& topics,
-                                  const SourceMetadata& metadata) {
-  std::vector<SourceRoute> routes;
-  for (const TopicRef& topic : topics)
-    if (const auto at = metadata.topics.find(topic->name); at != metadata.topics.end())
-      routes.insert(routes.end(), at->second.partitions.begin(), at->second.partitions.end());
-  return routes;
 }
 
 Problem SourceProblem(const absl::Status& status) {
@@ -70,7 +65,11 @@ void AddUnfinishedPartitions(const SourceOffsets& before, const SourceOffsets& a
 
 void AddToReply(const pb::MirrorProblem& problem, pb::PromoteMirrorReply* reply) {
   if (!problem.blocking()) {
-    if (reply->warnings_size() < kMaxWaitingReasons) *reply->add_warnings() = problem;
+    if (reply->warnings_size() < kMaxPromotionWarnings) {
+      *reply->add_warnings() = problem;
+    } else if (reply->warnings_size() == kMaxPromotionWarnings) {
+      *reply->add_warnings() = ToMessage({kNotChecked, "further warnings are left out", {}, false});
+    }
   } else if (reply->waiting_for_size() < kMaxWaitingReasons) {
     reply->add_waiting_for(problem.code().empty() ? problem.message() : DescribeProblem(problem));
   }
@@ -84,7 +83,13 @@ void ExplainForce(const std::vector<TopicRef>& topics, pb::Mirror* status, Probl
        "offsets may be missing, and groups that had members here keep their offsets",
        {},
        false});
-  for (pb::MirrorProblem& problem : *status->mutable_problems()) problem.set_blocking(false);
+  // That the source is lost is no news, and every partition would repeat it.
+  google::protobuf::RepeatedPtrField<pb::MirrorProblem> known;
+  known.Swap(status->mutable_problems());
+  for (pb::MirrorProblem& problem : known) {
+    problem.set_blocking(false);
+    if (problem.code() != kSourceUnavailable) *status->add_problems() = std::move(problem);
+  }
   const std::set<std::string> names = NamesOf(topics);
   for (const pb::MirrorPartition& one : status->partitions())
     if (names.contains(one.topic()) && one.source_end_offset() > one.end_offset())
@@ -105,71 +110,7 @@ void AddNewPartitions(const SourceMetadata& before, const SourceMetadata& after,
   }
 }
 
-Problem Unwatched(const absl::Status& why) {
-  return {kNotChecked, StrCat("whether the source has later records: ", MessageOf(why)), {}, false};
-}
-
-// Adds what the source has beyond the promoted topics, and returns the ends of all of the topics.
-Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
-                                 const SourceMetadata& metadata, Problems* problems) {
-  const std::vector<TopicRef> topics = scope.local.TopicsOf(scope.spec.name());
-  std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
-  std::set<std::string> absent;
-  for (const auto& [name, topic] : metadata.topics) {
-    if (!mirror->promoted() || !scope.Selects(name) ||
-        scope.local.catalogue().Find(name) != nullptr)
-      continue;
-    absent.insert(name);
-    routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
-  }
-  SourceOffsets ends =
-      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  const bool watches = mirror->promoted() || !mirror->promoted_topics().empty();
-  if (!ends.status.ok() && watches) problems->push_back(Unwatched(ends.status));
-  for (const auto& [name, end] : ends.offsets)
-    if (end > Offset{0} && absent.erase(name.first) > 0)
-      problems->push_back({kSourceWritten,
-                           "the topic was written at the source, and does not exist here",
-                           name.first, false});
-  for (const TopicRef& topic : topics) {
-    const auto& promoted = topic->mirror->promoted_ends();
-    for (auto at = ends.offsets.lower_bound({topic->name, 0});
-         !topic->mirrored && at != ends.offsets.end() && at->first.first == topic->name; ++at) {
-      const auto number = static_cast<int>(at->first.second);
-      const int64_t copied = number >= 0 && number < promoted.size() ? promoted[number] : 0;
-      if (copied < 0) {
-        problems->push_back({kNotChecked,
-                             StrCat("whether the source has later records: partition ", number,
-                                    " had no leader here at the promotion"),
-                             topic->name, false});
-      } else if (at->second > Offset(copied)) {
-        problems->push_back({kSourceWritten,
-                             StrCat("partition ", number, " was promoted at offset ", copied,
-                                    ", and reaches ", at->second, " at the source"),
-                             topic->name, false});
-      }
-    }
-  }
-  co_return ends;
-}
-
 }  // namespace
-
-Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror) {
-  Problems problems;
-  const std::optional<std::vector<std::string>> all;
-  const absl::StatusOr<SourceMetadata> metadata = co_await scope.source.Metadata(all);
-  if (!metadata.ok()) {
-    problems.push_back(Unwatched(metadata.status()));
-  } else if (const auto other = CheckSameCluster(mirror->source_cluster_id(), *metadata)) {
-    problems.push_back(Unwatched(MakeErrorText(Reason::MIRROR_REFUSED, other->message)));
-  } else {
-    co_await WatchSource(scope, mirror, *metadata, &problems);
-  }
-  std::stable_partition(problems.begin(), problems.end(),
-                        [](const Problem& one) { return one.code == kSourceWritten; });
-  co_return problems;
-}
 
 void Supervisor::Findings::Replace(Problems next, MonoTime now) {
   problems = std::move(next);
@@ -192,6 +133,7 @@ void Supervisor::Reconcile(const stored::MirrorValue& mirror) {
   job_ = Job();
   scope_->source.CloseIdleConnections();
   topic_findings_ = offset_findings_ = {};
+  hidden_due_ = local_.Now();
 }
 
 void Supervisor::Describe(pb::Mirror* out) const {
@@ -200,6 +142,8 @@ void Supervisor::Describe(pb::Mirror* out) const {
     for (const Problem& problem : findings->problems)
       if (!problem.blocking || local_.Now() - *findings->blocked_since >= kFindingPatience)
         *out->add_problems() = ToMessage(problem);
+  if (hidden_)
+    for (const Problem& problem : hidden_->problems) *out->add_problems() = ToMessage(problem);
 }
 
 std::vector<TopicRef> Supervisor::MirroredTopics() const {
@@ -240,15 +184,13 @@ Job Supervisor::Round(MirrorRef mirror, bool with_topics) {
   const absl::StatusOr<SourceMetadata> metadata = co_await ReadMetadata(*mirror);
   Problems problems;
   if (!metadata.ok()) {
-    // After a promotion, the source is expected to go away, but what it was seen to have stays
-    // true.
-    if (finished) {
-      problems = topic_findings_.problems;
-      std::erase_if(problems, [](const Problem& one) { return one.code != kSourceWritten; });
-      problems.push_back(Unwatched(metadata.status()));
-    } else {
-      problems.push_back(SourceProblem(metadata.status()));
-    }
+    // What the source was seen to have stays true. After a promotion, it is expected to go away.
+    problems = topic_findings_.problems;
+    std::erase_if(problems, [finished](const Problem& one) {
+      return one.code != kSourceWritten &&
+             (finished || (one.code != kTopicRefused && one.code != kAclRefused));
+    });
+    problems.push_back(finished ? Unwatched(metadata.status()) : SourceProblem(metadata.status()));
     topic_findings_.Replace(std::move(problems), local_.Now());
     offset_findings_ = {};
     co_return Finished();
@@ -257,6 +199,7 @@ Job Supervisor::Round(MirrorRef mirror, bool with_topics) {
   if (const std::set<std::string> topics = NamesOf(MirroredTopics()); !topics.empty()) {
     const SourceGroups groups =
         co_await ReadSourceGroups(*scope_, *metadata, topics, /*require_stable=*/false, &problems);
+    saw_groups_ = saw_groups_ || !groups.empty();
     pb::Mirror status;
     if (!groups.empty()) status = co_await local_.GatherStatus(scope_->spec.name());
     co_await offsets_.Send(groups, status, &problems);
@@ -278,6 +221,11 @@ Job Supervisor::FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& meta
   if (paces_.size() > 2 * ends.offsets.size() && ends.status.ok())
     std::erase_if(paces_, [&](const auto& one) { return !ends.offsets.contains(one.first); });
   NotePace(ends);
+  if (!hidden_ || local_.Now() >= hidden_due_) {
+    HiddenNames hidden = co_await FindHiddenNames(*scope_);
+    if (hidden.answered) hidden_due_ = local_.Now() + kHiddenNamesInterval;
+    if (hidden.answered || !hidden_) hidden_ = std::move(hidden);
+  }
   topic_findings_.Replace(std::move(problems), local_.Now());
   compared_topics_ = true;
   co_return Finished();
@@ -336,21 +284,16 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
       problems = topic_findings_.problems;
       topics = pending();
       status = co_await Converge(*metadata, topics, &problems);
-      if (std::ranges::none_of(problems, &Problem::blocking))
-        co_await NoteHiddenNames(*scope_, &problems);
-      const absl::StatusOr<SourceMetadata> later = co_await ReadMetadata(*mirror);
-      if (later.ok()) {
-        AddNewPartitions(*metadata, *later, *scope_, &problems);
-      } else {
-        problems.push_back(SourceProblem(later.status()));
-      }
+      co_await CheckLateChanges(request, mirror, *metadata, &problems);
     } else {
       problems.push_back(SourceProblem(metadata.status()));
     }
   }
   // The copies know why a partition has stopped, so their problems come first.
   for (const pb::MirrorProblem& problem : status.problems())
-    if (problem.has_partition() && selected.Matches(problem.topic())) AddToReply(problem, &reply);
+    if ((problem.has_partition() || request.force()) &&
+        (problem.topic().empty() || selected.Matches(problem.topic())))
+      AddToReply(problem, &reply);
   for (const Problem& problem : problems)
     if (problem.topic.empty() || selected.Matches(problem.topic))
       AddToReply(ToMessage(problem), &reply);
@@ -363,6 +306,47 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
     co_return MakeError(Reason::UNKNOWN_TOPIC, "no topic of the mirror matches ",
                         QuoteText(request.topics()));
   co_return reply;
+}
+
+Job Supervisor::CheckLateChanges(const pb::PromoteMirrorRequest& request, MirrorRef mirror,
+                                 const SourceMetadata& metadata, Problems* problems) {
+  const HiddenNames hidden = co_await FindHiddenNames(*scope_);
+  if (hidden.answered) hidden_ = hidden;
+  for (Problem problem : hidden.problems) {
+    problem.blocking = !request.allow_hidden();
+    if (problem.blocking) problem.message += "; --allow-hidden promotes without it";
+    problems->push_back(std::move(problem));
+  }
+  const absl::StatusOr<SourceMetadata> later = co_await ReadMetadata(*mirror);
+  if (later.ok()) {
+    AddNewPartitions(metadata, *later, *scope_, problems);
+  } else {
+    problems->push_back(SourceProblem(later.status()));
+  }
+  co_return Finished();
+}
+
+// A source that shows no sign of groups is not asked for coordinators, since it would create them.
+Async<SourceGroups> Supervisor::ReadAllGroups(const SourceMetadata& metadata,
+                                              const std::set<std::string>& topics,
+                                              Problems* problems) {
+  std::optional<absl::StatusOr<SourceCoordinators>> before;
+  if (saw_groups_ || metadata.has_offsets_topic)
+    before = co_await FindSourceCoordinators(*scope_, metadata);
+  SourceGroups groups =
+      co_await ReadSourceGroups(*scope_, metadata, topics, /*require_stable=*/true, problems);
+  saw_groups_ = saw_groups_ || !groups.empty();
+  if (!before && !saw_groups_) co_return groups;
+  const absl::StatusOr<SourceCoordinators> after =
+      co_await FindSourceCoordinators(*scope_, metadata);
+  if (!after.ok()) {
+    problems->push_back(
+        {kOffsetsNotCopied,
+         StrCat("some groups have no coordinator at the source: ", MessageOf(after.status()))});
+  } else if (before && *before != after) {
+    problems->push_back({{}, "the group coordinators are moving at the source"});
+  }
+  co_return groups;
 }
 
 // The offsets are read between two looks at the source's ends. If these are equal, and the copy has
@@ -379,8 +363,7 @@ Async<pb::Mirror> Supervisor::Converge(const SourceMetadata& metadata,
       co_await source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
   co_await Sleep(local_.runtime(), kStandstill);
   pb::Mirror status = co_await local_.GatherStatus(scope_->spec.name());
-  const SourceGroups groups =
-      co_await ReadSourceGroups(*scope_, metadata, names, /*require_stable=*/true, problems);
+  const SourceGroups groups = co_await ReadAllGroups(metadata, names, problems);
   const SourceOffsets after =
       co_await source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
   if (!after.status.ok()) problems->push_back(SourceProblem(after.status));

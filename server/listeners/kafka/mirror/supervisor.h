@@ -5,9 +5,11 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "server/listeners/kafka/mirror/hidden_names.h"
 #include "server/listeners/kafka/mirror/mirror_scope.h"
 #include "server/listeners/kafka/mirror/offset_sync.h"
 
@@ -53,6 +55,12 @@ class Supervisor {
   AsyncOr<SourceMetadata> ReadMetadata(const stored::MirrorValue& mirror);
   Job FollowTopicsAndAcls(MirrorRef mirror, const SourceMetadata& metadata);
   void NotePace(const SourceOffsets& ends);
+  // Reads the groups for a promotion, which must miss none.
+  Async<SourceGroups> ReadAllGroups(const SourceMetadata& metadata,
+                                    const std::set<std::string>& topics, Problems* problems);
+  // The last checks of a promotion.
+  Job CheckLateChanges(const pb::PromoteMirrorRequest& request, MirrorRef mirror,
+                       const SourceMetadata& metadata, Problems* problems);
   AsyncOr<pb::PromoteMirrorReply> Attempt(const pb::PromoteMirrorRequest& request);
   // Returns the copy's partitions, and adds what the promotion must wait for.
   Async<pb::Mirror> Converge(const SourceMetadata& metadata, const std::vector<TopicRef>& topics,
@@ -68,13 +76,13 @@ class Supervisor {
   Findings topic_findings_;
   Findings offset_findings_;
   std::map<PartitionName, Pace> paces_;
+  std::optional<HiddenNames> hidden_;
+  MonoTime hidden_due_;
   bool compared_topics_ = false;
+  bool saw_groups_ = false;
   std::shared_ptr<Promotion> promotion_;
   Job job_;
 };
-
-// Asks the source for records that no promoted topic has. It also names what it cannot check.
-Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror);
 
 }  // namespace varve::server::mirror
 

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "common/base/text.h"
 #include "server/api/broker_service.h"
 #include "server/cluster/topic_settings.h"
@@ -26,6 +27,24 @@ using DescribedTopic = kafka::wire::DescribeConfigsResponse::DescribeConfigsResu
 bool IsLocalDecision(std::string_view name) {
   return name.starts_with("remote.") || name.starts_with("local.retention.") ||
          name.ends_with(".throttled.replicas");
+}
+
+// Kafka's empty cleanup.policy, and Redpanda's "none", turn retention and compaction off.
+bool KeepsEverything(const DescribedTopic& described) {
+  const auto policy = std::ranges::find_if(
+      described.configs, [](const auto& config) { return config.name == "cleanup.policy"; });
+  if (policy == described.configs.end() || !policy->value) return false;
+  const std::string_view value = ToStd(absl::StripAsciiWhitespace(*policy->value));
+  return value.empty() || value == "none";
+}
+
+// The value that has the same effect here. Redpanda shows a setting that is turned off as -1.
+std::string LocalValue(const std::string& name, const std::string& value, bool keeps_everything) {
+  if (keeps_everything && name == "cleanup.policy") return "delete";
+  if (keeps_everything && (name == "retention.ms" || name == "retention.bytes")) return "-1";
+  if (value == "-1" && name == "delete.retention.ms") return StrCat(kLongestSettingMs);
+  if (value == "-1" && name == "min.cleanable.dirty.ratio") return "0";
+  return value;
 }
 
 Problem TopicWarning(const std::string& topic, std::string message) {
@@ -59,7 +78,8 @@ class TopicFollower {
     if (std::ranges::count(alter.set, kSegmentOverride, &TopicSetting::name) == 0)
       alter.unset.emplace_back(kSegmentOverride);
     TopicConfig wanted = topic->config;
-    if (!ApplySettings(alter, &wanted).ok() || wanted == topic->config) co_return absl::OkStatus();
+    VARVE_CO_RETURN_IF_ERROR(ApplySettings(alter, &wanted));
+    if (wanted == topic->config) co_return absl::OkStatus();
     const auto altered =
         co_await local_.Ask(local_.services().broker, &BrokerService::AlterTopic, alter);
     co_return altered.status();
@@ -96,6 +116,7 @@ class TopicFollower {
   // The effective values, so that the source's defaults do not turn into this cluster's.
   std::vector<TopicSetting> Settings(const DescribedTopic& described, size_t replicas) const {
     const std::string& topic = described.resource_name;
+    const bool keeps_everything = KeepsEverything(described);
     std::vector<TopicSetting> out;
     for (const auto& config : described.configs) {
       const TopicSettingRow* row = FindTopicSetting(config.name);
@@ -105,7 +126,7 @@ class TopicFollower {
             TopicWarning(topic, StrCat("varve has no setting ", QuotedSetting(config.name))));
       if (row == nullptr || !config.value || IsLocalDecision(config.name) || (!own && !row->acts))
         continue;
-      TopicSetting setting{config.name, *config.value};
+      TopicSetting setting{config.name, LocalValue(config.name, *config.value, keeps_everything)};
       TopicConfig trial;
       if (const absl::Status taken = SetTopicSetting(setting.name, setting.value, &trial, true);
           !taken.ok()) {
@@ -135,6 +156,9 @@ std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRe
   std::set<std::string_view> promoted;
   if (mirror != nullptr)
     promoted.insert(mirror->promoted_topics().begin(), mirror->promoted_topics().end());
+  for (const std::string& name : metadata.left_out)
+    if (scope.Selects(name))
+      problems->push_back(TopicWarning(name, "it is not copied, because its name begins with __"));
   std::map<std::string, std::string> by_folded_name;
   std::vector<std::string> names;
   for (const auto& [name, source] : metadata.topics) {

@@ -1,200 +1,16 @@
 // Mirrors from one simulated cluster into another.
 #include <gmock/gmock.h>
 
+#include "absl/strings/str_replace.h"
 #include "common/record/record_batch_builder.h"
 #include "common/record/record_batch_thin.h"
-#include "server/api/kafka_group_service.h"
 #include "server/cluster/topic_settings.h"
-#include "tests/server/listeners/kafka/mirror/mirrored_clusters.h"
+#include "tests/server/listeners/kafka/mirror/mirror_fixture.h"
 
 namespace varve::server::mirror {
 namespace {
 
-namespace api = varve::v1;
 using ::testing::HasSubstr;
-
-// Offset, timestamp and value.
-using SeenRecords = std::vector<std::tuple<int64_t, int64_t, std::string>>;
-
-class Mirrored : public MirroredClusters {
- public:
-  using MirroredClusters::MirroredClusters;
-
-  absl::Status Create(uint64_t max_rate = 0) {
-    api::CreateMirrorRequest request;
-    request.mutable_spec()->set_name("m");
-    request.mutable_spec()->set_topics(".*");
-    request.mutable_spec()->set_max_bytes_per_second(max_rate);
-    for (const NodeId node : source.Ids())
-      request.mutable_spec()->add_servers(SimNode::KafkaAddress(node));
-    return Call<api::CheckMirrorReply>(Rpc::kCreateMirror, request).status();
-  }
-  template <class Request>
-  static Request Named() {
-    Request request;
-    request.set_name("m");
-    return request;
-  }
-  api::Mirror Describe() {
-    return Call<api::Mirror>(Rpc::kDescribeMirror, Named<api::DescribeMirrorRequest>())
-        .value_or(api::Mirror());
-  }
-  void Pause() {
-    ASSERT_TRUE(
-        Call<api::ChangeMirrorReply>(Rpc::kPauseMirror, Named<api::PauseMirrorRequest>()).ok());
-  }
-  void Resume(bool accept_loss = false) {
-    auto request = Named<api::ResumeMirrorRequest>();
-    request.set_accept_loss(accept_loss);
-    ASSERT_EQ(Call<api::ChangeMirrorReply>(Rpc::kResumeMirror, request).status(), absl::OkStatus());
-  }
-  // Why one attempt has not promoted; empty if it has.
-  std::string TryPromote(bool force = false) {
-    auto request = Named<api::PromoteMirrorRequest>();
-    request.set_force(force);
-    const auto reply = Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request);
-    if (!reply.ok()) return reply.status().ToString();
-    return reply->waiting_for().empty() ? "" : reply->waiting_for(0);
-  }
-  void Promote() {
-    std::string why;
-    ASSERT_TRUE(RunUntil([&] { return (why = TryPromote()).empty(); })) << why;
-  }
-  api::VerifyMirrorReply Verify(const std::string& topic, int64_t to) {
-    auto request = Named<api::VerifyMirrorRequest>();
-    request.set_topic(topic);
-    request.set_to_offset(to);
-    const auto reply = Call<api::VerifyMirrorReply>(Rpc::kVerifyMirror, request);
-    EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply.value_or(api::VerifyMirrorReply());
-  }
-  bool AwaitProblem(const std::string& code) {
-    return RunUntil([&] {
-      const api::Mirror mirror = Describe();
-      return std::ranges::any_of(mirror.problems(),
-                                 [&](const auto& problem) { return problem.code() == code; });
-    });
-  }
-
-  void Write(const std::string& topic, int count, const std::string& prefix = "r") {
-    for (int i = 0; i < count; ++i) ASSERT_TRUE(source.Append(topic, 0, StrCat(prefix, i)).ok());
-  }
-  void CreateKeyed(const std::string& tombstone_ms) {
-    CreateTopicRequest request{.name = "keyed"};
-    request.settings = {{"cleanup.policy", "compact"},
-                        {"segment.ms", "1000"},
-                        {"delete.retention.ms", tombstone_ms},
-                        {"min.cleanable.dirty.ratio", "0"}};
-    ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
-  }
-  void Put(const std::string& key, std::optional<std::string> value) {
-    ProduceRequest one{.topic = "keyed"};
-    one.items.push_back({PartitionId(0), std::vector<PlainRecord>{{key, std::move(value)}}});
-    ASSERT_TRUE(source.Ask(0, &BrokerService::Produce, std::move(one))->results[0].status.ok());
-    Pass(2 * kSecond);
-  }
-  void Trim(const std::string& topic, int64_t before) {
-    const DeleteRecordsRequest request{{{topic, PartitionId(0), Offset(before)}}};
-    ASSERT_TRUE(source.Ask(*source.LeaderOf(topic, 0), &BrokerService::DeleteRecords, request)
-                    ->results[0]
-                    .status.ok());
-  }
-  // Nothing while the partition has no leader.
-  static std::optional<SeenRecords> Read(SimCluster& cluster, const std::string& topic,
-                                         uint32_t partition = 0) {
-    const auto leader = cluster.LeaderOf(topic, partition);
-    if (!leader) return std::nullopt;
-    const auto start =
-        cluster.Ask(*leader, &BrokerService::ListOffsets,
-                    ListOffsetsRequest{{{topic, PartitionId(partition), StartPosition{}}}});
-    if (!start.ok() || !start->results[0].status.ok()) return std::nullopt;
-    SeenRecords records = {{start->results[0].offset.value(), 0, "log start"}};
-    for (Offset at = start->results[0].offset;;) {
-      const auto reply =
-          cluster.Ask(*leader, &BrokerService::Fetch,
-                      FetchRequest{.partitions = {{topic, PartitionId(partition), at, 0}},
-                                   .plain_records = true});
-      if (!reply.ok() || !reply->results[0].status.ok()) return std::nullopt;
-      for (const PlainRecord& record : reply->results[0].records)
-        records.emplace_back(record.offset.value(), record.timestamp_ms,
-                             record.value.value_or("null"));
-      if (reply->results[0].next_offset == at) return records;
-      at = reply->results[0].next_offset;
-    }
-  }
-  ::testing::AssertionResult AwaitCopy(const std::string& topic, uint32_t partition = 0) {
-    const auto equal = [&] {
-      const auto wanted = Read(source, topic, partition);
-      return wanted && wanted == Read(copy, topic, partition);
-    };
-    if (RunUntil(equal)) return ::testing::AssertionSuccess();
-    return ::testing::AssertionFailure() << Describe().DebugString();
-  }
-
-  // Asks every broker, since only the coordinator answers.
-  template <class Answer, class Request>
-  std::optional<Answer> AskCoordinator(SimCluster& cluster,
-                                       void (KafkaGroupService::*method)(RequestContext, Request,
-                                                                         Reply<Answer>),
-                                       Request request) {
-    for (size_t i = 0; i < cluster.size(); ++i) {
-      if (!cluster.node(i).ready()) continue;
-      std::optional<absl::StatusOr<Answer>> answer;
-      (cluster.node(i).broker().kafka_groups().*method)(
-          cluster.Context(), request, [&](absl::StatusOr<Answer> got) { answer = std::move(got); });
-      cluster.scheduler.RunUntil([&] { return answer.has_value(); });
-      if (answer->ok()) return **answer;
-    }
-    return std::nullopt;
-  }
-  void Commit(const std::string& topic, int64_t offset) {
-    const KafkaCommitRequest request{
-        .group = "g", .offsets = {{topic, {}, PartitionId(0), Offset(offset), "note", 7}}};
-    ASSERT_TRUE(RunUntil([&] {
-      return AskCoordinator(source, &KafkaGroupService::CommitOffsets, request).has_value();
-    }));
-  }
-  CommittedOffset Committed() {
-    const auto reply =
-        AskCoordinator(copy, &KafkaGroupService::FetchOffsets, KafkaFetchOffsetsRequest{"g"});
-    return reply && !reply->offsets.empty() ? *reply->offsets[0].committed
-                                            : CommittedOffset{Offset(-1)};
-  }
-  TopicRef CopyOf(const std::string& topic) {
-    return copy.node(0).broker().catalogue().Find(topic);
-  }
-};
-
-// One broker on each side, and a topic "t" whose five records are copied.
-class MirrorTest : public ::testing::Test, public Mirrored {
- protected:
-  MirrorTest() : Mirrored(1, 1, 1) {}
-  void SetUp() override {
-    ASSERT_TRUE(source.CreateTopic("t", 1, 1).ok());
-    Write("t", 5);
-    ASSERT_EQ(Create(), absl::OkStatus());
-    ASSERT_TRUE(AwaitCopy("t"));
-  }
-  void RestartCopy() {
-    copy.node(0).Crash();
-    copy.node(0).Start();
-    Pass(2 * kSecond);
-  }
-  // The source loses the records that it takes in `meanwhile`, after they were copied.
-  void RollSourceBack(const std::function<void()>& meanwhile) {
-    source.node(0).Stop();
-    const DiskImage image = source.node(0).TakeImage();
-    source.node(0).Start();
-    ASSERT_TRUE(source.AwaitReady());
-    meanwhile();
-    ASSERT_TRUE(AwaitCopy("t"));
-    Pause();
-    source.node(0).Stop();
-    source.node(0).RestoreImage(image);
-    source.node(0).Start();
-    ASSERT_TRUE(source.AwaitReady());
-  }
-};
 
 class MirrorChaosTest : public ::testing::TestWithParam<uint64_t> {};
 
@@ -428,140 +244,50 @@ TEST_F(MirrorTest, ARestartDoesNotHideWhatAnEmptyPartitionMissed) {
   EXPECT_TRUE(AwaitProblem("records_missed"));
 }
 
-TEST_F(MirrorTest, ASlowProducerHoldsUpThePromotionAndALateOneTheDeletion) {
-  for (int i = 0; i < 4; ++i) {
-    Write("t", 1);
-    Pass(9 * kSecond);
-  }
-  EXPECT_THAT(TryPromote(), HasSubstr("must stand still"));
-  Promote();
-  Write("t", 1);
-  const auto remove = [&] {
-    return Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())
-        .status();
-  };
-  EXPECT_THAT(remove().ToString(), HasSubstr("promoted at offset 9, and reaches 10"));
-  ASSERT_TRUE(source.CreateTopic("late", 1, 1).ok());
-  Write("late", 1);
-  EXPECT_THAT(remove().ToString(), HasSubstr("late: the topic was written"));
-  Pass(10 * kSecond);
-  source.node(0).Crash();
-  EXPECT_TRUE(AwaitProblem("not_checked"));
-  EXPECT_TRUE(AwaitProblem("source_written"));
-  EXPECT_THAT(remove().ToString(), HasSubstr("(not_checked); to delete the mirror anyway"));
-  Pause();
-  EXPECT_TRUE(remove().ok());
-}
-
-TEST_F(MirrorTest, APromotionNoticesAPartitionOrTopicThatIsAddedMeanwhile) {
-  const auto promote_during = [&](const std::function<void()>& change) {
-    std::string reply;
-    Begin(Rpc::kPromoteMirror, Named<api::PromoteMirrorRequest>(),
-          [&](const auto& got) { reply = got.value(); });
-    Pass(300 * kMillisecond);
-    change();
-    EXPECT_TRUE(RunUntil([&] { return !reply.empty(); }));
-    return reply;
-  };
-  const AddPartitionsRequest more{.name = "t", .partitions = 2};
-  EXPECT_THAT(
-      promote_during([&] { ASSERT_TRUE(source.Ask(0, &BrokerService::AddPartitions, more).ok()); }),
-      HasSubstr("t has new partitions"));
-  ASSERT_TRUE(source.Append("t", 1, "late").ok());
-  EXPECT_THAT(promote_during([&] { ASSERT_TRUE(source.CreateTopic("u", 1, 1).ok()); }),
-              HasSubstr("u has new partitions"));
-  Promote();
-  EXPECT_TRUE(AwaitCopy("t", 1));
-  EXPECT_NE(CopyOf("u"), nullptr);
-}
-
-TEST_F(MirrorTest, OneStageOfAMoveDoesNotForgetTheSlowProducersOfTheNext) {
-  ASSERT_TRUE(source.CreateTopic("first", 1, 1).ok() && source.CreateTopic("idle", 2, 1).ok());
-  for (int i = 0; i < 4; ++i) {
-    Write("t", 1);
-    Pass(9 * kSecond);
-  }
-  auto stage = Named<api::PromoteMirrorRequest>();
-  stage.set_topics("first");
-  EXPECT_EQ(Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, stage).value().topics_size(), 1);
-  EXPECT_THAT(TryPromote(), HasSubstr("must stand still"));
-}
-
-TEST_F(MirrorTest, APromotionFindsMembersAtASourceThatListsNoGroupStates) {
-  Commit("t", 2);
-  Pause();
-  // The entry of ListGroups in an ApiVersions response then ends at version 3, as in Kafka 2.5.
-  bool lowered = false;
-  tamper = [&](std::string* frame) {
-    for (size_t at = 14; frame->size() % 6 == 2 && at < frame->size(); at += 6) {
-      if (frame->compare(at, 5, std::string("\0\x10\0\0\0", 5)) != 0 || (*frame)[at + 5] < 4)
-        continue;
-      (*frame)[at + 5] = 3;
-      lowered = true;
-    }
-  };
+TEST_F(MirrorTest, AnEmptiedCopyNoticesASourceThatWentBack) {
+  RollSourceBack([&] {
+    Write("t", 3);
+    Trim("t", 8);
+  });
+  Write("t", 6, "other");
   Resume();
-  const ClassicJoinRequest join{.group = "g",
-                                .session_timeout = 20 * kSecond,
-                                .rebalance_timeout = 20 * kSecond,
-                                .protocol_type = "consumer",
-                                .protocols = {{"range", ""}}};
-  ASSERT_TRUE(AskCoordinator(source, &KafkaGroupService::Join, join));
-  EXPECT_THAT(TryPromote(), HasSubstr("still has members"));
-  EXPECT_TRUE(lowered);
-  Promote();
+  ASSERT_TRUE(AwaitProblem("source_truncated"));
+  EXPECT_THAT(TryPromote(), HasSubstr("gone back from offset 8 to 0"));
+}
+
+TEST_F(MirrorTest, SettingsThatTheSourceHasTurnedOffDeleteNothing) {
+  const AlterTopicRequest marked{
+      .name = "t", .set = {{"delete.retention.ms", "77"}, {"retention.ms", "3600000"}}};
+  // As Redpanda shows every topic by default, and Kafka an empty list.
+  tamper = [](std::string* frame) {
+    *frame =
+        absl::StrReplaceAll(*frame, {{"retention.ms\00377", "retention.ms\003-1"},
+                                     {"cleanup.policy\007delete", "cleanup.policy\007      "}});
+  };
+  ASSERT_TRUE(source.Ask(0, &BrokerService::AlterTopic, marked).ok());
+  Pass(15 * kSecond);
+  EXPECT_EQ(Describe().problems_size(), 0);
+  EXPECT_EQ(EffectiveSetting("delete.retention.ms", CopyOf("t")->config), kLongestSettingMs);
+  EXPECT_EQ(EffectiveSetting("retention.ms", CopyOf("t")->config), kUnlimited);
   tamper = nullptr;
 }
 
-TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
-  Pause();
-  ASSERT_TRUE(copy.Ask(0, &BrokerService::AlterTopic,
-                       AlterTopicRequest{.name = "t", .set = {{"retention.ms", "1000"}}})
-                  .ok());
-  Pass(20 * kSecond);
-  EXPECT_EQ(Read(copy, "t")->size(), 6u);
-  EXPECT_EQ(TryPromote(/*force=*/true), "");
-  EXPECT_TRUE(RunUntil([&] { return Read(copy, "t")->size() == 1; }));
-}
-
-TEST_F(MirrorTest, AGroupsOffsetStaysWithinTheCopyAndLosesItsEpoch) {
-  Commit("t", 8);
-  EXPECT_TRUE(RunUntil([&] { return Committed().offset == Offset(5); }));
-  Write("t", 5);
-  EXPECT_TRUE(RunUntil([&] { return Committed().offset == Offset(8); }));
-  Commit("t", 2);
-  Promote();
-  EXPECT_EQ(Committed().offset, Offset(2));
-  EXPECT_EQ(Committed().metadata, "note");
-  EXPECT_EQ(Committed().leader_epoch, 0u);
-  Commit("t", 9);
-  Pass(10 * kSecond);
-  EXPECT_EQ(Committed().offset, Offset(2));
-}
-
-TEST_F(MirrorTest, APromotionWaitsForTheProducers) {
-  std::string reply;
-  Begin(Rpc::kPromoteMirror, Named<api::PromoteMirrorRequest>(),
-        [&](const auto& got) { reply = got.value(); });
-  Pass(500 * kMillisecond);
-  Write("t", 1);
-  Pass(2 * kSecond);
-  EXPECT_THAT(reply, HasSubstr("still receives records"));
-  EXPECT_TRUE(CopyOf("t")->mirrored);
-}
-
-TEST_F(MirrorTest, ALostSourceIsNamedAndNeedsForce) {
-  source.node(0).Crash();
-  EXPECT_TRUE(AwaitProblem("source_unavailable"));
-  Pass(62 * kSecond);
-  EXPECT_THAT(Conditions(),
-              HasSubstr("stopped: mirror m: t/0: source broker node1:9092: connection refused"));
+TEST_F(MirrorTest, ATransactionThatStaysOpenCountsAsLag) {
+  // The source's high watermark is then 9, and its last stable offset 5.
+  const std::string five("\0\0\0\0\0\0\0\5", 8);
+  const std::string nine("\0\0\0\0\0\0\0\11", 8);
+  tamper = [&](std::string* frame) {
+    *frame = absl::StrReplaceAll(*frame, {{five + five, nine + five}});
+  };
+  Pass(30 * kSecond);
+  EXPECT_EQ(Describe().lag_records(), 4);
+  EXPECT_EQ(Describe().state(), "following");
+  EXPECT_TRUE(AwaitProblem("transaction_open"));
+  Pass(3 * kSecond);
+  EXPECT_EQ(Describe().state(), "incomplete");
   EXPECT_THAT(Conditions(), HasSubstr("behind: mirror m is 6"));
-  EXPECT_THAT(TryPromote(), HasSubstr("connection refused"));
-  EXPECT_EQ(TryPromote(/*force=*/true), "");
-  EXPECT_EQ(copy.Append("t", 0, "own").value().base_offset, Offset(5));
-  Pass(10 * kSecond);
-  EXPECT_EQ(Conditions(), "");
+  tamper = nullptr;
+  EXPECT_TRUE(RunUntil([&] { return Describe().state() == "following"; }));
 }
 
 TEST_F(MirrorTest, RecordsThatTheSourceDeletedFirstStopTheCopy) {
@@ -658,6 +384,32 @@ TEST(MirrorCreationTest, TheFirstCopyKeepsItsRateAndShowsProgress) {
   EXPECT_EQ(halfway.copied_records() + halfway.lag_records(), 100);
   both.Pass(12 * kSecond);
   EXPECT_EQ(both.Describe().state(), "following");
+}
+
+TEST(MirrorCreationTest, TheFirstCopyContinuesBehindRecordsThatExpire) {
+  Mirrored both(1, 1, 1);
+  ASSERT_TRUE(both.source.CreateTopic("t", 1, 1).ok());
+  both.Write("t", 40, std::string(20'000, 'x'));
+  ASSERT_EQ(both.Create(/*max_rate=*/20'000), absl::OkStatus());
+  both.Pass(5 * kSecond);
+  both.Trim("t", 35);
+  EXPECT_TRUE(both.AwaitCopy("t"));
+  const api::Mirror mirror = both.Describe();
+  ASSERT_EQ(mirror.problems_size(), 1);
+  EXPECT_THAT(mirror.problems(0).message(), HasSubstr("to 34 before they were copied"));
+  both.Promote();
+}
+
+TEST_F(MirrorTest, ARepartitionTopicContinuesBehindWhatItsApplicationHasPurged) {
+  const std::string topic = "app-counts-repartition";
+  ASSERT_TRUE(source.CreateTopic(topic, 1, 1).ok());
+  ASSERT_TRUE(AwaitCopy(topic));
+  Pause();
+  Write(topic, 5);
+  Trim(topic, 3);
+  Resume();
+  EXPECT_TRUE(AwaitCopy(topic));
+  EXPECT_EQ(Describe().problems_size(), 0);
 }
 
 TEST(MirrorCreationTest, ASlowFirstCopyReportsAMissedTombstone) {
