@@ -24,7 +24,7 @@ varve_library(varve_server BROKER
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka listeners/kafka/share SOURCES ${kafka_messages}
+varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka listeners/kafka/quota listeners/kafka/share SOURCES ${kafka_messages}
   ADMIN "_apis\\.cc$" dynamic_broker_configs
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_kafka_listener DATA_PATH BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)

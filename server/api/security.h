@@ -123,15 +123,21 @@ class Quotas {
   // bytes only ask for the debt.
   virtual Nanos Charge(const Identity& identity, std::string_view client_id, Traffic traffic,
                        size_t bytes) = 0;
-  // Lets the transfers that have waited for a debt start one by one. Returns 0 to the one that may
-  // start, and to the others how long to wait. A turn ends with the next charge, or times out.
-  virtual Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) = 0;
+  // Lets the transfers that wait for a debt start one by one, in the order of `since`. Returns 0 to
+  // the one that may start, and to the others how long to wait. They must ask again within
+  // kQuotaRecheck to keep their place. A turn ends with the next charge, or times out.
+  virtual Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic,
+                         MonoTime since) = 0;
   // Call it after a login, and keep the result (which may be null) while the connection is open.
   // QUOTA_EXCEEDED, which is audited.
   virtual absl::StatusOr<std::unique_ptr<Registration>> OpenConnection(
       const RequestContext& connection) = 0;
 };
 inline constexpr Nanos kMaxThrottle = 10 * kSecond;
+// How often a waiting transfer checks whether its quota was raised or the broker is stopping.
+inline constexpr Nanos kQuotaRecheck = 500 * kMillisecond;
+// The deadline of a gRPC call under a quota may be this long.
+inline constexpr Nanos kLongestQuotaWait = 600 * kSecond;
 
 enum class AuditKind : uint8_t {
   kLoginFailed,

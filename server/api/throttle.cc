@@ -30,6 +30,32 @@ Nanos Throttle::Charge(size_t bytes) const {
 
 Nanos Throttle::Pause() const { return std::min(Charge(0), kMaxThrottle); }
 
+Nanos Throttle::WaitOf(const WaitingTransfer& transfer, MonoTime now) const {
+  const Nanos left = transfer.until ? *transfer.until - now : kQuotaRecheck;
+  if (gate_->closed() || (transfer.abandoned && transfer.abandoned()) || left <= 0) return 0;
+  return std::min(
+      {quotas_->TakeTurn(identity_, client_id_, traffic_, transfer.since), kQuotaRecheck, left});
+}
+
+absl::StatusOr<Nanos> Throttle::WaitOf(const WaitingCall& call, MonoTime now) const {
+  constexpr Nanos kLongestWorkMargin = 5 * kSecond;
+  if (quotas_ == nullptr) return Nanos{0};
+  const Nanos debt = Charge(0);
+  // Requests that wait must not take the memory of other users.
+  const bool crowded =
+      traffic_ == Traffic::kProduce && gate_->memory_used() > gate_->memory_limit() / 4 * 3;
+  if (crowded || gate_->closed()) {
+    if (debt >= kMaxThrottle) return Refusal();
+    return Nanos{0};
+  }
+  const Nanos margin = std::min((call.deadline - call.since) / 4, kLongestWorkMargin);
+  const Nanos left = std::max<Nanos>(call.deadline - now - margin, 0);
+  if (debt > left + call.lead) return Refusal();
+  if (left == 0) return Nanos{0};
+  return std::min(
+      {quotas_->TakeTurn(identity_, client_id_, traffic_, call.since), kQuotaRecheck, left});
+}
+
 absl::Status Throttle::Refusal() const {
   return MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(identity_.user),
                    client_id_.empty() ? "" : " with client id " + QuoteText(client_id_),

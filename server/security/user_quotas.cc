@@ -106,7 +106,8 @@ UserQuotas::Meter& UserQuotas::MeterOf(const Limit& limit, Traffic traffic, Mono
   return part != meters_.end() ? part->second : meter;
 }
 
-Nanos UserQuotas::TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) {
+Nanos UserQuotas::TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic,
+                           MonoTime since) {
   const Limit limit = LimitOf(identity, client_id, traffic);
   if (limit.rate == 0) return 0;
   const std::lock_guard lock(mutex_);
@@ -114,7 +115,14 @@ Nanos UserQuotas::TakeTurn(const Identity& identity, std::string_view client_id,
   Meter& meter = MeterOf(limit, traffic, now);
   // Turns must not keep a client below its quota, so they end when its savings are full.
   if (now - meter.paid_at >= kQuotaSavings) return 0;
+  const bool is_next = now >= meter.next_kept_until || since <= meter.next_since;
+  if (is_next) {
+    meter.next_since = since;
+    meter.next_kept_until = now + kQuotaRecheck + 2 * kQuotaTurn;
+  }
   if (const Nanos wait = std::max(meter.paid_at, meter.turn_ends) - now; wait > 0) return wait;
+  if (!is_next) return kQuotaTurn;
+  meter.next_kept_until = now;
   meter.turn_ends = now + kQuotaTurn;
   return 0;
 }

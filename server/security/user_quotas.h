@@ -32,7 +32,8 @@ class UserQuotas final : public Quotas {
                               Traffic traffic) const override;
   Nanos Charge(const Identity& identity, std::string_view client_id, Traffic traffic,
                size_t bytes) override;
-  Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) override;
+  Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic,
+                 MonoTime since) override;
   absl::StatusOr<std::unique_ptr<Registration>> OpenConnection(
       const RequestContext& connection) override;
 
@@ -47,6 +48,9 @@ class UserQuotas final : public Quotas {
     uint64_t rate = 0;
     MonoTime paid_at;
     MonoTime turn_ends;
+    // Since when the transfer that is next has waited, and until when it keeps its place.
+    MonoTime next_since = {};
+    MonoTime next_kept_until = {};
   };
   [[nodiscard]] Limit LimitOf(const Identity& identity, std::string_view client_id,
                               Traffic traffic) const;

@@ -401,15 +401,16 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 
 }  // namespace
 
+// Begins the fetch anew. It is empty for a caller without a quota.
+using RepeatFetch = absl::AnyInvocable<void(Reply<FetchReply>)>;
+
 // A fetch may wait for long, so the caller's right is checked again before it gets the records.
 static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContext& context,
-                                           Reply<FetchReply> reply) {
-  if (context.identity.method == LoginMethod::kAnonymous &&
-      Throttle(gate, context, Traffic::kConsume).rate() == 0)
-    return reply;
+                                           RepeatFetch repeat, Reply<FetchReply> reply) {
+  if (context.identity.method == LoginMethod::kAnonymous && !repeat) return reply;
   RequestContext caller = context;
   caller.cancellation = nullptr;
-  return [&gate, caller = std::move(caller),
+  return [&gate, caller = std::move(caller), repeat = std::move(repeat),
           reply = std::move(reply)](absl::StatusOr<FetchReply> answer) mutable {
     if (!answer.ok()) return reply(std::move(answer));
     size_t bytes = 0;
@@ -426,37 +427,36 @@ static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContex
     }
     const Throttle throttle(gate, caller, Traffic::kConsume);
     // Other fetches may have used up the quota while this one waited for records.
-    if (bytes > 0 && throttle.Pause() >= kMaxThrottle) return reply(throttle.Refusal());
+    if (bytes > 0 && repeat && throttle.Pause() >= kMaxThrottle) return repeat(std::move(reply));
     throttle.Charge(bytes);
     reply(std::move(answer));
   };
 }
 
 void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<FetchReply> reply) {
-  auto pending = Admit(context, Rpc::kFetch, request,
-                       GuardedFetchReply(parts_.gate, context, std::move(reply)));
+  const Throttle throttle(parts_.gate, context, Traffic::kConsume);
+  RepeatFetch repeat;
+  if (throttle.rate() != 0)
+    repeat = [this, context, request](Reply<FetchReply> again) {
+      Fetch(context, request, std::move(again));
+    };
+  const bool in_debt = repeat && throttle.Pause() > 0;
+  auto pending =
+      Admit(context, Rpc::kFetch, request,
+            GuardedFetchReply(parts_.gate, context, std::move(repeat), std::move(reply)));
   if (!pending) return;
   Executor& home = parts_.host.requests();
-  const Throttle throttle(parts_.gate, context, Traffic::kConsume);
-  const Nanos pause = throttle.Pause();
-  const MonoTime start = parts_.clock.Now() + pause;
-  absl::Status status = CheckItemCount(request.partitions.size());
-  if (pause >= kMaxThrottle || (pause > 0 && start + kAnswerMargin >= context.deadline))
-    status.Update(throttle.Refusal());
-  if (!status.ok()) return home.Post([pending, status] { pending->Answer(status); });
+  if (const absl::Status status = CheckItemCount(request.partitions.size()); !status.ok())
+    return home.Post([pending, status] { pending->Answer(status); });
   auto call = std::make_shared<FetchCall>(parts_, context.client, std::move(request), pending);
-  if (pause == 0) return call->Begin(context.deadline);
-  // Other connections may take their turns first.
-  const auto abandoned = [pending, throttle, &clock = parts_.clock, deadline = context.deadline] {
-    if (clock.Now() + throttle.Pause() + kAnswerMargin >= deadline)
-      pending->Answer(throttle.Refusal());
-    return pending->answered();
+  if (!in_debt) return call->Begin(context.deadline);
+  const auto begin = [call, pending, deadline = context.deadline](const absl::Status& status) {
+    status.ok() ? call->Begin(deadline) : pending->Answer(status);
   };
-  const auto begin = [call, pending, deadline = context.deadline] {
-    if (!pending->answered()) call->Begin(deadline);
-  };
-  home.Post([throttle, &clock = parts_.clock, &home, begin, abandoned] {
-    throttle.WhenPaid(clock, home, begin, abandoned);
+  home.Post([throttle, &clock = parts_.clock, &home, begin, pending, deadline = context.deadline] {
+    throttle.AwaitTurnOfCall(
+        clock, home,
+        {clock.Now(), deadline, kMaxThrottle, [pending] { return pending->answered(); }, begin});
   });
 }
 

@@ -84,11 +84,6 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   }
 
   [[nodiscard]] MetricsApi api() const { return api_; }
-  // For a request whose bytes are gone, and whose answer is only being held back.
-  void ReleaseMemory() {
-    std::lock_guard lock(mutex_);
-    permit_ = MemoryPermit();
-  }
 
   [[nodiscard]] bool answered() const {
     std::lock_guard lock(mutex_);

@@ -1,5 +1,4 @@
 // LocalService::Produce: append each item, and answer when all are decided.
-#include <algorithm>
 #include <memory>
 #include <mutex>
 #include <utility>
@@ -18,8 +17,6 @@ struct Gathering {
   ProduceReply reply;
   size_t left = 0;
   std::shared_ptr<PendingReply<ProduceReply>> pending;
-  Executor* delaying = nullptr;  // set if the caller is over its quota
-  MonoTime not_before;
 
   void Set(size_t item, ProduceResult result) {
     std::unique_lock lock(mutex);
@@ -27,13 +24,55 @@ struct Gathering {
     if (--left > 0) return;
     ProduceReply out = std::move(reply);
     lock.unlock();
-    if (delaying == nullptr) return pending->Answer(std::move(out));
-    pending->ReleaseMemory();
-    delaying->RunAt(not_before, [held = pending, late = std::move(out)]() mutable {
-      held->Answer(std::move(late));
-    });
+    pending->Answer(std::move(out));
   }
 };
+
+void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
+                 ProduceRequest request, std::shared_ptr<PendingReply<ProduceReply>> pending,
+                 const TopicRef& topic) {
+  const auto target = std::make_shared<const AppendTarget>(
+      AppendTarget{topic, parts.metrics.TopicsOf(pending->api()).Of(topic->name),
+                   request.transactional_id, request.acks, request.verify_only});
+  auto gathering = std::make_shared<Gathering>();
+  gathering->pending = std::move(pending);
+  gathering->left = request.items.size();
+  gathering->reply.results.resize(request.items.size());
+  const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
+  const uint64_t sticky = static_cast<uint64_t>(parts.clock.Now().value()) / kMillisecond;
+  for (size_t i = 0; i < request.items.size(); ++i) {
+    AppendBatch(
+        parts, client,
+        {.target = target,
+         .item = std::move(request.items[i]),
+         .sticky = sticky,
+         .abandoned = [gathering] { return gathering->pending->answered(); },
+         .done = [gathering, i](ProduceResult result) { gathering->Set(i, std::move(result)); }});
+  }
+}
+
+// The wait may be long, so the caller's rights and the topic are looked up again.
+void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
+                  const RequestContext& context, ProduceRequest request,
+                  const std::shared_ptr<PendingReply<ProduceReply>>& pending) {
+  auto start = [&parts, throttle, context, request = std::move(request),
+                pending](absl::Status status) mutable {
+    const RequestScope scope = ScopeOf(request);
+    for (const Resource& resource : scope.resources)
+      if (status.ok()) status = parts.gate.AdmitResource(context, Rpc::kProduce, resource);
+    if (!status.ok()) return pending->Answer(std::move(status));
+    const TopicRef topic = parts.catalogue.Find(request.topic);
+    if (!topic) return pending->Answer(UnknownTopic(request.topic));
+    throttle.Charge(scope.bytes);
+    AppendItems(parts, context, std::move(request), pending, topic);
+  };
+  Throttle::WaitingCall call{parts.clock.Now(), context.deadline, kMaxThrottle,
+                             [pending] { return pending->answered(); }, std::move(start)};
+  Executor& home = parts.host.requests();
+  home.Post([throttle, &clock = parts.clock, &home, call = std::move(call)]() mutable {
+    throttle.AwaitTurnOfCall(clock, home, std::move(call));
+  });
+}
 
 }  // namespace
 
@@ -51,33 +90,12 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
   const TopicRef topic = parts_.catalogue.Find(request.topic);
   if (!topic) return refuse(UnknownTopic(request.topic));
   const Throttle throttle(parts_.gate, context, Traffic::kProduce);
-  if (throttle.Pause() >= kMaxThrottle) return refuse(throttle.Refusal());
-  const Nanos pause = throttle.rate() == 0 ? 0 : throttle.Charge(ScopeOf(request).bytes);
-
-  const auto target = std::make_shared<const AppendTarget>(
-      AppendTarget{topic, parts_.metrics.TopicsOf(pending->api()).Of(topic->name),
-                   request.transactional_id, request.acks, request.verify_only});
-  auto gathering = std::make_shared<Gathering>();
-  gathering->pending = std::move(pending);
-  if (pause > 0) {
-    // The acknowledgement must still arrive in time.
-    const MonoTime now = parts_.clock.Now();
-    gathering->not_before = now + std::min(pause, (context.deadline - now) / 2);
-    gathering->delaying = &parts_.host.requests();
+  if (throttle.rate() != 0) {
+    if (throttle.Pause() > 0)
+      return AppendInTurn(parts_, throttle, context, std::move(request), pending);
+    throttle.Charge(ScopeOf(request).bytes);
   }
-  gathering->left = request.items.size();
-  gathering->reply.results.resize(request.items.size());
-  const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
-  const uint64_t sticky = static_cast<uint64_t>(parts_.clock.Now().value()) / kMillisecond;
-  for (size_t i = 0; i < request.items.size(); ++i) {
-    AppendBatch(
-        parts_, client,
-        {.target = target,
-         .item = std::move(request.items[i]),
-         .sticky = sticky,
-         .abandoned = [gathering] { return gathering->pending->answered(); },
-         .done = [gathering, i](ProduceResult result) { gathering->Set(i, std::move(result)); }});
-  }
+  AppendItems(parts_, context, std::move(request), std::move(pending), topic);
 }
 
 }  // namespace varve::server

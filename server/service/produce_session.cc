@@ -200,7 +200,9 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
         AppendTarget{std::move(now), target->cells, target->transactional_id, target->acks});
   if (absl::Status allowed = Authorize(*target); !allowed.ok())
     return Refuse(slot, std::move(allowed));
-  if (shared_->throttle.Pause() >= kMaxThrottle) return Refuse(slot, shared_->throttle.Refusal());
+  // Credit stays valid, unless the client has collected it in very many streams.
+  if (shared_->throttle.Charge(0) >= kLongestQuotaWait)
+    return Refuse(slot, shared_->throttle.Refusal());
   shared_->throttle.Charge(slot->bytes);
   auto memory =
       parts_.gate.Reserve(context_.client, MemoryUse::kRequests, slot->bytes + kQueuedBatchBytes);

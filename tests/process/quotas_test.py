@@ -49,7 +49,7 @@ class Transfers:
 
     def _grpc(self, method, **fields):
         with rpc.open_channel(self.cluster[1].grpc, None) as channel:
-            return rpc.call(channel, method, fields, {"varve-client-id": self.name}, 60)
+            return rpc.call(channel, method, fields, {"varve-client-id": self.name}, 300)
 
     def kafka_produce(self, timeout_ms=30_000):
         builder = MemoryRecordsBuilder(2, 0, RATE)
@@ -106,9 +106,10 @@ def test_new_connections_gain_nothing(transfers, kind, at_once):
     assert time.monotonic() - began >= 1
 
 
-@pytest.mark.parametrize("kind", ["kafka_produce", "amqp_publish", "amqp_get", "amqp_consume"])
+@pytest.mark.parametrize("kind", [kind for kind in vars(Transfers) if kind[0] != "_" and kind != "kafka_fetch"])
 def test_removing_a_quota_releases_a_waiting_transfer(transfers, kind):
-    set_quota(transfers.cluster, transfers.name, 100)
+    """A transfer costs 200 s, which is more than the usual limit of a gRPC call."""
+    set_quota(transfers.cluster, transfers.name, len(BODY) // 200)
     getattr(transfers, kind)()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         second = pool.submit(getattr(transfers, kind))
@@ -118,11 +119,11 @@ def test_removing_a_quota_releases_a_waiting_transfer(transfers, kind):
 
 
 def test_producers_that_share_a_quota_are_answered_before_their_timeout(transfers):
-    """Each request costs 100 s of the quota. The producers are told to pause for twice their timeout."""
+    """Each request costs 100 s of the quota. The producers are told to pause for three timeouts."""
     set_quota(transfers.cluster, transfers.name, len(BODY) // 100)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         replies = list(pool.map(transfers.kafka_produce, [4000] * 8, timeout=30))
-    assert [each["throttle_time_ms"] for each in replies] == [8000] * 8
+    assert [each["throttle_time_ms"] for each in replies] == [12_000] * 8
     assert len(transfers.cluster.api.read(transfers.name)) == 9
 
 
@@ -130,7 +131,7 @@ def test_producers_that_share_a_quota_are_answered_before_their_timeout(transfer
 def test_the_debt_of_kafka_producers_slows_others_but_does_not_stop_them(transfers, kind, monkeypatch):
     """The Kafka request costs 100 s of the quota. Each other transfer costs a quarter of a second, and pays double."""
     set_quota(transfers.cluster, transfers.name, len(BODY) // 100)
-    assert transfers.kafka_produce()["throttle_time_ms"] == 60_000
+    assert transfers.kafka_produce()["throttle_time_ms"] == 90_000
     monkeypatch.setitem(globals(), "BODY", BODY[:len(BODY) // 400])
     began = time.monotonic()
     for _ in range(5):
@@ -180,10 +181,10 @@ def test_produce_commands_that_share_a_quota_outlast_their_timeout(shared_cluste
     """Each command costs 100 s of the quota, and has a delivery timeout of 3 s."""
     shared_cluster.create_topic(name)
     set_quota(shared_cluster, "varve", 100)
-    with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        commands = [pool.submit(shared_cluster.varve, "produce", name, "--delivery-timeout", "3s", "x" * 10_000)
-                    for _ in range(6)]
-        wait_for(lambda: shared_cluster.api.offset(name, "end") > 0, "the first record")
+    produce = ("produce", name, "--delivery-timeout", "3s", "x" * 10_000)
+    shared_cluster.varve(*produce)
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        commands = [pool.submit(shared_cluster.varve, *produce) for _ in range(5)]
         waiting = concurrent.futures.wait(commands, 5).not_done
         set_quota(shared_cluster, "varve", None)
         for command in commands:

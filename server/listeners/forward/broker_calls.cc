@@ -255,7 +255,8 @@ absl::Status BrokerCallsImpl::ServePeer(grpc::CallbackServerContext& call, grpc:
   RequestContext caller = CallerOfPeerCall(request);
   caller.client = cluster->ShareOf(call.peer(), request.client());
   const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
-  caller.deadline = RealClock().Now() + std::min<Nanos>(left.count(), kDefaultDeadline);
+  // The broker that took the call has limited its deadline.
+  caller.deadline = RealClock().Now() + std::min<Nanos>(left.count(), kLongestQuotaWait);
   VARVE_RETURN_IF_ERROR(incoming.Admit(cluster->broker().gate(), &caller));
   CallHere(*cluster, request.method(), std::move(caller), request.request(),
            [&incoming](absl::StatusOr<std::string> answer) { incoming.Answer(std::move(answer)); });

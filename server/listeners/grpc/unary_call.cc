@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/throttle.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/raw_service.h"
@@ -16,10 +17,19 @@ namespace {
 
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
 
+bool MayWaitForQuota(const Gate& gate, const RequestContext& context, Rpc rpc) {
+  const bool writes = rpc == Rpc::kProduce || rpc == Rpc::kSendMessages;
+  const bool reads = rpc == Rpc::kFetch || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
+  return (writes || reads) &&
+         Throttle(gate, context, writes ? Traffic::kProduce : Traffic::kConsume).rate() != 0;
+}
+
 RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
                               Rpc rpc) {
   RequestContext context = ContextOf(call, parts);
-  if (const Nanos longest = LongestCall(rpc); longest > kDefaultDeadline) {
+  const Nanos longest =
+      MayWaitForQuota(parts.gate, context, rpc) ? kLongestQuotaWait : LongestCall(rpc);
+  if (longest > kDefaultDeadline) {
     const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
     context.deadline = parts.clock.Now() + std::min<Nanos>(left.count(), longest);
   }

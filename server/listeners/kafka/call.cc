@@ -87,10 +87,18 @@ void Call::AwaitProduceQuota(Nanos patience, Task start) {
   session_->AwaitProduceQuota(header_, patience, std::move(start));
 }
 
-int32_t Call::ChargeQuota(Traffic traffic, size_t bytes, Nanos longest_pause, Nanos longest_told) {
-  const Nanos debt = session_->ThrottleOf(header_, traffic).Charge(bytes);
-  session_->Pause(std::min(debt, longest_pause));
-  return static_cast<int32_t>((std::min(debt, longest_told) + kMillisecond - 1) / kMillisecond);
+int32_t Call::ChargeQuota(Traffic traffic, size_t bytes) {
+  const Nanos pause = std::min(CountAgainstQuota(traffic, bytes), kMaxThrottle);
+  return PauseConnection(pause, pause);
+}
+
+Nanos Call::CountAgainstQuota(Traffic traffic, size_t bytes) {
+  return session_->ThrottleOf(header_, traffic).Charge(bytes);
+}
+
+int32_t Call::PauseConnection(Nanos enforced, Nanos announced) {
+  session_->Pause(enforced);
+  return static_cast<int32_t>((announced + kMillisecond - 1) / kMillisecond);
 }
 
 uint64_t Call::QuotaRate(Traffic traffic) const {

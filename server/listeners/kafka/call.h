@@ -79,15 +79,15 @@ class Call : public std::enable_shared_from_this<Call> {
   // The value for an authorized_operations field of a topic, a group or the cluster.
   [[nodiscard]] int32_t AuthorizedOperations(const Resource& resource) const;
 
-  // A connection's first Produce request waits for the debt of the client's quota, but no longer
-  // than `patience`, so that reconnecting does not skip a pause. Later ones start within the call.
-  // `start` is dropped if the connection closes.
+  // Runs `start` when the debt of the client's produce quota is paid, or after `patience`. No other
+  // request starts meanwhile. `start` is dropped if the connection closes.
   void AwaitProduceQuota(Nanos patience, Task start);
   // Counts bytes against the client's quota. If that is exceeded, the connection's next request
-  // waits, for at most `longest_pause`. Returns the value for throttle_time_ms, which is at most
-  // `longest_told`.
-  int32_t ChargeQuota(Traffic traffic, size_t bytes, Nanos longest_pause = kMaxThrottle,
-                      Nanos longest_told = kMaxThrottle);
+  // waits, for at most kMaxThrottle. Returns the value for throttle_time_ms.
+  int32_t ChargeQuota(Traffic traffic, size_t bytes);
+  // The two halves of ChargeQuota. The first returns the whole debt.
+  Nanos CountAgainstQuota(Traffic traffic, size_t bytes);
+  int32_t PauseConnection(Nanos enforced, Nanos announced);
   // In bytes per second; 0: none.
   [[nodiscard]] uint64_t QuotaRate(Traffic traffic) const;
 

@@ -74,20 +74,9 @@ std::optional<ProducePipeline::SequencedBatch> SequenceOf(
       batch.base_sequence()};
 }
 
-// How long a quota may delay a producer, however large the debt of those who share it. The limits
-// follow from the request's timeout, so that the delay fails nothing.
-struct QuotaPatience {
-  explicit QuotaPatience(int32_t timeout_ms)
-      : timeout(std::clamp(timeout_ms * kMillisecond, 4 * kSecond, 30 * kSecond)) {}
-  // A pipelined request may wait behind both of these.
-  [[nodiscard]] Nanos before_first() const { return timeout / 4; }
-  [[nodiscard]] Nanos pause() const { return timeout / 2; }
-  // A client that pauses by itself (KIP-219) is bound only by its delivery timeout, which is four
-  // request timeouts by default.
-  [[nodiscard]] Nanos told() const { return 2 * timeout; }
-
-  Nanos timeout;
-};
+ProducePacer::Request PacedRequestOf(const wire::ProduceRequest& request) {
+  return {request.timeout_ms, request.transactional_id.has_value()};
+}
 
 // One Produce request, on the connection's executor. The service calls own it.
 class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
@@ -117,9 +106,10 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
                       bytes);
       }
     }
-    const QuotaPatience patience(request_.timeout_ms);
-    response_.throttle_time_ms =
-        call_->ChargeQuota(Traffic::kProduceAhead, received, patience.pause(), patience.told());
+    const Nanos debt = call_->CountAgainstQuota(Traffic::kProduceAhead, received);
+    const ProducePacer::Pause pause =
+        pipeline_->pacer().Charge(PacedRequestOf(request_), debt, call_->clock().Now());
+    response_.throttle_time_ms = call_->PauseConnection(pause.enforced, pause.announced);
     const bool granted = claim_->Acquire(
         [self = shared_from_this()] { self->call_->Post([self] { self->SubmitAll(); }); });
     if (granted) SubmitAll();
@@ -264,10 +254,10 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
 // gzip, snappy and lz4.
 void AddProduceApi(ApiTable& table) {
   table.Add<wire::ProduceRequest>(0, 13, [](const CallPtr& call, wire::ProduceRequest request) {
-    const QuotaPatience patience(request.timeout_ms);
-    call->AwaitProduceQuota(patience.before_first(),
-                            [exchange = std::make_shared<ProduceExchange>(
-                                 call, std::move(request))] { exchange->Start(); });
+    const Nanos patience = call->ConnectionState<ProducePipeline>()->pacer().Patience(
+        PacedRequestOf(request), call->clock().Now());
+    call->AwaitProduceQuota(patience, [exchange = std::make_shared<ProduceExchange>(
+                                           call, std::move(request))] { exchange->Start(); });
   });
 }
 

@@ -14,6 +14,7 @@
 #include "common/base/types.h"
 #include "common/log/transaction_state.h"
 #include "server/listeners/kafka/call.h"
+#include "server/listeners/kafka/quota/produce_pacer.h"
 
 namespace varve::server::kafka {
 
@@ -34,6 +35,7 @@ class ProducePipeline {
 
   void BeginRequest(const CallPtr& call, size_t bytes);
   void EndRequest(size_t bytes);
+  ProducePacer& pacer() { return pacer_; }
 
   // Returns ProduceItem::may_resume. A batch must not be accepted at an arbitrary sequence while an
   // earlier one may still be sent again: that one could then never be appended.
@@ -48,6 +50,7 @@ class ProducePipeline {
     std::optional<SequencedBatch> failed;  // the earliest failure since the last success
   };
 
+  ProducePacer pacer_;
   size_t bytes_ = 0;
   std::weak_ptr<Call> blocking_;  // the request that filled the window
   std::map<std::pair<std::string, PartitionId>, PartitionQueue> queues_;

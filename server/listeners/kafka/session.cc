@@ -140,7 +140,7 @@ void Session::StartWaiting() {
 }
 
 void Session::AwaitProduceQuota(const RequestHeader& header, Nanos patience, Task start) {
-  if (std::exchange(has_produced_, true)) return start();
+  if (patience == 0) return start();
   const Throttle throttle = ThrottleOf(header, Traffic::kProduceAhead);
   if (throttle.Pause() == 0) return start();
   awaits_quota_ = true;
@@ -152,9 +152,7 @@ void Session::AwaitProduceQuota(const RequestHeader& header, Nanos patience, Tas
         start();
         self->ScheduleProgress();
       },
-      [this, until = shared_->clock.Now() + patience] {
-        return closed() || long_polls_ended_ || shared_->clock.Now() >= until;
-      });
+      [this] { return closed() || long_polls_ended_; }, shared_->clock.Now() + patience);
 }
 
 absl::Status Session::Start(Waiting request) {

@@ -142,8 +142,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<MonoTime> close_at_;  // After a lost right, for requests that do not end.
   bool checking_token_ = false;
   std::optional<MonoTime> paused_until_;
-  bool awaits_quota_ = false;  // The first Produce request waits behind a debt.
-  bool has_produced_ = false;
+  bool awaits_quota_ = false;  // A Produce request waits behind a debt.
   std::optional<std::string> identified_user_;
   std::string client_id_;  // Of the latest request.
   bool progress_scheduled_ = false;

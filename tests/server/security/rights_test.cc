@@ -266,8 +266,9 @@ TEST_F(RightsTest, TransfersThatWaitedForAQuotaStartOneByOne) {
   const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
   ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
   EXPECT_EQ(throttle.Charge(2000), kSecond);
-  const auto turn = [&] {
-    return security_.quotas().TakeTurn({"ann", LoginMethod::kPassword}, "", Traffic::kProduce);
+  const auto turn = [&](MonoTime since = {}) {
+    return security_.quotas().TakeTurn({"ann", LoginMethod::kPassword}, "", Traffic::kProduce,
+                                       since);
   };
   EXPECT_EQ(turn(), kSecond);
   scheduler_.RunFor(kSecond);
@@ -275,6 +276,11 @@ TEST_F(RightsTest, TransfersThatWaitedForAQuotaStartOneByOne) {
   EXPECT_GT(turn(), 0);
   throttle.Charge(2000);
   EXPECT_EQ(turn(), 2 * kSecond);
+  scheduler_.RunFor(2 * kSecond - kQuotaRecheck);
+  EXPECT_EQ(turn(), kQuotaRecheck);
+  scheduler_.RunFor(kQuotaRecheck);
+  EXPECT_GT(turn(scheduler_.Now()), 0) << "a newcomer must not overtake";
+  EXPECT_EQ(turn(), 0);
 }
 
 TEST_F(RightsTest, AFloodOfDenialsIsCountedAndHidesNoChange) {

@@ -310,5 +310,44 @@ TEST_F(SecuredClusterTest, AByteQuotaSlowsCallsAndStreams) {
   EXPECT_NEAR(seconds(), 9, 2);
 }
 
+// Each call costs 15 s of the quota.
+TEST_F(SecuredClusterTest, CallsThatShareAQuotaWaitInOrderAsFarAsTheirDeadlinesAllow) {
+  constexpr size_t kBytes = 15'000;
+  StartWithAnn();
+  ASSERT_TRUE(Ask(admin_, &SecurityService::AlterQuota, {"ann", 1000, 1000}).ok());
+  const MonoTime began = cluster_->scheduler.Now();
+  const auto context = [&](Nanos timeout) {
+    RequestContext out = As(ann_);
+    out.deadline = cluster_->scheduler.Now() + timeout;
+    return out;
+  };
+  int fetched = 0;
+  for (int i = 0; i < 3; ++i)
+    services().broker.Fetch(
+        context(100 * kSecond),
+        {.partitions = {{.topic = "mine"}}, .max_bytes = 1, .min_bytes = 1, .max_wait_ms = 5'000},
+        [&](const absl::StatusOr<FetchReply>& reply) {
+          fetched += reply.ok() && !reply->results[0].entries.empty() ? 1 : 0;
+        });
+  std::vector<std::pair<int, Reason>> answers;
+  for (int i = 0; i < 5; ++i) {
+    ProduceRequest request{.topic = "mine"};
+    request.items.push_back({PartitionId(0), BatchOfBytes(kBytes)});
+    services().broker.Produce(context((i == 1 ? 2 : 100) * kSecond), std::move(request),
+                              [&answers, i](const absl::StatusOr<ProduceReply>& reply) {
+                                answers.emplace_back(i, ReasonOf(reply.status()));
+                              });
+    cluster_->scheduler.RunFor(130 * kMillisecond);
+  }
+  ASSERT_TRUE(Until([&] { return answers.size() == 5; }));
+  EXPECT_EQ(answers, (std::vector<std::pair<int, Reason>>{{0, Reason::OK},
+                                                          {1, Reason::QUOTA_EXCEEDED},
+                                                          {2, Reason::OK},
+                                                          {3, Reason::OK},
+                                                          {4, Reason::OK}}));
+  EXPECT_NEAR(static_cast<double>(cluster_->scheduler.Now() - began) / kSecond, 44, 2);
+  EXPECT_EQ(fetched, 3);
+}
+
 }  // namespace
 }  // namespace varve::server

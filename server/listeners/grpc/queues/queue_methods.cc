@@ -8,18 +8,16 @@ namespace varve::server {
 namespace {
 
 // The service would wait for the quota too, but could not refuse the call before its deadline.
-QueueWork AfterDebt(const Throttle& throttle, MonoTime deadline, QueueWork work) {
-  return
-      [throttle, deadline, work = std::move(work)](const std::shared_ptr<QueueCall>& call) mutable {
-        const Nanos pause = throttle.Pause();
-        if (pause == 0) return work(call);
-        const MonoTime start = call->holders().Now() + pause;
-        if (pause >= kMaxThrottle || start >= deadline) return call->Refuse(throttle.Refusal());
-        call->holders().thread()->RunAt(
-            start, [call, again = AfterDebt(throttle, deadline, std::move(work))]() mutable {
-              if (!call->ended()) again(call);
-            });
-      };
+QueueWork AfterDebt(const Throttle& throttle, const Clock& clock, QueueWork work) {
+  return [throttle, &clock, work = std::move(work)](const QueueCallRef& call) mutable {
+    if (throttle.Pause() == 0) return work(call);
+    auto start = [call, work = std::move(work)](const absl::Status& status) mutable {
+      status.ok() ? work(call) : call->Refuse(status);
+    };
+    throttle.AwaitTurnOfCall(clock, *call->holders().thread(),
+                             {clock.Now(), call->context().deadline, 0,
+                              [call] { return call->ended(); }, std::move(start)});
+  };
 }
 
 }  // namespace
@@ -30,7 +28,7 @@ void QueueMethods::Post(Rpc rpc, RequestContext context, MemoryPermit memory, Qu
   const bool transfers = sends || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
   if (transfers) {
     const Throttle throttle(parts().gate, context, sends ? Traffic::kProduce : Traffic::kConsume);
-    if (throttle.rate() != 0) work = AfterDebt(throttle, context.deadline, std::move(work));
+    if (throttle.rate() != 0) work = AfterDebt(throttle, parts().clock, std::move(work));
   }
   auto begun = std::make_shared<QueueCall>(holders_, std::move(context), std::move(memory), call);
   holders_.thread()->Post([begun = std::move(begun), work = std::move(work)]() mutable {
