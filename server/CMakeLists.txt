@@ -10,7 +10,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Quick")  # the simulators spend much of their time
 endif()
 varve_library(varve_server BROKER
   FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
-    controller coordinator service object_storage/archive object_storage/backup object_storage/backup/audit
+    controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore
     queues/routes queues/coordinator queues/service queues/service/clients .
   ADMIN ${simulated_admin} ^object_storage/backup/ "^api/(broker_metrics|rpc_table)" "^broker"

@@ -24,6 +24,7 @@
 #include "server/service/local_security_service.h"
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
+#include "server/service/share/local_share_delivery.h"
 #include "varve/state/v1/queue_session.pb.h"
 
 namespace varve::server {
@@ -102,6 +103,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
   if (broker->options_.make_transport) broker->MakePeers();
   broker->MakeServices();
+  broker->MakeShareDelivery();
   broker->MakeArchive();
   broker->MakeBackup();
   VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
@@ -147,6 +149,11 @@ void Broker::WatchDisk() {
       if (partition != nullptr) partition->RepairDamage();
     });
   });
+}
+
+void Broker::MakeShareDelivery() {
+  share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
+      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(), options_.report_share_drop});
 }
 
 void Broker::MakeQueues() {
@@ -213,10 +220,19 @@ void Broker::MakeArchive() {
 }
 
 Services Broker::services() {
-  return {*service_,    *groups_,         *transactions_,          *topology_,
-          gate_,        gate_.security(), security_service_.get(), &queues_->service(),
-          backup_.get()};
+  return {*service_,
+          *groups_,
+          *transactions_,
+          *topology_,
+          gate_,
+          gate_.security(),
+          security_service_.get(),
+          &queues_->service(),
+          backup_.get(),
+          share_delivery_.get()};
 }
+
+ShareDeliveryService& Broker::share_delivery() { return *share_delivery_; }
 
 void Broker::MakeServices() {
   const auto controller = [this] { return controller_.get(); };
@@ -562,6 +578,7 @@ void Broker::Drain(size_t step, size_t led, Task done) {
 void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
+  share_delivery_->Stop();
   clock_file_->Refresh();
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {

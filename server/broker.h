@@ -76,6 +76,10 @@ struct ClusterEntry {
   std::vector<BrokerInfo> known;  // other brokers, until the metadata names them
 };
 
+class LocalShareDelivery;
+class ShareDeliveryService;
+struct ShareDrop;
+
 struct BrokerOptions {
   storage::DataDirectoryOptions directory;
   std::string advertised_address;  // of the gRPC door; empty: the one the caller dialled
@@ -113,6 +117,8 @@ struct BrokerOptions {
   std::function<void()> report_left;
   // For the log, at a limited rate: queue messages were dropped. Called on a shard.
   std::function<void(const queues::Drop&)> report_drop;
+  // For the log: records of a share group reached the delivery limit. Called on a shard.
+  std::function<void(const ShareDrop&)> report_share_drop;
   // Adds what only the process knows, such as the state of its certificates. Called on a shard.
   std::function<void(BrokerSight&)> complete_sight;
   // Changes whenever the monotonic clock starts anew. If empty, no restart can measure its
@@ -167,6 +173,8 @@ class Broker {
   [[nodiscard]] Services services();
   [[nodiscard]] BrokerBackup& backup() { return *backup_; }
   [[nodiscard]] const ArchiveMetrics& archive_metrics() const { return archive_metrics_; }
+  [[nodiscard]] ShareDeliveryService& share_delivery();
+  [[nodiscard]] ShareGroupService& share_groups() { return groups_->share(); }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
@@ -203,6 +211,7 @@ class Broker {
   void WatchDisk();
   void MakeRelay();
   void MakePeers();
+  void MakeShareDelivery();
   void MakeQueues();
   void MakeBackup();
   void MakeArchive();
@@ -265,6 +274,7 @@ class Broker {
   std::unique_ptr<Topology> topology_;
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;
+  std::unique_ptr<LocalShareDelivery> share_delivery_;
   std::unique_ptr<QueueHost> queues_;
   std::unique_ptr<BrokerBackup> backup_;
   std::atomic<bool> ready_{false};

@@ -9,6 +9,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/base/varint.h"
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_encoder.h"
 
@@ -95,6 +96,39 @@ absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallT
                      out.bytes.size(), " without ", out.removed,
                      " of its records, compressed again");
   SealBatch(&out.bytes);
+  return out;
+}
+
+std::optional<std::string> CutRecordBatch(const RecordBatchView& batch, Offset first, Offset last) {
+  if (batch.codec() != Codec::kNone) return std::nullopt;
+  const std::string_view records = batch.records();
+  size_t begin = 0;
+  size_t end = 0;
+  int32_t count = 0;
+  while (end < records.size()) {
+    int32_t length = 0;
+    const size_t prefix = DecodeVarint(records.substr(end), &length);
+    if (prefix == 0 || length < 1 || static_cast<size_t>(length) > records.size() - end - prefix)
+      return std::nullopt;
+    // The attributes and the timestamp precede the offset.
+    const std::string_view body = records.substr(end + prefix + 1, static_cast<size_t>(length) - 1);
+    int64_t timestamp = 0;
+    int32_t delta = 0;
+    const size_t skipped = DecodeVarint(body, &timestamp);
+    if (skipped == 0 || DecodeVarint(body.substr(skipped), &delta) == 0) return std::nullopt;
+    const Offset offset = batch.base_offset() + delta;
+    if (offset > last) break;
+    end += prefix + static_cast<size_t>(length);
+    if (offset < first)
+      begin = end;
+    else
+      ++count;
+  }
+  if (count == 0) return std::nullopt;
+  std::string out(batch.bytes().substr(0, kBatchHeaderBytes));
+  out += records.substr(begin, end - begin);
+  StoreBig(out.data() + kRecordCountAt, count);
+  SealBatch(&out);
   return out;
 }
 

@@ -28,6 +28,10 @@ struct ThinnedBatch {
 absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallTime delete_horizon,
                                              absl::FunctionRef<bool(const RecordView&)> keep);
 
+// The same batch with only its records from `first` to `last`, which are copied and not decoded.
+// Absent if the batch is compressed or broken, or has no such record.
+std::optional<std::string> CutRecordBatch(const RecordBatchView& batch, Offset first, Offset last);
+
 // When the tombstones of the batch may go; nullopt when no pass has kept them yet.
 std::optional<WallTime> DeleteHorizonOf(const RecordBatchView& batch);
 

@@ -36,6 +36,12 @@ struct GroupMetrics {
 };
 inline constexpr size_t kMaxGroupSeries = 1000;
 
+// Counts of one share group, on the partitions that this broker leads.
+struct ShareMetrics {
+  Counter accepted, released, rejected, renewed, lock_timeouts, dropped;  // records
+  Counter window_full;                                                    // fetches
+};
+
 // Transactions that this broker decided, when that is durable.
 struct TransactionMetrics {
   Counter committed;
@@ -81,6 +87,7 @@ class BrokerMetrics {
   }
   // Of the groups that this broker coordinates.
   NamedCells<GroupMetrics> groups{kMaxGroupSeries};
+  NamedCells<ShareMetrics> share_groups{kMaxGroupSeries};
   TransactionMetrics transactions;
   RebalanceMetrics rebalance;
   std::atomic<int64_t> requests_in_flight{0};

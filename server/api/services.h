@@ -11,6 +11,7 @@ class GroupService;
 class QueueService;
 class Security;
 class SecurityService;
+class ShareDeliveryService;
 class Topology;
 class TransactionService;
 
@@ -26,6 +27,7 @@ struct Services {
   SecurityService* security_service = nullptr;
   QueueService* queues = nullptr;
   BackupService* backup = nullptr;
+  ShareDeliveryService* share_delivery = nullptr;
 };
 
 }  // namespace varve::server

@@ -155,6 +155,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.boot_id = ReadBootId();
   options.suspended_time = ReadSuspendedTime;
   options.report_drop = LogQueueDrop;
+  options.report_share_drop = MakeShareDropLog();
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");

@@ -3,12 +3,14 @@
 #include <array>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "common/base/text.h"
 #include "common/env/clock.h"
 #include "server/api/queue_types/virtual_host.h"
+#include "server/api/share_delivery_service.h"
 #include "server/process/logging.h"
 #include "server/security/rate_limit.h"
 
@@ -16,22 +18,19 @@ namespace varve::server {
 namespace {
 
 // Thread-safe.
-class ChannelErrorLog {
+class LineBudget {
  public:
-  void Write(const amqp::ChannelError& error) {
+  // If a line may be written now, returns how many were omitted before it.
+  std::optional<uint64_t> Take() {
     constexpr RateLimit kRate = {.burst = 20, .interval = kSecond};
     const MonoTime now = RealClock().Now();
     std::lock_guard lock(mutex_);
     if (kRate.Exhausted(full_at_, now)) {
       ++omitted_;
-      return;
+      return std::nullopt;
     }
     kRate.Take(&full_at_, now);
-    Log(LogLevel::kWarn, "amqp", StrCat("closed a channel: ", error.text),
-        {{"client", error.client},
-         {"user", error.user},
-         {"channel", error.channel},
-         {"omitted", std::exchange(omitted_, 0)}});
+    return std::exchange(omitted_, 0);
   }
 
  private:
@@ -53,10 +52,31 @@ void LogQueueDrop(const queues::Drop& drop) {
        {"vhost", EscapeText(queues::VirtualHostNameOf(drop.place.name))}});
 }
 
+std::function<void(const ShareDrop&)> MakeShareDropLog() {
+  return [budget = std::make_shared<LineBudget>()](const ShareDrop& drop) {
+    const std::optional<uint64_t> omitted = budget->Take();
+    if (!omitted) return;
+    Log(LogLevel::kWarn, "groups",
+        "records reached share.delivery.count.limit, and the share group will not get them again",
+        {{"group", EscapeText(drop.group)},
+         {"topic", drop.topic},
+         {"partition", drop.partition.value()},
+         {"first_offset", drop.first.value()},
+         {"records", drop.records},
+         {"omitted", *omitted}});
+  };
+}
+
 amqp::ChannelErrorReporter MakeChannelErrorLog() {
-  const auto logs = std::make_shared<std::array<ChannelErrorLog, 2>>();
-  return [logs](const amqp::ChannelError& error) {
-    (*logs)[error.drops_messages ? 1 : 0].Write(error);
+  const auto budgets = std::make_shared<std::array<LineBudget, 2>>();
+  return [budgets](const amqp::ChannelError& error) {
+    const std::optional<uint64_t> omitted = (*budgets)[error.drops_messages ? 1 : 0].Take();
+    if (!omitted) return;
+    Log(LogLevel::kWarn, "amqp", StrCat("closed a channel: ", error.text),
+        {{"client", error.client},
+         {"user", error.user},
+         {"channel", error.channel},
+         {"omitted", *omitted}});
   };
 }
 

@@ -1,13 +1,20 @@
-// The log lines about dropped queue messages and AMQP channel errors.
+// The log lines about dropped queue messages and share group records, and AMQP channel errors.
 #ifndef VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
 #define VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
+
+#include <functional>
 
 #include "server/api/queue_types/drops.h"
 #include "server/listeners/amqp/channel_error.h"
 
 namespace varve::server {
 
+struct ShareDrop;
+
 void LogQueueDrop(const queues::Drop& drop);
+
+// The result logs 20 lines at once and then one a second, and says how many it has omitted.
+std::function<void(const ShareDrop&)> MakeShareDropLog();
 
 // The result logs 20 errors at once and then one a second, and says how many it has omitted. Errors
 // that drop messages have a limit of their own, because clients cause others routinely.

@@ -9,7 +9,9 @@ namespace varve::server::kafka {
 bool ApiTable::Row::Offered(const Services& services) const {
   const bool for_share_groups =
       (api->key >= 76 && api->key <= 79) || (api->key >= 90 && api->key <= 92);
-  return !for_share_groups || services.topology.FeatureLevel() >= kFeatureLevel9;
+  // A starting broker may not know the level yet, and clients give up on one that lacks the API.
+  return !for_share_groups || !services.gate.open() ||
+         services.topology.FeatureLevel() >= kFeatureLevel9;
 }
 
 void ApiTable::AddRow(Row row) {

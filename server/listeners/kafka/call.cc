@@ -62,6 +62,9 @@ const Clock& Call::clock() const { return session_->shared_->clock; }
 const std::shared_ptr<Executor>& Call::executor() const { return session_->executor_; }
 Login& Call::login() const { return session_->login_; }
 ProduceWindow& Call::produce_window() const { return session_->shared_->produce_window; }
+const std::shared_ptr<ShareSessions>& Call::share_sessions() const {
+  return session_->shared_->share_sessions;
+}
 
 absl::Status Call::Authorize(const Resource& resource) const {
   return services().gate.Authorize(login().context(), rights_.On(resource.kind), resource);

@@ -31,6 +31,7 @@ namespace varve::server::kafka {
 class Login;
 class ProduceWindow;
 class Session;
+class ShareSessions;
 
 // A handler runs on its connection's executor, and so does every continuation made with Then, so
 // handlers need no locks. All methods except Then's result and Post must be called there. The
@@ -61,6 +62,7 @@ class Call : public std::enable_shared_from_this<Call> {
 
   [[nodiscard]] Login& login() const;
   [[nodiscard]] ProduceWindow& produce_window() const;
+  [[nodiscard]] const std::shared_ptr<ShareSessions>& share_sessions() const;
   // See SessionShared::last_cut_off.
   [[nodiscard]] std::atomic<MonoTime>& last_cut_off() const;
 

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/api/connection_memory.h"
 #include "server/api/connection_registry.h"
+#include "server/listeners/kafka/share/share_sessions.h"
 #include "server/listeners/kafka/wire/api_versions.h"
 #include "server/listeners/kafka/wire/fetch.h"
 
@@ -29,7 +30,8 @@ SessionShared::SessionShared(const ApiTable& table, Services all_services, const
       services(all_services),
       clock(time),
       options(handler_options),
-      produce_window(services.gate.memory_limit() / 2) {
+      produce_window(services.gate.memory_limit() / 2),
+      share_sessions(std::make_shared<ShareSessions>()) {
   for (const auto& [key, row] : apis.rows()) metrics.apis[key].name = row.api->name;
 }
 

@@ -37,6 +37,7 @@ struct SessionShared {
   const HandlerOptions options;
   KafkaMetrics metrics;
   ProduceWindow produce_window;
+  const std::shared_ptr<ShareSessions> share_sessions;
   // When the listener started, or last found this broker cut off. Until then, the silence of
   // another broker said nothing about that broker.
   std::atomic<MonoTime> last_cut_off{clock.Now()};

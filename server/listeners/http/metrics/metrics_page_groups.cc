@@ -1,6 +1,7 @@
 #include "server/listeners/http/metrics/metrics_page_groups.h"
 
 #include <string>
+#include <utility>
 
 namespace varve::server {
 namespace {
@@ -21,6 +22,34 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
       &GroupMetrics::commits);
   add("varve_group_members_expired_total", "Members removed after a session or progress timeout.",
       &GroupMetrics::members_expired);
+}
+
+void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
+  const auto rows = metrics.share_groups.Rows();
+  MetricFamily& acknowledged =
+      page.Add("varve_share_acknowledgements_total", MetricType::Counter,
+               "Records that members of the share group acknowledged, by type.");
+  for (const auto& [group, cells] : rows) {
+    for (const auto& [type, cell] :
+         {std::pair("accept", &cells->accepted), std::pair("release", &cells->released),
+          std::pair("reject", &cells->rejected), std::pair("renew", &cells->renewed)})
+      MetricFamilies::AddCounter(acknowledged, static_cast<double>(cell->value()),
+                                 {{"group", group}, {"type", type}});
+  }
+  const auto add = [&](const char* name, const char* help, Counter ShareMetrics::*cell) {
+    MetricFamily& family = page.Add(name, MetricType::Counter, help);
+    for (const auto& [group, cells] : rows)
+      MetricFamilies::AddCounter(family, static_cast<double>(((*cells).*cell).value()),
+                                 {{"group", group}});
+  };
+  add("varve_share_lock_timeouts_total", "Records whose acquisition lock timed out.",
+      &ShareMetrics::lock_timeouts);
+  add("varve_share_delivery_limit_records_total",
+      "Records that reached the delivery limit, and are not delivered again.",
+      &ShareMetrics::dropped);
+  add("varve_share_lock_limit_waits_total",
+      "Fetches that waited because a partition was at the limit of record locks.",
+      &ShareMetrics::window_full);
 }
 
 }  // namespace
@@ -62,6 +91,7 @@ void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& bro
       "Age of the oldest record after the committed offsets of the group.",
       [](const Lag& lag) { return static_cast<double>(lag.time) / kNanosPerSecond; });
   AddCounts(page, *broker.metrics);
+  AddShareCounts(page, *broker.metrics);
 }
 
 }  // namespace varve::server

@@ -10,6 +10,7 @@ void AddShareApis(ApiTable& table) {
   AddShareHeartbeatApi(table);
 
   // For the leaders of partitions.
+  AddShareFetchApis(table);
 
   // For operators.
   AddShareOffsetApis(table);

@@ -10,6 +10,7 @@ namespace varve::server::kafka {
 void AddShareHeartbeatApi(ApiTable& table);
 
 // ShareFetch and ShareAcknowledge.
+void AddShareFetchApis(ApiTable& table);
 
 // The requests that describe, alter and delete offsets. AddGroupAdminApis adds ShareGroupDescribe.
 void AddShareOffsetApis(ApiTable& table);

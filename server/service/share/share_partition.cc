@@ -1,0 +1,366 @@
+#include "server/service/share/share_partition.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/base/limits.h"
+#include "server/partition/partition_host.h"
+#include "server/partition/partition_reader.h"
+#include "server/service/share/share_read.h"
+
+namespace varve::server {
+namespace {
+
+// A window in use asks the coordinator this often for its settings, and whether it is still valid.
+constexpr Nanos kCheckInterval = 3 * kSecond;
+// Without an answer for this long it delivers nothing, because acknowledgements could not be
+// stored, and the records would use up their attempts.
+constexpr Nanos kValidFor = 10 * kSecond;
+// Longer than any lock.
+constexpr Nanos kIdleTimeout = 300 * kSecond;
+constexpr size_t kLeastReadBytes = 64 * limits::kKiB;
+constexpr size_t kWindowBytes = 4 * limits::kKiB;
+// While memory is short, windows grow to this many records only.
+constexpr uint32_t kLocksUnderPressure = 100;
+
+}  // namespace
+
+SharePartition::Outcome NothingAcquired(absl::Status why, bool retry) {
+  SharePartition::Outcome outcome;
+  outcome.result.status = std::move(why);
+  outcome.retry = retry;
+  return outcome;
+}
+
+SharePartition::SharePartition(const ShareDeliveryParts& parts, Identity identity, Hooks hooks)
+    : parts_(parts),
+      identity_(std::move(identity)),
+      hooks_(std::move(hooks)),
+      shard_(parts.host.ShardOf(identity_.log)),
+      used_at_(parts.clock.Now()),
+      memory_(parts.gate.Charge(nullptr, MemoryUse::kStreams,
+                                kWindowBytes + 4 * identity_.group.size())),
+      timer_(shard_, parts.clock) {}
+
+Partition* SharePartition::Leading() const {
+  Partition* const partition = parts_.host.Find(identity_.log);
+  const bool leads = partition != nullptr && partition->serving() &&
+                     partition->leader_epoch() == identity_.leader_epoch;
+  return leads ? partition : nullptr;
+}
+
+Partition* SharePartition::LeadingOrClose() {
+  Partition* const partition = closed_ ? nullptr : Leading();
+  if (partition == nullptr) Close(MakeError(Reason::NOT_LEADER, "the partition's leader changed"));
+  return partition;
+}
+
+void SharePartition::Close(const absl::Status& why) {
+  if (std::exchange(closed_, true)) return;
+  lifetime_.Renew();
+  timer_.Cancel();
+  if (Partition* const partition = Leading(); partition != nullptr && log_wait_)
+    partition->CancelWait(log_wait_->first);
+  if (store_) store_->Stop(why);
+  // After a fence, the calls go on at once with a new window.
+  const bool fenced = ReasonOf(why) == Reason::SHARE_STATE_FENCED;
+  for (Request& request : std::exchange(queue_, {}))
+    request.done(fenced ? NothingAcquired() : NothingAcquired(why, /*retry=*/true));
+  for (Watcher& watcher : std::exchange(watchers_, {})) watcher.wake();
+  hooks_.closed(store_.has_value());
+}
+
+// --- The coordinator
+
+void SharePartition::Load() {
+  ReadShareStateRequest request;
+  request.group = identity_.group;
+  request.windows.push_back({identity_.partition, identity_.leader_epoch});
+  parts_.coordinator.ReadState(
+      std::move(request), lifetime_.GuardOn(shard_, [this, sent = parts_.clock.Now()](
+                                                        absl::StatusOr<ReadShareStateReply> reply) {
+        OnStateRead(sent, std::move(reply));
+      }));
+}
+
+// After a restore or an unclean election, the state may name offsets that the log has lost and
+// assigned again. It holds only for the records of the epoch in which it was written.
+void SharePartition::OnStateRead(MonoTime sent, absl::StatusOr<ReadShareStateReply> reply) {
+  const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
+  if (!status.ok()) return Close(AddContext(status, "reading the share group's state"));
+  Partition* const partition = LeadingOrClose();
+  if (partition == nullptr) return;
+  const Term written_in = reply->results[0].written_in;
+  partition->reader().Find(
+      EpochEndQuery{written_in == Term{} ? identity_.leader_epoch : written_in},
+      Isolation::kReadUncommitted,
+      lifetime_.Guard([this, sent, state = *std::move(reply)](
+                          const absl::StatusOr<std::optional<OffsetMatch>>& end) {
+        if (!end.ok()) return Close(end.status());
+        Begin(sent, state, end->has_value() ? (*end)->offset : Offset(0));
+      }));
+}
+
+void SharePartition::Begin(MonoTime sent, const ReadShareStateReply& state, Offset known_end) {
+  window_.emplace(state.results[0].progress, state.settings);
+  window_->TruncateTo(known_end);
+  store_.emplace(parts_.coordinator, shard_, parts_.clock, *window_,
+                 WindowStore::Options{identity_.group, identity_.partition,
+                                      state.results[0].state_epoch, state.settings, sent,
+                                      [this](const absl::Status& status) { OnWritten(status); }});
+  metrics_ = hooks_.loaded();
+  Advance();
+}
+
+void SharePartition::OnWritten(const absl::Status& status) {
+  const Reason reason = ReasonOf(status);
+  if (reason == Reason::SHARE_STATE_FENCED || reason == Reason::UNKNOWN_GROUP)
+    return Close(MakeError(Reason::SHARE_STATE_FENCED,
+                           "the group's offsets were reset or deleted, or have another leader"));
+  // The requests that waited for this check must not hold up the other partitions of their calls.
+  for (size_t i = status.ok() ? 0 : queue_.size(); i-- > 0;)
+    if (!IsValid(queue_[i].valid_at))
+      Answer(queue_.begin() + static_cast<ptrdiff_t>(i),
+             NothingAcquired(AddContext(status, "asking the group's coordinator"), /*retry=*/true));
+  Advance();
+}
+
+bool SharePartition::IsValid(MonoTime since) const {
+  return store_ && store_->valid_at() >= std::max(since, parts_.clock.Now() - kValidFor);
+}
+
+// --- Members
+
+bool SharePartition::Watch(MonoTime valid_at, std::weak_ptr<void> watcher, Task wake) {
+  used_at_ = parts_.clock.Now();
+  Partition* const partition = LeadingOrClose();
+  if (partition == nullptr || !window_) return true;
+  const bool valid = IsValid(valid_at);
+  if (!valid || !IsValid(used_at_ - kCheckInterval)) store_->Flush(/*check=*/true);
+  if (!valid || Readable(*partition)) return true;
+  if (!window_->NextToRead()) metrics_->window_full.Add(1);
+  watchers_.push_back({std::move(watcher), std::move(wake)});
+  WakeOrWait(*partition);
+  return false;
+}
+
+void SharePartition::Acquire(Request request) {
+  used_at_ = parts_.clock.Now();
+  std::erase_if(queue_, [](const Request& queued) { return queued.claimed->load(); });
+  queue_.push_back(std::move(request));
+  Advance();
+}
+
+void SharePartition::Acknowledge(ShareMember member, const ShareAcknowledgeRequest::Item& item,
+                                 WindowStore::Durable done) {
+  used_at_ = parts_.clock.Now();
+  absl::Status status = window_->Acknowledge(member, item.acks, used_at_);
+  if (item.releases_rest) window_->Release(member);
+  const bool only_renews = std::ranges::all_of(
+      item.acks, [](const ShareAck& ack) { return ack.type == ShareAckType::kRenew; });
+  if (!status.ok() || only_renews)
+    done(std::move(status));
+  else
+    store_->AwaitDurable(std::move(done));
+  Advance();
+}
+
+void SharePartition::Advance() {
+  Partition* const partition = LeadingOrClose();
+  if (partition == nullptr || !window_) return;
+  Account(*partition);
+  Serve(*partition);
+  store_->Flush(/*check=*/std::ranges::any_of(
+      queue_, [this](const Request& request) { return !IsValid(request.valid_at); }));
+  WakeOrWait(*partition);
+  ArmTimer();
+}
+
+// --- The log
+
+Isolation SharePartition::isolation() const {
+  return store_->settings().read_committed ? Isolation::kReadCommitted
+                                           : Isolation::kReadUncommitted;
+}
+
+std::optional<Offset> SharePartition::Readable(const Partition& partition) const {
+  const LogBounds bounds = partition.bounds();
+  const Offset end = store_->settings().read_committed ? bounds.last_stable : bounds.high_watermark;
+  const std::optional<Offset> next = window_->NextToRead();
+  return next && *next < end ? next : std::nullopt;
+}
+
+SharePartition::Queue::iterator SharePartition::NextRequest() {
+  return std::ranges::find_if(queue_, [this](const Request& request) {
+    return !request.claimed->load() && IsValid(request.valid_at);
+  });
+}
+
+void SharePartition::Answer(const Queue::iterator& request, Outcome outcome) {
+  auto done = std::move(request->done);
+  queue_.erase(request);
+  outcome.lock_duration = lock_duration();
+  done(std::move(outcome));
+}
+
+// One read is in flight at a time, so that each begins where the last acquisition ended.
+void SharePartition::Serve(Partition& partition) {
+  for (auto request = NextRequest(); !reading_ && request != queue_.end();
+       request = NextRequest()) {
+    const std::optional<Offset> from = Readable(partition);
+    if (!from) {
+      Answer(request, NothingAcquired());
+      continue;
+    }
+    if (request->has_records && partition.reader().IsArchived(*from)) {
+      partition.reader().Prefetch(*from);
+      Answer(request, NothingAcquired(absl::OkStatus(), /*retry=*/true));
+      continue;
+    }
+    const size_t records =
+        std::min(request->demand.max_records, store_->settings().max_record_locks);
+    const size_t bytes =
+        std::min(std::max({records * record_bytes_ / 4 * 5, request->min_bytes, kLeastReadBytes}),
+                 std::max<size_t>(request->max_bytes, 1));
+    auto memory = parts_.gate.Reserve(request->client, MemoryUse::kReplies, bytes);
+    if (!memory.ok()) {
+      Answer(request, NothingAcquired(memory.status(), /*retry=*/true));
+      continue;
+    }
+    read_memory_ = *std::move(memory);
+    reading_ = true;
+    partition.Read({*from, Term{}}, bytes, isolation(),
+                   lifetime_.Guard([this, at = *from](const absl::StatusOr<ReadOutcome>& read) {
+                     OnRead(at, read);
+                   }));
+  }
+}
+
+// The request that began the read may have given up, and then the next one gets the records.
+void SharePartition::OnRead(Offset from, const absl::StatusOr<ReadOutcome>& read) {
+  read_memory_ = MemoryPermit();
+  Partition* const partition = LeadingOrClose();
+  if (partition == nullptr) return;
+  if (ReasonOf(read.status()) == Reason::OFFSET_OUT_OF_RANGE) return SkipTrimmed(*partition, from);
+  reading_ = false;
+  if (const auto request = NextRequest(); request != queue_.end()) {
+    Answer(request, read.ok() ? Deliver(*request, from, *read)
+                              : NothingAcquired(read.status(), /*retry=*/true));
+  }
+  Advance();
+}
+
+void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
+  partition.FindBounds(
+      Isolation::kReadUncommitted,
+      lifetime_.Guard([this, from](const absl::StatusOr<LogBounds>& bounds) {
+        if (!bounds.ok()) return Close(bounds.status());
+        if (bounds->log_start <= from)
+          return Close(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the log has no offset ", from));
+        reading_ = false;
+        window_->SkipTo(bounds->log_start);
+        Advance();
+      }));
+}
+
+SharePartition::Outcome SharePartition::Deliver(const Request& request, Offset from,
+                                                const ReadOutcome& read) {
+  size_t bytes = 0;
+  for (const Entry& entry : read.entries) bytes += entry.header.payload_bytes;
+  if (!read.entries.empty())
+    record_bytes_ = 1 + bytes / static_cast<size_t>(read.entries.back().header.next_offset() -
+                                                    read.entries.front().header.base_offset);
+  const Offset end =
+      store_->settings().read_committed ? read.bounds.last_stable : read.bounds.high_watermark;
+  const bool too_little = bytes > 0 && bytes < request.min_bytes && read.next_offset >= end &&
+                          end - from < request.demand.max_records;
+  const LogSlice slice = SliceOfRead(from, read, request.max_bytes, !request.has_records);
+  if (too_little || slice.to == from || request.cancellation->cancelled() ||
+      request.claimed->exchange(true))
+    return NothingAcquired(absl::OkStatus(), /*retry=*/true);
+
+  Outcome outcome;
+  ShareFetchResult& result = outcome.result;
+  result.acquired = window_->Acquire(request.demand, slice, parts_.clock.Now());
+  result.batches = BatchesOf(result.acquired, read.entries);
+  result.leader_epoch = identity_.leader_epoch;
+  result.state_epoch = store_->state_epoch();
+  size_t sent = 0;
+  for (const SharedBytes& batch : result.batches) sent += batch.size();
+  outcome.memory = parts_.gate.Charge(request.client, MemoryUse::kReplies, sent);
+  const auto cells = parts_.metrics.TopicsOf(MetricsApi::kKafka).Of(identity_.topic);
+  cells->bytes_out.Add(sent);
+  for (const AcquiredRange& range : result.acquired)
+    cells->records_out.Add(static_cast<uint64_t>(range.last - range.first + 1));
+  return outcome;
+}
+
+// A full window waits on the log too, because that wait also ends when the leader changes.
+void SharePartition::WakeOrWait(Partition& partition) {
+  std::erase_if(watchers_, [](const Watcher& watcher) { return watcher.owner.expired(); });
+  if (watchers_.empty()) return;
+  if (Readable(partition)) {
+    for (Watcher& watcher : std::exchange(watchers_, {})) watcher.wake();
+    return;
+  }
+  const Offset next = window_->NextToRead().value_or(Offset(std::numeric_limits<int64_t>::max()));
+  if (log_wait_ && log_wait_->second == next) return;
+  if (log_wait_) partition.CancelWait(log_wait_->first);
+  const uint64_t wait = partition.AwaitAbove(next, isolation(), lifetime_.Guard([this, next] {
+    if (log_wait_ && log_wait_->second == next) log_wait_.reset();
+    Advance();
+  }));
+  log_wait_.emplace(wait, next);
+}
+
+// --- Upkeep
+
+void SharePartition::Account(Partition& partition) {
+  Gate& gate = parts_.gate;
+  memory_ = gate.Charge(nullptr, MemoryUse::kStreams,
+                        kWindowBytes + 4 * identity_.group.size() + window_->memory_bytes());
+  ShareDeliverySettings settings = store_->settings();
+  const size_t budget = gate.memory_limit(MemoryUse::kStreams) / 4 * 3;
+  if (gate.memory_used(MemoryUse::kStreams) > budget + kWindowBytes) {
+    settings.max_record_locks = std::min(settings.max_record_locks, kLocksUnderPressure);
+    partition.NoteIfLimitReached(MakeError(
+        Reason::OVERLOADED, "share groups lock at most ", kLocksUnderPressure,
+        " records of a partition while streams hold over ", budget, " bytes; raise memory.limit"));
+  }
+  window_->Configure(settings);
+
+  const ShareCounts counts = window_->TakeCounts();
+  metrics_->accepted.Add(static_cast<uint64_t>(counts.accepted));
+  metrics_->released.Add(static_cast<uint64_t>(counts.released));
+  metrics_->rejected.Add(static_cast<uint64_t>(counts.rejected));
+  metrics_->renewed.Add(static_cast<uint64_t>(counts.renewed));
+  metrics_->lock_timeouts.Add(static_cast<uint64_t>(counts.expired));
+  metrics_->dropped.Add(static_cast<uint64_t>(counts.dropped));
+  if (counts.dropped > 0 && parts_.report_drop)
+    parts_.report_drop({identity_.group, identity_.topic, identity_.partition.partition,
+                        counts.first_dropped, counts.dropped});
+}
+
+// The timer is only ever moved forward, since most locks end long before their deadline.
+void SharePartition::ArmTimer() {
+  MonoTime due = used_at_ + kIdleTimeout;
+  for (const std::optional<MonoTime>& at : {window_->NextExpiry(), store_->NextWork()})
+    if (at) due = std::min(due, *at);
+  if (timer_.armed() && timer_due_ <= due) return;
+  timer_due_ = due;
+  timer_.Arm(std::max<Nanos>(due - parts_.clock.Now(), 0), [this] { OnTimer(); });
+}
+
+void SharePartition::OnTimer() {
+  const MonoTime now = parts_.clock.Now();
+  window_->Expire(now);
+  store_->ExpireWaiters();
+  if (window_->NextExpiry()) used_at_ = now;
+  Advance();
+  if (now >= used_at_ + kIdleTimeout) Close(MakeError(Reason::CANCELLED, "the window was idle"));
+}
+
+}  // namespace varve::server

@@ -1,0 +1,24 @@
+// Converts between the entries of a read and the offsets that a ShareWindow works with.
+#ifndef VARVE_SERVER_SERVICE_SHARE_SHARE_READ_H_
+#define VARVE_SERVER_SERVICE_SHARE_SHARE_READ_H_
+
+#include <cstddef>
+#include <vector>
+
+#include "server/groups/share_window.h"
+#include "server/partition/partition_types.h"
+
+namespace varve::server {
+
+// The records that a read from `from` found, as far as their batches fit into `max_bytes`. With
+// `at_least_one`, the first batch may be larger.
+LogSlice SliceOfRead(Offset from, const ReadOutcome& read, size_t max_bytes, bool at_least_one);
+
+// The batches that hold the acquired records. A large uncompressed batch is cut down to them, so
+// that members who share it do not each receive all of it.
+std::vector<SharedBytes> BatchesOf(const std::vector<AcquiredRange>& acquired,
+                                   const std::vector<Entry>& entries);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_SHARE_SHARE_READ_H_
