@@ -20,6 +20,8 @@ SETTINGS = {"resources": [{"resource_type": 2, "resource_name": "t"}]}
 BROKER_SETTINGS = {"resources": [{"resource_type": 4, "resource_name": "1"}]}
 GROUP_SETTINGS = {"resources": [{"resource_type": 32, "resource_name": "g"}]}
 SHARE_OFFSETS = {"group_id": "reset", "topics": [{"topic_name": "t", "partitions": [{}]}]}
+SHARE_TOPIC = {"partitions": [{}]}  # It gets the id of topic t.
+SHARE_SESSION = {"group_id": "shared", "member_id": "m"}
 
 # A version and a request for each API. A key (API, kind) has the request for one right of its row.
 SAMPLES = {
@@ -40,6 +42,8 @@ SAMPLES = {
     "LeaveGroup": (5, {"group_id": "g", "members": [{"member_id": "m"}]}),
     "ConsumerGroupHeartbeat": (1, JOIN_MODERN),
     "ShareGroupHeartbeat": (1, {"group_id": "shared", "member_id": "m", "subscribed_topic_names": ["t"]}),
+    "ShareFetch": (2, {**SHARE_SESSION, "topics": [SHARE_TOPIC]}),
+    "ShareAcknowledge": (2, {**SHARE_SESSION, "share_session_epoch": 1, "topics": [SHARE_TOPIC]}),
     "OffsetCommit": (9, {"group_id": "g", "topics": INDEXED}),
     "OffsetFetch": (9, {"groups": [{"group_id": "g", "topics": LISTED}]}),
     "OffsetDelete": (0, {"group_id": "g", "topics": INDEXED}),
@@ -127,6 +131,8 @@ def ask_with(api, kind, rights, denied=None):
         cluster.add_user(user, *((operation, one) for one, operation in rights.items()), *exception)
     version, request = SAMPLES.get((api, kind)) or SAMPLES[api]
     with cluster.connect(user) as client:
+        if api == "ShareAcknowledge":
+            client.ask("ShareFetch", version, **SHARE_SESSION)
         return client.ask(api, version, **request)
 
 
@@ -217,7 +223,7 @@ def test_describe_topic_partitions_pages_through_what_is_visible():
 
 users = set()
 with SecureCluster() as cluster:
-    cluster.create_topics("t")
+    SHARE_TOPIC["topic_id"] = cluster.create_topics("t")[0]["topic_id"]
     with cluster.connect("admin") as connection:
         prepare(connection)
     main(globals())

@@ -119,6 +119,14 @@ TEST(ClusterSim, AClassicGroupIsGivenEverythingAtLeastOnce) {
   EXPECT_GT(sum.delivered, wanted * 50);
 }
 
+TEST(ClusterSim, AShareGroupSkipsNothingAndKeepsWhatItConfirmed) {
+  const uint64_t wanted = Slow() ? 500 : 5;
+  const RunResult sum = RunSeeds(ShareGroupOptions, "--share-group ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.delivered, wanted * 50);
+  EXPECT_GT(sum.delivered_again, wanted);
+}
+
 TEST(ClusterSim, QueuesLoseNothingAndGiveEachMessageToOneConsumer) {
   const uint64_t wanted = Slow() ? 200 : 3;
   const RunResult sum = RunSeeds(QueueOptions, "--queues ",

@@ -14,7 +14,8 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --group | --classic-group | --queues | --damage | --lasting | --speed] "
+    "[--transactions | --group | --classic-group | --share-group | --queues | --damage | --lasting "
+    "| --speed] "
     "[--defect NAME]\n"
     "  --report COUNT  run COUNT seeds from N on and print what they reached\n"
     "  --hash          print the hash of the run and no more\n"
@@ -22,6 +23,7 @@ constexpr const char* kUsage =
     "twice\n"
     "  --group         a consumer group reads what is written\n"
     "  --classic-group the same with Kafka's classic group protocol\n"
+    "  --share-group   the same with a share group\n"
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
@@ -68,6 +70,8 @@ int Main(int argc, char** argv) {
       options = GroupOptions;
     } else if (flag == "--classic-group") {
       options = ClassicGroupOptions;
+    } else if (flag == "--share-group") {
+      options = ShareGroupOptions;
     } else if (flag == "--defect" && i + 1 < argc) {
       defect = DefectNamed(argv[++i]);
       if (defect == nullptr) return ListDefects(argv[i]);

@@ -99,6 +99,12 @@ ClusterOptions ClassicGroupOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions ShareGroupOptions(uint64_t seed) {
+  ClusterOptions out = GroupOptions(seed);
+  out.share_group = true;
+  return out;
+}
+
 ClusterOptions QueueOptions(uint64_t seed) {
   ClusterOptions out = DrawOptions(seed);
   out.topics = out.partitions = out.writers = 1;

@@ -27,6 +27,7 @@ struct ClusterOptions {
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
   bool classic_group = false;          // its members use Kafka's classic protocol
+  bool share_group = false;            // its members are those of a share group
   uint32_t late_one_in = 0;    // of what transactions send: it arrives once more, seconds later
   bool queues = false;         // each broker has a client that publishes and consumes
   uint32_t fault_stretch = 1;  // faults last up to this many times as long
@@ -56,6 +57,8 @@ ClusterOptions DamageOptions(uint64_t seed);
 ClusterOptions GroupOptions(uint64_t seed);
 // The same with a classic Kafka group.
 ClusterOptions ClassicGroupOptions(uint64_t seed);
+// The same with a share group.
+ClusterOptions ShareGroupOptions(uint64_t seed);
 // The same faults, some longer than a queue session lasts; clients work with queues.
 ClusterOptions QueueOptions(uint64_t seed);
 // The same faults, some so long that a broker counts as dead. The controller rebalances, in half of

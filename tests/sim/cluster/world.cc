@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"
 #include "tests/sim/cluster/queue_worker.h"
+#include "tests/sim/cluster/share_worker.h"
 #include "tests/sim/cluster/transactional_writer.h"
 
 namespace varve::clustersim {
@@ -22,8 +23,11 @@ World::World(const ClusterOptions& drawn)
   for (uint32_t i = 0; i < options.idempotent_writers; ++i)
     idempotent_writers_.push_back(std::make_unique<IdempotentWriter>(*this));
   const auto generations = std::make_shared<GenerationBook>();
+  const auto shares = std::make_shared<ShareBook>();
   for (uint32_t i = 0; i < options.group_members; ++i) {
-    if (options.classic_group) {
+    if (options.share_group) {
+      share_workers_.push_back(std::make_unique<ShareWorker>(*this, i, shares));
+    } else if (options.classic_group) {
       classic_members_.push_back(std::make_unique<ClassicMember>(*this, i, generations));
     } else {
       group_members_.push_back(std::make_unique<GroupMember>(*this, i));
@@ -122,6 +126,10 @@ void World::Work() {
   for (const auto& member : classic_members_)
     Arm(true, [this, member = member.get()] {
       if (working_ || !group.IsThrough(Places())) member->Act();
+    });
+  for (const auto& worker : share_workers_)
+    Arm(true, [this, worker = worker.get()] {
+      if (working_ || !group.IsThrough(Places())) worker->Act();
     });
   for (const auto& worker : queue_workers_)
     Arm(true, [this, worker = worker.get()] { worker->Act(working_); });

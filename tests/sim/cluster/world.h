@@ -25,6 +25,7 @@ class CommittedReader;
 class GroupMember;
 class IdempotentWriter;
 class QueueWorker;
+class ShareWorker;
 class TransactionalWriter;
 
 struct KnownTopic {
@@ -164,6 +165,7 @@ class World {
   std::unique_ptr<CommittedReader> committed_reader_;
   std::vector<std::unique_ptr<GroupMember>> group_members_;
   std::vector<std::unique_ptr<ClassicMember>> classic_members_;
+  std::vector<std::unique_ptr<ShareWorker>> share_workers_;
   std::vector<std::unique_ptr<QueueWorker>> queue_workers_;
   std::map<Place, uint32_t> producing_;
   uint32_t topics_made_ = 0;
