@@ -9,7 +9,7 @@
 namespace varve::server {
 namespace {
 
-constexpr int64_t kUnlimited = std::numeric_limits<int64_t>::max();
+constexpr int64_t kAnyNumber = std::numeric_limits<int64_t>::max();
 
 }  // namespace
 
@@ -83,7 +83,7 @@ std::vector<AcquiredRange> ShareWindow::Acquire(const ShareDemand& demand, const
                                                 MonoTime now) {
   if (slice.from > end_) return {};
   Acquisition taking{demand, now + settings_.lock_duration,
-                     demand.exact ? int64_t{demand.max_records} : kUnlimited};
+                     demand.exact ? int64_t{demand.max_records} : kAnyNumber};
   Offset at = std::max(slice.from, start_);
   bool goes_on = true;
   for (auto span = slice.spans.begin(); goes_on && span != slice.spans.end(); ++span) {
@@ -109,7 +109,7 @@ bool ShareWindow::AcquireSpan(Offset first, Offset last, Acquisition& taking) {
       const int64_t room = settings_.max_record_locks - records_;
       const int64_t count =
           std::min({last - at + 1, taking.limit - taking.records, kMaxWindowPositions - positions_,
-                    taking.demand.exact ? room : kUnlimited});
+                    taking.demand.exact ? room : kAnyNumber});
       if (room <= 0 || count <= 0 || taking.only_deliveries) return false;
       taking.Add(at, at + (count - 1), 1);
       Append(at + (count - 1), {State::kLocked, 1, count, member, taking.deadline});
@@ -119,11 +119,11 @@ bool ShareWindow::AcquireSpan(Offset first, Offset last, Acquisition& taking) {
     Run& run = SplitAt(at)->second;
     if (run.mark.state == State::kAvailable) {
       const int64_t most = RedeliveryLimit(run.mark);
-      if (taking.records == 0 && most != kUnlimited) {
+      if (taking.records == 0 && most != kAnyNumber) {
         taking.limit = std::min(taking.limit, most);
         taking.only_deliveries = run.mark.deliveries;
       }
-      if ((taking.only_deliveries || most != kUnlimited) &&
+      if ((taking.only_deliveries || most != kAnyNumber) &&
           taking.only_deliveries != run.mark.deliveries)
         return false;
       const int64_t count =
@@ -143,7 +143,7 @@ bool ShareWindow::AcquireSpan(Offset first, Offset last, Acquisition& taking) {
 int64_t ShareWindow::RedeliveryLimit(const Mark& mark) const {
   const int64_t limit = settings_.delivery_count_limit;
   const int64_t often = std::max<int64_t>(2, (limit + 1) / 2);
-  if (mark.deliveries < often) return kUnlimited;
+  if (mark.deliveries < often) return kAnyNumber;
   if (mark.deliveries + 1 >= limit) return 1;
   return std::max<int64_t>(1,
                            mark.companions >> std::min<int64_t>(mark.deliveries - often + 1, 62));
