@@ -162,23 +162,26 @@ void Broker::MakeQueues() {
   const uint64_t seed = LoadLittle<uint64_t>(reinterpret_cast<const char*>(&identity.directory)) ^
                         directory_->process_epoch() << 44 ^
                         static_cast<uint64_t>(clock_.Wall().value());
-  queues_ = QueueHost::Make({.clock = clock_,
-                             .gate = gate_,
-                             .catalogue = catalogue_,
-                             .view = view_,
-                             .partitions = *host_,
-                             .broker = *service_,
-                             .workers = workers_,
-                             .store = *store_,
-                             .flusher = *executors_.background,
-                             .reader = *executors_.storage.reader,
-                             .files = *files_,
-                             .data_directory = options_.directory.path,
-                             .self = identity.node,
-                             .seed = seed,
-                             .link = options_.queue_link,
-                             .peer_client = options_.peer_client,
-                             .report_drop = options_.report_drop});
+  queues_ =
+      QueueHost::Make({.clock = clock_,
+                       .gate = gate_,
+                       .catalogue = catalogue_,
+                       .view = view_,
+                       .partitions = *host_,
+                       .broker = *service_,
+                       .workers = workers_,
+                       .store = *store_,
+                       .thread = executors_.queues != nullptr ? *executors_.queues
+                                                              : host_->ShardOf(kRoutesPartition),
+                       .flusher = *executors_.background,
+                       .reader = *executors_.storage.reader,
+                       .files = *files_,
+                       .data_directory = options_.directory.path,
+                       .self = identity.node,
+                       .seed = seed,
+                       .link = options_.queue_link,
+                       .peer_client = options_.peer_client,
+                       .report_drop = options_.report_drop});
 }
 
 void Broker::MakeBackup() {

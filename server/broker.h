@@ -66,6 +66,8 @@ struct BrokerExecutors {
   // be borrowable. Null: the first shard runs them.
   Executor* metadata = nullptr;
   Executor* requests = nullptr;  // see PartitionHost::requests; likewise
+  // Keeps the lease on the routes of queues. None: the shard of @routes does.
+  Executor* queues = nullptr;
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -115,7 +117,7 @@ struct BrokerOptions {
   std::function<void(const raft::ExecutorStall& stall)> report_stall;
   // For the log: this broker was taken out of the cluster; it serves nobody from now on.
   std::function<void()> report_left;
-  // For the log, at a limited rate: queue messages were dropped. Called on a shard.
+  // For the log, at a limited rate: queue messages were dropped. Called on `queues`.
   std::function<void(const queues::Drop&)> report_drop;
   // For the log: records of a share group reached the delivery limit. Called on a shard.
   std::function<void(const ShareDrop&)> report_share_drop;

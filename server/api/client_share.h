@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <list>
 #include <memory>
+#include <optional>
 
 #include "common/env/executor.h"
 
@@ -28,6 +29,9 @@ using MemoryCounters = std::array<std::atomic<size_t>, kMemoryUseCount>;
 class ClientShare {
  public:
   std::atomic<size_t> publishes{0};  // its part of BrokerMemory::publishes
+  // Picks the shard of the connection's queue calls, so that they stay on one. A listener whose
+  // calls each connect to the queue service sets it before it uses the share.
+  std::optional<uint32_t> affinity;
 
  private:
   friend class ConnectionRegistry;

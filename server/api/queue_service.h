@@ -146,7 +146,7 @@ class QueueChannel {
 //
 // Threads: the methods of a connection and of its channels may be called from any thread, but one
 // at a time. They never block. All replies and events of a connection and its channels come in one
-// order, from the service's thread and never from within a call. They must not block; a listener
+// order, from the connection's shard and never from within a call. They must not block; a listener
 // posts them to its own thread in that order. The service holds the event objects until the channel
 // or connection has closed. Handles may be destroyed in any order, but before the broker.
 class QueueConnection {
@@ -169,6 +169,7 @@ struct ExchangeTraffic {
 class QueueService {
  public:
   virtual ~QueueService() = default;
+  // Connections take the shards in turn, unless their ClientShare has an affinity.
   // Cheap, so a unary gRPC call may use a connection of its own. The deadline and cancellation of
   // `context` are ignored. STARTING and SHUTTING_DOWN as the Gate. All names in the connection's
   // requests are in the virtual host of `context`; UNKNOWN_VIRTUAL_HOST.

@@ -135,6 +135,7 @@ void BrokerProcess::MakeExecutors() {
       executors_.archive = AddExecutor("archive");
     }
   }
+  executors_.queues = AddExecutor("queues");
   timers_ = AddExecutor("timers");
   executors_.storage.watch = timers_;
   LogMemoryPlan(memory_);

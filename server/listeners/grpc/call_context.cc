@@ -8,6 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
+#include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "server/api/connection_registry.h"
 #include "server/api/used_rights.h"
@@ -68,7 +69,10 @@ ClientRef ClientShares::Of(const std::string& peer) {
   }
   std::weak_ptr<ClientShare>& known = shares_[peer];
   ClientRef share = known.lock();
-  if (!share) known = share = std::make_shared<ClientShare>();
+  if (share) return share;
+  known = share = std::make_shared<ClientShare>();
+  // The share expires between calls, so only the peer's address can keep this the same.
+  share->affinity = Murmur2(peer);
   return share;
 }
 

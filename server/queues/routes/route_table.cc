@@ -96,6 +96,14 @@ void RouteTable::ApplyPolicy(const pb::RouteChange& change) {
   for (auto& [name, exchange] : exchanges_)
     exchange.policy =
         policies_.MatchAgain(queues::PolicySubject::OfExchange(name), exchange.policy, added);
+  const queues::VirtualHost host = queues::VirtualHost::Of(change.policy().name());
+  if (host.is_default()) return;
+  for (const PredeclaredExchange& exchange : kPredeclaredExchanges) {
+    const std::string name = host.Qualify(exchange.name);
+    queues::PolicyRef& policy = predeclared_policies_[name];
+    policy = policies_.MatchAgain(queues::PolicySubject::OfExchange(name), policy, added);
+    if (policy == nullptr) predeclared_policies_.erase(name);
+  }
 }
 
 void RouteTable::AddBinding(const std::string& key, const pb::RouteBinding& binding) {
@@ -154,8 +162,9 @@ const RouteTable::Exchange* RouteTable::Find(std::string_view name) const {
 queues::PolicyRef RouteTable::PolicyOf(std::string_view exchange) const {
   if (policies_.by_name().empty()) return nullptr;
   const auto kept = exchanges_.find(exchange);
-  return kept != exchanges_.end() ? kept->second.policy
-                                  : policies_.Match(queues::PolicySubject::OfExchange(exchange));
+  if (kept != exchanges_.end()) return kept->second.policy;
+  const auto predeclared = predeclared_policies_.find(exchange);
+  return predeclared == predeclared_policies_.end() ? nullptr : predeclared->second;
 }
 
 std::vector<queues::VirtualHost> RouteTable::VirtualHosts() const {

@@ -43,7 +43,7 @@ std::string KeyOf(const pb::RouteChange& change);
 // The leader of @routes has one, and every broker has a copy. It has stored names (VirtualHost),
 // and begins with the amq.* exchanges of "/", which are not stored. It keeps those of another
 // virtual host only while they have bindings. The default exchange and varve.topic.* are not in it.
-// Not thread-safe.
+// Several threads may read it while none changes it, because only Apply matches policies.
 class RouteTable {
  public:
   using Bindings = std::map<std::string, const pb::RouteBinding*>;  // by KeyOf
@@ -75,7 +75,7 @@ class RouteTable {
   [[nodiscard]] std::vector<std::string> ExchangesOf(const queues::VirtualHost& host) const;
 
   [[nodiscard]] const queues::PolicySet& policies() const { return policies_; }
-  // The policy that applies to an exchange, or null.
+  // The policy that applies to an exchange that Find finds, or null.
   [[nodiscard]] queues::PolicyRef PolicyOf(std::string_view exchange) const;
 
   // For listings in pages. The bindings of one source are together.
@@ -111,6 +111,8 @@ class RouteTable {
   std::map<Destination, Bindings> by_destination_;
   size_t binding_bytes_ = 0;
   queues::PolicySet policies_;
+  // Of the amq.* exchanges outside "/" that have a policy, whether the table keeps them or not.
+  std::map<std::string, queues::PolicyRef, std::less<>> predeclared_policies_;
 };
 
 }  // namespace varve::server::routes

@@ -8,7 +8,7 @@
 namespace varve::server::queueing {
 namespace {
 
-// The unanswered commands that a leader holds for one session, and the size of one request. A
+// The unanswered commands that a leader holds for one broker, and the size of one request. A
 // single command or group may exceed both.
 constexpr size_t kSessionWindowBytes = 4 * limits::kMiB;
 constexpr size_t kSessionRequestBytes = 512 * limits::kKiB;
@@ -27,7 +27,7 @@ void CommandQueue::EndGroup() {
     commands_[i].command.set_joined(true);
 }
 
-bool CommandQueue::Fill(pb::QueueSessionRequest* request) {
+bool CommandQueue::Fill(pb::QueueSessionRequest* request, size_t sharers) {
   size_t bytes = 0;
   bool joined = false;
   const pb::QueuePublish* shared = nullptr;  // the message of the last command, if others repeat it
@@ -37,7 +37,7 @@ bool CommandQueue::Fill(pb::QueueSessionRequest* request) {
     if (entry.answered) continue;
     const bool repeats = shared != nullptr && shared == entry.publish.get();
     if (!joined && !repeats &&
-        (bytes_in_flight_ >= kSessionWindowBytes || bytes >= kSessionRequestBytes))
+        (bytes_in_flight_ >= kSessionWindowBytes / sharers || bytes >= kSessionRequestBytes))
       break;
     pb::QueueCommand& command = *request->add_commands();
     command = entry.command;

@@ -27,7 +27,8 @@ class CommandQueue {
   void EndGroup();
 
   // Adds unsent commands to the request while the window has room. False if it added none.
-  bool Fill(pb::QueueSessionRequest* request);
+  // `sharers` sessions, this one included, divide the broker's window equally.
+  bool Fill(pb::QueueSessionRequest* request, size_t sharers = 1);
   // For a new link: every command counts as unsent again.
   void Rewind();
   // Names the deliveries whose settlement has no outcome yet.
@@ -37,6 +38,7 @@ class CommandQueue {
   void OnCommitted(uint64_t through);
   void FailAll(const absl::Status& why);
 
+  [[nodiscard]] bool empty() const { return commands_.empty(); }
   [[nodiscard]] uint64_t answered_through() const { return first_ - 1; }
 
  private:

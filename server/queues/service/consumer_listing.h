@@ -7,7 +7,7 @@
 namespace varve::server::queueing {
 
 // Asks every broker for its consumers, and then the leaders for the names of their queues. It runs
-// on the service's shard, and calls its reply once, perhaps within the call.
+// on the connection's shard, and calls its reply once, perhaps within the call.
 void ListConsumers(const ScopeRef& scope, ListConsumersRequest request,
                    QueueReply<ListConsumersReply> reply);
 

@@ -64,6 +64,7 @@ std::string WhyNoTarget(std::string_view exchange, std::string_view routing_key)
 }  // namespace
 
 void DeadLetterForwarder::OnAttached(PartitionSession& session) {
+  if (!parts_.partitions.test(session.partition())) return;
   if (session.leader() != parts_.self) return reached_[session.partition()].clear();
   session.Grant(DeadLetterCredit(kDeadLetterCredit, kDeadLetterCreditBytes));
 }
@@ -119,11 +120,12 @@ std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
   return removed;
 }
 
-absl::Status DeadLetterForwarder::ApplyDenies(const Source& source, const pb::QueueMessage& message,
+absl::Status DeadLetterForwarder::ApplyDenies(const routes::RouteTable& table, const Source& source,
+                                              const pb::QueueMessage& message,
                                               routes::Targets* targets) {
   const auto apply = [&](const pb::QueueUser& user) {
     return AuditOnce(
-        RemoveDeniedTargets(parts_, user, routes_.table(), source.virtual_host, message, targets));
+        RemoveDeniedTargets(parts_, user, table, source.virtual_host, message, targets));
   };
   absl::Status refusal = apply(source.creator);
   if (!source.policy_user.name().empty()) refusal.Update(apply(source.policy_user));
@@ -143,7 +145,9 @@ absl::Status DeadLetterForwarder::AuditOnce(const DeniedMove& denied) {
 
 void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
                                pb::QueueMessage message, Done done) {
-  auto targets = RouteDeadLetter(routes_.table(), source.virtual_host, &message);
+  // The denies must be those of the routes that the letter has taken.
+  const RouteView table = routes_.Read();
+  auto targets = RouteDeadLetter(*table, source.virtual_host, &message);
   if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));
   std::string cycle = RemoveCycles(&message, &*targets);
   auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
@@ -155,7 +159,7 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
-  absl::Status refusal = ApplyDenies(source, message, &*targets);
+  absl::Status refusal = ApplyDenies(*table, source, message, &*targets);
   refusal.Update(RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics));
   auto finish = [this, held, reached, error = std::move(refusal), cycle = std::move(cycle),
                  exchange = message.exchange(), key = message.routing_key(),

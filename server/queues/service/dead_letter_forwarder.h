@@ -18,7 +18,7 @@ namespace varve::server::queueing {
 // A letter is acknowledged when every target has stored it. After a refusal the leader offers it
 // again, and it then goes only to the targets that lack it. That knowledge is not stored, so a new
 // leader sends the letter to all targets once more. A letter without a target is dropped, unless
-// its queue asks for at-least-once. Confined to the service's shard.
+// its queue asks for at-least-once. Confined to its shard.
 class DeadLetterForwarder {
  public:
   DeadLetterForwarder(const ServiceParts& parts, Sessions& sessions, RouteCache& routes,
@@ -42,8 +42,8 @@ class DeadLetterForwarder {
   };
 
   void Send(const HeldMessage& held, const Source& source, pb::QueueMessage message, Done done);
-  absl::Status ApplyDenies(const Source& source, const pb::QueueMessage& message,
-                           routes::Targets* targets);
+  absl::Status ApplyDenies(const routes::RouteTable& table, const Source& source,
+                           const pb::QueueMessage& message, routes::Targets* targets);
   // Returns the error of `denied`, which may be OK.
   absl::Status AuditOnce(const DeniedMove& denied);
   // Returns the name of one of the queues that it has removed, or an empty string.

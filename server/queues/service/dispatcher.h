@@ -42,7 +42,7 @@ struct RoutedMessage {
   routes::Targets earlier = {};  // the targets of earlier routings that have not been found missing
 };
 
-// Confined to the service's shard. Messages reach each queue in the order of the calls.
+// Confined to its shard. Messages reach each queue in the order of the calls.
 class Dispatcher {
  public:
   // `error` is the first refusal. A target that does not exist neither refuses nor stores.
@@ -60,7 +60,7 @@ class Dispatcher {
   [[nodiscard]] bool Shares(const RoutedMessage& message) const;
   // What the message's targets cost in bytes, beyond the first.
   [[nodiscard]] size_t FanOutCostOf(const RoutedMessage& message) const;
-  [[nodiscard]] FanOutShare NewFanOutShare() { return FanOutShare(fan_out_users_); }
+  [[nodiscard]] FanOutShare NewFanOutShare() { return FanOutShare(parts_.counts.fan_out_users); }
 
  private:
   struct Dispatch {
@@ -89,7 +89,6 @@ class Dispatcher {
   RouteCache& routes_;
   TopicAppender& topics_;
   uint64_t last_number_ = 0;
-  size_t fan_out_users_ = 0;
   std::array<Waiting, kQueuesPartitions> waiting_;
 };
 

@@ -87,6 +87,12 @@ void ChangeAllowedBinding(const ScopeRef& scope, BindingSpec spec, bool binds, Q
       });
 }
 
+std::optional<pb::RouteExchange::Type> TypeOfExchange(const routes::RouteTable& table,
+                                                      std::string_view name) {
+  const routes::RouteTable::Exchange* const exchange = table.Find(name);
+  return exchange == nullptr ? std::nullopt : std::optional(exchange->definition.type());
+}
+
 // A topic permission applies only to a topic exchange, so a refusal needs the current routes.
 void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
   const Security* security = scope->backend.parts().gate.security();
@@ -98,9 +104,9 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
                                        done = std::move(done)](absl::Status status) mutable {
     if (!status.ok()) return done(status);
     const std::string name = scope->virtual_host().Qualify(spec.source);
-    const auto* source = scope->backend.routes().table().Find(name);
-    if (source == nullptr) return done(binds ? routes::UnknownExchange(name) : absl::OkStatus());
-    if (source->definition.type() == pb::RouteExchange::TOPIC)
+    const auto type = TypeOfExchange(*scope->backend.routes().Read(), name);
+    if (!type) return done(binds ? routes::UnknownExchange(name) : absl::OkStatus());
+    if (*type == pb::RouteExchange::TOPIC)
       status =
           scope->connection->AuthorizeRoutingKey(Operation::kRead, spec.source, spec.routing_key);
     if (!status.ok()) return done(status);
@@ -161,7 +167,8 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
     return done(right);
   cache.WhenCurrent([&cache, name = scope->virtual_host().Qualify(request.name),
                      done = std::move(done)](const absl::Status& status) mutable {
-    done(!status.ok() || cache.table().Find(name) ? status : routes::UnknownExchange(name));
+    const bool exists = cache.Read()->Find(name) != nullptr;
+    done(!status.ok() || exists ? status : routes::UnknownExchange(name));
   });
 }
 
@@ -171,13 +178,14 @@ void CreateExchange(const ScopeRef& scope, CreateExchangeRequest request, QueueR
   WhenRoutesAreKnown(*scope, [scope, change = *std::move(declaration), dry = request.validate_only,
                               reply = std::move(reply)](const absl::Status& known) mutable {
     if (!known.ok()) return reply(known);
-    const routes::RouteTable& table = scope->backend.routes().table();
-    QueueDone finish = [missing = table.Find(change.declare().name()) == nullptr,
-                        answer = std::move(reply)](const absl::Status& status) mutable {
+    const RouteCache& cache = scope->backend.routes();
+    const bool missing = cache.Read()->Find(change.declare().name()) == nullptr;
+    QueueDone finish = [missing, answer = std::move(reply)](const absl::Status& status) mutable {
       status.ok() ? answer(missing) : answer(status);
     };
-    if (dry) return finish(TryDeclaration(table, change));
-    ChangeRoutes(scope, std::move(change), std::move(finish));
+    if (!dry) return ChangeRoutes(scope, std::move(change), std::move(finish));
+    const absl::Status tried = TryDeclaration(*cache.Read(), change);
+    finish(tried);
   });
 }
 

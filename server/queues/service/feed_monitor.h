@@ -13,7 +13,7 @@
 
 namespace varve::server::queueing {
 
-// Confined to the service's shard. The queue's leader keeps the last report in memory only, so a
+// Confined to its shard. The queue's leader keeps the last report in memory only, so a
 // report is repeated for as long as there is a lag or an obstacle.
 class FeedMonitor : public std::enable_shared_from_this<FeedMonitor> {
  public:

@@ -8,7 +8,7 @@ namespace varve::server::queueing {
 
 // Submits a declare. If it creates a queue that starts at the end of its topic, it first asks the
 // topic's leaders for that end, so that the start depends neither on clocks nor on when the feed
-// first runs. Call it on the service's shard.
+// first runs. Call it on the connection's shard.
 void SubmitDeclare(QueueBackend& backend, pb::QueueCommand command, CommandDone done);
 
 }  // namespace varve::server::queueing

@@ -22,16 +22,17 @@ bool IsWorthRepeating(const absl::Status& status) {
 
 // Starting from the time keeps the ids above those of this broker's previous process.
 LeaderCalls::LeaderCalls(const ServiceParts& parts)
-    : parts_(parts), last_id_(static_cast<uint64_t>(parts.clock.Wall().value()) << 16) {}
+    : parts_(parts),
+      last_id_((static_cast<uint64_t>(parts.clock.Wall().value()) << 16) + parts.index) {}
 
 void LeaderCalls::Call(GroupId group, pb::LinkCall call, Nanos patience, Done done) {
-  call.set_id(++last_id_);
+  call.set_id(TakeId());
   Pending pending{group, std::move(call), parts_.clock.Now() + patience, std::move(done)};
   SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
 }
 
 void LeaderCalls::CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done) {
-  call.set_id(++last_id_);
+  call.set_id(TakeId());
   Pending pending{{}, std::move(call), parts_.clock.Now() + patience, std::move(done), {}, node};
   SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
 }

@@ -10,8 +10,8 @@
 
 namespace varve::server::queueing {
 
-// Confined to the service's shard. A call is repeated when the leader changes, refuses it for the
-// moment or does not answer, so it must be idempotent.
+// Confined to the thread of its parts. A call is repeated when the leader changes, refuses it for
+// the moment or does not answer, so it must be idempotent.
 class LeaderCalls {
  public:
   // Never runs within Call. The result is empty after an error.
@@ -24,7 +24,7 @@ class LeaderCalls {
   // The same for a call that any broker answers for itself.
   void CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done);
   // Returns a number that this broker has not used before.
-  uint64_t TakeId() { return ++last_id_; }
+  uint64_t TakeId() { return last_id_ += kIdStride; }
   void OnResult(pb::LinkResult& result);
   void Tick();
   void FailAll(const absl::Status& why);

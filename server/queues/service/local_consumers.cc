@@ -9,7 +9,6 @@
 #include "server/api/security.h"
 
 namespace varve::server::queueing {
-namespace {
 
 // Keeps the first consumers behind the query's key, of all that it is shown.
 class ConsumerCollector {
@@ -96,13 +95,15 @@ class ConsumerCollector {
     return &info;
   }
 
-  const pb::ConsumerQuery& query_;
+  const pb::ConsumerQuery query_;
   const NodeId self_;
   const MonoTime now_;
   const size_t limit_;
   std::map<ConsumerOrder, Entry> found_;
   bool more_ = false;
 };
+
+namespace {
 
 // A client whose connection has ended may still hold leases, and then keeps what it has.
 void AddSockets(const ConnectionRegistry& registry, const std::vector<ClientRef>& clients,
@@ -124,11 +125,24 @@ void AddSockets(const ConnectionRegistry& registry, const std::vector<ClientRef>
 }  // namespace
 
 void LocalConsumers::Serve(NodeId from, const pb::LinkCall& call) {
-  ConsumerCollector collector(parts_, call.list_consumers());
-  registry_.ForEachChannel(
-      [&collector](uint64_t number, ClientChannel& channel) { collector.Add(number, channel); });
+  Collect(0, from, call.id(), std::make_unique<ConsumerCollector>(parts_, call.list_consumers()));
+}
+
+void LocalConsumers::Collect(size_t shard, NodeId from, uint64_t call,
+                             std::unique_ptr<ConsumerCollector> collector) {
+  registries_[shard]->backend().parts().home.Post(
+      [this, shard, from, call, collector = std::move(collector)]() mutable {
+        registries_[shard]->ForEachChannel([&collector](uint64_t number, ClientChannel& channel) {
+          collector->Add(number, channel);
+        });
+        if (shard + 1 == registries_.size()) return Answer(from, call, *collector);
+        Collect(shard + 1, from, call, std::move(collector));
+      });
+}
+
+void LocalConsumers::Answer(NodeId from, uint64_t call, ConsumerCollector& collector) {
   pb::LinkPacket packet;
-  packet.mutable_result()->set_id(call.id());
+  packet.mutable_result()->set_id(call);
   std::vector<ClientRef> clients;
   *packet.mutable_result()->mutable_consumers() = collector.Take(&clients);
   Security* const security = parts_.gate.security();

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <memory>
 #include <tuple>
+#include <utility>
+#include <vector>
 
 #include "server/api/work_pool.h"
 #include "server/queues/service/clients/client_registry.h"
@@ -16,19 +18,26 @@ inline ConsumerOrder OrderOf(const pb::ConsumerKey& key) {
   return {key.queue_id(), key.node(), key.connection(), key.channel(), key.consumer()};
 }
 
-// Confined to the service's shard. It checks no rights; the broker that asks does. The references
-// must outlive the tasks of `workers`.
+class ConsumerCollector;
+
+// Thread-safe. A query visits one shard after the other. It checks no rights; the broker that asks
+// does. The references and the registries must outlive the tasks of `workers`.
 class LocalConsumers {
  public:
-  LocalConsumers(const ServiceParts& parts, const ClientRegistry& registry, WorkPool& workers)
-      : parts_(parts), registry_(registry), workers_(workers) {}
+  LocalConsumers(const ServiceParts& parts, std::vector<ClientRegistry*> registries,
+                 WorkPool& workers)
+      : parts_(parts), registries_(std::move(registries)), workers_(workers) {}
 
   // Sends the result of a call with `list_consumers`.
   void Serve(NodeId from, const pb::LinkCall& call);
 
  private:
+  void Collect(size_t shard, NodeId from, uint64_t call,
+               std::unique_ptr<ConsumerCollector> collector);
+  void Answer(NodeId from, uint64_t call, ConsumerCollector& collector);
+
   const ServiceParts& parts_;
-  const ClientRegistry& registry_;
+  const std::vector<ClientRegistry*> registries_;
   WorkPool& workers_;
   const ClientRef share_ = std::make_shared<ClientShare>();  // its turn in the WorkPool
 };

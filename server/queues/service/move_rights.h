@@ -1,5 +1,5 @@
 // The rights of the users on whose behalf the broker moves a message.
-// docs/internals/security.md has the rules. All functions run on the service's shard.
+// docs/internals/security.md has the rules. All functions run on the connection's shard.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_MOVE_RIGHTS_H_
 #define VARVE_SERVER_QUEUES_SERVICE_MOVE_RIGHTS_H_
 

@@ -65,8 +65,7 @@ void PartitionSession::Grant(pb::QueueCredit credit) {
 }
 
 void PartitionSession::Begin() {
-  session_ = random_.Next() | 1;
-  started_ = std::max(parts_.clock.Wall(), started_ + 1);
+  session_ = (random_.Next() / kIdStride | 1) * kIdStride + parts_.index;
   was_attached_ = false;
   contact_ = parts_.clock.Now();
   Detach(0);
@@ -95,7 +94,8 @@ void PartitionSession::AttachIfDue() {
   pb::LinkPacket packet;
   pb::QueueAttach& attach = *packet.mutable_request()->mutable_attach();
   attach.set_resume(was_attached_);
-  attach.set_started_ms(started_.value());
+  attach.set_started_ms(parts_.started.value());
+  attach.set_replaces(abandoned_);
   pb::QueueMessageIds* ids = nullptr;
   for (const auto& [queue_id, id] : held_) {
     if (ids == nullptr || ids->queue_id() != queue_id) ids = attach.add_held();
@@ -111,13 +111,32 @@ void PartitionSession::ScheduleFlush() {
   parts_.home.Post([this] { Flush(); });
 }
 
+// A session that has not heard from the leader yet goes by what the other shards have heard.
+bool PartitionSession::blocked() const {
+  const bool has_heard = state_ != State::kUnused && was_attached_;
+  return has_heard ? blocked_ : parts_.counts.blocked[partition_].load();
+}
+
+void PartitionSession::SetBlocked(bool blocked) {
+  if (std::exchange(blocked_, blocked) || blocked) parts_.counts.blocked[partition_] = blocked;
+}
+
+void PartitionSession::CountAsBusy(bool busy) {
+  if (std::exchange(busy_, busy) == busy) return;
+  std::atomic<size_t>& sessions = parts_.counts.busy_sessions[partition_];
+  busy ? ++sessions : --sessions;
+}
+
 // Credit goes behind the commands, so that a requeued message is back before the next delivery.
 void PartitionSession::Flush() {
   flush_scheduled_ = false;
   if (state_ == State::kAttaching) AttachIfDue();
+  CountAsBusy(!commands_.empty());
   if (!attached()) return;
+  const size_t sharers = std::max<size_t>(parts_.counts.busy_sessions[partition_].load(), 1);
   std::optional<pb::LinkPacket> last;
-  for (pb::LinkPacket next; commands_.Fill(next.mutable_request()); next = pb::LinkPacket()) {
+  for (pb::LinkPacket next; commands_.Fill(next.mutable_request(), sharers);
+       next = pb::LinkPacket()) {
     if (last) Send(*std::move(last));
     last = std::move(next);
   }
@@ -173,11 +192,12 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
 
 void PartitionSession::OnEvents(pb::QueueSessionEvents& events) {
   if (!Accept(events) || events.lease_only()) return;
-  blocked_ = events.blocked();
+  SetBlocked(events.blocked());
   const bool new_link = events.attached() && !attached();
   if (new_link) {
     state_ = State::kAttached;
     was_attached_ = true;
+    abandoned_ = 0;
     for (const auto& [consumer, sink] : consumers_) sink->OnCreditReset(consumer);
     observer_.OnAttached(*this);
   }
@@ -221,6 +241,7 @@ bool PartitionSession::EndIfOutOfContact(MonoTime now) {
     return false;
   // A new session would release the deliveries at once, perhaps before their clients are closed.
   first_attach_at_ = contact_ + queues::kQueueSessionTimeout;
+  if (was_attached_) abandoned_ = session_;
   End(MakeError(Reason::QUEUE_SESSION_ENDED, "broker ", parts_.self,
                 " has not reached the leader of partition ", partition_, " of ", kQueuesTopic,
                 " for ", silence / kSecond, " seconds"));
@@ -229,16 +250,20 @@ bool PartitionSession::EndIfOutOfContact(MonoTime now) {
 
 void PartitionSession::Tick() {
   if (state_ == State::kUnused) {
-    // The leading broker needs a session even without clients, because it forwards dead letters.
+    // Even without clients, a session is needed to forward the dead letters of a local leader, and
+    // to release what an abandoned session holds.
     const auto leader = parts_.view.LeaderOf(kFirstQueuesPartition + partition_);
-    if (!leader || leader->node != parts_.self) return;
+    const bool forwards =
+        parts_.partitions.test(partition_) && leader && leader->node == parts_.self;
+    if (!forwards && (abandoned_ == 0 || !leader)) return;
     Begin();
   }
   if (EndIfOutOfContact(parts_.clock.Now())) return;
   AttachIfDue();
-  // Only a heartbeat is sure to be answered.
+  // Only a heartbeat is sure to be answered. Those of idle sessions are due at the same moments.
   const MonoTime now = parts_.clock.Now();
-  const bool due = now - contact_ >= kSessionHeartbeat && now - last_sent_ >= kSessionHeartbeat / 2;
+  const bool due = now.value() / kSessionHeartbeat > contact_.value() / kSessionHeartbeat &&
+                   now - last_sent_ >= kSessionHeartbeat / 2;
   if (next_request_ > 0 && due) Send(pb::LinkPacket());
 }
 
@@ -252,10 +277,11 @@ void PartitionSession::Leave() {
 void PartitionSession::End(const absl::Status& why) {
   if (std::exchange(state_, State::kUnused) == State::kUnused) return;
   session_ = 0;
-  blocked_ = false;
+  SetBlocked(false);
   held_.clear();
   consumers_.clear();
   CommandQueue failed = std::exchange(commands_, {});
+  CountAsBusy(false);
   observer_.OnEnded(partition_, why);
   failed.FailAll(why);
 }

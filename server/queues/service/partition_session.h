@@ -1,4 +1,4 @@
-// PartitionSession: this broker's session with the leader of one partition of @queues.
+// PartitionSession: one shard's session with the leader of one partition of @queues.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_PARTITION_SESSION_H_
 #define VARVE_SERVER_QUEUES_SERVICE_PARTITION_SESSION_H_
 
@@ -53,7 +53,7 @@ class SessionObserver {
   virtual void OnEnded(uint32_t partition, const absl::Status& why) = 0;
 };
 
-// The broker's side of varve/state/v1/queue_session.proto. Confined to the service's shard.
+// The broker's side of varve/state/v1/queue_session.proto. Confined to its shard.
 //
 // It attaches on first use and follows the leader. Commands take effect once and in order, and
 // those of one turn of the shard travel together. Callbacks never run within a call that submits.
@@ -91,7 +91,8 @@ class PartitionSession {
   [[nodiscard]] uint64_t id() const { return session_; }
   [[nodiscard]] NodeId leader() const { return leader_; }
   [[nodiscard]] bool attached() const { return state_ == State::kAttached; }
-  [[nodiscard]] bool blocked() const { return blocked_; }
+  // Whether the partition refuses publishes for lack of disk space.
+  [[nodiscard]] bool blocked() const;
 
  private:
   enum class State : uint8_t { kUnused, kAttaching, kAttached };
@@ -99,6 +100,8 @@ class PartitionSession {
   void AttachIfDue();
   void ScheduleFlush();
   void Flush();
+  void SetBlocked(bool blocked);
+  void CountAsBusy(bool busy);
   void Send(pb::LinkPacket packet);
   bool Accept(const pb::QueueSessionEvents& events);
   void Detach(Nanos pause);
@@ -111,7 +114,8 @@ class PartitionSession {
 
   State state_ = State::kUnused;
   uint64_t session_ = 0;
-  WallTime started_;
+  uint64_t abandoned_ = 0;  // an earlier session that the leader may still have
+  bool busy_ = false;       // It is counted in BrokerCounts::busy_sessions.
   bool was_attached_ = false;
   bool blocked_ = false;
   bool flush_scheduled_ = false;

@@ -19,7 +19,7 @@ struct PolicySnapshot {
 
 // The leader of @routes uses it after each change of a policy, and when it begins to lead. One
 // round is under way at a time, and it sends only what has changed since the last one that
-// succeeded. It keeps nothing durable. Confined to the service's shard.
+// succeeded. It keeps nothing durable. Confined to its shard.
 class PolicyDistributor {
  public:
   PolicyDistributor(const ServiceParts& parts, Sessions& sessions)

@@ -109,7 +109,8 @@ void WithPolicies(const ScopeRef& scope, QueueReply<T> reply, Use use) {
   scope->backend.routes().WhenCurrent(
       [scope, reply = std::move(reply), use = std::move(use)](const absl::Status& status) mutable {
         if (!status.ok()) return reply(status);
-        use(scope->backend.routes().table().policies(), std::move(reply));
+        const queues::PolicySet policies = scope->backend.routes().Read()->policies();
+        use(policies, std::move(reply));
       });
 }
 

@@ -13,12 +13,13 @@ constexpr Nanos kFeatureLevelPatience = 5 * kSecond;
 
 }  // namespace
 
-QueueBackend::QueueBackend(const ServiceParts& parts, uint64_t seed, SessionEnded on_session_ended)
+QueueBackend::QueueBackend(const ServiceParts& parts, SharedRoutes& routes, uint64_t seed,
+                           SessionEnded on_session_ended)
     : parts_(parts),
       on_session_ended_(std::move(on_session_ended)),
       random_(SeededRandom(seed)),
       calls_(parts),
-      routes_(parts, calls_),
+      routes_(parts, calls_, routes),
       topics_(parts, calls_),
       dispatcher_(parts, sessions_, routes_, topics_),
       dead_letters_(parts, sessions_, routes_, dispatcher_) {
@@ -76,7 +77,6 @@ void QueueBackend::CreateNextTopic() {
 void QueueBackend::Receive(pb::LinkPacket& packet) {
   EndExpiredSessions();
   if (packet.has_result()) return calls_.OnResult(*packet.mutable_result());
-  if (packet.has_revoke_routes()) return routes_.OnRevoked();
   if (packet.has_events() && packet.events().partition() < kQueuesPartitions)
     sessions_[packet.events().partition()].OnEvents(*packet.mutable_events());
 }
@@ -152,6 +152,7 @@ bool QueueBackend::has_left() const {
 
 void QueueBackend::FailAll(const absl::Status& why) {
   for (StatusDone& done : std::exchange(opening_, {})) done(why);
+  routes_.FailAll(why);
   calls_.FailAll(why);
   for (PartitionSession& session : sessions_) session.End(why);
 }

@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "server/queues/service/clients/delivery_windows.h"
 #include "server/queues/service/dead_letter_forwarder.h"
 #include "server/queues/service/dispatcher.h"
 #include "server/queues/service/policy_distributor.h"
@@ -17,20 +16,21 @@
 
 namespace varve::server::queueing {
 
-// Owns the sessions, the routes and the producers that all clients of the broker share. For the
-// partitions that this broker leads it also forwards dead letters, removes the bindings of deleted
-// queues and feeds queues from topics. Confined to the service's shard.
+// Owns the sessions and the producers that the clients of one shard share. For that shard's
+// partitions, while this broker leads them, it also forwards dead letters, removes the bindings of
+// deleted queues and feeds queues from topics. Confined to its shard.
 class QueueBackend final : private SessionObserver {
  public:
   using SessionEnded = std::function<void(uint32_t partition, const absl::Status& why)>;
-  QueueBackend(const ServiceParts& parts, uint64_t seed, SessionEnded on_session_ended);
+  QueueBackend(const ServiceParts& parts, SharedRoutes& routes, uint64_t seed,
+               SessionEnded on_session_ended);
 
   // Whether @queues and @routes exist.
   [[nodiscard]] bool is_open();
   // Creates them, and fails with UNSUPPORTED_FEATURE below feature level 4.
   void Open(StatusDone done);
 
-  // Takes events, results and revocations.
+  // Takes events and results.
   void Receive(pb::LinkPacket& packet);
   // Starts and stops feeds to match the queues that this broker leads in the partition.
   void UpdateFeeds(uint32_t partition, const std::vector<pb::QueueInfo>& led);
@@ -49,9 +49,8 @@ class QueueBackend final : private SessionObserver {
   RouteCache& routes() { return routes_; }
   PolicyDistributor& policies() { return policies_; }
   Dispatcher& dispatcher() { return dispatcher_; }
-  DeliveryWindows& delivery_windows() { return delivery_windows_; }
-  // For connections and consumers; never 0.
-  uint64_t NewId() { return ++last_id_; }
+  // For connections and consumers; unique within the broker, and never 0.
+  uint64_t NewId() { return ++parts_.counts.last_id; }
   // `prefix` and 22 random characters.
   std::string NewName(std::string_view prefix);
 
@@ -73,8 +72,6 @@ class QueueBackend final : private SessionObserver {
   DeadLetterForwarder dead_letters_;
   PolicyDistributor policies_{parts_, sessions_};
   std::array<std::map<uint64_t, std::shared_ptr<TopicFeed>>, kQueuesPartitions> feeds_;  // by queue
-  DeliveryWindows delivery_windows_;
-  uint64_t last_id_ = 0;
   bool open_ = false;
   bool leaving_ = false;
   std::vector<StatusDone> opening_;

@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/env/metric_cells.h"
+#include "common/env/xoshiro.h"
 #include "server/api/broker_memory.h"
 #include "server/api/gate.h"
 #include "server/api/queue_link.h"
@@ -19,33 +20,28 @@
 #include "server/queues/service/clients/client_handles.h"
 #include "server/queues/service/local_consumers.h"
 #include "server/queues/service/route_coordinator.h"
+#include "server/queues/service/service_shard.h"
 #include "server/queues/service/topic_calls.h"
-#include "server/queues/service/virtual_host_cleaner.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
 namespace queueing {
 namespace {
 
-constexpr Nanos kServiceTick = 50 * kMillisecond;
-constexpr Nanos kSurveyInterval = 500 * kMillisecond;
-// Listing many queues takes the leader's time, so it is then done less often.
-constexpr Nanos kSurveyPausePerQueue = kMillisecond;
-constexpr Nanos kStopStep = 5 * kMillisecond;
-constexpr Nanos kStopPhase = kSecond;
+using ServiceShards = std::vector<std::unique_ptr<ServiceShard>>;
 
-// The queues of one partition at one moment. They are serialized, which takes a tenth of the
-// memory.
-struct QueueSurvey {
-  std::vector<std::string> queues;
-  size_t memory_bytes = 0;  // of the queues at their leader
-};
+std::vector<ClientRegistry*> RegistriesOf(const ServiceShards& shards) {
+  std::vector<ClientRegistry*> registries;
+  registries.reserve(shards.size());
+  for (const auto& shard : shards) registries.push_back(&shard->registry());
+  return registries;
+}
 
 class LocalQueueHost final : public QueueHost, private QueueService {
  public:
   explicit LocalQueueHost(const QueueHostParts& host);
   ~LocalQueueHost() override {
-    parts_.home.Stop();
+    DropTasks();
     if (host_.link != nullptr) host_.link->SetReceiver(nullptr);
   }
 
@@ -61,62 +57,97 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   void VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> visit) const override;
   [[nodiscard]] queues::DropCounts Drops() const override;
   [[nodiscard]] std::map<std::string, ExchangeTraffic> Exchanges() const override {
-    return parts_.exchange_counts->Read();
+    return counts_.exchanges.Read();
   }
 
   // On any thread.
+  ServiceParts PartsFor(Executor& executor, uint32_t index);
+  ServiceShards MakeShards();
+  // Null if the service does not run on the shard of the group.
+  [[nodiscard]] ServiceShard* ShardOf(GroupId group) const;
+  std::unique_ptr<Coordinator> MakeRouteCoordinator(Partition& partition);
   void Activate();
+  // Calls `step` on each shard, and `then` on the service's own thread when all have ended it.
+  void OnEveryShard(std::function<void(ServiceShard&, Task end)> step, Task then);
+  void DropTasks();
+  void CountDrop(queues::Drop drop);
   void Send(NodeId to, pb::LinkPacket packet);
   void Receive(NodeId from, pb::LinkPacket& packet);
+  void ReceiveAnswer(pb::LinkPacket packet);
   void ReceiveRequest(NodeId from, pb::QueueSessionRequest request);
   void ReceiveRouteCall(NodeId from, pb::LinkCall call);
   void ReceiveLowDisk(NodeId from);
 
-  // On the service's shard.
+  // On the service's own thread.
   void Tick();
-  void CountDrop(queues::Drop drop);
   void ReportDrops(MonoTime due);
   void ReportLowDisk(MonoTime now);
-  void Survey(uint32_t partition);
-  void AwaitClosed(MonoTime deadline, bool leaving, Task done);
 
   const QueueHostParts host_;
   const OffsetLookup lookup_;
-  const ServiceParts parts_;
-  QueueBackend backend_;
-  ClientRegistry registry_{backend_};
-  VirtualHostCleaner cleaner_{backend_};
-  LocalConsumers consumers_{parts_, registry_, host_.workers};
+  const WallTime started_ = host_.clock.Wall();
+  BrokerCounts counts_;
+  // Of the service's own thread, which stops after the shards.
+  const ServiceParts parts_ = PartsFor(host_.thread, kMaxServiceShards);
+  SharedRoutes routes_{parts_};
+  const ServiceShards shards_ = MakeShards();
+  LocalConsumers consumers_{parts_, RegistriesOf(shards_), host_.workers};
   std::atomic<bool> active_{false};
-  uint64_t security_revision_ = 0;
+  std::atomic<uint32_t> next_shard_{0};
   std::array<Counter, std::size(queues::kDropReasons)> drop_counts_;
-  queues::DropSummary drop_summary_;
-  DiskHeadroom headroom_{&host_.files, host_.data_directory, parts_.home.executor(), host_.reader};
-  MonoTime report_disk_at_;
-  std::array<MonoTime, kQueuesPartitions> survey_at_{};
+  std::mutex drop_mutex_;
+  queues::DropSummary drop_summary_;  // guarded by drop_mutex_
 
-  mutable std::mutex led_mutex_;
-  std::array<std::shared_ptr<const QueueSurvey>, kQueuesPartitions> led_;
+  // Confined to the service's own thread.
+  DiskHeadroom headroom_{&host_.files, host_.data_directory, host_.thread, host_.reader};
+  MonoTime report_disk_at_;
 };
 
 LocalQueueHost::LocalQueueHost(const QueueHostParts& host)
-    : host_(host),
-      lookup_(host.partitions, host.view, host.self, host.peer_client),
-      parts_{.home = Home(host.partitions.ShardOf(kRoutesPartition)),
-             .clock = host.clock,
-             .gate = host.gate,
-             .catalogue = host.catalogue,
-             .view = host.view,
-             .broker = host.broker,
-             .lookup = lookup_,
-             .self = host.self,
-             .count_drop = [this](queues::Drop drop) { CountDrop(std::move(drop)); },
-             .send = [this](NodeId to, pb::LinkPacket packet) { Send(to, std::move(packet)); }},
-      backend_(parts_, host.seed, [this](uint32_t partition, const absl::Status& why) {
-        registry_.OnSessionEnded(partition, why);
-      }) {
+    : host_(host), lookup_(host.partitions, host.view, host.self, host.peer_client) {
   if (host_.link != nullptr)
     host_.link->SetReceiver([this](NodeId from, pb::LinkPacket& packet) { Receive(from, packet); });
+}
+
+ServiceParts LocalQueueHost::PartsFor(Executor& executor, uint32_t index) {
+  return {.home = Home(executor),
+          .index = index,
+          .partitions = {},
+          .started = started_,
+          .counts = counts_,
+          .clock = host_.clock,
+          .gate = host_.gate,
+          .catalogue = host_.catalogue,
+          .view = host_.view,
+          .broker = host_.broker,
+          .lookup = lookup_,
+          .self = host_.self,
+          .count_drop = [this](queues::Drop drop) { CountDrop(std::move(drop)); },
+          .send = [this](NodeId to, pb::LinkPacket packet) { Send(to, std::move(packet)); }};
+}
+
+ServiceShards LocalQueueHost::MakeShards() {
+  std::vector<ServiceParts> all;
+  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition) {
+    Executor& executor = host_.partitions.ShardOf(kFirstQueuesPartition + partition);
+    uint32_t index = 0;
+    while (index < all.size() && &all[index].home.executor() != &executor) ++index;
+    if (index == all.size()) all.push_back(PartsFor(executor, index));
+    all[index].partitions.set(partition);
+  }
+  ServiceShards shards;
+  SplitMix64 seeds(host_.seed);
+  for (ServiceParts& parts : all)
+    shards.push_back(
+        std::make_unique<ServiceShard>(std::move(parts), routes_, host_.partitions, seeds.Next()));
+  return shards;
+}
+
+ServiceShard* LocalQueueHost::ShardOf(GroupId group) const {
+  const Executor& executor = host_.partitions.ShardOf(group);
+  for (const auto& shard : shards_)
+    if (&shard->parts().home.executor() == &executor) return shard.get();
+  return nullptr;
 }
 
 absl::StatusOr<std::unique_ptr<QueueConnection>> LocalQueueHost::Connect(
@@ -131,31 +162,44 @@ absl::StatusOr<std::unique_ptr<QueueConnection>> LocalQueueHost::Connect(
     VARVE_ASSIGN_OR_RETURN(virtual_host, security->FindVirtualHost(context.virtual_host));
   }
   Activate();
+  const bool is_pinned = context.client && context.client->affinity;
+  ServiceShard& shard =
+      *shards_[(is_pinned ? *context.client->affinity : next_shard_++) % shards_.size()];
   return NewConnectionHandle(
-      parts_.home, registry_,
-      std::make_shared<ClientConnection>(parts_, std::move(context), std::move(virtual_host),
+      shard.parts().home, shard.registry(),
+      std::make_shared<ClientConnection>(shard.parts(), std::move(context), std::move(virtual_host),
                                          std::move(events)));
 }
 
+// The clients must learn that their virtual host is gone before they see its queues go.
 void LocalQueueHost::RemoveVirtualHost(queues::VirtualHost host, Removed done) {
   Activate();
-  parts_.home.Post([this, host = std::move(host), done = std::move(done)]() mutable {
-    registry_.Reauthorize();
-    cleaner_.Remove(host, std::move(done));
-  });
+  Task remove = [&first = *shards_.front(), host = std::move(host),
+                 done = std::move(done)]() mutable {
+    first.cleaner().Remove(host, std::move(done));
+  };
+  OnEveryShard(
+      [](ServiceShard& shard, Task end) {
+        shard.registry().Reauthorize();
+        end();
+      },
+      [this, remove = std::move(remove)]() mutable {
+        shards_.front()->parts().home.Post(std::move(remove));
+      });
 }
 
 void LocalQueueHost::Refill(std::string queue, std::vector<pb::QueuePublish> messages,
                             QueueDone done) {
   Activate();
-  parts_.home.Post([this, queue = std::move(queue), messages = std::move(messages),
-                    done = std::move(done)]() mutable {
+  ServiceShard& shard = *ShardOf(kFirstQueuesPartition + PartitionOfQueue(queue));
+  shard.parts().home.Post([&shard, queue = std::move(queue), messages = std::move(messages),
+                           done = std::move(done)]() mutable {
     const Join join(std::move(done));
     for (pb::QueuePublish& message : messages) {
       RoutedMessage routed;
       routed.publish = std::move(message);
       routed.targets.queues.push_back({queue, 0});
-      backend_.dispatcher().Send(
+      shard.backend().dispatcher().Send(
           std::move(routed), nullptr,
           [queue, part = join.Add()](const absl::Status& error, bool stored) mutable {
             part(!error.ok() || stored ? error : UnknownQueue(queue));
@@ -166,11 +210,9 @@ void LocalQueueHost::Refill(std::string queue, std::vector<pb::QueuePublish> mes
 }
 
 void LocalQueueHost::VisitLedQueues(absl::FunctionRef<void(const pb::QueueInfo&)> visit) const {
-  std::unique_lock lock(led_mutex_);
-  const auto surveys = led_;
-  lock.unlock();
   pb::QueueInfo queue;
-  for (const auto& survey : surveys) {
+  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition) {
+    const auto survey = ShardOf(kFirstQueuesPartition + partition)->survey(partition);
     if (survey == nullptr) continue;
     for (const std::string& bytes : survey->queues)
       if (queue.ParseFromString(bytes)) visit(queue);
@@ -185,28 +227,49 @@ queues::DropCounts LocalQueueHost::Drops() const {
 
 void LocalQueueHost::CountDrop(queues::Drop drop) {
   drop_counts_[static_cast<size_t>(drop.reason)].Add(drop.messages);
-  if (host_.report_drop) drop_summary_.Add(std::move(drop), host_.clock.Now());
+  if (!host_.report_drop) return;
+  const std::lock_guard lock(drop_mutex_);
+  drop_summary_.Add(std::move(drop), host_.clock.Now());
 }
 
 void LocalQueueHost::ReportDrops(MonoTime due) {
-  for (const queues::Drop& drop : drop_summary_.TakeDue(due)) host_.report_drop(drop);
+  std::unique_lock lock(drop_mutex_);
+  const auto drops = drop_summary_.TakeDue(due);
+  lock.unlock();
+  for (const queues::Drop& drop : drops) host_.report_drop(drop);
+}
+
+// A policy must reach the partitions of every shard, so any one of them may distribute it.
+std::unique_ptr<Coordinator> LocalQueueHost::MakeRouteCoordinator(Partition& partition) {
+  const auto distribute = [this, &caller = partition.shard()](PolicySnapshot policies,
+                                                              StatusDone done) {
+    Activate();
+    StatusDone answer;
+    if (done) {
+      answer = [&caller, done = std::move(done)](const absl::Status& status) mutable {
+        caller.Post([status, done = std::move(done)]() mutable { done(status); });
+      };
+    }
+    ServiceShard& first = *shards_.front();
+    first.parts().home.Post(
+        [&first, policies = std::move(policies), answer = std::move(answer)]() mutable {
+          first.backend().policies().Distribute(std::move(policies), std::move(answer));
+        });
+  };
+  const auto note_change = [this] {
+    Activate();
+    routes_.NoteChange();
+  };
+  auto coordinator = std::make_unique<RouteCoordinator>(
+      partition, RouteCoordinatorParts{host_.store, host_.clock, host_.flusher, host_.view,
+                                       parts_.send, distribute, note_change});
+  coordinator->Start();
+  return coordinator;
 }
 
 std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partition) {
   const GroupId group = partition.group();
-  if (group == kRoutesPartition) {
-    const auto distribute = [this](PolicySnapshot policies, StatusDone done) {
-      Activate();
-      parts_.home.Post([this, policies = std::move(policies), done = std::move(done)]() mutable {
-        backend_.policies().Distribute(std::move(policies), std::move(done));
-      });
-    };
-    auto coordinator = std::make_unique<RouteCoordinator>(
-        partition, RouteCoordinatorParts{host_.store, host_.clock, host_.flusher, host_.view,
-                                         parts_.send, distribute});
-    coordinator->Start();
-    return coordinator;
-  }
+  if (group == kRoutesPartition) return MakeRouteCoordinator(partition);
   if (group < kFirstQueuesPartition || group >= kFirstQueuesPartition + kQueuesPartitions)
     return nullptr;
   Activate();
@@ -216,9 +279,7 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
     Send(node, std::move(packet));
   };
   const auto count_drops = [this](std::vector<queues::Drop> drops) {
-    parts_.home.Post([this, drops = std::move(drops)]() mutable {
-      for (queues::Drop& drop : drops) CountDrop(std::move(drop));
-    });
+    for (queues::Drop& drop : drops) CountDrop(std::move(drop));
   };
   const PartitionId number(static_cast<uint32_t>(group - kFirstQueuesPartition));
   return StartQueueCoordinator(
@@ -254,16 +315,34 @@ void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {
 void LocalQueueHost::Receive(NodeId from, pb::LinkPacket& packet) {
   if (packet.has_request()) return ReceiveRequest(from, std::move(*packet.mutable_request()));
   if (packet.has_low_disk()) return ReceiveLowDisk(from);
-  if (!packet.has_call())
-    return parts_.home.Post(
-        [this, packet = std::move(packet)]() mutable { backend_.Receive(packet); });
+  if (packet.has_revoke_routes()) return parts_.home.Post([this] { routes_.OnRevoked(); });
+  if (!packet.has_call()) return ReceiveAnswer(std::move(packet));
   pb::LinkCall& call = *packet.mutable_call();
   if (call.has_change_routes() || call.has_sync_routes())
     return ReceiveRouteCall(from, std::move(call));
-  parts_.home.Post([this, from, call = std::move(call)]() mutable {
-    if (call.has_list_consumers()) return consumers_.Serve(from, call);
-    ServeTopicCall(parts_, host_.partitions, host_.workers, from, std::move(call));
+  if (call.has_list_consumers()) return consumers_.Serve(from, call);
+  // The call runs on a shard that it needs anyway, or on none.
+  const std::optional<GroupId> group = PartitionOfTopicCall(host_.catalogue, call);
+  const ServiceShard* const shard = group ? ShardOf(*group) : nullptr;
+  const ServiceParts& parts = shard != nullptr ? shard->parts() : parts_;
+  parts.home.Post([this, &parts, from, call = std::move(call)]() mutable {
+    ServeTopicCall(parts, host_.partitions, host_.workers, from, std::move(call));
   });
+}
+
+// An answer to an earlier process may name any thread. None of them knows its id.
+void LocalQueueHost::ReceiveAnswer(pb::LinkPacket packet) {
+  const uint64_t id = packet.has_events() ? packet.events().session() : packet.result().id();
+  const uint64_t index = id % kIdStride;
+  if (index < shards_.size()) {
+    ServiceShard& shard = *shards_[index];
+    shard.parts().home.Post(
+        [&shard, packet = std::move(packet)]() mutable { shard.backend().Receive(packet); });
+  } else if (index == parts_.index && packet.has_result()) {
+    parts_.home.Post([this, packet = std::move(packet)]() mutable {
+      routes_.OnResult(*packet.mutable_result());
+    });
+  }
 }
 
 void LocalQueueHost::ReceiveRequest(NodeId from, pb::QueueSessionRequest request) {
@@ -284,17 +363,18 @@ void LocalQueueHost::ReceiveRequest(NodeId from, pb::QueueSessionRequest request
       });
 }
 
-// The service runs on the shard of @routes.
 void LocalQueueHost::ReceiveRouteCall(NodeId from, pb::LinkCall call) {
-  parts_.home.Post([this, from, call = std::move(call)]() mutable {
-    if (Coordinator* coordinator = host_.partitions.FindCoordinator(kRoutesPartition))
-      return static_cast<RouteCoordinator*>(coordinator)->Receive(from, std::move(call));
-    pb::LinkPacket packet;
-    packet.mutable_result()->set_id(call.id());
-    *packet.mutable_result()->mutable_error() =
-        queues::ToQueueError(host_.view.NotLeader(kRoutesPartition));
-    Send(from, std::move(packet));
-  });
+  host_.partitions.ShardOf(kRoutesPartition)
+      .Post([this, home = parts_.home, from, call = std::move(call)]() mutable {
+        if (!home.running()) return;
+        if (Coordinator* coordinator = host_.partitions.FindCoordinator(kRoutesPartition))
+          return static_cast<RouteCoordinator*>(coordinator)->Receive(from, std::move(call));
+        pb::LinkPacket packet;
+        packet.mutable_result()->set_id(call.id());
+        *packet.mutable_result()->mutable_error() =
+            queues::ToQueueError(host_.view.NotLeader(kRoutesPartition));
+        Send(from, std::move(packet));
+      });
 }
 
 void LocalQueueHost::ReceiveLowDisk(NodeId from) {
@@ -320,88 +400,51 @@ void LocalQueueHost::ReportLowDisk(MonoTime now) {
 }
 
 void LocalQueueHost::Activate() {
-  if (!active_.exchange(true)) parts_.home.Post([this] { Tick(); });
+  if (active_.exchange(true)) return;
+  parts_.home.Post([this] { Tick(); });
+  for (const auto& shard : shards_) shard->parts().home.Post([&one = *shard] { one.Tick(); });
 }
 
 void LocalQueueHost::Tick() {
   const MonoTime now = host_.clock.Now();
-  parts_.home.RunAt(now + kServiceTick, [this] { Tick(); });
-  // A broker that was removed from the cluster no longer learns of leaders or rights.
-  if (!host_.gate.open() && !host_.gate.closed())
-    registry_.LoseAll(MakeError(Reason::BROKER_LEFT, "this broker was removed from the cluster"));
-  if (const Security* security = host_.gate.security()) {
-    const uint64_t revision = security->revision();
-    if (std::exchange(security_revision_, revision) != revision) registry_.Reauthorize();
-  }
+  parts_.home.RunAt(NextServiceTick(now), [this] { Tick(); });
   ReportDrops(now);
-  if (!backend_.is_open()) return;
-  backend_.Tick();
-  cleaner_.Tick(now);
-  ReportLowDisk(now);
-  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition)
-    if (now >= survey_at_[partition]) Survey(partition);
+  routes_.Tick();
+  if (host_.catalogue.Find(kQueuesTopic) != nullptr) ReportLowDisk(now);
 }
 
-void LocalQueueHost::Survey(uint32_t partition) {
-  const GroupId group = kFirstQueuesPartition + partition;
-  survey_at_[partition] = MonoTime(INT64_MAX);
-  host_.partitions.ShardOf(group).Post([this, home = parts_.home, partition, group] {
-    if (!home.running()) return;
-    auto survey = std::make_shared<QueueSurvey>();
-    // The queues that work off a topic, and the first one of each virtual host.
-    std::vector<pb::QueueInfo> notable;
-    queues::VirtualHost last;
-    const auto add = [&](pb::QueueInfo queue) {
-      survey->queues.push_back(queue.SerializeAsString());
-      const pb::QueueDefinition& definition = queue.definition();
-      if (last.Owns(definition.name()) &&
-          queues::FindField(definition.arguments(), "x-varve-topic") == nullptr)
-        return;
-      last = queues::VirtualHost::Of(definition.name());
-      notable.push_back(std::move(queue));
-    };
-    if (const Coordinator* coordinator = host_.partitions.FindCoordinator(group))
-      survey->memory_bytes = static_cast<const QueueCoordinator*>(coordinator)->VisitQueues(add);
-    home.Post([this, partition, survey, notable = std::move(notable)] {
-      const Nanos pause = kSurveyPausePerQueue * std::ssize(survey->queues);
-      survey_at_[partition] = host_.clock.Now() + std::max(kSurveyInterval, pause);
-      backend_.UpdateFeeds(partition, notable);
-      cleaner_.Inspect(notable);
-      std::lock_guard lock(led_mutex_);
-      const auto former = std::exchange(led_[partition], survey);
-      host_.gate.memory().queues += survey->memory_bytes - (former ? former->memory_bytes : 0);
-    });
+void LocalQueueHost::OnEveryShard(std::function<void(ServiceShard&, Task)> step, Task then) {
+  parts_.home.Post([this, step = std::move(step), then = std::move(then)]() mutable {
+    const Join join([then = std::move(then)](const absl::Status&) mutable { then(); });
+    for (const auto& shard : shards_) {
+      Task end = [home = parts_.home, part = join.Add()]() mutable {
+        home.Post([part = std::move(part)]() mutable { part(absl::OkStatus()); });
+      };
+      shard->parts().home.Post(
+          [&one = *shard, step, end = std::move(end)]() mutable { step(one, std::move(end)); });
+    }
+    join.Seal();
   });
 }
 
+void LocalQueueHost::DropTasks() {
+  parts_.home.Stop();
+  for (const auto& shard : shards_) shard->parts().home.Stop();
+}
+
+// A closing client may need any shard, so none leaves before all clients have closed.
 void LocalQueueHost::Stop(Task done) {
   if (!active_.exchange(true) || !parts_.home.running()) {
-    parts_.home.Stop();
+    DropTasks();
     return done();
   }
-  parts_.home.Post([this, done = std::move(done)]() mutable {
-    registry_.LoseAll(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    AwaitClosed(host_.clock.Now() + kStopPhase, /*leaving=*/false, std::move(done));
-  });
-}
-
-// First the clients' publishes and settlements finish, then the sessions end.
-void LocalQueueHost::AwaitClosed(MonoTime deadline, bool leaving, Task done) {
-  const MonoTime now = host_.clock.Now();
-  if (!leaving && (registry_.empty() || now >= deadline)) {
-    backend_.Leave();
-    return AwaitClosed(now + kStopPhase, /*leaving=*/true, std::move(done));
-  }
-  if (leaving && (backend_.has_left() || now >= deadline)) {
-    backend_.FailAll(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    return parts_.home.Post([this, done = std::move(done)]() mutable {
-      ReportDrops(host_.clock.Now() + queues::DropSummary::kInterval);
-      parts_.home.Stop();
-      done();
-    });
-  }
-  parts_.home.RunAt(now + kStopStep, [this, deadline, leaving, done = std::move(done)]() mutable {
-    AwaitClosed(deadline, leaving, std::move(done));
+  Task finish = [this, done = std::move(done)]() mutable {
+    ReportDrops(host_.clock.Now() + queues::DropSummary::kInterval);
+    parts_.home.Stop();
+    done();
+  };
+  OnEveryShard(&ServiceShard::CloseClients, [this, finish = std::move(finish)]() mutable {
+    OnEveryShard(&ServiceShard::Leave, std::move(finish));
   });
 }
 

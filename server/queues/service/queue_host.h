@@ -49,6 +49,7 @@ struct QueueHostParts {
   BrokerService& broker;
   WorkPool& workers;
   storage::StateStore& store;
+  Executor& thread;   // of the service itself; should not be a shard
   Executor& flusher;  // These two may block.
   Executor& reader;
   FileSystem& files;
@@ -60,9 +61,9 @@ struct QueueHostParts {
   std::function<void(const queues::Drop&)> report_drop = nullptr;  // as in BrokerOptions
 };
 
-// Runs the QueueService on one shard, and passes packets to this broker's replicas of @queues and
-// @routes. It posts no task and arms no timer until a client connects or such a replica is placed
-// here. Thread-safe.
+// Runs the QueueService on the shards, and passes packets to them and to this broker's replicas of
+// @queues and @routes. It posts no task and arms no timer until a client connects or such a replica
+// is placed here. Thread-safe.
 class QueueHost {
  public:
   using Removed = absl::AnyInvocable<void(absl::StatusOr<DeleteVirtualHostReply>)>;
@@ -81,7 +82,7 @@ class QueueHost {
   virtual void Refill(std::string queue, std::vector<state::v1::QueuePublish> messages,
                       absl::AnyInvocable<void(absl::Status)> done) = 0;
   // Disconnects the clients and gives their deliveries back, for at most two seconds. The Gate must
-  // be closed, and the partitions must still run. `done` runs on a shard or within the call.
+  // be closed, and the partitions must still run. `done` runs on `thread` or within the call.
   virtual void Stop(Task done) = 0;
 };
 

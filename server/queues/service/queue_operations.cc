@@ -227,7 +227,8 @@ void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<Describe
     scope->backend.routes().WhenCurrent([scope, out = std::move(out), reply = std::move(reply)](
                                             const absl::Status& current) mutable {
       if (!current.ok()) return reply(current);
-      for (const auto& binding : scope->backend.routes().table().BindingsToQueue(out.info.id()))
+      const auto bindings = scope->backend.routes().Read()->BindingsToQueue(out.info.id());
+      for (const auto& binding : bindings)
         if (scope->connection->MayDescribeStored(Resource::Kind::kExchange, binding.source()))
           out.bindings.push_back({std::string(queues::PlainName(binding.source())),
                                   std::string(queues::PlainName(binding.destination())), false,

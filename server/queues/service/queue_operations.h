@@ -9,7 +9,7 @@
 #include "server/queues/service/clients/client_connection.h"
 
 // They keep no state in the channel. Each authorises its request and calls its reply once, perhaps
-// within the call. They run on the service's shard.
+// within the call. They run on the connection's shard.
 namespace varve::server::queueing {
 
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,

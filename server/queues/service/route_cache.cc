@@ -1,62 +1,37 @@
 #include "server/queues/service/route_cache.h"
 
-#include <algorithm>
-
-#include "server/queues/service/route_coordinator.h"
-
 namespace varve::server::queueing {
-
-bool RouteCache::IsCurrent(MonoTime since) {
-  if (since >= current_until_) return false;
-  if (current_until_ - since < kRouteLease / 2) Sync();
-  return true;
-}
 
 void RouteCache::WhenCurrent(StatusDone done) {
   const MonoTime now = parts_.clock.Now();
-  if (IsCurrent(now)) return done(absl::OkStatus());
+  if (waiting_.empty() && IsCurrent(now)) return done(absl::OkStatus());
   waiting_.emplace_back(now, std::move(done));
-  Sync();
+  Ask();
 }
 
-// The next sync tells the leader that the lease is given up.
-void RouteCache::OnRevoked() {
-  current_until_ = std::min(current_until_, parts_.clock.Now());
-  revoked_ = syncing_;
-  Sync();
+void RouteCache::Ask() {
+  if (waiting_.empty() || std::exchange(asking_, true)) return;
+  shared_.WhenCurrent(waiting_.back().first, [this, home = parts_.home, covered = waiting_.size()](
+                                                 const absl::Status& status) {
+    home.Post([this, covered, status] { OnAnswer(covered, status); });
+  });
 }
 
-void RouteCache::Sync() {
-  if (std::exchange(syncing_, true)) return;
-  const MonoTime now = parts_.clock.Now();
-  pb::LinkCall call;
-  call.mutable_sync_routes()->set_version(version_);
-  call.mutable_sync_routes()->set_released(now >= current_until_);
-  calls_.Call(kRoutesPartition, std::move(call), kLeaderPatience,
-              [this, now](const absl::Status& status, pb::LinkResult& result) {
-                OnSynced(now, status, result.routes());
-              });
-}
-
-void RouteCache::OnSynced(MonoTime asked, const absl::Status& status,
-                          const pb::RouteUpdate& update) {
-  const bool revoked = std::exchange(revoked_, false);
-  if (status.ok()) {
-    if (update.complete()) table_ = routes::RouteTable();
-    for (const pb::RouteChange& change : update.changes()) table_.Apply(change);
-    version_ = update.version();
-    // Even without a lease, the result covers everything that was answered before the call.
-    current_until_ = std::max(current_until_, asked + (revoked ? 0 : kRouteLease));
+// The answer is for the first `covered` callers. Later ones usually fall within the new lease.
+void RouteCache::OnAnswer(size_t covered, const absl::Status& status) {
+  if (!status.ok()) FailAll(status);
+  for (size_t i = 0; status.ok() && !waiting_.empty(); ++i) {
+    if (i >= covered && !IsCurrent(waiting_.front().first)) break;
+    StatusDone done = std::move(waiting_.front().second);
+    waiting_.pop_front();
+    done(status);
   }
-  syncing_ = false;
-  for (auto& [since, done] : std::exchange(waiting_, {})) {
-    if (status.ok() && since >= current_until_) {
-      waiting_.emplace_back(since, std::move(done));
-    } else {
-      done(status);
-    }
-  }
-  if (!waiting_.empty() || (revoked && status.ok())) Sync();
+  asking_ = false;
+  Ask();
+}
+
+void RouteCache::FailAll(const absl::Status& why) {
+  for (auto& [since, done] : std::exchange(waiting_, {})) done(why);
 }
 
 void RouteCache::Change(pb::RouteRequest request, StatusDone done) {

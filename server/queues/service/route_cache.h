@@ -1,27 +1,30 @@
-// RouteCache: this broker's copy of the exchanges and bindings.
+// RouteCache: one shard's access to the exchanges and bindings.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_ROUTE_CACHE_H_
 #define VARVE_SERVER_QUEUES_SERVICE_ROUTE_CACHE_H_
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <utility>
 #include <vector>
 
-#include "server/queues/routes/route_table.h"
 #include "server/queues/service/leader_calls.h"
+#include "server/queues/service/shared_routes.h"
 
 namespace varve::server::queueing {
 
-// Confined to the service's shard. It renews its lease only while it is used.
+// Confined to its shard.
 class RouteCache {
  public:
-  RouteCache(const ServiceParts& parts, LeaderCalls& calls) : parts_(parts), calls_(calls) {}
+  RouteCache(const ServiceParts& parts, LeaderCalls& calls, SharedRoutes& shared)
+      : parts_(parts), calls_(calls), shared_(shared) {}
 
   // Whether the table has every change that was answered, on any broker, by the time `since`.
-  [[nodiscard]] bool IsCurrent(MonoTime since);
-  // Runs `done` when the table is current as of this call, perhaps at once.
+  [[nodiscard]] bool IsCurrent(MonoTime since) { return shared_.IsCurrent(since); }
+  // Runs `done` when the table is current as of this call, perhaps at once. Callbacks run in
+  // the order of the calls.
   void WhenCurrent(StatusDone done);
-  [[nodiscard]] const routes::RouteTable& table() const { return table_; }
+  [[nodiscard]] RouteView Read() const { return shared_.Read(parts_.index); }
 
   // Sends a change to the leader.
   void Change(pb::RouteRequest request, StatusDone done);
@@ -30,20 +33,17 @@ class RouteCache {
   // The same for a queue that a publish did not find. Calls for one queue share a request, and
   // `done` may be null.
   void NoteMissingQueue(uint64_t queue_id, StatusDone done = nullptr);
-  void OnRevoked();
+  void FailAll(const absl::Status& why);
 
  private:
-  void Sync();
-  void OnSynced(MonoTime asked, const absl::Status& status, const pb::RouteUpdate& update);
+  void Ask();
+  void OnAnswer(size_t covered, const absl::Status& status);
 
   const ServiceParts& parts_;
   LeaderCalls& calls_;
-  routes::RouteTable table_;
-  uint64_t version_ = 0;
-  MonoTime current_until_;
-  bool syncing_ = false;
-  bool revoked_ = false;  // during this sync, whose lease is therefore void
-  std::vector<std::pair<MonoTime, StatusDone>> waiting_;
+  SharedRoutes& shared_;
+  bool asking_ = false;
+  std::deque<std::pair<MonoTime, StatusDone>> waiting_;
   std::map<uint64_t, std::vector<StatusDone>> dropping_;  // by queue
 };
 

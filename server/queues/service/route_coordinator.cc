@@ -39,6 +39,7 @@ absl::StatusOr<std::unique_ptr<RouteCore>> RouteCoordinator::Load(StoredFold& fo
   auto core = std::make_unique<RouteCore>();
   VARVE_RETURN_IF_ERROR(fold.ForEach(
       [&core](std::string_view key, std::string_view value) { return core->Load(key, value); }));
+  noted_version_.reset();
   if (parts_.view.brokers().size() > 1) unknown_leases_until_ = parts_.clock.Now() + kGrantedLease;
   // The former leader may have failed before every partition had its last change.
   if (core->policy_version() > 0) parts_.distribute(PoliciesOf(*core), nullptr);
@@ -84,6 +85,8 @@ void RouteCoordinator::Change(NodeId from, pb::LinkCall call) {
         Confirm([this, from, id, executed = *std::move(result)](absl::Status leads) mutable {
           leads.Update(executed.status);
           if (!leads.ok()) return Answer(from, id, leads);
+          if (std::exchange(noted_version_, executed.version) != executed.version)
+            parts_.note_change();
           AwaitHolders({from, id, executed.version}, std::move(executed.policies));
         });
       });

@@ -28,6 +28,7 @@ struct RouteCoordinatorParts {
   const ClusterView& view;
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
   std::function<void(PolicySnapshot, StatusDone)> distribute;  // as PolicyDistributor::Distribute
+  std::function<void()> note_change;                           // as SharedRoutes::NoteChange
 };
 
 // Confined to the partition's shard. The leader answers a change when it is committed and no broker
@@ -67,6 +68,7 @@ class RouteCoordinator final : public Coordinator {
   const RouteCoordinatorParts parts_;
   std::map<NodeId, Lease> leases_;
   MonoTime unknown_leases_until_;  // those that an earlier leader granted
+  std::optional<uint64_t> noted_version_;
   std::vector<Waiting> waiting_;
   ShardTimer timer_;
   const std::shared_ptr<RouteCoordinator*> self_;

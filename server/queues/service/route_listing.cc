@@ -21,17 +21,17 @@ std::string TokenBehind(const std::string& key) { return key + '\0'; }
 class ExchangePager {
  public:
   ExchangePager(const ChannelScope& scope, const ListExchangesRequest& request)
-      : scope_(scope), request_(request), table_(scope.backend.routes().table()) {}
+      : scope_(scope), request_(request), table_(scope.backend.routes().Read()) {}
 
   ListExchangesReply Read() {
-    for (auto at = table_.exchanges().lower_bound(request_.page.token);
-         at != table_.exchanges().end() && found_.size() <= request_.page.limit; ++at)
+    for (auto at = table_->exchanges().lower_bound(request_.page.token);
+         at != table_->exchanges().end() && found_.size() <= request_.page.limit; ++at)
       Consider(at->first, &at->second.definition);
     // The table has the predeclared exchanges of a virtual host only while they have bindings.
     for (const queues::VirtualHost& host : Hosts()) {
       Consider(host.Qualify(""), &default_exchange_);
       for (const auto& [name, type] : routes::kPredeclaredExchanges)
-        Consider(host.Qualify(name), &table_.Find(name)->definition);
+        Consider(host.Qualify(name), &table_->Find(name)->definition);
     }
     ListExchangesReply reply;
     size_t bytes = 0;
@@ -55,7 +55,7 @@ class ExchangePager {
   [[nodiscard]] ListedExchange Listed(const std::string& stored,
                                       const pb::RouteExchange& exchange) const {
     const queues::PolicyRef policy =
-        queues::PlainName(stored).empty() ? nullptr : table_.PolicyOf(stored);
+        queues::PlainName(stored).empty() ? nullptr : table_->PolicyOf(stored);
     return {std::string(queues::VirtualHostNameOf(stored)),
             {.name = std::string(queues::PlainName(stored)),
              .type = std::string(routes::ExchangeTypeName(exchange)),
@@ -85,7 +85,7 @@ class ExchangePager {
 
   const ChannelScope& scope_;
   const ListExchangesRequest& request_;
-  const routes::RouteTable& table_;
+  const RouteView table_;
   const pb::RouteExchange default_exchange_ = DefaultExchange();
   std::map<std::string, const pb::RouteExchange*> found_;  // one more than the page takes
 };
@@ -93,7 +93,7 @@ class ExchangePager {
 class BindingPager {
  public:
   BindingPager(const ChannelScope& scope, const ListBindingsRequest& request)
-      : connection_(*scope.connection), request_(request), table_(scope.backend.routes().table()) {}
+      : connection_(*scope.connection), request_(request), table_(scope.backend.routes().Read()) {}
 
   // `queue_id` is that of the queue that the request's destination names, or 0.
   ListBindingsReply Read(uint64_t queue_id) {
@@ -101,8 +101,8 @@ class BindingPager {
     if (request_.page.all_virtual_hosts || (!request_.source && !request_.destination)) {
       ScanTable(request_.page.token, nullptr);
     } else if (request_.destination) {
-      if (queue_id != 0) ScanIndex(table_.FindBindingsTo(queue_id, ""));
-      ScanIndex(table_.FindBindingsTo(0, host.QualifyExchange(*request_.destination)));
+      if (queue_id != 0) ScanIndex(table_->FindBindingsTo(queue_id, ""));
+      ScanIndex(table_->FindBindingsTo(0, host.QualifyExchange(*request_.destination)));
     } else {
       pb::RouteChange least;
       least.mutable_binding()->set_source(host.QualifyExchange(*request_.source));
@@ -113,8 +113,8 @@ class BindingPager {
 
  private:
   void ScanTable(const std::string& from, const std::string* source) {
-    for (auto at = table_.bindings().lower_bound(from);
-         at != table_.bindings().end() && found_.size() <= request_.page.limit; ++at) {
+    for (auto at = table_->bindings().lower_bound(from);
+         at != table_->bindings().end() && found_.size() <= request_.page.limit; ++at) {
       if (source != nullptr && at->second.source() != *source) return;
       if (Shows(at->second)) found_.emplace(at->first, &at->second);
     }
@@ -160,7 +160,7 @@ class BindingPager {
 
   const ClientConnection& connection_;
   const ListBindingsRequest& request_;
-  const routes::RouteTable& table_;
+  const RouteView table_;
   std::map<std::string_view, const pb::RouteBinding*> found_;  // points into the table
 };
 
@@ -169,7 +169,8 @@ void ReadBindings(const ScopeRef& scope, ListBindingsRequest request, uint64_t q
   WhenRoutesAreKnown(*scope, [scope, request = std::move(request), queue_id,
                               reply = std::move(reply)](const absl::Status& status) mutable {
     if (!status.ok()) return reply(status);
-    reply(BindingPager(*scope, request).Read(queue_id));
+    ListBindingsReply page = BindingPager(*scope, request).Read(queue_id);
+    reply(std::move(page));
   });
 }
 
@@ -185,7 +186,8 @@ void ListExchanges(const ScopeRef& scope, ListExchangesRequest request,
   WhenRoutesAreKnown(*scope, [scope, request = std::move(request),
                               reply = std::move(reply)](const absl::Status& status) mutable {
     if (!status.ok()) return reply(status);
-    reply(ExchangePager(*scope, request).Read());
+    ListExchangesReply page = ExchangePager(*scope, request).Read();
+    reply(std::move(page));
   });
 }
 

@@ -6,8 +6,8 @@
 
 namespace varve::server::queueing {
 
-// These run on the service's shard, and call their reply once, perhaps within the call. They also
-// work while @routes does not exist, and do not create it.
+// These run on the connection's shard, and call their reply once, perhaps within the call. They
+// also work while @routes does not exist, and do not create it.
 
 // Runs `done` when the backend's table has every change that was answered.
 void WhenRoutesAreKnown(const ChannelScope& scope, StatusDone done);

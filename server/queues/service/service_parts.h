@@ -2,7 +2,9 @@
 #ifndef VARVE_SERVER_QUEUES_SERVICE_SERVICE_PARTS_H_
 #define VARVE_SERVER_QUEUES_SERVICE_SERVICE_PARTS_H_
 
+#include <array>
 #include <atomic>
+#include <bitset>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -19,6 +21,7 @@
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
 #include "server/queues/service/clients/connection_lease.h"
+#include "server/queues/service/clients/delivery_windows.h"
 #include "server/queues/service/clients/exchange_counts.h"
 #include "varve/state/v1/queue_link.pb.h"
 
@@ -38,8 +41,14 @@ using StatusDone = absl::AnyInvocable<void(absl::Status)>;
 // An operation fails when it has found no leader for this long.
 inline constexpr Nanos kLeaderPatience = 30 * kSecond;
 
-// The shard on which the service runs. Thread-safe, and copies are equivalent. Tasks are dropped
-// once the service has stopped, so they may point to its objects.
+// The service runs on the shards that have a partition of @queues.
+inline constexpr uint32_t kMaxServiceShards = kQueuesPartitions;
+// The id of a session or a call, modulo this, is the `index` of the thread that gets the answers.
+inline constexpr uint64_t kIdStride = 32;
+static_assert(kMaxServiceShards < kIdStride);
+
+// The thread on which a part of the service runs. Thread-safe, and copies are equivalent. Tasks are
+// dropped once that part has stopped, so they may point to its objects.
 class Home {
  public:
   explicit Home(Executor& executor) : executor_(&executor) {}
@@ -60,9 +69,26 @@ class Home {
   std::shared_ptr<std::atomic<bool>> running_ = std::make_shared<std::atomic<bool>>(true);
 };
 
-// The references outlive the service.
+// What the shards of a broker count together, so that no budget grows with their number.
+// Thread-safe.
+struct BrokerCounts {
+  std::atomic<uint64_t> last_id{0};      // of connections and consumers
+  std::atomic<size_t> fan_out_users{0};  // see FanOutShare
+  // The sessions with each partition that have unanswered commands.
+  std::array<std::atomic<size_t>, kQueuesPartitions> busy_sessions{};
+  // What the leaders have last reported to any session.
+  std::array<std::atomic<bool>, kQueuesPartitions> blocked{};
+  DeliveryWindows delivery_windows;
+  ExchangeCounts exchanges;
+};
+
+// Each thread of the service has its own. The references outlive the service.
 struct ServiceParts {
   Home home;
+  uint32_t index;  // of the shard; kMaxServiceShards for the service's own thread
+  std::bitset<kQueuesPartitions> partitions;  // those of @queues that run on this shard
+  WallTime started;                           // the same on every shard
+  BrokerCounts& counts;
   const Clock& clock;
   Gate& gate;
   const Catalogue& catalogue;
@@ -70,11 +96,10 @@ struct ServiceParts {
   BrokerService& broker;
   const OffsetLookup& lookup;
   NodeId self;
-  std::function<void(queues::Drop)> count_drop;  // for metrics and the log; on the service's shard
+  std::function<void(queues::Drop)> count_drop;  // for metrics and the log; thread-safe
   // Sends to any broker, this one included, as QueueLink describes. Thread-safe.
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
   std::shared_ptr<SessionLeases> leases = std::make_shared<SessionLeases>();
-  std::shared_ptr<ExchangeCounts> exchange_counts = std::make_shared<ExchangeCounts>();
 };
 
 // The context of a request that the broker makes for itself.

@@ -15,7 +15,7 @@ namespace varve::server::queueing {
 
 class PatientPublisher;
 
-// Confined to the service's shard. Each partition has an idempotent producer with one batch in
+// Confined to its shard. Each partition has an idempotent producer with one batch in
 // flight, so a message is appended once and in order, also across a leader change.
 class TopicAppender {
  public:

@@ -158,6 +158,16 @@ void ServeHoldMarkers(const ServiceParts& parts, PartitionHost& host, NodeId fro
 
 }  // namespace
 
+std::optional<GroupId> PartitionOfTopicCall(const Catalogue& catalogue, const pb::LinkCall& call) {
+  if (!call.has_append() && call.fetch().from().empty()) return std::nullopt;
+  const auto topic = TopicWithId(
+      catalogue, call.has_append() ? call.append().topic_id() : call.fetch().topic_id());
+  const uint32_t partition =
+      call.has_append() ? call.append().partition() : call.fetch().from(0).partition();
+  if (!topic.ok() || partition >= (*topic)->partitions.size()) return std::nullopt;
+  return (*topic)->partitions[partition].group;
+}
+
 void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& workers, NodeId from,
                     pb::LinkCall call) {
   ResultSender send = [&parts, home = parts.home, from, id = call.id()](const absl::Status& status,

@@ -24,7 +24,7 @@ class FeedMonitor;
 inline constexpr uint64_t kFeedReadyMessages = 2'000;
 inline constexpr uint64_t kFeedReadyBytes = uint64_t{16} << 20;
 
-// Runs on the broker that leads the queue, and is confined to the service's shard. It keeps nothing
+// Runs on the broker that leads the queue, and is confined to its shard. It keeps nothing
 // durable. The queue commits records together with their cursor and refuses a stale cursor, so each
 // record is copied once even if two brokers feed at the same time. Destroying it stops it.
 class TopicFeed : public std::enable_shared_from_this<TopicFeed> {

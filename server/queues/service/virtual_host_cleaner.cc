@@ -117,13 +117,14 @@ void VirtualHostCleaner::InspectRoutes(MonoTime now) {
   const auto leader = parts.view.LeaderOf(kRoutesPartition);
   if (!leader || leader->node != parts.self) return;
   backend_.routes().WhenCurrent([this](const absl::Status&) {
-    for (const queues::VirtualHost& host : backend_.routes().table().VirtualHosts()) Suspect(host);
+    const std::vector<queues::VirtualHost> hosts = backend_.routes().Read()->VirtualHosts();
+    for (const queues::VirtualHost& host : hosts) Suspect(host);
   });
 }
 
 // After a failure, a later inspection finds the virtual host again.
 void VirtualHostCleaner::Tick(MonoTime now) {
-  if (now >= inspect_routes_at_) InspectRoutes(now);
+  if (backend_.parts().index == 0 && now >= inspect_routes_at_) InspectRoutes(now);
   if (removing_ || due_.empty() || now < due_.begin()->second) return;
   removing_ = true;
   const queues::VirtualHost host = due_.begin()->first;

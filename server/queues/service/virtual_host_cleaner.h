@@ -16,7 +16,7 @@ namespace varve::server::queueing {
 // A virtual host is gone once the metadata says so, and nobody can name its contents afterwards.
 // The broker that took the request removes them at once. If it fails to, or if a late client adds
 // something, the leaders of @queues and @routes find what is left. So the cleaner needs no durable
-// state. Confined to the service's shard.
+// state. Confined to its shard.
 class VirtualHostCleaner {
  public:
   using Done = absl::AnyInvocable<void(absl::StatusOr<DeleteVirtualHostReply>)>;

@@ -54,7 +54,7 @@ ClusterOptions DrawOptions(uint64_t seed) {
   out.topic_change_one_in = OneOf<uint32_t>(*random, {0, 100, 400});
   out.trim_one_in = OneOf<uint32_t>(*random, {0, 0, 10, 60, 300});
   out.move_one_in = OneOf<uint32_t>(*random, {0, 8, 30, 100, 400});
-  out.node.shards = 1 + static_cast<uint32_t>(random->Below(2));
+  out.node.shards = 1 + static_cast<uint32_t>(random->Below(4));
   out.node.directory = DrawDirectory(*random);
   if (seed % 3 != 0) out.node.directory.reference_bytes = seed % 3 == 1 ? 1 : 1000;
   out.compacts = seed % 4 == 0;

@@ -212,6 +212,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   executors.metadata = Make("metadata");
   executors.requests = Make("requests");
   executors.peers = Make("peers");
+  executors.queues = Make("queues");
   BrokerOptions options;
   if (options_.connect_store) {
     executors.backup = Make("backup");

@@ -139,7 +139,9 @@ bool CommandScheduler::MayStart(const Session& session, const Group& group) cons
 void CommandScheduler::EndOlderSessions(const Session& session) {
   std::vector<uint64_t> older;
   for (const auto& [id, other] : sessions_.all())
-    if (other.node == session.node && other.started_ms < session.started_ms) older.push_back(id);
+    if (id != session.id && other.node == session.node &&
+        (other.started_ms < session.started_ms || id == session.attach->replaces()))
+      older.push_back(id);
   for (const uint64_t id : older) lifecycle_.EndSession(*sessions_.Find(id));
 }
 

@@ -39,7 +39,7 @@ struct PolicySubject {
   bool for_operator_policies = false;  // They are matched apart from the others.
 };
 
-// One version of a policy. Like its pattern, it is confined to one thread.
+// One version of a policy. Only one thread may call AppliesTo, which uses its pattern.
 class Policy {
  public:
   explicit Policy(pb::QueuePolicy stored);
@@ -74,7 +74,7 @@ struct QueuePolicies {
   bool operator==(const QueuePolicies&) const = default;
 };
 
-// Confined to one thread, together with every copy of its references.
+// Only one thread may match, also with copies of its references.
 class PolicySet {
  public:
   using ByName = std::map<std::string, PolicyRef, std::less<>>;

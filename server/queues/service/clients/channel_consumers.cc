@@ -262,7 +262,7 @@ void ChannelConsumers::GrantCredit() {
 void ChannelConsumers::SendCredit() {
   if (awaits_memory_) return;
   const ServiceParts& parts = scope_->backend.parts();
-  size_t window = scope_->backend.delivery_windows().Next(
+  size_t window = parts.counts.delivery_windows.Next(
       parts.clock.Now(), parts.gate.memory_limit(MemoryUse::kReplies) / 4, &window_period_);
   // Credit cannot be taken back, so under a quota each channel gets only a little at a time.
   if (const uint64_t quota = scope_->connection->delivery_throttle().rate(); quota != 0)

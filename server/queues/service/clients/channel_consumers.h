@@ -22,7 +22,7 @@ struct ConsumerTerms {
   bool exclusive = false;
 };
 
-// Confined to the service's shard. The methods are those of QueueChannel, and their replies may run
+// Confined to its shard. The methods are those of QueueChannel, and their replies may run
 // within the call.
 class ChannelConsumers final : public ConsumerSink,
                                public std::enable_shared_from_this<ChannelConsumers> {

@@ -46,10 +46,11 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const routes::Targets
 
 // An x-delayed-message exchange negates the header, so that a consumer can publish the message
 // again without another delay.
-void MarkAsDelayed(const ChannelScope& scope, pb::QueueMessage& message, RoutedMessage& routed) {
+void MarkAsDelayed(const ChannelScope& scope, const routes::RouteTable& table,
+                   pb::QueueMessage& message, RoutedMessage& routed) {
   if (routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
   const routes::RouteTable::Exchange* const exchange =
-      scope.backend.routes().table().Find(scope.virtual_host().QualifyExchange(message.exchange()));
+      table.Find(scope.virtual_host().QualifyExchange(message.exchange()));
   if (exchange == nullptr || !exchange->definition.delayed()) return;
   pb::FieldValue* const header = queues::SetField(message.mutable_headers(), "x-delay");
   header->set_integer(-routed.publish.delay_ms());
@@ -71,11 +72,12 @@ absl::Status CheckUserIdProperty(const ChannelScope& scope, const pb::QueueMessa
 }
 
 // Topic permissions also apply to the keys in the headers CC and BCC.
-absl::Status AuthorizeRoutingKeys(const ChannelScope& scope, const pb::QueueMessage& message) {
+absl::Status AuthorizeRoutingKeys(const ChannelScope& scope, const routes::RouteTable& table,
+                                  const pb::QueueMessage& message) {
   const std::string& name = message.exchange();
   if (!routes::NeedsTable(name) || scope.connection->identity().method == LoginMethod::kAnonymous)
     return absl::OkStatus();
-  const auto* exchange = scope.backend.routes().table().Find(scope.virtual_host().Qualify(name));
+  const auto* exchange = table.Find(scope.virtual_host().Qualify(name));
   if (exchange == nullptr || exchange->definition.type() != pb::RouteExchange::TOPIC)
     return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(const auto keys, routes::RoutingKeysOf(message));
@@ -84,14 +86,13 @@ absl::Status AuthorizeRoutingKeys(const ChannelScope& scope, const pb::QueueMess
   return absl::OkStatus();
 }
 
-void CountInExchange(const ChannelScope& scope, const std::string& exchange,
-                     const routes::Targets& targets) {
+void CountInExchange(const ChannelScope& scope, const routes::RouteTable& table,
+                     const std::string& exchange, const routes::Targets& targets) {
   if (routes::TopicOfExchange(exchange)) return;
-  scope.backend.parts().exchange_counts->Add(
+  scope.backend.parts().counts.exchanges.Add(
       scope.virtual_host().Qualify(exchange), targets.queues.size() + targets.topics.size(),
-      [&scope](std::string_view stored) {
-        return queues::PlainName(stored).empty() ||
-               scope.backend.routes().table().Find(std::string(stored)) != nullptr;
+      [&table](std::string_view stored) {
+        return queues::PlainName(stored).empty() || table.Find(stored) != nullptr;
       });
 }
 
@@ -182,7 +183,7 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
           scope_->connection->AuthorizeSending(exchange, queues::PlainName(queue.name)));
   } else if (routes::TopicOfExchange(exchange)) {
     return CheckTopicOfExchange(scope_->backend.parts().catalogue, exchange, host);
-  } else if (scope_->backend.routes().table().Find(host.Qualify(exchange))->definition.internal()) {
+  } else if (scope_->backend.routes().Read()->Find(host.Qualify(exchange))->definition.internal()) {
     return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange ",
                      queues::NameInMessage(host.Qualify(exchange)));
   } else {
@@ -194,11 +195,12 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
 
 absl::StatusOr<routes::Targets> ChannelPublisher::FindTargets(
     const pb::QueueMessage& message) const {
+  // AuthorizeTargets relies on finding the exchange that the message was routed with.
+  const RouteView table = scope_->backend.routes().Read();
   VARVE_ASSIGN_OR_RETURN(
       routes::Targets targets,
       RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
-                   scope_->connection->origin(), scope_->backend.routes().table(),
-                   scope_->virtual_host(), message));
+                   scope_->connection->origin(), *table, scope_->virtual_host(), message));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, targets));
   return targets;
 }
@@ -228,7 +230,9 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(CheckMessage(message));
   if (!message.exchange().empty())
     VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(message.exchange(), std::nullopt));
-  VARVE_RETURN_IF_ERROR(AuthorizeRoutingKeys(*scope_, message));
+  // The rights and the targets must come from one version of the table.
+  const RouteView table = scope_->backend.routes().Read();
+  VARVE_RETURN_IF_ERROR(AuthorizeRoutingKeys(*scope_, *table, message));
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
   VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message));
@@ -236,7 +240,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   if (routed.targets.has_fallback) AllowRerouting(message, routed);
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
-  MarkAsDelayed(*scope_, message, routed);
+  MarkAsDelayed(*scope_, *table, message, routed);
   VARVE_RETURN_IF_ERROR(
       CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(CheckTopicTargets(scope_->backend.parts().catalogue, routed.targets,
@@ -245,7 +249,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   if (!routed.targets.queues.empty())
     RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),
                     scope_->connection->origin(), &routed.publish);
-  CountInExchange(*scope_, message.exchange(), routed.targets);
+  CountInExchange(*scope_, *table, message.exchange(), routed.targets);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), message);
   pb::QueueMessage taken = std::move(message);
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));
@@ -262,7 +266,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
   address.set_routing_key(request.moved_to);
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
-  VARVE_ASSIGN_OR_RETURN(routed.targets, routes::Route(scope_->backend.routes().table(), address,
+  VARVE_ASSIGN_OR_RETURN(routed.targets, routes::Route(*scope_->backend.routes().Read(), address,
                                                        {}, scope_->virtual_host()));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(address, routed.targets));
   VARVE_ASSIGN_OR_RETURN(routed.publish,

@@ -14,7 +14,7 @@
 namespace varve::server::queueing {
 
 // Checks, authorises and routes messages, and reports their outcomes in the order of the publishes.
-// Confined to the service's shard.
+// Confined to its shard.
 class ChannelPublisher final : public PatientPublisher,
                                public std::enable_shared_from_this<ChannelPublisher> {
  public:

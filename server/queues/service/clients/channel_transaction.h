@@ -12,7 +12,7 @@
 
 namespace varve::server::queueing {
 
-// Confined to the service's shard. The channel must keep it alive and call nothing else while a
+// Confined to its shard. The channel must keep it alive and call nothing else while a
 // commit runs.
 class ChannelTransaction {
  public:

@@ -11,7 +11,7 @@
 
 namespace varve::server::queueing {
 
-// Confined to the service's shard. An operation with a reply ends before the next one starts. A
+// Confined to its shard. An operation with a reply ends before the next one starts. A
 // publish or a settlement lets the next one start as soon as it is in its session, which keeps the
 // order from there.
 class ClientChannel : public std::enable_shared_from_this<ClientChannel> {

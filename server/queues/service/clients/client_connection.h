@@ -33,7 +33,7 @@ struct PublishBatch {
 };
 
 // The identity, the publish window and the events of one client connection. Admit and lease may be
-// called on the listener's thread; the rest is confined to the service's shard.
+// called on the listener's thread; the rest is confined to its shard.
 class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  public:
   ClientConnection(const ServiceParts& parts, RequestContext context,
@@ -114,7 +114,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   std::bitset<kQueuesPartitions> exclusive_partitions_;
 };
 
-// Confined to the service's shard.
+// Confined to its shard.
 struct ChannelScope {
   QueueBackend& backend;
   const std::shared_ptr<ClientConnection> connection;

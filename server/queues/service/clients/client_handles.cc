@@ -18,7 +18,7 @@ const absl::Status& StatusOfResult(const absl::StatusOr<T>& result) {
   return result.status();
 }
 
-// Runs `use(reply)` on the service's shard, or fails the reply there if the service has stopped.
+// Runs `use(reply)` on the connection's shard, or fails the reply there if the service has stopped.
 template <class Callback, class Use>
 void PostWithReply(const Home& home, Callback reply, Use use) {
   home.executor().Post([home, reply = std::move(reply), use = std::move(use)]() mutable {

@@ -8,7 +8,7 @@
 
 namespace varve::server::queueing {
 
-// The handles post each call to the service's shard. Thread-safe.
+// The handles post each call to the connection's shard. Thread-safe.
 std::unique_ptr<QueueConnection> NewConnectionHandle(const Home& home, ClientRegistry& registry,
                                                      std::shared_ptr<ClientConnection> connection);
 

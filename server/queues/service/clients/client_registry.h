@@ -1,4 +1,4 @@
-// ClientRegistry: the open connections and channels of the queue service.
+// ClientRegistry: the open connections and channels of one shard.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_CLIENTS_CLIENT_REGISTRY_H_
 #define VARVE_SERVER_QUEUES_SERVICE_CLIENTS_CLIENT_REGISTRY_H_
 
@@ -12,7 +12,7 @@
 
 namespace varve::server::queueing {
 
-// Keeps each connection and channel until it has closed. Confined to the service's shard.
+// Keeps each connection and channel until it has closed. Confined to its shard.
 class ClientRegistry {
  public:
   explicit ClientRegistry(QueueBackend& backend) : backend_(backend) {}

@@ -1,4 +1,4 @@
-// The leases of this broker's sessions, as the listeners' threads see them.
+// The leases of one shard's sessions, as the listeners' threads see them.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_CLIENTS_CONNECTION_LEASE_H_
 #define VARVE_SERVER_QUEUES_SERVICE_CLIENTS_CONNECTION_LEASE_H_
 
@@ -24,8 +24,8 @@ class SessionLeases {
   std::array<std::atomic<MonoTime>, kQueuesPartitions> until_{};
 };
 
-// Counts one connection's unsettled deliveries from each partition. The service's shard reports the
-// changes, and any thread may call Expired.
+// Counts one connection's unsettled deliveries from each partition. The connection's shard reports
+// the changes, and any thread may call Expired.
 class ConnectionLease final : public DeliveryLease {
  public:
   ConnectionLease(const Clock& clock, std::shared_ptr<const SessionLeases> sessions)

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
 #include <utility>
 
 #include "common/base/limits.h"
@@ -13,12 +14,13 @@
 namespace varve::server::queueing {
 
 // A channel is busy if it has granted credit in this period or the last one, so idle consumers do
-// not slow the others down. Pure.
+// not slow the others down. Thread-safe.
 class DeliveryWindows {
  public:
   // The byte credit of a channel, out of `total`. The channel keeps `counted_in`, which starts at
   // 0.
   size_t Next(MonoTime now, size_t total, uint64_t* counted_in) {
+    const std::lock_guard lock(mutex_);
     if (now >= period_end_) {
       busy_before_ = now < period_end_ + kPeriod ? busy_ : 0;
       busy_ = 0;
@@ -32,6 +34,7 @@ class DeliveryWindows {
  private:
   static constexpr Nanos kPeriod = 5 * kSecond;
 
+  std::mutex mutex_;
   uint64_t period_ = 1;
   MonoTime period_end_;
   size_t busy_ = 0;

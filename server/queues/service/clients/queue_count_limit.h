@@ -8,7 +8,7 @@ namespace varve::server::queueing {
 
 // As SubmitDeclare, but QUEUE_LIMIT for a new queue if its virtual host has reached the limit. It
 // counts the queues at their leaders, so simultaneous declarations can together pass the limit.
-// Confined to the service's shard.
+// Confined to its shard.
 void SubmitWithinQueueLimit(const ScopeRef& scope, pb::QueueCommand declaration, CommandDone done);
 
 }  // namespace varve::server::queueing

@@ -36,7 +36,8 @@ class RpcFixture : public ::testing::Test {
                  ::testing::UnitTest::GetInstance()->current_test_info()->name();
     std::filesystem::create_directories(directory_);
     BrokerExecutors executors;
-    executors.shards = {Make("shard-0"), Make("shard-1")};
+    while (shards_.size() < shard_count_) shards_.push_back(Make("shard"));
+    executors.shards = shards_;
     executors.storage.journal = Make("journal");
     executors.storage.segments = Make("segments");
     executors.storage.sync = Make("sync");
@@ -45,6 +46,7 @@ class RpcFixture : public ::testing::Test {
     executors.metadata = Make("metadata");
     executors.requests = Make("requests");
     executors.workers = {Make("worker-0"), Make("worker-1")};
+    executors.queues = Make("queues");
     timers_ = Make("timers");
     BrokerOptions options;
     options.directory.path = directory_ + "/data";
@@ -153,6 +155,8 @@ class RpcFixture : public ::testing::Test {
     return request;
   }
 
+  size_t shard_count_ = 2;  // A derived fixture may change it in its constructor.
+  std::vector<Executor*> shards_;
   std::string directory_;
   const std::unique_ptr<Random> random_ = SystemRandom();
   std::vector<std::unique_ptr<Executor>> executors_;

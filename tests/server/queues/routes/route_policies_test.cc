@@ -61,6 +61,20 @@ TEST_F(RoutePoliciesTest, GivesAnAlternateToExchangesWithoutOneInEveryCopy) {
   EXPECT_EQ(TopicReached(core_.table(), "x.before"), "");
 }
 
+TEST_F(RoutePoliciesTest, ReachesThePredeclaredExchangesOfItsVirtualHost) {
+  const queues::VirtualHost host("shop", 7);
+  pb::RouteChange change;
+  *change.mutable_policy() = Setting(host.Qualify("p"), "direct").set_policy();
+  RouteTable table;
+  table.Apply(change);
+  EXPECT_NE(table.PolicyOf(host.Qualify("amq.direct")), nullptr);
+  EXPECT_EQ(table.PolicyOf(host.Qualify("amq.fanout")), nullptr);
+  EXPECT_EQ(table.PolicyOf("amq.direct"), nullptr);
+  change.set_removed(true);
+  table.Apply(change);
+  EXPECT_EQ(table.PolicyOf(host.Qualify("amq.direct")), nullptr);
+}
+
 TEST_F(RoutePoliciesTest, ReplacesOnlyThePolicyThatWasAuthorised) {
   ASSERT_EQ(Try(Setting("p", "^theirs")), Reason::OK);
   pb::RouteRequest mine = Setting("p", "^mine");

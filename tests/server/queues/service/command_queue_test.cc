@@ -46,7 +46,7 @@ TEST(CommandQueueTest, ASharedMessageTravelsOnceOnEachLink) {
 }
 
 TEST(FanOutShareTest, PublishersDivideTheBudgetAndEachMaySendOneMessage) {
-  size_t users = 0;
+  std::atomic<size_t> users{0};
   FanOutShare first(users);
   FanOutShare second(users);
   first.Add(FanOutShare::kBudgetBytes / 2);

@@ -1,4 +1,4 @@
-// QueueServiceTest: three simulated brokers that are ready for queues.
+// QueueServiceTest: three simulated brokers with three shards each, which are ready for queues.
 #ifndef VARVE_TESTS_SERVER_QUEUES_SERVICE_QUEUE_SERVICE_FIXTURE_H_
 #define VARVE_TESTS_SERVER_QUEUES_SERVICE_QUEUE_SERVICE_FIXTURE_H_
 
@@ -49,7 +49,7 @@ class QueueServiceTest : public ::testing::Test {
     ASSERT_EQ(reply.value().results.front().status, absl::OkStatus());
   }
 
-  SimCluster cluster_{7, 3};
+  SimCluster cluster_{7, 3, {.shards = 3, .seeds = {}}};
 };
 
 }  // namespace varve::server
