@@ -34,11 +34,6 @@ struct SegmentSpan {
   WallTime max_append_time;
 };
 
-// A span of time in which entries were appended.
-struct AppendSpan {
-  WallTime from, to;
-};
-
 // Entries that cannot be read any more, both ends included.
 struct DamagedRange {
   Index first, last;
@@ -168,9 +163,12 @@ class PartitionLog {
   virtual void SetTrimFloor(Index floor) = 0;
   // Age and place of the segments, oldest first, for the decision what to trim.
   [[nodiscard]] virtual std::vector<SegmentSpan> Segments() const = 0;
-  // Spans in which the log is known to have had no pause longer than `pause_ms`, oldest first. The
-  // index is sparse, so slow writes count as pauses. Blocks for one read; only for use at start-up.
-  [[nodiscard]] virtual std::vector<AppendSpan> AppendSpans(int64_t pause_ms) const = 0;
+  // The append time of the first entry; 0 if there is none. Blocks; only for use at start-up.
+  [[nodiscard]] virtual WallTime FirstAppendTime() const = 0;
+  // The latest append time after which the log shows `age_ms` of appends, not counting any pause
+  // longer than `pause_ms`. The index is sparse, so slow writes count as pauses.
+  [[nodiscard]] virtual std::optional<WallTime> FindTimeOfAge(int64_t age_ms,
+                                                              int64_t pause_ms) const = 0;
 
   // Removes records that later ones of their key have made superfluous, from closed segments. One
   // pass at a time; those of a directory take turns. Errors: what a read or a staged log says; what
@@ -226,6 +224,10 @@ class PartitionLog {
   // full. OFFSET_OUT_OF_RANGE below the log start or above the end; DATA_LOSS naming file and
   // position.
   virtual void Read(Index from, Index through, size_t max_bytes, ReadDone done) = 0;
+  // The first sound entries within [from, through] in the segment files that a suspect replica has
+  // besides those of its log. They may begin after `from`, and the caller must check their terms. A
+  // sound replica gives none. Its errors are those of the disk.
+  virtual void ReadUnlisted(Index from, Index through, size_t max_bytes, ReadDone done) = 0;
   // Like Read, from the entry that holds `offset`, or the first one after it that has records.
   virtual void ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) = 0;
   // First Data entry up to `through` whose append time is >= `time`; nullopt when there is none.

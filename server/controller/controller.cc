@@ -289,6 +289,10 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   if (topic.mirrored) place.options.policy.retention_ms = place.options.policy.retention_bytes = -1;
   place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());
   place.options.goal = {p.goal(), !p.leaving.empty() || !p.moved_from.empty()};
+  for (const PlacedReplica& former : p.leaving)
+    if (const PlacedReplica* next = p.OnNode(former.replica.node);
+        next != nullptr && next->broker_epoch > former.broker_epoch)
+      place.options.goal.wiped.push_back(former.replica);
   place.options.leads_first = mine == p.replicas.front();
   place.create =
       p.OnNode(mine.replica.node) == &mine &&

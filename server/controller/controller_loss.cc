@@ -1,5 +1,6 @@
 // Controller: whether others hold everything that a broker's damaged directory held.
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "common/base/error.h"
@@ -74,12 +75,21 @@ void Controller::CheckLoss(const CheckLossRequest& request, LossDone done) const
   }
   // Each shard writes to the items of its own groups.
   auto groups = std::make_shared<std::map<GroupId, GroupCopies>>(GroupsOn(request.node));
+  auto verifying = std::make_shared<std::atomic<bool>>(false);
   host_.ForEach(
-      [groups, node = request.node](Partition& partition) {
+      [groups, verifying, node = request.node](Partition& partition) {
         const auto at = groups->find(partition.group());
-        if (at != groups->end()) at->second = CopiesOf(partition, node);
+        if (at == groups->end()) return;
+        GroupCopies& copies = at->second = CopiesOf(partition, node);
+        if (copies.majority == 0) return;
+        // The other copies may have damage that nobody has noticed, so the leader reads its own.
+        const absl::StatusOr<bool> verified = copies.whole ? partition.VerifyLog() : false;
+        if (copies.whole && !verified.value_or(true)) verifying->store(true);
+        if (!verified.value_or(false)) copies.majority = 0;
       },
-      [groups, decides, done = std::move(done)]() mutable {
+      [groups, verifying, decides, done = std::move(done)]() mutable {
+        if (verifying->load())
+          return done(MakeError(Reason::UNAVAILABLE, "it is verifying its copies of the logs"));
         if (!decides) groups->at(kMetadataGroup).majority = 0;
         std::vector<GroupCopies> out;
         out.reserve(groups->size());

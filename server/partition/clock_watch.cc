@@ -101,6 +101,14 @@ void ClockWatch::Resume(const ClockRecord& record, bool same_boot) {
   LookAtDrift();
 }
 
+// A gap that began with the broker's own logs would refute the doubts of a peer with older ones.
+void ClockWatch::DoubtThePast() {
+  std::lock_guard lock(mutex_);
+  Look();
+  history_ = {};
+  history_.NoteGap(WallTime{1}, time());
+}
+
 ClockRecord ClockWatch::Record() {
   std::lock_guard lock(mutex_);
   Look();
@@ -237,6 +245,7 @@ void ClockWatch::Hear(NodeId node, WallTime its_clock, const std::optional<Clock
   const int64_t jump_ms = report ? wall_ + LeadOf(best) - report->time : 0;
   best.jump_ms = std::abs(jump_ms) > kMostDriftMs / 2 ? jump_ms : 0;
   best.history = report ? report->history : ClockHistory();
+  best.has_history = report.has_value();
   LookAtDrift();
   Judge();
   Learn(best);
@@ -258,7 +267,11 @@ int64_t ClockWatch::LeadOf(const Sample& sample) const {
 void ClockWatch::Learn(const Sample& sample) {
   const int64_t lead_ms = LeadOf(sample);
   const int64_t behind_ms = sample.jump_ms - lead_ms - jump_ms_;
-  if (std::abs(behind_ms) <= kMostDriftMs) return history_.Merge(sample.history);
+  if (std::abs(behind_ms) <= kMostDriftMs) {
+    // An older release keeps no history, and so is no witness.
+    if (sample.has_history) history_.Merge(sample.history);
+    return;
+  }
   const std::optional<Middle> middle = FindMiddle(/*of_wall_clocks=*/true);
   if (middle && middle->majority_agrees && std::abs(lead_ms) > kMostOffMs) return;
   // A broker with a gap has a history of its own. It would get that gap back and add it again.

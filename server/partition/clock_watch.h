@@ -50,6 +50,8 @@ class ClockWatch {
   void CountSuspension(std::function<Nanos()> suspended);
   // Continues the time of the previous process. Call it before anything is dated.
   void Resume(const ClockRecord& record, bool same_boot);
+  // The broker has no history. No time until now counts as age, unless a peer has watched it.
+  void DoubtThePast();
   [[nodiscard]] ClockRecord Record();
 
   // What another broker's clock said just now; it lives no more. Older releases send no report.
@@ -100,6 +102,7 @@ class ClockWatch {
     MonoTime at;
     int64_t jump_ms = 0;  // that the peer doubts
     ClockHistory history = {};
+    bool has_history = false;
   };
   struct Contact {
     MonoTime last;

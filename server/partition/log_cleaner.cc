@@ -8,7 +8,7 @@
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/partition/appender.h"
-#include "server/partition/clock_watch.h"
+#include "server/partition/clock_from_logs.h"
 
 namespace varve::server {
 namespace {
@@ -146,7 +146,8 @@ void LogCleaner::ReviewRetention() {
     return appender_.WantSegment();  // The new segment triggers another check.
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
-    const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
+    const Offset from =
+        RetainedFrom(TimeForLimit(replica_.log(), clock_watch_, policy_.retention_ms));
     if (from > replica_.log_start()) retention_trim_ = ProposeTrim(from);
   }
   ArmReview();

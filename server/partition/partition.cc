@@ -23,6 +23,7 @@
 #include "server/partition/proposal_hold.h"
 #include "server/partition/replicas/insync_guard.h"
 #include "server/partition/replicas/leadership_policy.h"
+#include "server/partition/replicas/log_verifier.h"
 #include "server/partition/replicas/membership_reconciler.h"
 #include "server/partition/replicas/replica_health.h"
 #include "server/partition/replicas/replica_repair.h"
@@ -90,7 +91,9 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
   leadership_ =
       std::make_unique<LeadershipPolicy>(*replica_, context.directory, context.clock_watch);
-  members_ = std::make_unique<MembershipReconciler>(*replica_, context.reports, options_.goal);
+  verifier_ = std::make_unique<LogVerifier>(*replica_);
+  members_ =
+      std::make_unique<MembershipReconciler>(*replica_, *verifier_, context.reports, options_.goal);
   cleaner_ = std::make_unique<LogCleaner>(*replica_, *appender_, context.clock_watch, metrics,
                                           options_.policy);
   repair_ = std::make_unique<ReplicaRepair>(
@@ -440,6 +443,7 @@ uint64_t Partition::apply_lag() const { return cleaner_->compactor().apply_lag()
 
 void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }
 void Partition::RepairDamage() { repair_->RepairDamage(); }
+absl::StatusOr<bool> Partition::VerifyLog() { return verifier_->Check(); }
 void Partition::SetAppliedValues(std::weak_ptr<AppliedValues> values) {
   repair_->SetAppliedValues(std::move(values));
 }
@@ -474,6 +478,7 @@ PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
 size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
 void Partition::AddConditions(std::vector<Condition>* out) {
   health_->AddConditions(out);
+  verifier_->AddConditions(out);
   cleaner_->AddConditions(out);
   appender_->reached_limit().AddCondition(out);
   if (archiver_ != nullptr) archiver_->AddConditions(out);

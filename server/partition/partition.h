@@ -34,6 +34,7 @@ class LocalReplica;
 class LogCleaner;
 class LogPin;
 class LogStoreAdapter;
+class LogVerifier;
 class MembershipReconciler;
 class PartitionReader;
 class ProposalHold;
@@ -113,6 +114,8 @@ class Partition final : private raft::GroupListener {
   void MakeSuspect();
   // Damage was found: segments that hold it are closed, and fetched from another replica.
   void RepairDamage();
+  // See LogVerifier::Check.
+  absl::StatusOr<bool> VerifyLog();
   // Call before a clean stop, and from time to time. Recovery can pass damage only in entries that
   // it knows to be committed, and an idle log does not record its last commit.
   void RecordCommitIndex();
@@ -296,6 +299,7 @@ class Partition final : private raft::GroupListener {
   std::unique_ptr<ReplicaHealth> health_;
   std::unique_ptr<ReplicaSpace> space_;
   std::unique_ptr<LeadershipPolicy> leadership_;
+  std::unique_ptr<LogVerifier> verifier_;
   std::unique_ptr<MembershipReconciler> members_;
   std::unique_ptr<LogCleaner> cleaner_;
   std::unique_ptr<Archiver> archiver_;

@@ -65,8 +65,9 @@ struct CompactionBacklog {
 // Where the replicas of a partition are to be, as the metadata says. Its leader brings the group
 // there.
 struct ReplicaGoal {
-  std::vector<ReplicaId> replicas;  // empty: the group is not moved from here
-  bool report_reached = false;      // the controller waits for it
+  std::vector<ReplicaId> replicas;    // empty: the group is not moved from here
+  bool report_reached = false;        // the controller waits for it
+  std::vector<ReplicaId> wiped = {};  // former replicas whose broker has another data directory
   bool operator==(const ReplicaGoal&) const = default;
 };
 

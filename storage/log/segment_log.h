@@ -70,7 +70,9 @@ class SegmentLog final : public PartitionLog {
   void NoteMissedTrim(Offset log_start) override;
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
-  [[nodiscard]] std::vector<AppendSpan> AppendSpans(int64_t pause_ms) const override;
+  [[nodiscard]] WallTime FirstAppendTime() const override;
+  [[nodiscard]] std::optional<WallTime> FindTimeOfAge(int64_t age_ms,
+                                                      int64_t pause_ms) const override;
 
   void Compact(const CompactionOptions& options, CompactionDone done) override;
   [[nodiscard]] Index consistent_from() const override { return files_->scalars.consistent_from; }
@@ -92,6 +94,7 @@ class SegmentLog final : public PartitionLog {
   [[nodiscard]] std::vector<Entry> ReadCached(Index from, Index through,
                                               size_t max_bytes) const override;
   void Read(Index from, Index through, size_t max_bytes, ReadDone done) override;
+  void ReadUnlisted(Index from, Index through, size_t max_bytes, ReadDone done) override;
   void ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) override;
   void FindAppendTime(WallTime time, Index through, TimeDone done) override;
   void FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) override;

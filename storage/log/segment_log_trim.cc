@@ -104,30 +104,36 @@ std::vector<SegmentSpan> SegmentLog::Segments() const {
   return out;
 }
 
-std::vector<AppendSpan> SegmentLog::AppendSpans(int64_t pause_ms) const {
-  const std::vector<PlacedSegment> segments = [this] {
-    const std::lock_guard lock(files_->mutex);
-    return files_->segments;
-  }();
-  std::vector<AppendSpan> spans;
-  const auto add = [&](WallTime time) {
-    if (time <= WallTime{}) return;
-    if (spans.empty() || time - spans.back().to > pause_ms) spans.push_back({time, time});
-    spans.back().to = std::max(spans.back().to, time);
-  };
-  if (segments.empty()) return spans;
-  // No row of the index has the time of the first entry.
-  Segment& first = *segments.front().segment;
-  first
-      .WalkHeaders(first.Before(first.first_index()), segments.front().written_end,
-                   [&](const EntryHeader& header, uint64_t) {
-                     add(header.append_time);
-                     return spans.empty();
-                   })
+WallTime SegmentLog::FirstAppendTime() const {
+  std::unique_lock lock(files_->mutex);
+  if (files_->segments.empty()) return {};
+  const PlacedSegment first = files_->segments.front();
+  lock.unlock();
+  WallTime time;
+  first.segment
+      ->WalkHeaders(first.segment->Before(first.segment->first_index()), first.written_end,
+                    [&](const EntryHeader& header, uint64_t) {
+                      time = header.append_time;
+                      return time <= WallTime{};
+                    })
       .IgnoreError();
-  for (const PlacedSegment& placed : segments)
-    for (const WallTime time : placed.segment->IndexedAppendTimes()) add(time);
-  return spans;
+  return time;
+}
+
+std::optional<WallTime> SegmentLog::FindTimeOfAge(int64_t age_ms, int64_t pause_ms) const {
+  std::unique_lock lock(files_->mutex);
+  const std::vector<PlacedSegment> segments = files_->segments;
+  lock.unlock();
+  WallTime later;
+  for (auto placed = segments.rbegin(); placed != segments.rend(); ++placed) {
+    const std::vector<WallTime> times = placed->segment->IndexedAppendTimes();
+    for (auto time = times.rbegin(); time != times.rend() && *time > WallTime{}; ++time) {
+      const int64_t step_ms = std::exchange(later, *time) - *time;
+      if (step_ms > 0 && step_ms <= pause_ms) age_ms -= step_ms;
+      if (age_ms <= 0) return *time;
+    }
+  }
+  return std::nullopt;
 }
 
 }  // namespace varve::storage

@@ -67,11 +67,11 @@ void EntryFinder::Find(Index from, Index through, Done done) {
   Ask(0);
 }
 
-// A replica that is merely moved, as those of a dead broker are, may come back with the entry. Only
-// a new replica on its broker, or an operator's removal of that broker, says that it will not.
+// A replica that is moved or renewed may still have the entry. Only a new data directory of its
+// broker, or an operator's removal of that broker, says that it has not.
 bool EntryFinder::IsGivenUp(ReplicaId member) const {
   if (goal_.replicas.empty() || std::ranges::count(goal_.replicas, member) > 0) return false;
-  if (std::ranges::count(goal_.replicas, member.node, &ReplicaId::node) > 0) return true;
+  if (std::ranges::count(goal_.wiped, member) > 0) return true;
   const ClusterView& view = replica_.view();
   return view.LeavingFor(member.node).has_value() && !view.IsLive(member.node) &&
          replica_.clock().Now() - view.LostSince(member.node).value_or(created_) >=
@@ -118,6 +118,8 @@ void EntryFinder::Cancel() {
 void EntryFinder::Finish(Found found) {
   timer_.Cancel();
   found.next = lacking_until_;
+  for (const ReplicaId member : awaited_)
+    if (found.silent && !IsGivenUp(member)) found.awaited = member.node;
   std::exchange(done_, nullptr)(std::move(found));
 }
 

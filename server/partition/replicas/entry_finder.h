@@ -30,6 +30,7 @@ class EntryFinder {
     Index consistent_from;       // of the log that they come from
     bool silent = false;         // a replica that may have the entry did not answer
     Index next = {};             // if nowhere(): no replica has a sought entry before this one
+    NodeId awaited = {};         // if silent: the broker of one such replica
 
     [[nodiscard]] bool nowhere() const { return entries.empty() && !silent; }
   };

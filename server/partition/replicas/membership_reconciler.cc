@@ -7,6 +7,7 @@
 #include "server/cluster/membership.h"
 #include "server/cluster/replication_throttle.h"
 #include "server/partition/replicas/entry_finder.h"
+#include "server/partition/replicas/log_verifier.h"
 #include "server/partition/replicas/replica_reports.h"
 
 namespace varve::server {
@@ -30,17 +31,29 @@ std::set<ReplicaId> ReadyToVote(const LocalReplica& leader) {
   return ready;
 }
 
+}  // namespace
+
 // A replica that is removed deletes its files, which may hold the only sound copy of what the
-// leader cannot read. The repair ends the wait, if need be by giving the entries up.
-bool MayRemoveLastCopy(const LocalReplica& leader, const Configuration& next) {
-  if (leader.log().damaged_ranges().empty()) return false;
-  return std::ranges::any_of(OtherMembers(leader), [&](ReplicaId member) {
-    return leader.view().IsLive(member.node) && std::ranges::count(next.voters, member) == 0 &&
-           std::ranges::count(next.learners, member) == 0;
+// leader cannot read. The repair ends the wait, if need be by giving the entries up. A new voter
+// has just copied the log; without one, the leader must read the log to find its damage.
+bool MembershipReconciler::MayDeleteLastCopy(const Configuration& next) {
+  const std::vector<ReplicaId>& voters = replica_.core().log().configuration().voters;
+  const auto has = [](const std::vector<ReplicaId>& replicas, ReplicaId replica) {
+    return std::ranges::count(replicas, replica) > 0;
+  };
+  const bool copied =
+      !std::ranges::all_of(next.voters, [&](ReplicaId voter) { return has(voters, voter); });
+  return std::ranges::any_of(OtherMembers(replica_), [&](ReplicaId member) {
+    if (has(next.voters, member) || has(next.learners, member)) return false;
+    const bool wiped = has(goal_.wiped, member);
+    const bool renewed =
+        !wiped && std::ranges::count(goal_.replicas, member.node, &ReplicaId::node) > 0;
+    if (!renewed && !replica_.view().IsLive(member.node)) return false;
+    if (!replica_.log().damaged_ranges().empty()) return true;
+    const bool needs_reading = renewed || (!wiped && !copied && has(voters, member));
+    return needs_reading && !verifier_.Check().value_or(false);
   });
 }
-
-}  // namespace
 
 void MembershipReconciler::ProposeConfiguration(const Configuration& next) {
   replica_.raft().Propose(FrameBuffer::Copy(EncodeConfiguration(next)), EntryKind::kConfig, 0,
@@ -70,7 +83,7 @@ void MembershipReconciler::Reconcile() {
     return;
   }
   const auto next = NextReplicas(now, goal_.replicas, ReadyToVote(replica_));
-  if (next && (!now.outgoing.empty() || !MayRemoveLastCopy(replica_, *next))) {
+  if (next && (!now.outgoing.empty() || !MayDeleteLastCopy(*next))) {
     ProposeConfiguration(*next);
     wait_ = 0;
   }

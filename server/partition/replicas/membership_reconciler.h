@@ -10,6 +10,7 @@
 
 namespace varve::server {
 
+class LogVerifier;
 class ReplicaReports;
 
 // While this replica leads, proposes one configuration change after another until the members match
@@ -18,8 +19,10 @@ class ReplicaReports;
 class MembershipReconciler {
  public:
   // `reports` may be null.
-  MembershipReconciler(const LocalReplica& replica, ReplicaReports* reports, ReplicaGoal goal)
+  MembershipReconciler(const LocalReplica& replica, LogVerifier& verifier, ReplicaReports* reports,
+                       ReplicaGoal goal)
       : replica_(replica),
+        verifier_(verifier),
         reports_(reports),
         goal_(std::move(goal)),
         timer_(replica.shard(), replica.clock()) {}
@@ -34,9 +37,11 @@ class MembershipReconciler {
   void Stop() { timer_.Cancel(); }
 
  private:
+  bool MayDeleteLastCopy(const Configuration& next);
   void ArmRetry();
 
   const LocalReplica& replica_;
+  LogVerifier& verifier_;
   ReplicaReports* const reports_;
   ReplicaGoal goal_;
   ShardTimer timer_;

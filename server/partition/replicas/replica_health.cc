@@ -82,6 +82,12 @@ std::string AdviceOnMissingFile(const absl::Status& why) {
                 "up by creating an empty file of that name; ");
 }
 
+std::string AdviceOnSilence(NodeId awaited) {
+  if (awaited == NodeId{}) return "";
+  return StrCat("the repair waits for the replica on node ", awaited,
+                ", so start that broker or follow its conditions; ");
+}
+
 // No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
 // partition's state loaded.
 void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
@@ -129,9 +135,20 @@ void ReplicaHealth::NoteDamage(bool damaged) {
   if (damaged) return;
   unreadable_.clear();
   blocked_.clear();
+  awaited_ = {};
 }
 
-void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere) {
+void ReplicaHealth::NoteWithheld(const absl::Status& why) {
+  withheld_ = why.ok() ? ""
+                       : StrCat(
+                             "; it is not replaced, because no other replica can read entries "
+                             "that it may hold: ",
+                             storage::IsFileMissing(why) ? AdviceOnMissingFile(why) : "",
+                             WithoutAdviceToSkip(why));
+}
+
+void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere, NodeId awaited) {
+  awaited_ = awaited;
   const std::optional<storage::LogGap> gap = storage::GapOf(why);
   unreadable_.clear();
   if (gap && storage::IsFileMissing(why)) {
@@ -331,7 +348,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   const absl::Status suspicion = replica_.log().suspicion();
   if (!suspicion.ok()) {
     if (!suspect_since_) suspect_since_ = now;
-    return add(ConditionCode::kSuspect, *suspect_since_, std::string(MessageOf(suspicion)),
+    return add(ConditionCode::kSuspect, *suspect_since_, StrCat(MessageOf(suspicion), withheld_),
                replica_.self().node);
   }
   if (const absl::Status& failure = replica_.state().failure(); storage::IsFileMissing(failure)) {
@@ -343,8 +360,8 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   } else if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
     if (!damaged_since_) damaged_since_ = now;
     add(ConditionCode::kDamaged, *damaged_since_,
-        StrCat(unreadable_, blocked_, "entries ", damaged.front().first, " to ",
-               damaged.front().last, " on node ", replica_.self().node,
+        StrCat(unreadable_, blocked_, AdviceOnSilence(awaited_), "entries ", damaged.front().first,
+               " to ", damaged.front().last, " on node ", replica_.self().node,
                " do not verify: ", damaged.front().why),
         replica_.self().node);
   }

@@ -32,7 +32,10 @@ class ReplicaHealth {
   void NoteSuspect();
   void NoteDamage(bool damaged);
   // `why` is what a read of the first damaged entry gives; `everywhere`: no replica has it.
-  void NoteUnreadable(const absl::Status& why, bool everywhere);
+  // `awaited`, if set, is a broker whose replica has not said whether it has the entry.
+  void NoteUnreadable(const absl::Status& why, bool everywhere, NodeId awaited);
+  // This suspect replica has left a search unanswered because of `why`; OK: it has answered one.
+  void NoteWithheld(const absl::Status& why);
   // Why the repair cannot go on, and what the operator can do; empty if it can.
   void NoteRepairBlocked(std::string why) { blocked_ = std::move(why); }
   // `why` is the error of a placeholder that was written or read, or counts lost queue messages.
@@ -63,6 +66,8 @@ class ReplicaHealth {
   std::optional<MonoTime> damaged_since_;
   std::string unreadable_;  // names the offsets of the first damage
   std::string blocked_;
+  NodeId awaited_;
+  std::string withheld_;
   absl::Status loss_;
   MonoTime loss_seen_;
   std::optional<MonoTime> fold_failed_since_;

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "common/record/record_batch.h"
 #include "server/cluster/catalogue.h"
 #include "server/partition/appender.h"
 #include "server/partition/log_compactor.h"
@@ -30,6 +31,14 @@ constexpr Nanos kLossPatience = 120 * kSecond;
 
 size_t BytesFor(const raft::PieceRequest& request) {
   return std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
+}
+
+bool IsUncompacted(const Entry& entry) {
+  const EntryHeader& header = entry.header;
+  if (header.last_index != header.first_index) return false;
+  if (header.kind != EntryKind::kData) return true;
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  return batch.ok() && batch->record_count() == header.next_offset() - header.base_offset;
 }
 
 const Catalogue* CatalogueOf(const LocalReplica& replica) {
@@ -115,7 +124,12 @@ void ReplicaRepair::Answer(const raft::PieceRequest& request, uint64_t edition,
 // Serves committed entries only. Each replica requests one chunk at a time, so requests beyond the
 // number of replicas are dropped.
 void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
-  if (request.to_replica != replica_.self() || pieces_being_read_ >= limits::kMaxReplicas) return;
+  // A broker has one replica of a group, so that one answers the searches for its predecessors.
+  const bool for_former = IsSearch(request) && request.to_replica.node == replica_.self().node &&
+                          request.to_replica.epoch < replica_.self().epoch;
+  if ((request.to_replica != replica_.self() && !for_former) ||
+      pieces_being_read_ >= limits::kMaxReplicas)
+    return;
   if (request.max_bytes == 0) return CloseSegmentOf(request.from);
   if (IsSearch(request)) return ServeSearch(request);
   const Index through = std::min(request.through, replica_.commit_index());
@@ -150,7 +164,7 @@ void ReplicaRepair::ServeSearch(const raft::PieceRequest& request) {
     return Answer(request, 0, LackingUntil(request, log.start().index));
   const bool beyond = request.from > log.end().last_index;
   if (beyond && (log.suspicion().ok() || log.Segments().empty()))
-    return Answer(request, 0, LackingUntil(request, request.through + 1));
+    return SearchUnlisted(request, request.through + 1, absl::OkStatus());
   const Index known = std::min(request.through, log.end().last_index);
   ++pieces_being_read_;
   log.Read(request.from, beyond ? request.through : known, BytesFor(request),
@@ -159,16 +173,46 @@ void ReplicaRepair::ServeSearch(const raft::PieceRequest& request) {
              if (replica_.log().Edition(known) != edition) return;
              if (read.ok()) return Answer(request, edition, std::move(read->entries));
              const absl::Status& why = read.status();
-             if (ReasonOf(why) != Reason::DATA_LOSS || storage::IsFileMissing(why)) return;
+             const bool missing = storage::IsFileMissing(why);
+             if (ReasonOf(why) != Reason::DATA_LOSS && !missing)
+               return parts_.health.NoteWithheld(why);
              const std::optional<storage::LogGap> gap = storage::GapOf(why);
-             if (gap || request.from == request.through)
-               return Answer(request, edition,
-                             LackingUntil(request, gap ? gap->next_index : request.from + 1));
+             if (gap || missing || request.from == request.through)
+               return SearchUnlisted(request, gap ? gap->next_index : request.from + 1, why);
              // The error may be about a later entry.
              raft::PieceRequest first = request;
              first.through = request.from;
              ServeSearch(first);
            });
+}
+
+// The journal of a suspect replica may have lost the frames that added a file to the log.
+void ReplicaRepair::SearchUnlisted(const raft::PieceRequest& request, Index next,
+                                   absl::Status why) {
+  ++pieces_being_read_;
+  auto answer = [this, request, next,
+                 why = std::move(why)](absl::StatusOr<storage::ReadResult> read) {
+    --pieces_being_read_;
+    std::vector<Entry> found = read.ok() ? std::move(read->entries) : std::vector<Entry>();
+    const Index first = found.empty() ? next : found.front().header.first_index;
+    absl::Status open = read.status();
+    if (first > request.from) {
+      if (storage::IsFileMissing(why)) open.Update(why);
+      found = LackingUntil(request, first);
+    } else if (parts_.policy.compacts) {
+      // Nothing says how far such a file was compacted.
+      found.erase(std::ranges::find_if_not(found, IsUncompacted), found.end());
+      if (found.empty() || first <= replica_.log().consistent_from())
+        open = MakeError(Reason::DATA_LOSS, "entry ", request.from,
+                         " is in a compacted segment file that the journal does not list; to give "
+                         "it up, move the replica's segment files elsewhere, put empty files in "
+                         "their place, and restart the broker");
+    }
+    parts_.health.NoteWithheld(open);
+    if (open.ok()) Answer(request, 0, std::move(found));
+  };
+  replica_.log().ReadUnlisted(request.from, std::min(request.through, next - 1), BytesFor(request),
+                              std::move(answer));
 }
 
 // The saved state has a few chunks at most, so it is read again for each one.
@@ -285,7 +329,7 @@ void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
                        (local.ok() || ReasonOf(local) == Reason::DATA_LOSS);
   if (!missing || (missing_ && missing_->index != index)) missing_.reset();
   if (missing && !missing_) missing_ = {index, now};
-  parts_.health.NoteUnreadable(local, /*everywhere=*/missing);
+  parts_.health.NoteUnreadable(local, /*everywhere=*/missing, found.awaited);
   if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
   if (missing_ && now - missing_->since >= kLossPatience &&
       (local.ok() || parts_.policy.is_folded || MayRecordLoss()))

@@ -61,6 +61,8 @@ class ReplicaRepair {
   [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
   void ServePiece(const raft::PieceRequest& request);
   void ServeSearch(const raft::PieceRequest& request);
+  // The segments of the log do not have the sought entries before `next`, because of `why`.
+  void SearchUnlisted(const raft::PieceRequest& request, Index next, absl::Status why);
   void Answer(const raft::PieceRequest& request, uint64_t edition, std::vector<Entry> entries);
   void ServeState(const raft::StateRequest& request);
   void FindPlaceholder();

@@ -42,6 +42,12 @@ class UnprovenTimeTest : public testing::TestWithParam<size_t> {
     ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
     cluster.RunFor(5 * kSecond);
   }
+  void WriteSteadily(int records) {
+    for (int i = 0; i < records; ++i) {
+      ASSERT_TRUE(live_.Write({"busy", std::string(70'000, 'x')}).ok());
+      live_.RunFor(25 * kSecond);
+    }
+  }
 
   TieredCluster live_{1, GetParam(), {.interval = 0}};
 };
@@ -80,14 +86,55 @@ TEST_P(UnprovenTimeTest, AJumpOfLessThanADayBeforeTheLastStartIsNoAge) {
   ExpectRecordsToLastTheirRetention(live_);
 }
 
-TEST_P(UnprovenTimeTest, SteadyWritesProveTheTimeBetweenThem) {
-  ASSERT_EQ(live_.CreateTopic("other", {{"segment.bytes", "1000000000"}}), absl::OkStatus());
-  for (int i = 0; i < 6; ++i) {
-    ASSERT_TRUE(live_.Write({"other", std::string(70'000, 'x')}).ok());
-    live_.RunFor(30 * kSecond);
-  }
+TEST_P(UnprovenTimeTest, SteadyWritesProveTheAgeOfTheirOwnLog) {
+  ASSERT_EQ(live_.CreateTopic("busy", {{"retention.ms", "150000"}}), absl::OkStatus());
+  WriteSteadily(5);
   RestartWithoutClockFiles(live_, 0);
-  EXPECT_EQ(live_.sim.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1}), 0);
+  EXPECT_EQ(live_.Start("busy"), Offset(0));
+  WriteSteadily(4);
+  EXPECT_GT(live_.Start("busy"), Offset(0));
+  EXPECT_LE(live_.Start("busy"), Offset(4));
+}
+
+// The slow clock dates a record into the time that the writes of another topic cover.
+TEST_P(UnprovenTimeTest, SteadyWritesHideNoSlowClock) {
+  ASSERT_EQ(live_.CreateTopic("busy"), absl::OkStatus());
+  WriteSteadily(8);
+  RestartWithoutClockFiles(live_, -150'000);
+  ASSERT_EQ(live_.CreateTopic("young", {{"retention.ms", "120000"}}), absl::OkStatus());
+  const WallTime date = live_.Write({"young", "x"}).value().append_time;
+  RestartWithoutClockFiles(live_, 150'000);
+  ASSERT_GT(live_.Wall() - date, 120'000);
+  live_.RunFor(10 * kSecond);
+  EXPECT_EQ(live_.Start("young"), Offset(0));
+  live_.RunFor(150 * kSecond);
+  EXPECT_EQ(live_.Start("young"), Offset(1));
+}
+
+// As in an upgrade. Only the first broker has logs from before the jump.
+TEST(UnprovenTimeOfPeersTest, NeitherYoungerLogsNorAnOlderReleaseRefuteAJump) {
+  for (const int64_t age_of_logs : {1'000, 200'000}) {
+    TieredCluster old(1, 1, {.interval = 0}), young(2, 1, {.interval = 0});
+    ASSERT_EQ(old.AwaitStart(), absl::OkStatus());
+    const WallTime written = old.Wall();
+    young.sim.scheduler.SetWall(written + kMonthMs - age_of_logs);
+    ASSERT_EQ(young.AwaitStart(), absl::OkStatus());
+    young.RunFor(age_of_logs * kMillisecond);
+    const auto restart = [](TieredCluster& cluster, WallTime now) -> ClockWatch& {
+      cluster.sim.node(0).Crash();
+      cluster.sim.node(0).disk().RemoveFile("data/clock").IgnoreError();
+      cluster.sim.scheduler.SetWall(now);
+      cluster.sim.node(0).Start();
+      EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
+      return cluster.sim.node(0).broker().partitions().clock_watch();
+    };
+    const ClockReport report = restart(young, young.Wall()).Record().report;
+    ClockWatch& watch = restart(old, young.Wall());
+    watch.Hear(NodeId(2), young.Wall(), report);
+    EXPECT_GE(watch.UnprovenMs(written), kMonthMs - 60'000);
+    watch.Hear(NodeId(3), old.Wall());
+    EXPECT_GE(watch.UnprovenMs(written), kMonthMs - 60'000);
+  }
 }
 
 TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
