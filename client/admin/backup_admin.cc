@@ -60,12 +60,12 @@ Status WriteOptions(const TopicRestoreOptions& options, wire::RestoreTopicReques
   if (options.offsets)
     request->set_offsets(*options.offsets ? wire::RestoreTopicRequest::OFFSETS_RESTORE
                                           : wire::RestoreTopicRequest::OFFSETS_NONE);
-  request->set_offset_gap(options.offset_gap);
+  if (options.offset_gap) request->set_offset_gap(*options.offset_gap);
   request->set_accept_loss(options.accept_loss);
   Status status = WriteSource(options.source, request->mutable_source());
   // An older broker would ignore these.
   if (request->source().ByteSizeLong() > 0 || !options.settings.empty() ||
-      options.offsets.value_or(false) || options.offset_gap != 0)
+      options.offsets.value_or(false) || options.offset_gap.value_or(0) != 0)
     request->add_required_features("partial_restore");
   return status;
 }

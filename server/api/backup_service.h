@@ -56,7 +56,9 @@ struct VerifyRestorePointRequest {
   WallTime time;
   std::vector<std::string> required_features = {};
 };
-// The most offsets that a restore may leave unused in a partition.
+// In place of a number of unused offsets: the restore chooses one.
+inline constexpr int64_t kRandomOffsetGap = -1;
+// The most offsets that an operator may ask a restore to leave unused in a partition.
 inline constexpr int64_t kMaxRestoreOffsetGap = 1'000'000'000;
 
 struct RestoreSource {

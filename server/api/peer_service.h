@@ -105,6 +105,7 @@ struct LookUpResult {
   // Of the first record at or behind the offset, for an offset or a time; absent: there is none.
   std::optional<WallTime> append_time;
   LogBounds bounds;
+  int64_t unused_offsets = 0;  // that restores have left behind the offset
 };
 struct LookUpReply {
   std::vector<LookUpResult> results;  // in order

@@ -536,13 +536,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Whether the restore goes on without objects that are missing or damaged. It "
                     "logs each loss, with the partition and its offsets."},
     {.key = "restore.offset_gap",
-     .type = SettingType::kCount,
-     .initial = "0",
-     .min = 0,
-     .max = 1'000'000'000,
+     .type = SettingType::kText,
+     .initial = "random",
      .description =
-         "Offsets that each restored partition leaves unused. A gap larger than the number of lost "
-         "records keeps consumers without leader epochs from skipping new ones."},
+         "Offsets that each restored partition leaves unused, so that consumers without leader "
+         "epochs skip no new record: `random`, or a number from 0 to 1000000000."},
     {.key = "restore.check_space",
      .type = SettingType::kFlag,
      .initial = "true",

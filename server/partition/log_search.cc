@@ -56,6 +56,21 @@ std::optional<Offset> FindLatestRestore(const std::vector<EpochStart>& epochs) {
   return std::nullopt;
 }
 
+// A restore's term has no records, and more offsets in each entry than a batch can use.
+int64_t CountUnusedOffsets(const std::vector<EpochStart>& epochs, Offset from) {
+  constexpr int64_t kLeastOffsetsPerEntry = int64_t{1} << 24;
+  int64_t unused = 0;
+  for (size_t i = 0; i + 1 < epochs.size(); ++i) {
+    const EpochStart &epoch = epochs[i], &next = epochs[i + 1];
+    const bool restored = epoch.term.value() >= kTermsSkippedWithoutClock &&
+                          (i == 0 || epoch.term - epochs[i - 1].term > kTermsLeftForLostElections);
+    const auto entries = static_cast<int64_t>(next.index - epoch.index);
+    if (restored && (next.offset - epoch.offset) / kLeastOffsetsPerEntry >= entries)
+      unused += std::max<int64_t>(next.offset - std::max(epoch.offset, from), 0);
+  }
+  return unused;
+}
+
 absl::Status NoArchiveHere(const LocalReplica& replica) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "the records are in the object store, and node ",
                    replica.self().node, " has no object_store.url");

@@ -11,9 +11,12 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/backup_service.h"
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/cluster_restore.h"
 #include "server/object_storage/s3/open_object_store.h"
@@ -48,18 +51,31 @@ std::vector<std::string> RestoreSourcesOf(const Config& config) {
   return absl::StrSplit(config.Text("restore.sources"), absl::ByAnyChar(", "), absl::SkipEmpty());
 }
 
+namespace {
+
+absl::StatusOr<int64_t> ParseOffsetGap(const std::string& text) {
+  if (absl::EqualsIgnoreCase(text, "random")) return kRandomOffsetGap;
+  int64_t gap = 0;
+  if (absl::SimpleAtoi(text, &gap) && gap >= 0 && gap <= kMaxRestoreOffsetGap) return gap;
+  return MakeError(Reason::CONFIG_FILE_INVALID,
+                   "restore.offset_gap must be \"random\" or a number from 0 to ",
+                   kMaxRestoreOffsetGap);
+}
+
+}  // namespace
+
 absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   for (const char* key :
        {"restore.point", "restore.generation", "restore.branch", "restore.without_topics"})
     if (config.Text("restore.url").empty() && !config.Text(key).empty())
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs restore.url");
   RestoreOptions options;
-  options.offset_gap = config.Number("restore.offset_gap");
+  VARVE_ASSIGN_OR_RETURN(options.offset_gap, ParseOffsetGap(config.Text("restore.offset_gap")));
   options.check_space = config.Flag("restore.check_space");
-  const char* const option = config.Flag("restore.accept_loss") ? "restore.accept_loss"
-                             : options.offset_gap != 0          ? "restore.offset_gap"
-                             : !options.check_space             ? "restore.check_space"
-                                                                : nullptr;
+  const char* const option = config.Flag("restore.accept_loss")       ? "restore.accept_loss"
+                             : options.offset_gap != kRandomOffsetGap ? "restore.offset_gap"
+                             : !options.check_space                   ? "restore.check_space"
+                                                                      : nullptr;
   if (config.Text("restore.url").empty() && option != nullptr)
     return MakeError(Reason::CONFIG_FILE_INVALID, option, " needs restore.url");
   if (const std::string& text = config.Text("restore.point"); !text.empty()) {

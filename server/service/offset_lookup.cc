@@ -8,6 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/partition/log_search.h"
 #include "server/partition/offset_gaps.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/local_service.h"
@@ -123,6 +124,7 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   if (const auto* offset = std::get_if<Offset>(&position)) {
     result.offset = std::clamp(*offset, result.bounds.log_start, result.bounds.high_watermark);
     const Offset from = result.offset;
+    result.unused_offsets = CountUnusedOffsets(partition.core().log().epochs(), from);
     return AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
   }
   if (const auto* time = std::get_if<TimePosition>(&position); time != nullptr && item.by_timestamp)
@@ -140,7 +142,9 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
 }  // namespace
 
 Lag LagOf(const LookUpResult& result, WallTime now, int64_t completed) {
-  const int64_t records = result.bounds.high_watermark - result.offset - completed;
+  // A share group that has passed a restore's gap counts it as completed.
+  const int64_t unused = completed < result.unused_offsets ? result.unused_offsets : 0;
+  const int64_t records = result.bounds.high_watermark - result.offset - completed - unused;
   if (!result.append_time || (completed > 0 && records <= 0)) return {};
   return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
 }

@@ -181,6 +181,30 @@ def test_readers_without_epochs_that_are_beyond_the_end_get_all_new_records(make
         assert [next(py).value, next(py).value] == [b"new 1", b"new 2"]
 
 
+@pytest.mark.parametrize("whole_cluster", [False, True])
+def test_readers_without_epochs_skip_nothing_when_new_records_come_first(make_cluster, tmp_path, whole_cluster):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.create_topic("t")
+    cluster.api.produce("t", ["kept"])
+    cluster.varve("backup", "now")
+    if whole_cluster:
+        cluster.close()
+        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"})
+    else:
+        cluster.varve("topic", "delete", "t", "--yes")
+        cluster.varve("topic", "restore", "t")
+    assert cluster.kcat("-C", "-t", "t", "-e", "-q").split() == cluster.varve("consume", "t", "-e").split() == ["kept"]
+    new = [f"new{number}" for number in range(5)]
+    assert cluster.api.produce("t", new).base_offset > 1 << 38
+    # Both clients had read two records that the restore has lost.
+    assert cluster.kcat("-C", "-t", "t", "-o", 3, "-e", "-q").split() == new
+    with contextlib.closing(kafka.KafkaConsumer(bootstrap_servers=cluster.bootstrap, consumer_timeout_ms=20000)) as py:
+        py.assign([kafka.TopicPartition("t", 0)])
+        for offset, expected in ((3, new), (0, ["kept", *new])):
+            py.seek(kafka.TopicPartition("t", 0), offset)
+            assert [next(py).value.decode() for _ in expected] == expected
+
+
 def test_a_refused_queue_restore_continues_with_its_point_and_keeps_new_messages(make_cluster, tmp_path):
     cluster = backed_up(make_cluster, tmp_path)
     cluster.varve("queue", "create", "jobs")

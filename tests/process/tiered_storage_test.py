@@ -316,7 +316,7 @@ def test_a_backup_restores_a_tiered_topic_and_its_cluster(make_cluster, tmp_path
     live.varve("backup", "now")
     live.varve("topic", "delete", "t", "--yes")
     live.varve("backup", "verify")
-    live.varve("topic", "restore", "t")
+    live.varve("topic", "restore", "t", "--offset-gap", 0)
     assert consume(live, "t") == in_place(0, RECORDS)
     write(live, "t", range(RECORDS, 2 * RECORDS))
     await_eviction(live, "t", 2 * RECORDS - 32)
@@ -329,9 +329,11 @@ def test_a_backup_restores_a_tiered_topic_and_its_cluster(make_cluster, tmp_path
     restored.cli.await_success("backup", "now")
     for generation in former:
         shutil.rmtree(generation)
+    gap = restored.api.offset("t", "end") - 2 * RECORDS
     write(restored, "t", range(2 * RECORDS, 3 * RECORDS))
-    await_eviction(restored, "t", 3 * RECORDS - 32)
-    assert consume(restored, "t") == in_place(0, 3 * RECORDS)
+    await_eviction(restored, "t", gap + 3 * RECORDS - 32)
+    assert consume(restored, "t") == in_place(0, 2 * RECORDS) + [
+        (gap + offset, number) for offset, number in in_place(2 * RECORDS, 3 * RECORDS)]
 
 
 def test_segments_go_to_s3_and_leave_it_with_their_topic(make_cluster):

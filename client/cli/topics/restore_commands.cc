@@ -27,7 +27,7 @@ struct RestoreArguments {
   bool accept_loss = false;
   bool offsets = false;
   bool no_offsets = false;
-  int64_t offset_gap = 0;
+  std::optional<int64_t> offset_gap;
 };
 
 // A count that the output shows beside the point.
@@ -174,7 +174,7 @@ void AddTopicRestore(CLI::App& topic, CommandContext& context) {
       ->excludes("--offsets");
   command
       ->add_option("--offset-gap", arguments.offset_gap,
-                   "Leave this many offsets unused after the restored records")
+                   "Offsets to leave unused after the restored records (default: a random number)")
       ->type_name("N");
   command->add_flag("--accept-loss", arguments.accept_loss,
                     "Leave out the records whose objects are missing or damaged, and list them");

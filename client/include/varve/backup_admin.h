@@ -71,7 +71,9 @@ struct TopicRestoreOptions {
   // Whether consumer groups get their offsets of the point. By default they do if the topic keeps
   // its name and comes from the cluster's own backup.
   std::optional<bool> offsets = {};
-  int64_t offset_gap = 0;  // New records begin so many offsets after the restored ones.
+  // New records begin so many offsets after the restored ones. Unset: the broker chooses a gap that
+  // keeps consumers from skipping them.
+  std::optional<int64_t> offset_gap = {};
 };
 
 struct RestoredTopic {

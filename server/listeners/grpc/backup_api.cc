@@ -29,7 +29,7 @@ RestoreTopicRequest Read(const v1::RestoreTopicRequest& in) {
     out.settings.push_back({setting.name(), setting.value()});
   if (in.offsets() != v1::RestoreTopicRequest::OFFSETS_UNSPECIFIED)
     out.offsets = in.offsets() == v1::RestoreTopicRequest::OFFSETS_RESTORE;
-  out.offset_gap = in.offset_gap();
+  out.offset_gap = in.has_offset_gap() ? in.offset_gap() : kRandomOffsetGap;
   return out;
 }
 RestoreQueueRequest Read(const v1::RestoreQueueRequest& in) {

@@ -73,6 +73,7 @@ void ToProto(const LookUpReply& in, pb::LookUpReply* out) {
     }
     to->set_offset(result.offset.value());
     if (result.append_time) to->set_append_time_ms(result.append_time->value());
+    to->set_unused_offsets(result.unused_offsets);
     to->set_log_start(result.bounds.log_start.value());
     to->set_high_watermark(result.bounds.high_watermark.value());
   }
@@ -88,6 +89,7 @@ absl::StatusOr<LookUpReply> FromProto(const pb::LookUpReply& in) {
     }
     to.offset = Offset(result.offset());
     if (result.has_append_time_ms()) to.append_time = WallTime(result.append_time_ms());
+    to.unused_offsets = result.unused_offsets();
     to.bounds = {Offset(result.log_start()), Offset(result.high_watermark()),
                  Offset(result.high_watermark())};
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/backup_service.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/restore/source_age.h"
@@ -23,14 +24,9 @@ absl::Status CheckOmitted(const std::set<std::string>& names, const Manifest& po
   return absl::OkStatus();
 }
 
-// Each broker has only its share of the logs. One whose logs begin after a jump would pass for a
-// witness to that time, so a gap before the point becomes a lag, which no peer can refute.
-void KeepGapBefore(WallTime point_time, ClockWatch& watch) {
-  ClockRecord record = watch.Record();
-  // The gap since the point has had that effect already.
-  if (!record.report.history.WatchedSince(point_time)) return;
-  record.report.history.NoteGap(WallTime{}, record.report.time);
-  watch.Resume(record, /*same_boot=*/true);
+bool HasRemoteSegments(const Manifest& point) {
+  return std::ranges::any_of(
+      point.logs(), [](const stored::LogImage& image) { return image.cut().archive_bytes() > 0; });
 }
 
 }  // namespace
@@ -142,7 +138,8 @@ void ClusterRestore::ReserveTerms() {
   TermReservation::Options options{{{&*source_, claims ? options_.store : nullptr}},
                                    HighestTermIn(point_),
                                    kTermsOfRestoredCluster,
-                                   parts_.directory.identity().directory};
+                                   parts_.directory.identity().directory,
+                                   WallTime(point_.time_ms())};
   if (options_.own_store != nullptr && options_.own_store->url() != options_.store->url())
     options.sites.push_back(
         {options_.own_store, claims ? options_.own_store : nullptr, /*required=*/false});
@@ -154,14 +151,17 @@ void ClusterRestore::ReserveTerms() {
 void ClusterRestore::GatherShares() {
   if (!terms_->unrecorded().ok())
     options_.warn(
-        "the source cannot record the new leader epochs, so only the clock keeps a later restore "
-        "from using them again",
+        "the source cannot record the new leader epochs, so only the clock makes those of a later "
+        "restore "
+        "higher",
         terms_->unrecorded());
   plan_.set_cluster_id(StoredId(parts_.directory.identity().cluster));
   plan_.set_generation(StoredId(parts_.directory.identity().directory));
   plan_.set_point_key(PointKey(NameOf(point_)));
   plan_.set_term(terms_->term().value());
-  plan_.set_offset_gap(options_.offset_gap);
+  plan_.set_offset_gap(options_.offset_gap == kRandomOffsetGap
+                           ? ChooseOffsetGap(parts_.directory.identity().directory, 0)
+                           : options_.offset_gap);
   // To accept a loss, the restore must read every object before it writes the list that names them.
   plan_.set_defers_history(point_.has_lineage() && !options_.accept_loss);
   *plan_.add_shares() = share_;
@@ -283,7 +283,8 @@ void ClusterRestore::Finish(WallTime point_time, bool has_logs) {
   // The brokers that join later learn of the unproven time with the first heartbeat.
   if (has_logs) {
     ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
-    KeepGapBefore(point_time, parts_.clock_watch);
+    // They may be older than any log shows.
+    if (HasRemoteSegments(point_)) parts_.clock_watch.DoubtThePast();
   }
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
   if (!written.ok() || !terms_) return done_(written);

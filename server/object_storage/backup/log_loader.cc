@@ -33,6 +33,14 @@ absl::Status NoStoreForArchive() {
                    "object_store.url, or name the topic in restore.without_topics");
 }
 
+LogLoad LoadOfGapAlone(GroupId group, ReplicaId replica, int64_t offset_gap) {
+  return {.group = group,
+          .replica = replica,
+          .image = &stored::LogImage::default_instance(),
+          .copies_entries = false,
+          .offset_gap = offset_gap};
+}
+
 LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
     : parts_(parts),
       load_(std::move(load)),
@@ -225,7 +233,7 @@ absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
   LogEnd end = staged_->end();
   ++end.append_time;
   LogTail tail(load_.group, term_, end);
-  if (load_.copies_entries && !has_image_entries_) {
+  if (load_.group != kMetadataGroup && !has_image_entries_) {
     SegmentStart start;
     start.config = SoleVoter(load_.replica);
     tail.Add(EntryKind::kMeta, EncodeMeta(start));
@@ -234,7 +242,7 @@ absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
     tail.Add(EntryKind::kMeta, EncodeMeta(RestoredList()));
   if (load_.add_tail)
     VARVE_RETURN_IF_ERROR(load_.add_tail(tail, {patcher_.items(), values_, !truncation_.ok()}));
-  if (has_offset_gap()) tail.AddGap(parts_.offset_gap);
+  if (has_offset_gap()) tail.AddGap(load_.offset_gap);
   tail.Add(EntryKind::kConfig, EncodeConfiguration(SoleVoter(load_.replica)));
   if ((patched() || has_offset_gap()) && truncation_.ok()) tail.MarkCompacted();
   staged_->SetConsistentFrom(std::max(staged_->consistent_from(), tail.consistent_from()));

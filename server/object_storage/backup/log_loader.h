@@ -50,7 +50,11 @@ struct LogLoad {
   std::function<void(WallTime)> on_complete = {};
   // Runs after the last report of a loss, unless the log was complete already.
   std::function<absl::Status()> before_install = {};
+  int64_t offset_gap = 0;  // unused offsets behind the tail
 };
+
+// For a partition that the point has no image of. Its log consists of the offset gap.
+LogLoad LoadOfGapAlone(GroupId group, ReplicaId replica, int64_t offset_gap);
 
 struct LoaderParts {
   ObjectStore& store;
@@ -62,7 +66,6 @@ struct LoaderParts {
   ObjectStore* own_store = nullptr;
   DirectoryId own_generation = {};
   bool defers_archive = false;  // Archived segments are only looked for; HistoryCopy copies them.
-  int64_t offset_gap = 0;       // unused offsets behind the image of a topic's log
 };
 
 // The error of a load that has archived segments and no `own_store`.
@@ -97,9 +100,7 @@ class LogLoader {
   template <class Step>
   auto Then(Step step);
   [[nodiscard]] bool patched() const { return state_lost_ || patcher_.has_gaps(); }
-  [[nodiscard]] bool has_offset_gap() const {
-    return parts_.offset_gap > 0 && load_.group >= kFirstTopicGroup;
-  }
+  [[nodiscard]] bool has_offset_gap() const { return load_.offset_gap > 0; }
   [[nodiscard]] ArchiveList RestoredList() const;
 
   const LoaderParts parts_;

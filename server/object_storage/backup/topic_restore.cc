@@ -157,11 +157,22 @@ void TopicRestore::ReserveTerms(ReplicaId broker, GroupId first) {
   }));
 }
 
+// No consumer has a position under a new name, and a mirrored topic has the offsets of its source.
+int64_t TopicRestore::OffsetGap(GroupId first) const {
+  if (topic_.mirrored) return 0;
+  if (call_.restore().offset_gap() != kRandomOffsetGap) return call_.restore().offset_gap();
+  if (call_.topic() != call_.new_name() || parts_.catalogue.feature_level() < kFeatureLevel9)
+    return 0;
+  const uint64_t salt = first.value() ^ (terms_->term().value() << 32);
+  return ChooseOffsetGap(parts_.catalogue.generation(), salt);
+}
+
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
   const DirectoryId generation = parts_.catalogue.generation();
-  const LoaderParts loader{source_.store(), NameOf(point_),           parts_.directory,
-                           parts_.home,     terms_->term(),           &own_store_,
-                           generation,      /*defers_archive=*/false, call_.restore().offset_gap()};
+  const LoaderParts loader{source_.store(), NameOf(point_),          parts_.directory,
+                           parts_.home,     terms_->term(),          &own_store_,
+                           generation,      /*defers_archive=*/false};
+  const int64_t gap = OffsetGap(first);
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
   bounds_.resize(topic_.partitions.size());
@@ -169,7 +180,9 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
-    if (load.image == nullptr) continue;
+    if (load.image == nullptr && gap == 0) continue;
+    if (load.image == nullptr) load = LoadOfGapAlone(load.group, load.replica, gap);
+    load.offset_gap = gap;
     PlanLoad(i, source, &load);
     created_.push_back(placement.group);
     jobs_->Add(source, LogLoader::AsJob(loader, std::move(load)));
@@ -193,10 +206,11 @@ void TopicRestore::PlanLoad(size_t partition, GroupId source, LogLoad* load) {
       stale.set_cause(loss);
     };
   load->needs_state = true;
-  load->add_tail = [this, partition, start = Offset(load->image->cut().start_offset())](
-                       LogTail& tail, const LoadedImage& loaded) {
+  load->add_tail = [this, partition, gap = load->offset_gap,
+                    start = Offset(load->image->cut().start_offset())](LogTail& tail,
+                                                                       const LoadedImage& loaded) {
     const std::optional<ArchiveState> archive = FindArchive(loaded.state);
-    bounds_[partition] = {archive ? archive->list.start : start, tail.end().next_offset};
+    bounds_[partition] = {archive ? archive->list.start : start, tail.end().next_offset, gap};
     if (bounds_[partition].start < bounds_[partition].end)
       newest_append_ = std::max(newest_append_, tail.end().append_time);
     EndTransactions(loaded.state, state_->markers(), &tail);

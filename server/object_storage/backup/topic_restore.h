@@ -37,6 +37,7 @@ class TopicRestore {
   void ReadOffsets();
   void ReserveGroups();
   void ReserveTerms(ReplicaId broker, GroupId first);
+  [[nodiscard]] int64_t OffsetGap(GroupId first) const;
   void Load(ReplicaId broker, GroupId first);
   void PlanLoad(size_t partition, GroupId source, LogLoad* load);
   void CommitOffsets();

@@ -26,8 +26,8 @@ struct RestoreOptions {
   ObjectStore* own_store = nullptr;  // of the new cluster; it gets the archived segments
   PointChoice choice;
   std::set<std::string> without_topics;
-  size_t brokers = 1;  // that the new cluster will have
-  int64_t offset_gap = 0;
+  size_t brokers = 1;      // that the new cluster will have
+  int64_t offset_gap = 0;  // or kRandomOffsetGap
   bool check_space = true;
   Nanos store_patience = 300 * kSecond;  // for which a call is repeated after a passing fault
   std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece

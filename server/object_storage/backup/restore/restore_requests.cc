@@ -62,11 +62,11 @@ absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogu
   if (options.setting_names_size() > kMostRestoreSettings)
     return MakeError(Reason::INVALID_CONFIG, "a restore takes at most ", kMostRestoreSettings,
                      " settings");
-  if (options.offset_gap() < 0 || options.offset_gap() > kMaxRestoreOffsetGap)
+  if (options.offset_gap() < kRandomOffsetGap || options.offset_gap() > kMaxRestoreOffsetGap)
     return MakeError(Reason::INVALID_REQUEST, "the offset gap must be from 0 to ",
                      kMaxRestoreOffsetGap);
   if (SourceOf(call) == RestoreSource() && options.setting_names().empty() && !options.offsets() &&
-      options.offset_gap() == 0)
+      options.offset_gap() <= 0)
     return absl::OkStatus();
   return catalogue.RequireFeatureLevel(
       kFeatureLevel9, "a restore with another source, settings, offsets or an offset gap");

@@ -48,10 +48,31 @@ absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool dro
   std::vector<KeyedChange> changes;
   for (const auto& [key, value] : groups) {
     VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
+    if (entity.type == GroupEntity::kOffset) continue;
     if (entity.type == GroupEntity::kPendingOffset && !drops_pending) continue;
     changes.push_back({key, std::nullopt});
     if (entity.type != GroupEntity::kGroup) continue;
     VARVE_ASSIGN_OR_RETURN(changes.back().value, WithoutMembers(value, tail->term(), now));
+  }
+  return tail->AddChanges(changes);
+}
+
+bool IsOffsetKey(std::string_view key) {
+  return !key.empty() && static_cast<GroupEntity>(key.front()) == GroupEntity::kOffset;
+}
+
+absl::Status MoveOffsetsOverGaps(const KeyedValues& groups, const RestoredGaps& gaps,
+                                 LogTail* tail) {
+  std::vector<KeyedChange> changes;
+  for (const auto& [key, value] : groups) {
+    if (!IsOffsetKey(key)) continue;
+    VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
+    VARVE_ASSIGN_OR_RETURN(CommittedOffset committed, ReadOffsetValue(value));
+    const auto gap = gaps.find(entity.partition);
+    if (gap == gaps.end() || committed.offset < gap->second.first) continue;
+    committed.offset = gap->second.second;
+    committed.leader_epoch = 0;
+    changes.push_back({key, OffsetValue(committed)});
   }
   return tail->AddChanges(changes);
 }

@@ -2,8 +2,10 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_GROUPS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_GROUPS_H_
 
+#include <map>
 #include <string_view>
 
+#include "server/groups/group_state.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/log_tail.h"
 
@@ -17,6 +19,14 @@ bool IsMembershipKey(std::string_view key);
 // `drops_pending`, the offsets of open transactions go too, because no marker may come for them.
 absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool drops_pending,
                                LogTail* tail);
+
+// The unused offsets [first, second) at the end of each restored partition.
+using RestoredGaps = std::map<TopicPartition, std::pair<Offset, Offset>>;
+// Whether MoveOffsetsOverGaps needs this key of @groups.
+bool IsOffsetKey(std::string_view key);
+// A group that had read a partition to its end continues behind the gap, and so has no lag.
+absl::Status MoveOffsetsOverGaps(const KeyedValues& groups, const RestoredGaps& gaps,
+                                 LogTail* tail);
 
 }  // namespace varve::server
 

@@ -85,4 +85,16 @@ GroupId FirstRestoredGroupId(GroupId next, const DirectoryId& directory) {
          RandomWordOf(directory, 1) % (uint64_t{1} << 42);
 }
 
+// The gap takes one empty batch for every 2^31 offsets.
+int64_t ChooseOffsetGap(const DirectoryId& directory, uint64_t salt) {
+  constexpr int kGapBits = 38;
+  constexpr uint64_t kGoldenRatio = 0x9E3779B97F4A7C15;
+  const uint64_t random = (RandomWordOf(directory, 0) + salt) * kGoldenRatio;
+  return static_cast<int64_t>((uint64_t{1} << kGapBits) + (random >> (64 - kGapBits)));
+}
+
+uint64_t RandomTermsToSkip(const DirectoryId& directory) {
+  return RandomWordOf(directory, 1) >> 44;
+}
+
 }  // namespace varve::server

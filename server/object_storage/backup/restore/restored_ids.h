@@ -45,6 +45,12 @@ RestoredTerm ChooseRestoredTerm(Term used, const TermClaim& top, WallTime now);
 int64_t FirstRestoredProducerId(const DirectoryId& directory);
 // `next` is the next group id at the restore point.
 GroupId FirstRestoredGroupId(GroupId next, const DirectoryId& directory);
+// The offsets that restored logs leave unused: more than a lost history can have reached, and so
+// many that two restores hardly ever assign the same one. `salt` tells the restores of topics
+// apart.
+int64_t ChooseOffsetGap(const DirectoryId& directory, uint64_t salt);
+// Terms to skip under a clock that is plainly wrong, and may show the same time after each boot.
+uint64_t RandomTermsToSkip(const DirectoryId& directory);
 
 }  // namespace varve::server
 

@@ -6,7 +6,6 @@
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
 #include "server/object_storage/backup/restore/history_copy.h"
-#include "server/object_storage/backup/restore/restored_groups.h"
 
 namespace varve::server {
 namespace {
@@ -74,18 +73,27 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   loader_.term = Term(plan.term());
   loader_.own_generation = generation_;
   loader_.defers_archive = plan.defers_history() && !options_.accept_loss;
-  loader_.offset_gap = plan.offset_gap();
   share->clear_loaded_group_ids();
   share->clear_loaded_times_ms();
   share->set_has_read_point(true);
   const std::map<GroupId, NodeId> nodes = NodesOfLogs(point_, plan);
   const std::map<GroupId, std::string> names = PartitionNames(point_);
   for (TopicEntry& topic : topics_) {
-    for (PartitionPlacement& placement : topic.partitions) {
+    // A mirrored topic has the offsets of its source.
+    const int64_t gap = IsInternalTopic(topic.name) || topic.mirrored ? 0 : plan.offset_gap();
+    for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+      PartitionPlacement& placement = topic.partitions[i];
       const auto node = nodes.find(placement.group);
-      if (node == nodes.end()) continue;
+      if (node == nodes.end()) {
+        if (gap > 0 && NodeId(plan.shares(0).node()) == self_.node)
+          jobs_.Add(placement.group,
+                    LogLoader::AsJob(
+                        loader_, LoadOfGapAlone(placement.group, placement.founders.front(), gap)));
+        continue;
+      }
       placement.founders.front().node = placement.replicas.front().replica.node = node->second;
-      if (node->second == self_.node) AddLog(placement, names.at(placement.group), share);
+      NoteGap({topic.id, PartitionId(i)}, *FindImage(point_, placement.group), gap);
+      if (node->second == self_.node) AddLog(placement, names.at(placement.group), gap, share);
     }
   }
   NoteProgress(0);
@@ -94,7 +102,15 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   });
 }
 
-void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string& name,
+// An extent of release 0.2.0 does not say where it ends.
+void ShareLoader::NoteGap(TopicPartition partition, const stored::LogImage& image, int64_t gap) {
+  if (gap == 0 || image.extents().empty()) return;
+  const stored::LogExtent& last = *image.extents().rbegin();
+  if (last.has_next_offset() && last.last_index() == image.cut().last_index())
+    gaps_[partition] = {Offset(last.next_offset()), Offset(last.next_offset()) + gap};
+}
+
+void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string& name, int64_t gap,
                          stored::RestoreShare* share) {
   const GroupId group = placement.group;
   LogLoad load{.group = group,
@@ -109,7 +125,8 @@ void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string&
                      share->add_loaded_group_ids(group.value());
                      share->add_loaded_times_ms(time.value());
                    },
-               .before_install = [this, group] { return losses_.Save(group); }};
+               .before_install = [this, group] { return losses_.Save(group); },
+               .offset_gap = gap};
   total_bytes_ += loader_.defers_archive ? ImageBytes(*load.image) : HistoryBytes(*load.image);
   PlanTail(&load);
   loaded_.push_back(group);
@@ -133,8 +150,9 @@ void ShareLoader::PlanTail(LogLoad* load) const {
                             static_cast<uint32_t>(group - kFirstTransactionsPartition), &tail);
     };
   } else if (is_among(kFirstGroupsPartition, kGroupsPartitions)) {
-    load->keeps_key = IsMembershipKey;
+    load->keeps_key = [](std::string_view key) { return IsMembershipKey(key) || IsOffsetKey(key); };
     load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      VARVE_RETURN_IF_ERROR(MoveOffsetsOverGaps(loaded.values, gaps_, &tail));
       return FenceGroupMembers(loaded.values, parts_.clock.Wall(),
                                loaded.damaged || state_.strands_transactions(), &tail);
     };

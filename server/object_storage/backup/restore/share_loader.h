@@ -11,6 +11,7 @@
 #include "server/object_storage/backup/restore/accepted_losses.h"
 #include "server/object_storage/backup/restore/point_state.h"
 #include "server/object_storage/backup/restore/restore_options.h"
+#include "server/object_storage/backup/restore/restored_groups.h"
 #include "server/object_storage/backup/restore/share_plan.h"
 
 namespace varve::server {
@@ -37,7 +38,8 @@ class ShareLoader {
 
  private:
   absl::Status FindTopics(const std::set<std::string>& omitted);
-  void AddLog(const PartitionPlacement& placement, const std::string& name,
+  void NoteGap(TopicPartition partition, const stored::LogImage& image, int64_t gap);
+  void AddLog(const PartitionPlacement& placement, const std::string& name, int64_t gap,
               stored::RestoreShare* share);
   void PlanTail(LogLoad* load) const;
   void NoteProgress(uint64_t bytes);
@@ -53,6 +55,7 @@ class ShareLoader {
   LoaderParts loader_;
   DirectoryId generation_;
   std::vector<TopicEntry> topics_;
+  RestoredGaps gaps_;  // of the logs of all brokers
   std::vector<GroupId> loaded_;
   uint64_t bytes_ = 0;
   uint64_t total_bytes_ = 0;

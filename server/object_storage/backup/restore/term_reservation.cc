@@ -58,10 +58,11 @@ void TermReservation::Choose() {
   const RestoredTerm next = ChooseRestoredTerm(options_.used, top, clock_.Wall());
   // Two restores that have seen each other must not make the same choice again.
   uint64_t skipped = attempts_ == 0 ? 0 : options_.terms * (owner.bytes[attempts_] % 8);
-  // A clock that is plainly wrong may show the same time after each boot. One that is right gets no
-  // random part, because that could give a later restore the lower term.
-  if (ClockInTerms(clock_.Wall()) == 0)
-    skipped += uint64_t{owner.bytes.front()} * 2 * kTermsLeftForLostElections;
+  // A clock that may be right gets no random part, because that could give a later restore the
+  // lower term. The random offset gap tells the records of two such restores apart.
+  constexpr int64_t kMostSkewMs = 60'000;
+  if (ClockInTerms(clock_.Wall()) == 0 || clock_.Wall() < options_.point_time - kMostSkewMs)
+    skipped += RandomTermsToSkip(owner);
   const uint64_t first = std::min(next.term.value() + skipped, kMaxTerm.value() - options_.terms);
   claim_ = {first, first + options_.terms, ClockInTerms(clock_.Wall()), owner};
   serves_from_ = clock_.Now() + next.wait;

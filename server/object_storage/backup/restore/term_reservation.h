@@ -30,6 +30,7 @@ class TermReservation {
     Term used;  // the highest term of the point
     uint64_t terms = 0;
     DirectoryId owner;
+    WallTime point_time = {};  // A clock that is behind it is wrong.
   };
 
   TermReservation(Executor& home, const Clock& clock, Options options)

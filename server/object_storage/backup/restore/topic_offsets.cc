@@ -80,7 +80,8 @@ void ClampOffsets(const std::vector<TopicOffsets::Bounds>& bounds, stored::Resto
   for (stored::RestoredGroup::Partition& offset : *group->mutable_offsets()) {
     if (offset.partition() >= bounds.size()) continue;
     const TopicOffsets::Bounds& within = bounds[offset.partition()];
-    const Offset clamped = std::min(std::max(Offset(offset.offset()), within.start), within.end);
+    Offset clamped = std::max(Offset(offset.offset()), within.start);
+    if (clamped >= within.end) clamped = within.end + within.gap;
     if (clamped != Offset(offset.offset())) offset.clear_leader_epoch();
     offset.set_offset(clamped.value());
   }

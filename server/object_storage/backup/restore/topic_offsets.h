@@ -25,6 +25,7 @@ class TopicOffsets {
   struct Bounds {
     Offset start;
     Offset end;
+    int64_t gap = 0;  // A group at the end continues behind it, and so has no lag.
   };
 
   TopicOffsets(const BackupParts& parts, CallBroker call)

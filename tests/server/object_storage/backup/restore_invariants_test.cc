@@ -42,6 +42,11 @@ class RestoreInvariantsTest : public testing::Test {
     EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
     return cluster;
   }
+  static RestoreOptions WithRandomGap() {
+    RestoreOptions options;
+    options.offset_gap = kRandomOffsetGap;
+    return options;
+  }
   static StoredObjects BackUp(TieredCluster& cluster) {
     EXPECT_TRUE(cluster.Backup().value().complete);
     const std::string generation = cluster.sim.node(0).broker().catalogue().generation().ToString();
@@ -237,6 +242,124 @@ TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecordOfAClusterThatWasJustResto
   ExpectNoReaderSkips(Restore(BackUp(Begin(1))));
 }
 
+// The clock stands still, and the restores share no store, so they may even use the same epoch.
+TEST_F(RestoreInvariantsTest, TheRandomGapKeepsEveryReaderFromSkipping) {
+  TieredCluster& first = Begin(1);
+  Write(first, "kept", 2);
+  const StoredObjects point = BackUp(first);
+  const WallTime now = first.Wall();
+  for (int round = 0; round < 4; ++round) {
+    TieredCluster& before = clusters_.back();
+    const ProduceResult lost = before.Write({"t", "lost"}).value();
+    before.sim.scheduler.SetWall(now);
+    TieredCluster& after = Restore(point, WithRandomGap());
+    Write(after, "new", 3);
+    for (const Term epoch : {Term{}, lost.leader_epoch}) {
+      FetchRequest request;
+      request.partitions.push_back({"t", PartitionId(0), lost.base_offset + 1, 0, epoch});
+      const absl::Status status =
+          after.sim.Ask(0, &BrokerService::Fetch, request).value().results.front().status;
+      if (status.ok()) {
+        EXPECT_THAT(after.Values("t", lost.base_offset + 1), ElementsAre("new0", "new1", "new2"));
+      } else {
+        EXPECT_EQ(ReasonOf(status), Reason::LOG_DIVERGED);
+      }
+    }
+  }
+}
+
+TEST_F(RestoreInvariantsTest, TheGapIsNoLag) {
+  TieredCluster& first = Begin(3);
+  Write(first, "a", 3);
+  ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("behind", "t", Offset(1))).ok());
+  ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("current", "t", Offset(3))).ok());
+  TieredCluster& cluster = Restore(BackUp(first), WithRandomGap(), 3);
+  const auto expect_lag = [&](int64_t behind) {
+    const Offset next = cluster.Write({"t", "new"}).value().base_offset;
+    EXPECT_GT(next, Offset(int64_t{1} << 38));
+    EXPECT_EQ(cluster.CommittedOffset("current", "t").value(), next);
+    for (const auto& [group, lag] : {std::pair("behind", behind), {"current", 1}}) {
+      const auto described = cluster.Await<DescribeGroupReply>(
+          BackedUpCluster::Method(&Broker::groups, &GroupService::DescribeGroup, {group}));
+      EXPECT_EQ(described.value().partitions.at(0).lag_records, lag) << group;
+    }
+    ASSERT_TRUE(cluster.Await<bool>(BackedUpCluster::Commit("current", "t", next + 1)).ok());
+  };
+  expect_lag(3);
+  cluster.RunFor(5 * kSecond);
+  BackUp(cluster);
+  const size_t controller = cluster.sim.Controller().value();
+  ASSERT_TRUE(
+      cluster.sim.Ask(controller, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}})
+          .ok());
+  ASSERT_EQ(RestoreTopic(cluster, {.topic = "t", .offset_gap = kRandomOffsetGap}).status(),
+            absl::OkStatus());
+  expect_lag(4);
+}
+
+TEST_F(RestoreInvariantsTest, TheGapIsCompactedUploadedAndBackedUpLikeOtherEntries) {
+  for (const std::vector<TopicSetting>& settings : {Tiered(), {{"cleanup.policy", "compact"}}}) {
+    clusters_.clear();
+    const auto write = [](TieredCluster& cluster, int round) {
+      for (int i = 0; i < 30; ++i) {
+        const std::string key = StrCat(round, "-", i % 10);
+        ASSERT_TRUE(
+            cluster
+                .Await<Offset>(BackedUpCluster::Produce({"t", key + std::string(10'000, 'x'), key}))
+                .ok());
+      }
+      cluster.RunFor(20 * kSecond);
+    };
+    write(Begin(1, settings), 0);
+    for (int round = 1; round < 3; ++round) {
+      TieredCluster& cluster = Restore(BackUp(clusters_.back()), WithRandomGap(), 3);
+      write(cluster, round);
+      cluster.sim.node(cluster.Leader("t")).Crash();
+      const std::vector<std::string> values = cluster.Values("t");
+      EXPECT_EQ(std::set(values.begin(), values.end()).size(), 10 * (round + 1));
+      for (size_t i = 0; i < 3; ++i)
+        if (!cluster.sim.node(i).ready()) cluster.sim.node(i).Start();
+      ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
+      cluster.RunFor(20 * kSecond);
+    }
+  }
+}
+
+TEST_F(RestoreInvariantsTest, APartitionThatWasNeverUploadedGetsTheGapToo) {
+  TieredCluster& first = Begin(3);
+  ASSERT_EQ(first.CreateTopic("alone", {}, 1, 1), absl::OkStatus());
+  ASSERT_TRUE(first.Write({"alone", "lost"}).ok());
+  first.sim.node(first.Leader("alone")).Crash();
+  first.RunFor(5 * kSecond);
+  RestoreOptions options = WithRandomGap();
+  options.choice.time = first.Backup().value().time;
+  TieredCluster& restored = Restore(first.bucket().objects(), options, 3);
+  ASSERT_TRUE(restored.Write({"alone", "new"}).ok());
+  EXPECT_THAT(restored.Values("alone", Offset(1)), ElementsAre("new"));
+  ASSERT_EQ(
+      RestoreTopic(
+          first, {.topic = "alone", .new_name = "u", .time = options.choice.time, .offset_gap = 10})
+          .status(),
+      absl::OkStatus());
+  EXPECT_EQ(first.Write({"u", "new"}).value().base_offset, Offset(10));
+}
+
+TEST(RestoredTermTest, AClockBehindThePointGivesRandomTerms) {
+  SimScheduler scheduler(1);
+  scheduler.SetWall(kToday);
+  const std::unique_ptr<Executor> home = scheduler.NewExecutor("restore");
+  const std::unique_ptr<Random> random = SeededRandom(1);
+  std::set<uint64_t> terms;
+  for (int i = 0; i < 50; ++i) {
+    DirectoryId owner;
+    for (uint8_t& byte : owner.bytes) byte = static_cast<uint8_t>(random->Next());
+    TermReservation restore(*home, scheduler.clock(), {{}, Term(7), 1000, owner, kToday + 600'000});
+    restore.Run([](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
+    terms.insert(restore.term().value());
+  }
+  EXPECT_EQ(terms.size(), 50);
+}
+
 TEST_F(RestoreInvariantsTest, AGroupMemberMustJoinAgainAndFindsTheRestoredOffset) {
   TieredCluster& first = Begin(1);
   Write(first, "a", 3);
@@ -264,7 +387,9 @@ TEST_F(RestoreInvariantsTest, AQueueKeepsItsPlaceInARestoredTopic) {
   };
   const auto bring_back = [&](WallTime point) {
     DeleteTopic(cluster);
-    ASSERT_EQ(RestoreTopic(cluster, {"t", "", point}).status(), absl::OkStatus());
+    ASSERT_EQ(RestoreTopic(cluster, {.topic = "t", .time = point, .offset_gap = kRandomOffsetGap})
+                  .status(),
+              absl::OkStatus());
     const TopicId id = cluster.sim.node(0).broker().catalogue().Find("t")->id;
     EXPECT_TRUE(identities_.insert(id.ToString()).second);
   };
