@@ -6,10 +6,11 @@ import pytest
 
 from amqp_driver import AmqpDriver
 from comparison import Comparison, Difference, Mismatch, Op, shrink
-from intended import INTENDED
+from intended import INTENDED, INTENDED_FOR_SHARING
 from kafka_driver import KafkaDriver
 from search import search, show
 from sequences import AMQP_AREAS, FLAG, KAFKA_AREAS, area, op
+from share_sequences import SHARE_AREAS
 from varve_harness import SOURCE
 
 STACK_AREA = area([], {op("push", marked=FLAG, loud=FLAG): 8, op("pop"): 3, op("reverse"): 3})
@@ -84,7 +85,7 @@ def test_a_state_may_arrive_late():
 
 
 def test_a_seed_determines_its_sequence():
-    for generate in [*KAFKA_AREAS.values(), *AMQP_AREAS.values()]:
+    for generate in [*KAFKA_AREAS.values(), *SHARE_AREAS.values(), *AMQP_AREAS.values()]:
         first, again, other = (repr(generate(random.Random(seed))) for seed in (1, 1, 2))
         assert first == again != other
 
@@ -93,7 +94,8 @@ def test_a_seed_determines_its_sequence():
 def test_the_guide_states_every_intended_difference(reference):
     page = (SOURCE / f"docs/guides/coming-from-{reference}.md").read_text()
     section = " ".join(page.split("\n## Differences\n")[1].split("\n## ")[0].split())
-    assert [entry.text for entry in INTENDED[reference].values() if entry.text not in section] == []
+    entries = [*INTENDED[reference].values(), *(INTENDED_FOR_SHARING.values() if reference == "kafka" else ())]
+    assert [entry.text for entry in entries if entry.text not in section] == []
 
 
 def test_the_kafka_driver_sees_committed_records_and_offsets(shared_cluster):

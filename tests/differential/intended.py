@@ -110,3 +110,6 @@ INTENDED = {
              Op("get", queue="b"), Op("nack")], diverges=True),
     },
 }
+
+# These are for share_driver.py, and quote "Coming from Kafka" too.
+INTENDED_FOR_SHARING: dict[str, Difference] = {}
