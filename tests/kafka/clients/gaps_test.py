@@ -10,7 +10,6 @@ import collections
 import contextlib
 import os
 import shutil
-import subprocess
 import sys
 import tarfile
 
@@ -18,7 +17,7 @@ import gap_logs
 import pytest
 from gap_logs import STARTS, VALUE
 from java_programs import JAVA
-from registry_clients import HERE, go_modules, java_classpath, need, node_modules, python
+from registry_clients import HERE, go_program, java_classpath, need, node_modules, python
 from varve_harness import Cluster, run, wait_for
 
 # kafka-python 2.0.2 knows no transactions. With any broker, it shows aborted records, and markers as records.
@@ -41,9 +40,7 @@ def command_of(client, directory):
     if client == "kafkajs":
         return ["env", f"NODE_PATH={node_modules()}", "node", HERE / "node/with_kafkajs.js"]
     if client in ("franz", "sarama"):
-        go_modules()
-        subprocess.run(["go", "build", "-o", directory, f"./{client}"], cwd=HERE / "go", check=True)
-        return [directory / client]
+        return [go_program(client, directory)]
     library = client.removeprefix("debian_")
     return [python() if library == client else sys.executable, "-u", HERE / f"python/with_{library}.py"]
 

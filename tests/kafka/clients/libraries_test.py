@@ -7,10 +7,9 @@ Each library has a program that takes `BOOTSTRAP STEP ARGUMENT...` and uses the 
     consume COUNT        prints COUNT committed values as a member of the group "readers", and commits
 """
 import os
-import subprocess
 import tempfile
 
-from registry_clients import HERE, go_modules, node_modules, python
+from registry_clients import HERE, go_program, node_modules, python
 from kafka_cluster import Cluster, main, run, wait_for
 
 
@@ -62,10 +61,8 @@ def read_across_gaps(cluster, client):
 
 
 def go_scenario(package):
-    go_modules()
     with tempfile.TemporaryDirectory() as directory:
-        subprocess.run(["go", "build", "-o", directory, f"./{package}"], cwd=HERE / "go", check=True)
-        scenario(f"{directory}/{package}")
+        scenario(go_program(package, directory))
 
 
 def test_kafka_python():

@@ -72,3 +72,10 @@ def go_modules():
     """Fills Go's own module cache, so that a later build can fail only because of the source."""
     need("go")
     install("Go module proxy", [HERE / "go/go.mod", HERE / "go/go.sum"], ["go", "mod", "download"])
+
+
+def go_program(package, directory):
+    """Builds a program of the folder go, and returns its path."""
+    go_modules()
+    subprocess.run(["go", "build", "-o", directory, f"./{package}"], cwd=HERE / "go", check=True)
+    return pathlib.Path(directory) / package
