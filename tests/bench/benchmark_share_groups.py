@@ -8,8 +8,8 @@ from pathlib import Path
 
 import java_programs
 import registry_clients
-from benchmark_broker import Bench, BenchmarkError, Figures, Row
-from benchmark_kafka import System, kafka_cluster, load_seconds, named, rounds, with_ratios
+from benchmark_broker import Bench, BenchmarkError, Figures, Row, load_seconds
+from benchmark_kafka import System, kafka_cluster, named, rounds, with_ratios
 
 FULL_FETCH = 500  # The default of Kafka's Java consumer.
 SMALL_FETCH = 10
