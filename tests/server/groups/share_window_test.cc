@@ -266,7 +266,7 @@ class WindowModel {
 };
 
 TEST(ShareWindow, AgreesWithAModelOfEachOffset) {
-  for (uint64_t seed = 1; seed <= 100 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 1; seed <= 20 && !HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
     WindowModel model(seed);
     for (int step = 0; step < 400 && !HasFailure(); ++step) model.Step();

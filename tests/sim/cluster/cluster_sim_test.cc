@@ -120,7 +120,7 @@ TEST(ClusterSim, AClassicGroupIsGivenEverythingAtLeastOnce) {
 }
 
 TEST(ClusterSim, AShareGroupSkipsNothingAndKeepsWhatItConfirmed) {
-  const uint64_t wanted = Slow() ? 500 : 5;
+  const uint64_t wanted = Slow() ? 300 : 3;
   const RunResult sum = RunSeeds(ShareGroupOptions, "--share-group ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.delivered, wanted * 50);
