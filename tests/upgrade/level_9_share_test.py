@@ -28,25 +28,25 @@ def succeeds(client, api, version, **fields):
     return wait_for(lambda: not error_codes(response := client.ask(api, version, **fields)) and response, api)
 
 
-def join(client, member):
+def join(client, member, group="workers"):
     """Returns the id of the topic, once the member has been assigned its partition."""
     def assigned():
-        response = succeeds(client, "ShareGroupHeartbeat", 1, group_id="workers", member_id=member,
+        response = succeeds(client, "ShareGroupHeartbeat", 1, group_id=group, member_id=member,
                             subscribed_topic_names=["jobs"])
         return response["assignment"]["topic_partitions"]
 
-    succeeds(client, "FindCoordinator", 3, key="workers")
+    succeeds(client, "FindCoordinator", 3, key=group)
     return wait_for(assigned, "the assignment")[0]["topic_id"]
 
 
-def acquire(client, member, topic_id):
-    """Opens a session. Returns the delivery count of each of the first eight offsets that the member gets."""
+def acquire(client, member, topic_id, group="workers"):
+    """Opens a session. Returns the delivery count of each of the first nine offsets that the member gets."""
     def fetch():
-        response = client.ask("ShareFetch", 1, group_id="workers", member_id=member, max_wait_ms=500, max_records=100,
+        response = client.ask("ShareFetch", 1, group_id=group, member_id=member, max_wait_ms=500, max_records=100,
                               batch_size=100, topics=[{"topic_id": topic_id, "partitions": [{}]}])
         return {offset: acquired["delivery_count"]
                 for topic in response["responses"] for acquired in topic["partitions"][0]["acquired_records"]
-                for offset in range(acquired["first_offset"], min(acquired["last_offset"] + 1, 8))}
+                for offset in range(acquired["first_offset"], min(acquired["last_offset"] + 1, 9))}
 
     return wait_for(fetch, "records")
 
@@ -68,6 +68,8 @@ def write_sample():
             succeeds(client, "ShareAcknowledge", 1, group_id="workers", member_id="first", share_session_epoch=1,
                      topics=[{"topic_id": topic_id, "partitions": [{"acknowledgement_batches": [batch]}]}])
             cluster.api.produce("jobs", ["job 7"])
+            succeeds(client, "AlterShareGroupOffsets", 0, group_id="ahead",
+                     topics=[{"topic_name": "jobs", "partitions": [{"start_offset": 100}]}])
             cluster.varve("backup", "now")
             cluster[1].kill()
         with tarfile.open(SAMPLE, "x:xz") as archive:
@@ -75,11 +77,10 @@ def write_sample():
             archive.add(store, "store")
 
 
-@pytest.mark.parametrize("source", ["directory", "restored cluster", "restored topic"])
-def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, tmp_path, source):
+def start_sample(make_cluster, tmp_path, restored, **more_settings):
     store = tmp_path / "store"
-    restored = source == "restored cluster"
-    cluster = make_cluster(1, {"restore": f"file://{store}"} if restored else settings(store), start=False)
+    own = {"restore": f"file://{store}"} if restored else settings(store)
+    cluster = make_cluster(1, own | more_settings, start=False)
     with tarfile.open(SAMPLE) as archive:
         for member in archive:
             if member.name.startswith("store"):
@@ -87,6 +88,13 @@ def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, t
             elif not restored:
                 archive.extract(member, cluster.directory)
     cluster.start()
+    return cluster
+
+
+@pytest.mark.parametrize("source", ["directory", "restored cluster", "restored topic"])
+def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, tmp_path, source):
+    restored = source == "restored cluster"
+    cluster = start_sample(make_cluster, tmp_path, restored)
     expected = {2: 2, 5: 2, 7: 1}
     if source == "restored topic":
         cluster.api.call("DeleteTopic", name="jobs")
@@ -100,6 +108,13 @@ def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, t
         described = succeeds(client, "ShareGroupDescribe", 1, group_ids=["workers"])["groups"][0]
         assert [member["member_id"] for member in described["members"]] == ([] if restored else ["first"])
         assert acquire(client, "second", join(client, "second")) == expected
+
+
+def test_a_start_offset_beyond_the_restored_log_skips_no_new_record(make_cluster, tmp_path):
+    cluster = start_sample(make_cluster, tmp_path, True, **{"restore.offset_gap": "0"})
+    assert cluster.api.produce("jobs", ["new"]).base_offset == 8
+    with WireClient(cluster.bootstrap) as client:
+        assert acquire(client, "m", join(client, "m", "ahead"), "ahead") == {8: 1}
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/groups/group_state.h"
+#include "server/groups/share_values.h"
 
 namespace varve::server {
 namespace {
@@ -40,7 +41,8 @@ bool IsMembershipKey(std::string_view key) {
   if (key.empty()) return false;
   const auto type = static_cast<GroupEntity>(key.front());
   return type == GroupEntity::kGroup || type == GroupEntity::kMember ||
-         type == GroupEntity::kAssignment || type == GroupEntity::kPendingOffset;
+         type == GroupEntity::kAssignment || type == GroupEntity::kPendingOffset ||
+         type == GroupEntity::kWindow;
 }
 
 absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool drops_pending,
@@ -50,6 +52,14 @@ absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool dro
     VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
     if (entity.type == GroupEntity::kOffset) continue;
     if (entity.type == GroupEntity::kPendingOffset && !drops_pending) continue;
+    if (entity.type == GroupEntity::kWindow) {
+      // The start offset must not apply to new records. The term of a restore has none of them.
+      VARVE_ASSIGN_OR_RETURN(StoredWindow window, ReadWindowValue(value));
+      if (window.written_in != Term{}) continue;
+      window.written_in = tail->term();
+      changes.push_back({key, WindowValue(window)});
+      continue;
+    }
     changes.push_back({key, std::nullopt});
     if (entity.type != GroupEntity::kGroup) continue;
     VARVE_ASSIGN_OR_RETURN(changes.back().value, WithoutMembers(value, tail->term(), now));
