@@ -147,7 +147,8 @@ def test_a_queue_that_would_drop_a_returned_message_stays_until_it_has_a_dead_le
         channel.queue_declare("once", durable=True, arguments={"x-queue-type": "quorum", "x-delivery-limit": 0})
         channel.basic_publish("", "once", b"work")
     cluster.varve("queue", "create", "once")
-    command = ("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "--management", f"http://{management}", "once")
+    command = ("queue", "move", "--from", f"amqp://guest:guest@{rabbit}", "--management", f"http://{management}",
+               "once")
     [refused] = cluster.cli.json(*command, code=8)["queues"]
     assert (refused["moved"], refused["left"]) == (0, 1) and "delivery limit" in refused["error"]
     api.call("PUT", "policies/%2F/once", {"pattern": "^once$", "definition": {"dead-letter-exchange": "amq.fanout"}})

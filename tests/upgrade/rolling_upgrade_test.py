@@ -28,6 +28,7 @@ PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
                 ("topic", "create", "checked", "--set", "value.format=json")]
+LEVEL_9_FEATURE = ("group", "alter", "workers", "--set", "share.delivery.count.limit=3")
 
 
 def build_of(release):
@@ -166,15 +167,18 @@ class Upgrade:
             # A controller of the old version calls the setting unknown.
             named = "feature level" in done.stderr or "value.format" in done.stderr
             assert done.returncode != 0 and named, (command, done.stderr)
-        for setting in ("max.message.bytes=10485760", "min.insync.replicas=3") if self.release.feature_level < 8 else ():
+        settings = ("max.message.bytes=10485760", "min.insync.replicas=3") if self.release.feature_level < 8 else ()
+        for setting in settings:
             done = self.cluster.command_line(node=node).attempt("topic", "alter", "plain", "--set", setting)
             assert done.returncode != 0 and setting.split("=")[0] in done.stderr, done.stderr
+        done = self.cluster.command_line(node=node).attempt(*LEVEL_9_FEATURE)
+        assert done.returncode != 0 and "feature level" in done.stderr, done.stderr
 
     def check_features_are_on(self):
         highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
         wait_for(lambda: all(self.describe(node)["feature_level"] == highest for node in self.cluster.brokers),
                  "the feature level to rise")
-        for command in NEW_FEATURES:
+        for command in (*NEW_FEATURES, LEVEL_9_FEATURE):
             self.cluster.varve(*command, "--timeout", "50s")  # The first queue creates two internal topics.
         self.cluster.varve("queue", "send", "jobs", "work")
         assert self.cluster.varve("queue", "receive", "jobs") == "work\n"
