@@ -112,4 +112,64 @@ INTENDED = {
 }
 
 # These are for share_driver.py, and quote "Coming from Kafka" too.
-INTENDED_FOR_SHARING: dict[str, Difference] = {}
+INTENDED_FOR_SHARING = {
+    "start_at_assignment": Difference(
+        "A group's start offset is fixed before the partition is first assigned, not at the first fetch.",
+        lambda m: m.op.name == "acquire" and m.kind == "acquired" and len(m.varve) > len(m.reference)
+        and [op.name for op in m.ops[-3:]] == ["join", "produce", "acquire"] and not m.after("configure"),
+        [Op("create"), Op("join"), Op("produce"), Op("acquire")], diverges=True),
+    "start_known_early": Difference(
+        "The start offset and the lag are known from then on, whereas Kafka shows none before the first",
+        lambda m: m.kind in ("start_offset", "lag") and m.reference == -1 and m.varve is not None
+        and (m.after("acquire") or m.after("join")),
+        [Op("create"), Op("join"), Op("offsets")]),
+    "start_is_current": Difference(
+        "The reported start offset includes the latest acknowledgement.",
+        lambda m: m.kind == "start_offset" and None not in (m.varve, m.reference) and m.varve > m.reference >= 0
+        and any(map(m.after, ("acquire", "outlast", "poison"))),
+        [Op("create"), Op("acquire"), Op("produce"), Op("acquire"), Op("ack"), Op("offsets")]),
+    "added_partition": Difference(
+        "A partition that appears while the group subscribes to its topic is read from its beginning",
+        lambda m: m.kind == "acquired" and m.after("grow") and [each[0] for each in m.varve] == [1] and not m.reference,
+        [Op("create"), Op("acquire"), Op("grow"), Op("produce", partition=1), Op("acquire")], diverges=True),
+    "duration_without_records": Difference(
+        "`by_duration` starts at the end of the log if no record is that new.",
+        lambda m: (m.kind, m.varve, m.reference) == ("partition_error_code", None, 78),
+        [Op("create"), Op("produce"), Op("configure", value="by_duration:PT1S"), Op("acquire")], diverges=True),
+    "deleted_records": Difference(
+        "A deleted record is never delivered.",
+        lambda m: m.kind == "acquired" and m.reference and any(
+            op.name == "delete_records" and m.reference[0][1] < (op["offset"] or 0)
+            and all(each[1] >= op["offset"] for each in m.varve) for op in m.ops),
+        [Op("create"), Op("acquire"), Op("produce"), Op("acquire"), Op("produce", keys="abc"),
+         Op("delete_records", offset=3), Op("acquire")], diverges=True),
+    "quick_heartbeats": Difference(
+        "A member that waits for an assignment sends heartbeats every 250 ms.",
+        lambda m: m.signature == ("join", "heartbeat_interval_ms") and m.varve == 250,
+        [Op("create"), Op("join", topics=["x"])]),
+    "consumer_defaults": Difference(
+        "KIP-848 groups have a heartbeat interval of 3 s and no assignment interval.",
+        lambda m: (m.key, m.varve, m.reference) in [
+            ("setting consumer.heartbeat.interval.ms", ("3000", False), ("5000", False)),
+            ("setting consumer.assignment.interval.ms", ("0", False), ("1000", False)),
+            ("value", ("3000", False), ("5000", False)), ("heartbeat_interval_ms", 3000, 5000)],
+        [Op("settings")]),
+    "shorter_times": Difference(
+        "allow shorter times than Kafka's",
+        lambda m: m.signature == ("configure", "error", 0, 40) and m.op["name"] == "share.heartbeat.interval.ms"
+        and 500 <= m.op["value"] < 5000,
+        [Op("configure", name="share.heartbeat.interval.ms", value=500)], diverges=True),
+    "letter_case": Difference(
+        "Their values may have any letter case.",
+        lambda m: m.signature == ("configure", "error", 0, 40) and m.op["value"] in ("EARLIEST", "READ_COMMITTED"),
+        [Op("configure", value="EARLIEST")]),
+    "streams_settings": Difference(
+        "There are no `streams.*` settings",
+        lambda m: m.key.startswith("setting streams.") and m.varve is None,
+        [Op("settings")]),
+    "deleting_unknown_setting": Difference(
+        "deleting an unknown setting is an error.",
+        lambda m: m.signature == ("configure", "error", 40, 0) and m.op["value"] is None
+        and m.op["name"] in ("share.unknown", "retention.ms"),
+        [Op("configure", name="share.unknown")]),
+}

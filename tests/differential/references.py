@@ -43,7 +43,6 @@ def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_s
         "transaction.state.log.num.partitions": 1, "broker.session.timeout.ms": 600_000,
         "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
         "share.coordinator.state.topic.num.partitions": 1, "group.share.min.record.lock.duration.ms": 1000,
-        "group.share.assignment.interval.ms": 0,
         "log.roll.ms": KAFKA_ROLL_MS, "log.cleaner.backoff.ms": 200, "log.cleaner.min.cleanable.ratio": 0,
         "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16, **(more or {})})
     run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings, "--cluster-id", "A" * 20 + "BA"))

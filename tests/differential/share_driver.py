@@ -126,6 +126,7 @@ class ShareDriver(KafkaDriver):
         """Joins, or changes the subscription. `topics` are suffixes of the topic's name."""
         sender = self._member(member)
         self._ask("ShareGroupDescribe", 1, group_ids=[self._name])  # Waits for the coordinator.
+        self.configure("share.assignment.interval.ms", 0)
         response = self._heartbeat(sender, sender.epoch, rack_id=rack,
                                    subscribed_topic_names=[self._name + each for each in topics])
         if response["error_code"]:

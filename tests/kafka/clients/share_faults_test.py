@@ -18,6 +18,7 @@ import os
 import signal
 import subprocess
 import threading
+import time
 
 import confluent_kafka
 import pytest
@@ -30,7 +31,7 @@ from varve_harness import run, wait_for
 PARTITIONS = range(2)
 GROUP = 32  # The resource type.
 SETTINGS = {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": 2000,
-            "share.delivery.count.limit": 10}
+            "share.delivery.count.limit": 10, "share.heartbeat.interval.ms": 500, "share.session.timeout.ms": 4000}
 
 
 def command_of(client, directory):
@@ -123,10 +124,11 @@ class Workforce:
 
     def await_work(self, what):
         """Waits until all earlier records are processed, and later ones of every partition are confirmed."""
-        count = len(self.written)
+        count, began = len(self.written), time.monotonic()
         self.until(lambda ledger: ledger.processed.issuperset(self.written[:count]) and all(
             sum(each.startswith(f"{partition}:") for each in ledger.confirmed.intersection(self.written[count:])) >= 30
             for partition in PARTITIONS), f"progress {what}")
+        print(f"progress {what} took {time.monotonic() - began:.1f} s")
 
     def coordinator(self):
         return wait_for(lambda: max(ask(self.cluster.running()[0], "FindCoordinator", 1, key="workers")["node_id"], 0),
@@ -151,6 +153,10 @@ class Workforce:
         group = ask(self.cluster[self.coordinator()], "DescribeShareGroupOffsets", 1,
                     groups=[{"group_id": "workers"}])["groups"][0]
         return [each["lag"] for topic in group["topics"] for each in topic["partitions"]]
+
+    def await_end(self):
+        self.until(lambda _: self.lag() == [0, 0], "the lag to end")
+        assert self.ledger.read().processed == set(self.written)
 
 
 def harm_workers(force):
@@ -185,8 +191,7 @@ def test_every_record_is_processed_and_no_confirmed_one_returns(client, make_clu
         force.await_work("at the start")
         harm_workers(force)
         harm_brokers(force)
-    force.until(lambda _: force.lag() == [0, 0], "the lag to end")
-    assert force.ledger.read().processed == set(force.written)
+    force.await_end()
 
     # A new worker on restarted brokers sees only what was stored.
     while force.workers:
@@ -199,5 +204,6 @@ def test_every_record_is_processed_and_no_confirmed_one_returns(client, make_clu
     force.workers.append(force.start_worker())
     with feeding(cluster.bootstrap, force.written):
         force.await_work("after a restart of all brokers")
+    force.await_end()
     ledger = force.ledger
     print(f"{len(force.written)} records, {ledger.deliveries} deliveries, {len(ledger.confirmed)} confirmed")
