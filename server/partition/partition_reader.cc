@@ -94,11 +94,10 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
     return replica_.WhyNotServing();
   VARVE_RETURN_IF_ERROR(CheckHistory(point));
   if (from <= now.high_watermark) return absl::OkStatus();
-  // Without an epoch, only an offset that this history has not assigned shows a reader of the lost
-  // one.
+  // An offset that this history has not assigned shows a reader of another one. That reader has no
+  // epoch, or the same one from another restore.
   const std::optional<Offset> restored = FindLatestRestore(replica_.core().log().epochs());
-  if (point.leader_epoch == Term{} && restored && *restored >= now.log_start)
-    return RestoredAt(*restored, from);
+  if (restored && *restored >= now.log_start) return RestoredAt(*restored, from);
   return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is beyond the high watermark ",
                    now.high_watermark);
 }

@@ -222,9 +222,9 @@ class LastCopyTest : public testing::Test {
     for (size_t i = 0; i < 2; ++i) world.Overwrite(i, {8}, DamagedCluster::kInRecords);
     world.Overwrite(2, {21}, std::nullopt);
   }
-  void Start() {
+  void Start(Nanos time = 40 * kSecond) {
     for (size_t i = 0; i < 3; ++i) world.cluster.node(i).Start();
-    world.cluster.scheduler.RunFor(2 * DamagedCluster::kUntilLossIsRecorded);
+    world.cluster.scheduler.RunFor(time);
   }
   void ExpectRefilled() {
     world.ExpectOnlyLost({});
@@ -254,17 +254,17 @@ TEST_F(LastCopyTest, ARenewedReplicaWaitsForItsMissingFile) {
   Start();
   EXPECT_THAT(world.Findings(0), HasSubstr("waits for the replica on node 3"));
   EXPECT_THAT(world.Findings(2), HasSubstr("put the file back"));
+  world.cluster.scheduler.RunFor(130 * kSecond);
   world.cluster.node(2).Stop();
-  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
   ASSERT_TRUE(disk().Rename("moved", path).ok());
   world.cluster.node(2).Start();
-  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.scheduler.RunFor(40 * kSecond);
   ExpectRefilled();
 }
 
 TEST_F(LastCopyTest, TheOperatorCanGiveUpTheMissingFile) {
   ASSERT_TRUE(disk().Open(world.MoveAway(2, 8), OpenMode::kCreate).ok());
-  Start();
+  Start(DamagedCluster::kUntilLossIsRecorded);
   world.ExpectOnlyLost({8});
   EXPECT_THAT(world.Findings(2), testing::Not(HasSubstr("suspect")));
 }
@@ -278,14 +278,15 @@ TEST_F(LastCopyTest, ALeaderThatCannotReadItsLogKeepsTheReplicaAndSaysSo) {
   world.cluster.scheduler.RunFor(30 * kSecond);
   EXPECT_THAT(world.Findings(leader), HasSubstr("cannot read its log"));
   world.cluster.node(leader).disk().ClearFaults();
-  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.scheduler.RunFor(40 * kSecond);
   ExpectRefilled();
 }
 
 TEST_F(LastCopyTest, ADamagedDirectoryIsNotQuarantined) {
   ASSERT_TRUE(disk().Corrupt("data/identity", 100, "?").ok());
   Start();
-  EXPECT_THAT(std::string(MessageOf(world.cluster.node(2).failure())), HasSubstr("no majority"));
+  EXPECT_THAT(std::string(MessageOf(world.cluster.node(2).failure())), HasSubstr("no majority"))
+      << world.cluster.node(2).waits_for();
   EXPECT_FALSE(disk().Stat("data/damaged").ok());
   EXPECT_EQ(ErrorDetail("lost", world.Fetch(8).status), "");
 }

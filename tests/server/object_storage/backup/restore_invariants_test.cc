@@ -276,12 +276,16 @@ TEST_F(RestoreInvariantsTest, TheGapIsNoLag) {
   TieredCluster& cluster = Restore(BackUp(first), WithRandomGap(), 3);
   const auto expect_lag = [&](int64_t behind) {
     const Offset next = cluster.Write({"t", "new"}).value().base_offset;
+    cluster.RunFor(2 * kSecond);
     EXPECT_GT(next, Offset(int64_t{1} << 38));
     EXPECT_EQ(cluster.CommittedOffset("current", "t").value(), next);
     for (const auto& [group, lag] : {std::pair("behind", behind), {"current", 1}}) {
       const auto described = cluster.Await<DescribeGroupReply>(
           BackedUpCluster::Method(&Broker::groups, &GroupService::DescribeGroup, {group}));
-      EXPECT_EQ(described.value().partitions.at(0).lag_records, lag) << group;
+      // The offsets of the deleted topic may still be listed, without a lag.
+      EXPECT_THAT(described.value().partitions,
+                  testing::Contains(testing::Field(&DescribedPartition::lag_records, lag)))
+          << group;
     }
     ASSERT_TRUE(cluster.Await<bool>(BackedUpCluster::Commit("current", "t", next + 1)).ok());
   };
@@ -310,7 +314,7 @@ TEST_F(RestoreInvariantsTest, TheGapIsCompactedUploadedAndBackedUpLikeOtherEntri
       }
       cluster.RunFor(20 * kSecond);
     };
-    write(Begin(1, settings), 0);
+    write(Begin(3, settings), 0);
     for (int round = 1; round < 3; ++round) {
       TieredCluster& cluster = Restore(BackUp(clusters_.back()), WithRandomGap(), 3);
       write(cluster, round);
