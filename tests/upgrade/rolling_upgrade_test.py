@@ -28,7 +28,7 @@ PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
                 ("topic", "create", "checked", "--set", "value.format=json")]
-LEVEL_9_FEATURE = ("group", "alter", "workers", "--set", "share.delivery.count.limit=3")
+LEVEL_9_FEATURE = ("group", "settings", "workers", "--set", "share.delivery.count.limit=3")
 
 
 def build_of(release):
