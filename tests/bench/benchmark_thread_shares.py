@@ -50,8 +50,8 @@ def loads(bench: Bench, cluster: Cluster, brokers: System) -> dict[str, Callable
         "Kafka, reading": lambda: kafka("read", 0),
         "gRPC, writing": lambda: grpc("produce", "--topic", "grpc", "--size", RECORD_BYTES, *SPREAD, *timed),
         "gRPC, reading": lambda: grpc("consume", "--topic", "grpc"),
-        "transactions": lambda: grpc("transactions", "--topic", "grpc", "--producers", 16, *timed),
-        "offset commits": lambda: grpc("commits", "--groups", 32, *timed),
+        "transactions": lambda: grpc("transactions", "--topic", "grpc", "--producers", 2 if bench.tiny else 16, *timed),
+        "offset commits": lambda: grpc("commits", "--groups", 2 if bench.tiny else 32, *timed),
         "one queue": lambda: through_queue(bench, cluster),
     }
 
