@@ -232,6 +232,28 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     cluster.await_healthy()
 
 
+def test_a_share_group_keeps_its_start_offsets_and_settings(kafka, make_cluster):
+    kafka.create("jobs", 2)
+    kafka.write("jobs", [str(number) for number in range(5)])
+    offsets = [{"topic_name": "jobs", "partitions": [{"start_offset": 3}]}]
+    settings = [{"name": "share.delivery.count.limit", "value": "3"},
+                {"name": "streams.num.standby.replicas", "value": "1"}]
+    with WireClient(kafka.address) as client:
+        assert not error_codes(client.ask("IncrementalAlterConfigs", 1, resources=[
+            {"resource_type": 32, "resource_name": "workers", "configs": settings}]))
+        client.ask("FindCoordinator", 3, key="workers")
+        wait_for(lambda: not error_codes(client.ask("AlterShareGroupOffsets", 0, group_id="workers", topics=offsets)),
+                 "Kafka to store the start offset", pause=0.5)
+    cluster = make_cluster(1)
+    cluster.varve("mirror", "create", "old", "--from", kafka.address, "--topics", "jobs", "--wait")
+    cluster.varve("mirror", "promote", "old")
+    group = cluster.api.call("DescribeGroup", group="workers")
+    assert group.group.type == "share"
+    assert (group.partitions[0].committed.offset, group.partitions[0].lag_records) == (3, 2)
+    copied = cluster.api.call("GetGroupConfig", group="workers").settings
+    assert [(each.name, each.value) for each in copied if not each.is_default] == [("share.delivery.count.limit", "3")]
+
+
 def test_a_login_with_the_rights_of_the_guide_copies_records_offsets_and_acls(start_reference, make_cluster, tmp_path):
     authority, address = Authority(tmp_path, "ca"), reserved_address()
     pair = authority.broker()
