@@ -282,6 +282,12 @@ groups:
         annotations:
           summary: "partitions of group {{ $labels.group }} have been rebalancing for half an hour"
           runbook: "docs/operations/alerts.md#varvegroupneversettles"
+      - alert: VarveShareGroupSkipsRecords  # doctor: past event
+        expr: sum by (group) (increase(varve_share_delivery_limit_records_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "share group {{ $labels.group }} has skipped records that reached the delivery limit"
+          runbook: "docs/operations/alerts.md#varvesharegroupskipsrecords"
       - alert: VarveTransactionHoldsBack  # doctor: transaction_hanging
         expr: last_over_time(varve_held_back_seconds[45s]) > 900
         for: 1m

@@ -224,6 +224,31 @@ def test_a_group_shows_its_lag_and_is_reset_after_a_preview():
     page.see("No consumer groups yet")
 
 
+def test_a_share_group_shows_its_type_and_start_offsets_and_is_reset():
+    cluster, _, page = world()
+    topics = [{"topic_name": "orders", "partitions": [{"partition_index": n, "start_offset": 400} for n in range(3)]}]
+
+    def creates_group(broker):
+        with WireClient(broker.kafka) as client:
+            client.ask("FindCoordinator", 3, key="packers")
+            return client.ask("AlterShareGroupOffsets", 0, group_id="packers", topics=topics)["error_code"] == 0
+
+    wait_for(lambda: any(map(creates_group, cluster)), "the share group")
+    page.open("groups")
+    page.rows("groups", lambda rows: rows and rows[0][2] == "Kafka share" and rows[0][4].startswith("1,80"))
+    page.press("packers")
+    page.see("Start offset")
+    page.press("Reset offsets")
+    page.press("Preview")
+    assert [row[4] for row in page.rows("preview")] == ["reads 400 again"] * 3
+    page.press("Reset offsets")
+    page.rows("partitions", lambda rows: [row[2] for row in rows] == ["0"] * 3)
+    page.driver.refresh()
+    page.press("Delete")
+    page.press("Delete group")
+    page.see("No consumer groups yet")
+
+
 def test_a_transaction_shows_whom_it_holds_back_and_is_aborted():
     cluster, _, page = world()
     cluster.varve("consume", "orders", "--group", "shipping", "--from", "start", "-e")

@@ -980,6 +980,26 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueNotDrained
         exp_alerts: []
+  - name: VarveShareGroupSkipsRecords fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '0x10 1x20'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveShareGroupSkipsRecords
+        exp_alerts:
+          - exp_labels: {group: jobs, severity: warning}
+            exp_annotations:
+              summary: 'share group jobs has skipped records that reached the delivery limit'
+              runbook: docs/operations/alerts.md#varvesharegroupskipsrecords
+  - name: VarveShareGroupSkipsRecords is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '3x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveShareGroupSkipsRecords
+        exp_alerts: []
   - name: VarveQueueDeadLettersDropped fires
     interval: 1m
     input_series:
