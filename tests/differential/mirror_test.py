@@ -194,7 +194,8 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     cluster.varve("topic", "defaults", "--set", "retention.bytes=1", "--set", "cleanup.policy=compact,delete")
     varve = Side(cluster.bootstrap)
     check, create, verify, promote, describe, delete = steps("Move from Kafka", kafka.address)
-    for step in (check, create, verify):
+    assert "__connect_offsets: it is not copied" in cluster.varve(*check)
+    for step in (create, verify):
         cluster.varve(*step)
     assert varve.read() == kafka.read()
 
@@ -210,7 +211,7 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     kafka.trim("trimmed", 61)
     unread = stop_halfway(kafka, "billing")
 
-    assert "__connect_offsets: it is not copied" in cluster.varve(*promote)
+    assert "warning" in cluster.varve(*promote)
     moved, partitions = varve.read(), kafka.partitions()
     assert moved == kafka.read()
     assert moved["trimmed", 0][0].offset == 61 and not any(b"aborted" in each.value for each in moved["payments", 0])

@@ -68,7 +68,7 @@ def test_a_move_as_in_the_guide_while_leaders_die(make_cluster):
     transact(source, "orders", [True, False])
     commit(source, "orders", 7)
     assert "are equal" in copy.varve(*verify)
-    assert copy.varve(*promote) == "promoted orders\n"
+    assert copy.varve(*promote).endswith("promoted orders\n")
     assert records(copy, "orders") == records(source, "orders")
     assert 7 in committed(copy)
     assert copy.api.produce("orders", ["own"]).base_offset == source.api.offset("orders", "end")

@@ -99,6 +99,16 @@ void ExplainForce(const std::vector<TopicRef>& topics, pb::Mirror* status, Probl
                            one.topic(), false});
 }
 
+// Whether the promotion has left none of the topics that it selects in `mirrored`.
+bool HasSucceeded(const Supervisor::Promotion& promotion, const std::vector<TopicRef>& mirrored) {
+  const auto& outcome = promotion.outcome;
+  if (!outcome || !outcome->ok() || !(*outcome)->waiting_for().empty()) return false;
+  const auto selected = NamePattern::Compile("topics", promotion.request.topics(), true);
+  return selected.ok() && std::ranges::none_of(mirrored, [&](const TopicRef& topic) {
+           return selected->Matches(topic->name);
+         });
+}
+
 // A promotion has compared only the partitions that `before` shows.
 void AddNewPartitions(const SourceMetadata& before, const SourceMetadata& after,
                       const MirrorScope& scope, Problems* problems) {
@@ -248,6 +258,10 @@ std::shared_ptr<const Supervisor::Promotion> Supervisor::Promote(
   if (promotion_ != nullptr && !promotion_->outcome &&
       (promotion_->request.force() || !request.force()))
     return promotion_;
+  // The caller may have missed the reply of a promotion that has succeeded, with its warnings.
+  if (promotion_ != nullptr && promotion_->request.topics() == request.topics() &&
+      HasSucceeded(*promotion_, MirroredTopics()))
+    return promotion_;
   promotion_ = std::make_shared<Promotion>();
   promotion_->request = request;
   job_ = Job();
@@ -288,6 +302,12 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
     } else {
       problems.push_back(SourceProblem(metadata.status()));
     }
+  } else {
+    problems.push_back({kNotChecked,
+                        "an earlier call has promoted the topics, and its warnings are not known "
+                        "any more; run 'varve mirror describe'",
+                        {},
+                        false});
   }
   // The copies know why a partition has stopped, so their problems come first.
   for (const pb::MirrorProblem& problem : status.problems())

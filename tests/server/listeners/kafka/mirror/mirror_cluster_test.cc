@@ -247,6 +247,7 @@ TEST_F(MirrorTest, ARestartDoesNotHideWhatAnEmptyPartitionMissed) {
 TEST_F(MirrorTest, AnEmptiedCopyNoticesASourceThatWentBack) {
   RollSourceBack([&] {
     Write("t", 3);
+    ASSERT_TRUE(AwaitCopy("t"));
     Trim("t", 8);
   });
   Write("t", 6, "other");

@@ -157,6 +157,12 @@ TEST_F(MirrorTest, AForcedPromotionNamesWhatItLeavesBehindAmongManyPartitions) {
   for (const api::MirrorProblem& warning : reply.warnings()) codes.push_back(warning.code());
   EXPECT_THAT(codes, ::testing::UnorderedElementsAre("topic_refused", "not_checked"));
   EXPECT_EQ(reply.topics_size(), 2);
+  const auto repeat = [&] {
+    return Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request).value().DebugString();
+  };
+  EXPECT_EQ(repeat(), reply.DebugString());
+  RestartCopy();
+  EXPECT_THAT(repeat(), HasSubstr("its warnings are not known"));
 }
 
 TEST_F(MirrorTest, APromotionWaitsForEveryGroupCoordinatorOfTheSource) {
