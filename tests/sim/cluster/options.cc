@@ -102,6 +102,7 @@ ClusterOptions ClassicGroupOptions(uint64_t seed) {
 ClusterOptions ShareGroupOptions(uint64_t seed) {
   ClusterOptions out = GroupOptions(seed);
   out.share_group = true;
+  out.think = 60 * kMillisecond;
   return out;
 }
 
