@@ -95,7 +95,7 @@ void ShareWindows::PostponeStart(WallTime now, const TopicPartition& partition,
   StoredWindow* window = Find(partition);
   if (window == nullptr || window->state_epoch != state_epoch || window->written != WallTime{})
     return;
-  window->written = now;
+  window->written = now - kShareStartSkewMs;
   Changed(partition);
 }
 

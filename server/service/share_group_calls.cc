@@ -11,11 +11,13 @@
 #include "server/groups/group_call.h"
 #include "server/groups/share_protocol.h"
 #include "server/groups/share_windows.h"
+#include "server/partition/clock_watch.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
 
 static_assert(kShareGroupsFeatureLevel == kFeatureLevel9);
+static_assert(kShareStartSkewMs >= 2 * ClockWatch::kMostOffMs);
 
 // What admission needs to know of a request.
 struct ShareGroupCall {
