@@ -48,7 +48,10 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
                        for (size_t k = 0; k < places.size(); ++k) {
                          if (!results[k].status.ok()) continue;
                          DescribedPartition& partition = described.partitions[places[k]];
-                         const Lag lag = LagOf(results[k], now, partition.completed);
+                         const auto& committed = partition.committed.committed;
+                         const Lag lag = LagOf(
+                             results[k], now,
+                             {committed ? committed->offset : Offset(0), partition.completed});
                          partition.lag_records = lag.records;
                          partition.lag = lag.time;
                        }

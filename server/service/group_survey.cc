@@ -33,7 +33,7 @@ void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGrou
   std::vector<GroupSight> groups;
   std::vector<LookUpItem> items;
   // For each item: its group's place, and the records that a share group has finished.
-  std::vector<std::pair<size_t, int64_t>> places;
+  std::vector<std::pair<size_t, CompletedRecords>> places;
   for (const CoordinatedGroup& group : coordinated) {
     groups.push_back(
         {group.name, group.members, group.own_series, std::nullopt, group.count, group.share});
@@ -45,8 +45,9 @@ void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGrou
       if (!topic || !CheckPartition(*topic, partition.partition).ok()) continue;
       items.push_back({topic->partitions[partition.partition.value()].group, offset});
       const auto completed = group.completed.find(partition);
-      places.emplace_back(groups.size() - 1,
-                          completed == group.completed.end() ? 0 : completed->second);
+      places.emplace_back(
+          groups.size() - 1,
+          CompletedRecords{offset, completed == group.completed.end() ? 0 : completed->second});
     }
   }
   if (items.empty()) return take(coordinator, std::move(groups));

@@ -141,7 +141,10 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
 
 }  // namespace
 
-Lag LagOf(const LookUpResult& result, WallTime now, int64_t completed) {
+Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
+  // Retention may have removed them, and then they must not offset records that are waiting.
+  const int64_t removed = std::max<int64_t>(0, result.offset - finished.start);
+  const int64_t completed = std::max<int64_t>(0, finished.count - removed);
   // A share group that has passed a restore's gap counts it as completed.
   const int64_t unused = completed < result.unused_offsets ? result.unused_offsets : 0;
   const int64_t records = result.bounds.high_watermark - result.offset - completed - unused;

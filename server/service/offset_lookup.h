@@ -20,9 +20,13 @@ struct Lag {
   int64_t records = 0;  // all offsets count, also those of markers
   Nanos time = 0;       // since the first of them was appended; 0: there is none
 };
-// Of an offset that was looked up; the result is OK. `completed` records after the offset, which a
-// share group has finished out of order, do not count.
-Lag LagOf(const LookUpResult& result, WallTime now, int64_t completed = 0);
+// The records that a share group has finished out of order, above its start offset.
+struct CompletedRecords {
+  Offset start;
+  int64_t count = 0;
+};
+// Of an offset that was looked up; the result is OK. The `finished` records do not count.
+Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished = {});
 
 // Of the partitions that this broker leads; for others the result is why it cannot say.
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply);

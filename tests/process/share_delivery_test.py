@@ -65,6 +65,28 @@ def test_a_group_reads_from_remote_segments_into_local_ones(cluster, name):
     assert member.offsets == list(range(100))
 
 
+def test_finished_records_that_were_trimmed_do_not_hide_the_lag(cluster, name):
+    topic_id = fill(cluster, name)
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch() and member.held, "records")
+        member.held = []  # These stay locked, and hold the start offset at 0.
+        wait_for(lambda: member.fetch() and len(member.offsets) == 100 and not member.held, "all records")
+        cluster.api.produce(name, ["waiting"] * 5)
+        assert not error_codes(client.ask("DeleteRecords", 2, timeout_ms=10_000, topics=[
+            {"name": name, "partitions": [{"offset": 100}]}]))
+
+    def lags():
+        for broker in cluster:
+            with WireClient(broker.kafka) as client:
+                response = client.ask("DescribeShareGroupOffsets", 1, groups=[{"group_id": name, "topics": None}])
+            if not error_codes(response):
+                return [partition["lag"] for partition in response["groups"][0]["topics"][0]["partitions"]]
+        return None
+
+    wait_for(lambda: lags() == [5], "the lag of the waiting records")
+
+
 def test_a_follower_names_the_leader(cluster, name):
     topic_id = fill(cluster, name)
 
