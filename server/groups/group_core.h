@@ -169,8 +169,8 @@ class GroupCore {
   absl::Status Reset(const GroupTimes& times, const std::string& group,
                      const std::vector<OffsetToCommit>& offsets);
   // These set offsets of a topic that is being restored, and that no member can hold yet. The first
-  // creates the group if necessary; OVERLOADED.
-  // It skips a group that has become a share group since, or with `share` is one no longer.
+  // creates the group if necessary; OVERLOADED. INCONSISTENT_GROUP_PROTOCOL: the group has become a
+  // share group since, or with `share` is one no longer.
   absl::Status RestoreOffsets(const GroupTimes& times, const std::string& group, bool expires,
                               const std::vector<OffsetToCommit>& offsets, bool share = false);
   // Gives each group with a member that subscribes to `topic` those offsets that it lacks. Returns

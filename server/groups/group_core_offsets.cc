@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_index.h"
@@ -196,7 +197,10 @@ absl::Status GroupCore::RestoreOffsets(const GroupTimes& times, const std::strin
                                        bool expires, const std::vector<OffsetToCommit>& offsets,
                                        bool share) {
   const Group* known = Find(group);
-  if (known != nullptr && share != (known->type == GroupType::kShare)) return absl::OkStatus();
+  if (known != nullptr && share != (known->type == GroupType::kShare))
+    return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "group ", QuoteText(group), " was a ",
+                     share ? "share" : "consumer", " group at the restore point and is a ",
+                     share ? "consumer" : "share", " group now");
   if (share) {
     ShareWindows windows(*this, group);
     VARVE_RETURN_IF_ERROR(windows.Create(times.wall));

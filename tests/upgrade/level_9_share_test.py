@@ -117,5 +117,17 @@ def test_a_start_offset_beyond_the_restored_log_skips_no_new_record(make_cluster
         assert acquire(client, "m", join(client, "m", "ahead"), "ahead") == {8: 1}
 
 
+def test_a_topic_restore_names_a_group_that_has_changed_its_type(make_cluster, tmp_path):
+    cluster = start_sample(make_cluster, tmp_path, False)
+    cluster.create_topic("other")
+    with WireClient(cluster.bootstrap) as client:
+        succeeds(client, "DeleteGroups", 2, groups_names=["ahead"])
+        succeeds(client, "OffsetCommit", 8, group_id="ahead", topics=[{"name": "other", "partitions": [{}]}])
+    cluster.api.call("DeleteTopic", name="jobs")
+    restored = cluster.cli.json("topic", "restore", "jobs")[0]
+    assert restored["groups"] == 1
+    assert any('group "ahead" was a share group' in warning for warning in restored["warnings"])
+
+
 if __name__ == "__main__":
     write_sample()

@@ -236,6 +236,8 @@ void TopicRestore::CommitOffsets() {
   }
   offsets_.Commit(topic_, bounds_, Then([this] {
                     answer_.set_groups(offsets_.groups());
+                    for (const std::string& warning : offsets_.skipped())
+                      answer_.add_warnings(warning);
                     Create();
                   }));
 }

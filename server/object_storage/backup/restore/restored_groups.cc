@@ -55,8 +55,9 @@ absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool dro
     if (entity.type == GroupEntity::kWindow) {
       // The start offset must not apply to new records. The term of a restore has none of them.
       VARVE_ASSIGN_OR_RETURN(StoredWindow window, ReadWindowValue(value));
-      if (window.written_in != Term{}) continue;
-      window.written_in = tail->term();
+      if (window.written_in == Term{}) window.written_in = tail->term();
+      // A partition that the point lacks may begin again at the first epoch.
+      window.leader_epoch = {};
       changes.push_back({key, WindowValue(window)});
       continue;
     }

@@ -101,8 +101,13 @@ absl::StatusOr<stored::BackupAnswer> ApplyOffsets(const stored::BackupCall& call
                          offset.metadata(),
                          offset.leader_epoch()});
     if (!group.name().empty()) {
-      VARVE_RETURN_IF_ERROR(
-          core.RestoreOffsets(times, group.name(), group.expires(), offsets, group.share()));
+      const absl::Status stored =
+          core.RestoreOffsets(times, group.name(), group.expires(), offsets, group.share());
+      if (ReasonOf(stored) == Reason::INCONSISTENT_GROUP_PROTOCOL)
+        answer.add_warnings(StrCat(MessageOf(stored), ", so it did not get its former offsets; ",
+                                   "set them with 'varve group reset'"));
+      else if (!stored.ok())
+        return stored;
       continue;
     }
     const size_t started = core.StartSubscribers(times, call.new_name(), offsets);
@@ -250,6 +255,7 @@ void TopicOffsets::SendNext() {
 void TopicOffsets::OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer) {
   if (answer.ok()) {
     groups_ += answer->groups();
+    skipped_.insert(answer->warnings().begin(), answer->warnings().end());
     calls_.pop_front();
     gives_up_at_ = parts_.clock.Now() + kCoordinatorPatience;
     return SendNext();

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -39,7 +40,9 @@ class TopicOffsets {
   // Commits what Read has found, if it has run. A running group that subscribes to the topic and
   // then lacks an offset gets the partition's start. `bounds` has an element for each partition.
   void Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds, ObjectStore::Done done);
-  [[nodiscard]] uint64_t groups() const { return groups_; }
+  [[nodiscard]] uint64_t groups() const { return groups_ - skipped_.size(); }
+  // A warning for each group that has changed its type since the point, and so got no offsets.
+  [[nodiscard]] const std::set<std::string>& skipped() const { return skipped_; }
 
  private:
   void AddCalls(const TopicEntry& topic, GroupId coordinator, const stored::RestoredGroup& group);
@@ -54,6 +57,7 @@ class TopicOffsets {
   std::deque<stored::BackupCall> calls_;
   int offsets_in_last_call_ = 0;
   uint64_t groups_ = 0;
+  std::set<std::string> skipped_;
   MonoTime gives_up_at_;
   ObjectStore::Done done_;
   ShardTimer timer_;
