@@ -4,6 +4,7 @@ from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
 NOT_LEADER_OR_FOLLOWER = 6
+ACCEPT, RELEASE = 1, 2
 TIERED = {"remote.storage.enable": "true", "segment.bytes": 65536, "local.retention.bytes": 1}
 
 
@@ -29,14 +30,14 @@ def start_group(cluster, name):
 
 
 class Member:
-    """Each fetch accepts the records of the one before."""
+    """Each fetch acknowledges the records of the one before."""
 
     def __init__(self, client, group, topic_id):
         self.client, self.group, self.topic_id = client, group, topic_id
         self.epoch, self.held, self.offsets = 0, [], []
 
-    def fetch(self):
-        acks = [{"first_offset": one["first_offset"], "last_offset": one["last_offset"], "acknowledge_types": [1]}
+    def fetch(self, verdict=ACCEPT):
+        acks = [{"first_offset": one["first_offset"], "last_offset": one["last_offset"], "acknowledge_types": [verdict]}
                 for one in self.held]
         response = self.client.ask(
             "ShareFetch", 2, group_id=self.group, member_id="m", share_session_epoch=self.epoch, max_wait_ms=200,
@@ -85,6 +86,16 @@ def test_finished_records_that_were_trimmed_do_not_hide_the_lag(cluster, name):
         return None
 
     wait_for(lambda: lags() == [5], "the lag of the waiting records")
+
+
+def test_a_fetch_does_not_get_back_the_records_that_it_releases(cluster, name):
+    topic_id = fill(cluster, name)
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch() and member.held, "records")
+        assert not error_codes(member.fetch(RELEASE)) and not member.held
+        wait_for(lambda: member.fetch() and member.held, "the released records")
+    assert (member.held[0]["first_offset"], member.held[0]["delivery_count"]) == (0, 2)
 
 
 def test_a_follower_names_the_leader(cluster, name):

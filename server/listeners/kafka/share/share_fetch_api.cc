@@ -96,6 +96,7 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
   struct Row {
     std::vector<ShareAck> acks;
     bool has_acks = false;
+    bool releases = false;
     Verdict acknowledged;
     Verdict fetched;
     ShareFetchResult result;
@@ -183,6 +184,8 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
       if (const ErrorCode error = ErrorOf(partition); error != ErrorCode::NONE)
         row.acknowledged = {error};
       if (row.acknowledged.code != ErrorCode::NONE || !row.has_acks) continue;
+      row.releases = std::ranges::any_of(
+          row.acks, [](const ShareAck& ack) { return ack.type == ShareAckType::kRelease; });
       request.partitions.push_back({partition, std::move(row.acks)});
       asked.push_back(&row);
     }
@@ -224,15 +227,20 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
     }
   }
 
-  // A client names a partition without acknowledging anything when it begins to read it.
+  // A client names a partition without acknowledging anything when it begins to read it. A request
+  // that releases records leaves their partition out and does not wait, or it would get them back,
+  // and a member that is about to close would use up two of their attempts.
   ShareFetchRequest FetchOfSession() {
     ShareFetchRequest fetch;
     fetch.group = *request_.group_id;
     fetch.member = *request_.member_id;
+    bool releases = false;
     for (const TopicPartition& partition : session_) {
       const auto named = rows_.find(partition);
       if (const ErrorCode error = ErrorOf(partition); error != ErrorCode::NONE)
         rows_[partition].fetched = {error};
+      else if (named != rows_.end() && named->second.releases)
+        releases = true;
       else
         fetch.partitions.push_back({partition, named != rows_.end() && !named->second.has_acks});
     }
@@ -245,6 +253,7 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
     fetch.min_bytes = static_cast<size_t>(std::max(request_.min_bytes, 0));
     fetch.max_wait =
         std::max<Nanos>(began_ + request_.max_wait_ms * kMillisecond - call_->clock().Now(), 0);
+    if (releases) fetch.max_wait = 0;
     return fetch;
   }
 
