@@ -232,7 +232,7 @@ class LastCopyTest : public testing::Test {
   }
   SimFileSystem& disk() { return world.cluster.node(2).disk(); }
 
-  DamagedCluster world{{}};
+  DamagedCluster world{{.replace_damaged = true}};
 };
 
 TEST_F(LastCopyTest, TheLeaderFindsItsOwnDamageBeforeTheReplicaIsReplaced) {

@@ -36,10 +36,12 @@ class DamagedCluster {
     bool compacted = false;
     uint32_t level = kMaxFeatureLevel;
     Nanos scrub_period = 0;
+    bool replace_damaged = false;
   };
   explicit DamagedCluster(const Shape& shape)
       : cluster(shape.seed, shape.brokers,
                 {.scrub_period = shape.scrub_period,
+                 .replace_damaged = shape.replace_damaged,
                  .directory = {.journal = {.file_bytes = 1 << 20}},
                  .max_feature_level = shape.level}) {
     EXPECT_TRUE(cluster.AwaitReady());
