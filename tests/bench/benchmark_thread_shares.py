@@ -65,6 +65,8 @@ def thread_shares(bench: Bench) -> Figures:
             create_varve_topic(cluster, topic, partitions)
             load(bench, brokers, "produce", 2000, 1 if bench.tiny else 5, topic)  # This creates the files.
         cluster.varve("queue", "create", benchmark_queues.QUEUE)
+        for first_use in ("commits", "transactions"):  # It creates the coordinators, which must not be measured.
+            cluster.cli.await_success("perf", first_use, "--duration", "100ms", "--warmup", "0s", seconds=120)
         for name, work in loads(bench, cluster, brokers).items():
             bench.rest()
             figures |= {f"{name}: {label}": value for label, value in shares(brokers, work).items()}
