@@ -15,7 +15,7 @@ namespace varve::server::routes {
 // "*" matches one word and "#" matches any number of words.
 //
 // Matching follows all candidate nodes at once, so it visits each node at most once for each word
-// of the key, whatever wildcards the patterns have. Not thread-safe.
+// of the key, whatever wildcards the patterns have. Threads may match at the same time.
 class TopicTrie {
  public:
   void Add(std::string_view pattern);

@@ -27,7 +27,17 @@ void CommandQueue::EndGroup() {
     commands_[i].command.set_joined(true);
 }
 
-bool CommandQueue::Fill(pb::QueueSessionRequest* request, size_t sharers) {
+size_t CommandQueue::MessageBytesOfGroup(size_t first) const {
+  size_t bytes = 0;
+  for (size_t i = first; i < commands_.size(); ++i) {
+    if (commands_[i].publish) bytes += commands_[i].publish->message().size();
+    if (!commands_[i].command.joined()) break;
+  }
+  return bytes;
+}
+
+bool CommandQueue::Fill(pb::QueueSessionRequest* request, size_t sharers,
+                        absl::FunctionRef<bool(size_t bytes)> may_send_large) {
   size_t bytes = 0;
   bool joined = false;
   const pb::QueuePublish* shared = nullptr;  // the message of the last command, if others repeat it
@@ -36,9 +46,16 @@ bool CommandQueue::Fill(pb::QueueSessionRequest* request, size_t sharers) {
     Entry& entry = commands_[next_to_send_ - first_];
     if (entry.answered) continue;
     const bool repeats = shared != nullptr && shared == entry.publish.get();
-    if (!joined && !repeats &&
-        (bytes_in_flight_ >= kSessionWindowBytes / sharers || bytes >= kSessionRequestBytes))
-      break;
+    entry.large_bytes = 0;
+    if (!joined && !repeats) {
+      if (bytes_in_flight_ >= kSessionWindowBytes / sharers || bytes >= kSessionRequestBytes) break;
+      const size_t group = MessageBytesOfGroup(next_to_send_ - first_);
+      if (group > LargePublishWindow::kLargeBytes) {
+        if (!may_send_large(group)) break;
+        entry.large_bytes = group;
+        large_bytes_ += group;
+      }
+    }
     pb::QueueCommand& command = *request->add_commands();
     command = entry.command;
     shared = command.publish().audience() != 0 ? entry.publish.get() : nullptr;
@@ -59,7 +76,7 @@ bool CommandQueue::Fill(pb::QueueSessionRequest* request, size_t sharers) {
 
 void CommandQueue::Rewind() {
   next_to_send_ = next_to_commit_ = first_;
-  bytes_in_flight_ = 0;
+  bytes_in_flight_ = large_bytes_ = 0;
 }
 
 void CommandQueue::ListSettling(pb::QueueAttach* attach) const {
@@ -92,6 +109,7 @@ void CommandQueue::Finish(uint64_t sequence, const absl::Status& status, pb::Que
   Entry& entry = commands_[sequence - first_];
   if (std::exchange(entry.answered, true)) return;
   bytes_in_flight_ -= entry.bytes;
+  large_bytes_ -= entry.large_bytes;
   entry.publish.reset();
   entry.command.clear_kind();
   CommandDone done = std::exchange(entry.done, nullptr);

@@ -7,6 +7,7 @@
 #include <deque>
 #include <memory>
 
+#include "absl/functional/function_ref.h"
 #include "server/queues/service/service_parts.h"
 
 namespace varve::server::queueing {
@@ -27,8 +28,10 @@ class CommandQueue {
   void EndGroup();
 
   // Adds unsent commands to the request while the window has room. False if it added none.
-  // `sharers` sessions, this one included, divide the broker's window equally.
-  bool Fill(pb::QueueSessionRequest* request, size_t sharers = 1);
+  // `sharers` sessions, this one included, divide the broker's window equally. Large publishes
+  // wait until `may_send_large` accepts their size.
+  bool Fill(pb::QueueSessionRequest* request, size_t sharers,
+            absl::FunctionRef<bool(size_t bytes)> may_send_large);
   // For a new link: every command counts as unsent again.
   void Rewind();
   // Names the deliveries whose settlement has no outcome yet.
@@ -39,6 +42,8 @@ class CommandQueue {
   void FailAll(const absl::Status& why);
 
   [[nodiscard]] bool empty() const { return commands_.empty(); }
+  // What `may_send_large` has accepted on this link, and has no outcome yet.
+  [[nodiscard]] size_t large_bytes() const { return large_bytes_; }
   [[nodiscard]] uint64_t answered_through() const { return first_ - 1; }
 
  private:
@@ -46,9 +51,11 @@ class CommandQueue {
     pb::QueueCommand command;
     std::shared_ptr<const pb::QueuePublish> publish;
     CommandDone done;
-    size_t bytes = 0;  // as it was last sent
+    size_t bytes = 0;        // as it was last sent
+    size_t large_bytes = 0;  // likewise; of its group, if it is the first of a large one
     bool answered = false;
   };
+  [[nodiscard]] size_t MessageBytesOfGroup(size_t first) const;
   void Finish(uint64_t sequence, const absl::Status& status, pb::QueueReply& reply);
 
   std::deque<Entry> commands_;
@@ -56,6 +63,7 @@ class CommandQueue {
   uint64_t next_to_send_ = 1;  // on the current link
   uint64_t next_to_commit_ = 1;
   size_t bytes_in_flight_ = 0;
+  size_t large_bytes_ = 0;
   size_t group_start_ = 0;
 };
 

@@ -78,6 +78,7 @@ void PartitionSession::Detach(Nanos pause) {
   unconfirmed_.clear();
   credits_.clear();
   commands_.Rewind();
+  ReturnLargeTurns();
   attach_at_ = parts_.clock.Now() + pause;
 }
 
@@ -127,6 +128,19 @@ void PartitionSession::CountAsBusy(bool busy) {
   busy ? ++sessions : --sessions;
 }
 
+bool PartitionSession::TakeLargeTurn(size_t bytes) {
+  has_large_ = true;
+  return parts_.counts.large_publishes[partition_].Take(
+      parts_.index, commands_.large_bytes(), bytes,
+      [this] { parts_.home.Post([this] { ScheduleFlush(); }); });
+}
+
+// Keeps only what is still unanswered.
+void PartitionSession::ReturnLargeTurns() {
+  if (!std::exchange(has_large_, commands_.large_bytes() > 0)) return;
+  parts_.counts.large_publishes[partition_].Keep(parts_.index, commands_.large_bytes());
+}
+
 // Credit goes behind the commands, so that a requeued message is back before the next delivery.
 void PartitionSession::Flush() {
   flush_scheduled_ = false;
@@ -134,12 +148,18 @@ void PartitionSession::Flush() {
   CountAsBusy(!commands_.empty());
   if (!attached()) return;
   const size_t sharers = std::max<size_t>(parts_.counts.busy_sessions[partition_].load(), 1);
+  bool awaits_turn = false;
+  const auto may_send_large = [this, &awaits_turn](size_t bytes) {
+    awaits_turn = !TakeLargeTurn(bytes);
+    return !awaits_turn;
+  };
   std::optional<pb::LinkPacket> last;
-  for (pb::LinkPacket next; commands_.Fill(next.mutable_request(), sharers);
+  for (pb::LinkPacket next; commands_.Fill(next.mutable_request(), sharers, may_send_large);
        next = pb::LinkPacket()) {
     if (last) Send(*std::move(last));
     last = std::move(next);
   }
+  if (!awaits_turn) ReturnLargeTurns();
   if (!last && credits_.empty() && unreported_replies_ < kMaxUnreportedReplies) return;
   if (!last) last.emplace();
   for (pb::QueueCredit& credit : std::exchange(credits_, {}))
@@ -282,6 +302,7 @@ void PartitionSession::End(const absl::Status& why) {
   consumers_.clear();
   CommandQueue failed = std::exchange(commands_, {});
   CountAsBusy(false);
+  ReturnLargeTurns();
   observer_.OnEnded(partition_, why);
   failed.FailAll(why);
 }

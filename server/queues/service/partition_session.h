@@ -102,6 +102,8 @@ class PartitionSession {
   void Flush();
   void SetBlocked(bool blocked);
   void CountAsBusy(bool busy);
+  bool TakeLargeTurn(size_t bytes);
+  void ReturnLargeTurns();
   void Send(pb::LinkPacket packet);
   bool Accept(const pb::QueueSessionEvents& events);
   void Detach(Nanos pause);
@@ -116,6 +118,7 @@ class PartitionSession {
   uint64_t session_ = 0;
   uint64_t abandoned_ = 0;  // an earlier session that the leader may still have
   bool busy_ = false;       // It is counted in BrokerCounts::busy_sessions.
+  bool has_large_ = false;  // It has bytes or a place in the LargePublishWindow.
   bool was_attached_ = false;
   bool blocked_ = false;
   bool flush_scheduled_ = false;

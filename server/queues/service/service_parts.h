@@ -23,6 +23,7 @@
 #include "server/queues/service/clients/connection_lease.h"
 #include "server/queues/service/clients/delivery_windows.h"
 #include "server/queues/service/clients/exchange_counts.h"
+#include "server/queues/service/large_publish_window.h"
 #include "varve/state/v1/queue_link.pb.h"
 
 namespace varve::server {
@@ -76,6 +77,7 @@ struct BrokerCounts {
   std::atomic<size_t> fan_out_users{0};  // see FanOutShare
   // The sessions with each partition that have unanswered commands.
   std::array<std::atomic<size_t>, kQueuesPartitions> busy_sessions{};
+  std::array<LargePublishWindow, kQueuesPartitions> large_publishes;
   // What the leaders have last reported to any session.
   std::array<std::atomic<bool>, kQueuesPartitions> blocked{};
   DeliveryWindows delivery_windows;

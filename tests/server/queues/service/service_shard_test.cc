@@ -111,6 +111,20 @@ TEST_F(QueueServiceTest, OtherShardsRenewTheRoutesWhileOneIsStuck) {
   EXPECT_EQ(StatisticsOf(binder, queue).ready(), 9U);
 }
 
+TEST_F(QueueServiceTest, LargeMessagesOfAllShardsGetTheirTurn) {
+  std::deque<SimQueueClient> clients = OneOnEachShard(cluster_, 0);
+  clients[0].Declare("q");
+  for (SimQueueClient& client : clients) {
+    client.Send("", "q", std::string(queueing::LargePublishWindow::kBytes, 'x'));
+    client.Send("", "q", "small");
+  }
+  for (SimQueueClient& client : clients) {
+    ASSERT_TRUE(client.AwaitOutcomes());
+    for (const auto& outcome : client.seen->outcomes) EXPECT_EQ(outcome.kind, Kind::kStored);
+  }
+  EXPECT_EQ(StatisticsOf(clients[0], "q").ready(), 2 * clients.size());
+}
+
 // A new leader would wait ten seconds for the session.
 TEST_F(QueueServiceTest, AnAbandonedSessionEndsAsSoonAsALeaderReturns) {
   DeclareAndLocate("q");
