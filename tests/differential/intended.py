@@ -118,8 +118,14 @@ INTENDED_FOR_SHARING = {
         lambda m: m.op.name == "acquire" and m.kind == "acquired" and len(m.varve) > len(m.reference)
         and [op.name for op in m.ops[-3:]] == ["join", "produce", "acquire"] and not m.after("configure"),
         [Op("create"), Op("join"), Op("produce"), Op("acquire")], diverges=True),
+    "start_is_kept": Difference(
+        "It is kept even if all members leave before the first acknowledgement.",
+        lambda m: m.kind == "acquired" and m.after("leave") and m.varve and m.varve[0][2] == 1
+        and all(each[1] > m.varve[0][1] for each in m.reference)
+        and all(op["value"] == "latest" for op in m.ops if op.name == "configure"),
+        [Op("create"), Op("acquire"), Op("produce"), Op("leave"), Op("acquire")], diverges=True),
     "start_known_early": Difference(
-        "The start offset and the lag are known from then on, whereas Kafka shows none before the first",
+        "The start offset and the lag are known from the assignment on",
         lambda m: m.kind in ("start_offset", "lag") and m.reference == -1 and m.varve is not None
         and (m.after("acquire") or m.after("join")),
         [Op("create"), Op("join"), Op("offsets")]),
@@ -143,10 +149,6 @@ INTENDED_FOR_SHARING = {
             and all(each[1] >= op["offset"] for each in m.varve) for op in m.ops),
         [Op("create"), Op("acquire"), Op("produce"), Op("acquire"), Op("produce", keys="abc"),
          Op("delete_records", offset=3), Op("acquire")], diverges=True),
-    "quick_heartbeats": Difference(
-        "A member that waits for an assignment sends heartbeats every 250 ms.",
-        lambda m: m.signature == ("join", "heartbeat_interval_ms") and m.varve == 250,
-        [Op("create"), Op("join", topics=["x"])]),
     "consumer_defaults": Difference(
         "KIP-848 groups have a heartbeat interval of 3 s and no assignment interval.",
         lambda m: (m.key, m.varve, m.reference) in [

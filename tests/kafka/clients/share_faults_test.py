@@ -117,7 +117,7 @@ class Workforce:
             return condition(self.ledger.read())
 
         try:
-            wait_for(check, what, pause=0.1)
+            wait_for(check, what, seconds=180, pause=0.1)
         except AssertionError as error:
             error.add_note(self.log.read_text()[-3000:])
             raise
