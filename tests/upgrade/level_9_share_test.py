@@ -124,7 +124,7 @@ def test_a_topic_restore_names_a_group_that_has_changed_its_type(make_cluster, t
         succeeds(client, "DeleteGroups", 2, groups_names=["ahead"])
         succeeds(client, "OffsetCommit", 8, group_id="ahead", topics=[{"name": "other", "partitions": [{}]}])
     cluster.api.call("DeleteTopic", name="jobs")
-    restored = cluster.cli.json("topic", "restore", "jobs")[0]
+    restored = cluster.cli.json("topic", "restore", "jobs")
     assert restored["groups"] == 1
     assert any('group "ahead" was a share group' in warning for warning in restored["warnings"])
 
