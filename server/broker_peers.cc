@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/base/limits.h"
 #include "raft/core/quorum.h"
 #include "server/cluster/mark_note.h"
 #include "server/cluster/relay/relay_transport.h"
@@ -25,6 +26,20 @@ constexpr Nanos kSilenceInterval = 2 * kSecond;
 constexpr Nanos kAddressInterval = 1500 * kMillisecond;
 // Until a broker that was taken out of the cluster asks again.
 constexpr Nanos kLeftInterval = 5 * kSecond;
+
+// Every broker is one of the five voters of the metadata log, or one of its learners. Brokers of
+// earlier releases cannot read a configuration with more learners.
+constexpr size_t kMaxClusterBrokers = 5 + limits::kMaxReplicas;
+
+// Only the controller's view is recent enough for a refusal.
+absl::Status CheckRoomForBroker(const ClusterView& view, NodeId self, NodeId node) {
+  const auto leader = view.LeaderOf(kMetadataGroup);
+  if (!leader || leader->node != self || view.FindBroker(node) ||
+      view.brokers().size() < kMaxClusterBrokers)
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "node ", node, " cannot join, because the cluster has ",
+                   kMaxClusterBrokers, " brokers, which is the limit");
+}
 
 // The metadata shard is the last.
 std::vector<Executor*> AllShards(const PartitionHost& host) {
@@ -245,6 +260,10 @@ void BrokerPeers::WithController(Reply<T> reply, Use use) {
 void BrokerPeers::Join(JoinRequest request, Reply<JoinReply> reply) {
   WithController(std::move(reply), [self = self_, request = std::move(request)](
                                        Controller& controller, Reply<JoinReply> answer) mutable {
+    if (*self == nullptr) return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    const BrokerPeersParts& parts = (*self)->parts_;
+    const absl::Status room = CheckRoomForBroker(parts.view, parts.self.node, request.broker.node);
+    if (!room.ok()) return answer(room);
     controller.Join(std::move(request.broker), [self, answer = std::move(answer)](
                                                    absl::StatusOr<ReplicaEpoch> epoch) mutable {
       if (!epoch.ok()) return answer(epoch.status());

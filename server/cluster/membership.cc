@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/limits.h"
 #include "server/api/defect.h"
 
 namespace varve::server {
@@ -50,11 +51,13 @@ Configuration WithVoters(Configuration next, Replicas voters) {
   return next;
 }
 
-// Everybody of `members` who does not vote learns, and nobody else.
+// Everybody of `members` who does not vote learns, and nobody else. Those for whom a configuration
+// has no room wait until a learner is promoted or leaves.
 void SetLearners(const Replicas& members, Configuration* next) {
   std::erase_if(next->learners, [&](const ReplicaId& r) { return !Has(members, r); });
   for (const ReplicaId& replica : members)
-    if (!HasNode(next->voters, replica.node) && !Has(next->learners, replica))
+    if (!HasNode(next->voters, replica.node) && !Has(next->learners, replica) &&
+        next->learners.size() < limits::kMaxReplicas)
       next->learners.push_back(replica);
   std::sort(next->learners.begin(), next->learners.end());
 }

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/base/limits.h"
 #include "raft/core/quorum.h"
 
 namespace varve::server {
@@ -65,6 +66,19 @@ Configuration Alone() {
   Configuration out;
   out.voters = {R(1)};
   return out;
+}
+
+TEST(MembershipTest, ManyBrokersAtOnceNeverOverfillTheLearners) {
+  const Brokers brokers = OfNodes(37);
+  Configuration now;
+  now.voters = {R(1)};
+  while (const auto next = NextMembers(now, brokers, AllOf(brokers))) {
+    now = *next;
+    Leave(&now);
+    ASSERT_LE(now.learners.size(), limits::kMaxReplicas);
+  }
+  EXPECT_EQ(now.voters.size(), 5U);
+  EXPECT_EQ(now.learners.size(), 32U);
 }
 
 TEST(MembershipTest, VotersSpreadOverRacks) {

@@ -1,6 +1,7 @@
 // The cluster's feature level, and the addresses that brokers register.
 #include <gtest/gtest.h>
 
+#include <optional>
 #include <string>
 
 #include "common/base/error.h"
@@ -119,6 +120,26 @@ TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
     EXPECT_NE(MessageOf(old.failure()).find(StrCat("feature level ", kMaxFeatureLevel)),
               std::string::npos);
   }
+}
+
+TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
+  SimCluster cluster(8, 3);
+  ASSERT_TRUE(cluster.AwaitReady());
+  const auto join = [&cluster](uint32_t node) {
+    JoinRequest request;
+    request.broker.node = NodeId{node};
+    request.broker.directory.bytes.fill(1);
+    request.broker.peer_address = StrCat("absent", node, ":1");
+    std::optional<absl::Status> status;
+    PeerService& peers = *cluster.node(cluster.Controller().value()).broker().peers();
+    peers.Join(request, [&](const absl::StatusOr<JoinReply>& reply) { status = reply.status(); });
+    cluster.scheduler.RunUntil([&] { return status.has_value(); }, 10 * kSecond);
+    return status.value();
+  };
+  for (uint32_t node = 4; node <= 37; ++node) ASSERT_EQ(join(node), absl::OkStatus());
+  EXPECT_EQ(MessageOf(join(38)),
+            "node 38 cannot join, because the cluster has 37 brokers, which is the limit");
+  EXPECT_EQ(join(37), absl::OkStatus());
 }
 
 TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
