@@ -118,6 +118,7 @@ bool ShareWindow::AcquireSpan(Offset first, Offset last, Acquisition& taking) {
     }
     Run& run = SplitAt(at)->second;
     if (run.mark.state == State::kAvailable) {
+      if (taking.demand.has_records && GoesAlone(run.mark.deliveries + 1)) return false;
       const int64_t most = RedeliveryLimit(run.mark);
       if (taking.records == 0 && most != kAnyNumber) {
         taking.limit = std::min(taking.limit, most);
@@ -144,9 +145,13 @@ int64_t ShareWindow::RedeliveryLimit(const Mark& mark) const {
   const int64_t limit = settings_.delivery_count_limit;
   const int64_t often = std::max<int64_t>(2, (limit + 1) / 2);
   if (mark.deliveries < often) return kAnyNumber;
-  if (mark.deliveries + 1 >= limit) return 1;
+  if (GoesAlone(mark.deliveries + 1)) return 1;
   return std::max<int64_t>(1,
                            mark.companions >> std::min<int64_t>(mark.deliveries - often + 1, 62));
+}
+
+bool ShareWindow::GoesAlone(int delivery_count) const {
+  return delivery_count > 2 && delivery_count >= static_cast<int>(settings_.delivery_count_limit);
 }
 
 void ShareWindow::MarkGap(Offset from, Offset to) {

@@ -49,6 +49,8 @@ struct ShareDemand {
   bool exact = false;
   // A range ends with a batch once it has this many records.
   uint32_t range_records = 500;
+  // The response has records of other partitions, so it takes none that is on its last attempt.
+  bool has_records = false;
 };
 
 // What a read found in [from, to). The offsets outside the spans have no record for the group.
@@ -86,6 +88,8 @@ class ShareWindow {
   // Locks available records of the slice, in ascending order, and finishes its gaps on the way.
   std::vector<AcquiredRange> Acquire(const ShareDemand& demand, const LogSlice& slice,
                                      MonoTime now);
+  // Whether a record with this delivery count must be the only one of its response.
+  [[nodiscard]] bool GoesAlone(int delivery_count) const;
   // Applies all of `acks`, which must ascend, or none. Offsets below the start are ignored. Fails
   // with RECORD_NOT_LOCKED, or with INVALID_REQUEST for offsets that were never delivered.
   absl::Status Acknowledge(ShareMember member, std::span<const ShareAck> acks, MonoTime now);

@@ -14,14 +14,15 @@ def cluster(make_shared_cluster, tmp_path_factory):
                                    "backup.interval": "0s", "storage.sync_interval": "100ms"})
 
 
-def start_group(cluster, name):
+def start_group(cluster, name, partitions=1):
     """Sets the group `name` to the start of the topic `name`, and returns the topic's id."""
     def altered():
         for broker in cluster:
             with WireClient(broker.kafka) as client:
                 client.ask("FindCoordinator", 3, key=name)
                 response = client.ask("AlterShareGroupOffsets", 0, group_id=name,
-                                      topics=[{"topic_name": name, "partitions": [{"start_offset": 0}]}])
+                                      topics=[{"topic_name": name, "partitions": [
+                                          {"partition_index": at, "start_offset": 0} for at in range(partitions)]}])
             if not error_codes(response):
                 return response["responses"][0]["topic_id"]
         return None
@@ -36,17 +37,21 @@ class Member:
         self.client, self.group, self.topic_id = client, group, topic_id
         self.epoch, self.held, self.offsets = 0, [], []
 
-    def fetch(self, verdict=ACCEPT):
+    def fetch(self, verdict=ACCEPT, **fields):
         acks = [{"first_offset": one["first_offset"], "last_offset": one["last_offset"], "acknowledge_types": [verdict]}
                 for one in self.held]
         response = self.client.ask(
-            "ShareFetch", 2, group_id=self.group, member_id="m", share_session_epoch=self.epoch, max_wait_ms=200,
-            max_records=30, batch_size=30,
+            "ShareFetch", 2, group_id=self.group, member_id="m", share_session_epoch=self.epoch,
+            **{"max_wait_ms": 200, "max_records": 30, "batch_size": 30} | fields,
             topics=[{"topic_id": self.topic_id, "partitions": [{"acknowledgement_batches": acks}]}])
         self.epoch += 1
         self.held = response["responses"][0]["partitions"][0]["acquired_records"]
         self.offsets += [at for one in self.held for at in range(one["first_offset"], one["last_offset"] + 1)]
         return response
+
+
+def configure(cluster, group, settings):
+    cluster.cli.json("group", "settings", group, *(f"--set={key}={value}" for key, value in settings.items()))
 
 
 def fill(cluster, name, settings=None):
@@ -121,3 +126,30 @@ def test_a_quota_limits_and_delays_fetches(cluster, name):
         member = Member(client, name, topic_id)
         wait_for(lambda: member.fetch()["throttle_time_ms"] > 0, "a delay")
     assert member.offsets == list(range(len(member.offsets))) and 0 < len(member.offsets) < 100
+
+
+def test_a_poison_record_takes_no_record_of_another_partition_to_the_delivery_limit(cluster, name):
+    cluster.create_topic(name, partitions=4)
+    for partition in range(4):
+        cluster.api.produce(name, ["job"], partition=partition)
+    topic_id = start_group(cluster, name, 4)
+    leaders = {partition: cluster.api.leader(name, partition) for partition in range(4)}
+    leader = max(leaders.values(), key=list(leaders.values()).count)
+    led = [partition for partition in leaders if leaders[partition] is leader]
+    attempts, last_responses = dict.fromkeys(led, 0), []
+
+    def crash_after_one_fetch():
+        with WireClient(leader.kafka) as client:
+            response = client.ask(
+                "ShareFetch", 2, group_id=name, member_id="m", max_wait_ms=200, max_records=30, batch_size=30,
+                topics=[{"topic_id": topic_id, "partitions": [{"partition_index": each} for each in led]}])
+            client.ask("ShareAcknowledge", 2, group_id=name, member_id="m", share_session_epoch=-1)
+        counts = {each["partition_index"]: acquired["delivery_count"]
+                  for each in response["responses"][0]["partitions"] for acquired in each["acquired_records"]}
+        attempts.update(counts)
+        if 5 in counts.values():
+            last_responses.append(len(counts))
+        return set(attempts.values()) == {5}
+
+    wait_for(crash_after_one_fetch, "the last attempts")
+    assert last_responses == [1] * len(led)

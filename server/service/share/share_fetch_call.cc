@@ -134,10 +134,9 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
     claim_ = std::make_shared<std::atomic<bool>>(false);
     SharePartition::Request asked;
     asked.demand = {ShareMemberOf(request_.member), request_.max_records - records_, request_.exact,
-                    request_.range_records};
+                    request_.range_records, /*has_records=*/records_ > 0};
     asked.max_bytes = max_bytes_ - bytes_;
-    asked.has_records = records_ > 0;
-    asked.min_bytes = asked.has_records || expired_ || request_.max_wait == 0
+    asked.min_bytes = records_ > 0 || expired_ || request_.max_wait == 0
                           ? 0
                           : std::min(request_.min_bytes, max_bytes_);
     asked.valid_at = ValidAt(item);
@@ -172,6 +171,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
     for (const SharedBytes& batch : result.batches) bytes_ += batch.size();
     if (!result.acquired.empty()) {
       memory_.push_back(std::move(outcome.memory));
+      if (outcome.alone) return Finish();
     } else if (outcome.retry && expired_ && had_min_bytes) {
       ready_.push_back(item);
     } else if (outcome.retry) {

@@ -215,7 +215,7 @@ void SharePartition::Serve(Partition& partition) {
       Answer(request, NothingAcquired());
       continue;
     }
-    if (request->has_records && partition.reader().IsArchived(*from)) {
+    if (request->demand.has_records && partition.reader().IsArchived(*from)) {
       partition.reader().Prefetch(*from);
       Answer(request, NothingAcquired(absl::OkStatus(), /*retry=*/true));
       continue;
@@ -277,7 +277,7 @@ SharePartition::Outcome SharePartition::Deliver(const Request& request, Offset f
       store_->settings().read_committed ? read.bounds.last_stable : read.bounds.high_watermark;
   const bool too_little = bytes > 0 && bytes < request.min_bytes && read.next_offset >= end &&
                           end - from < request.demand.max_records;
-  const LogSlice slice = SliceOfRead(from, read, request.max_bytes, !request.has_records);
+  const LogSlice slice = SliceOfRead(from, read, request.max_bytes, !request.demand.has_records);
   if (too_little || slice.to == from || request.cancellation->cancelled() ||
       request.claimed->exchange(true))
     return NothingAcquired(absl::OkStatus(), /*retry=*/true);
@@ -285,6 +285,7 @@ SharePartition::Outcome SharePartition::Deliver(const Request& request, Offset f
   Outcome outcome;
   ShareFetchResult& result = outcome.result;
   result.acquired = window_->Acquire(request.demand, slice, parts_.clock.Now());
+  outcome.alone = !result.acquired.empty() && window_->GoesAlone(result.acquired[0].delivery_count);
   result.batches = BatchesOf(result.acquired, read.entries);
   result.leader_epoch = identity_.leader_epoch;
   result.state_epoch = store_->state_epoch();

@@ -39,15 +39,15 @@ class SharePartition {
     ShareFetchResult result;
     // Nothing was acquired, and no wake-up will come. The caller should ask again after a pause.
     bool retry = false;
+    bool alone = false;  // The caller must acquire nothing more.
     Nanos lock_duration = 0;
     MemoryPermit memory;  // of the batches
   };
   struct Request {
-    ShareDemand demand;
+    ShareDemand demand;  // With `has_records`, it takes no oversized batch and no download.
     size_t max_bytes = 0;
     size_t min_bytes = 0;
-    bool has_records = false;  // of other partitions: it takes no oversized batch, and no download
-    MonoTime valid_at;         // The coordinator must have confirmed the window since then.
+    MonoTime valid_at;  // The coordinator must have confirmed the window since then.
     ClientRef client;
     std::shared_ptr<Cancellation> cancellation;
     // Whoever sets it first decides: the window to acquire, or the caller to give up.
