@@ -249,10 +249,11 @@ void ShareWindow::Expire(MonoTime now) {
   Normalize();
 }
 
-std::optional<MonoTime> ShareWindow::NextExpiry() const {
+std::optional<MonoTime> ShareWindow::NextExpiry(std::optional<ShareMember> member) const {
   std::optional<MonoTime> next;
   for (const auto& [first, run] : runs_)
-    if (run.mark.state == State::kLocked && (!next || run.mark.deadline < *next))
+    if (run.mark.state == State::kLocked && (!member || run.mark.member == *member) &&
+        (!next || run.mark.deadline < *next))
       next = run.mark.deadline;
   return next;
 }

@@ -97,7 +97,8 @@ class ShareWindow {
   void Release(ShareMember member);
   // Releases the records whose lock has timed out.
   void Expire(MonoTime now);
-  [[nodiscard]] std::optional<MonoTime> NextExpiry() const;
+  // Of all locks, or of those of one member.
+  [[nodiscard]] std::optional<MonoTime> NextExpiry(std::optional<ShareMember> member = {}) const;
 
   // Finishes the offsets below `log_start`. Locked ones stay until their members are done.
   void SkipTo(Offset log_start);

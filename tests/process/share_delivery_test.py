@@ -1,4 +1,6 @@
 """Share groups read remote segments, keep to quotas and follow leaders, on real brokers."""
+import time
+
 import pytest
 from varve_harness import wait_for
 from wire_client import WireClient, error_codes
@@ -153,3 +155,19 @@ def test_a_poison_record_takes_no_record_of_another_partition_to_the_delivery_li
 
     wait_for(crash_after_one_fetch, "the last attempts")
     assert last_responses == [1] * len(led)
+
+
+def test_a_member_that_holds_up_a_full_window_does_not_wait_in_its_prefetch(cluster, name):
+    topic_id = fill(cluster, name)
+    configure(cluster, name, {"share.partition.max.record.locks": 100})
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+
+        def prefetch(**fields):
+            member.held = []
+            return member.fetch(**fields)
+
+        wait_for(lambda: prefetch() and len(member.offsets) == 100, "a full window")
+        began = time.monotonic()
+        assert not error_codes(prefetch(max_wait_ms=20_000))
+        assert time.monotonic() - began < 10

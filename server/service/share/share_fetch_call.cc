@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,8 @@ namespace {
 
 // How long a call outlasts `max_wait` for the coordinator's answer or a read.
 constexpr Nanos kGrace = kSecond;
+// How long a call that holds locks waits for its other partitions.
+constexpr Nanos kLinger = 250 * kMillisecond;
 constexpr Nanos kFirstPause = 10 * kMillisecond;
 constexpr Nanos kLongestPause = 400 * kMillisecond;
 
@@ -43,6 +46,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   struct Survey {
     std::vector<size_t> ready;
     Nanos lock_duration = 0;
+    std::optional<MonoTime> blocks_since;  // See SharePartition::BlocksSince.
   };
 
   std::vector<SharePlace> Locate() const {
@@ -70,14 +74,20 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   }
 
   void Begin() {
-    deadline_ =
-        home_.RunAt(began_ + request_.max_wait, [self = shared_from_this()] { self->Expire(); });
+    ExpireBy(began_ + request_.max_wait);
     if (!context_.cancellation->Notify(AtHome([](ShareFetchCall& call) { call.GiveUp(); })))
       return Finish();
     std::vector<size_t> items(places_.size());
     for (size_t item = 0; item < items.size(); ++item) items[item] = item;
     Watch(std::move(items));
     Advance();
+  }
+
+  void ExpireBy(MonoTime due) {
+    if (!reply_ || expired_ || gave_up_ || (due_ && *due_ <= due)) return;
+    if (due_) home_.Cancel(deadline_);
+    due_ = due;
+    deadline_ = home_.RunAt(due, [self = shared_from_this()] { self->Expire(); });
   }
 
   // Visits each shard once.
@@ -110,12 +120,20 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
       });
       if (!window.ok() || (*window)->Watch(ValidAt(item), weak_from_this(), std::move(wake)))
         survey.ready.push_back(item);
+      else if (const auto since = (*window)->BlocksSince(ShareMemberOf(request_.member)))
+        survey.blocks_since = std::max(*since, survey.blocks_since.value_or(*since));
     }
     return survey;
   }
 
+  // A client that prefetches cannot acknowledge until its fetch returns, and a full window waits
+  // for just that. The wait grows with the age of the locks, so that a slow member does not spin.
   void OnSurvey(const Survey& survey) {
     --surveys_;
+    if (survey.blocks_since) {
+      const MonoTime now = partitions_->clock().Now();
+      ExpireBy(now + std::max<Nanos>((now - *survey.blocks_since) / 4, kMillisecond));
+    }
     if (survey.lock_duration > 0) answer_.lock_duration = survey.lock_duration;
     ready_.insert(ready_.end(), survey.ready.begin(), survey.ready.end());
     Advance();
@@ -172,6 +190,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
     if (!result.acquired.empty()) {
       memory_.push_back(std::move(outcome.memory));
       if (outcome.alone) return Finish();
+      ExpireBy(partitions_->clock().Now() + kLinger);
     } else if (outcome.retry && expired_ && had_min_bytes) {
       ready_.push_back(item);
     } else if (outcome.retry) {
@@ -196,6 +215,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   // The deferred partitions get a last turn, in which any number of bytes is enough.
   void Expire() {
     if (!reply_) return;
+    if (records_ > 0) return GiveUp();
     expired_ = true;
     deadline_ = home_.RunAt(partitions_->clock().Now() + kGrace,
                             [self = shared_from_this()] { self->GiveUp(); });
@@ -239,6 +259,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   uint32_t records_ = 0;
   size_t bytes_ = 0;
   Nanos pause_ = 0;
+  std::optional<MonoTime> due_;  // of Expire
   TimerId deadline_;
   bool failed_ = false;
   bool expired_ = false;

@@ -147,8 +147,16 @@ bool SharePartition::Watch(MonoTime valid_at, std::weak_ptr<void> watcher, Task 
   return false;
 }
 
+std::optional<MonoTime> SharePartition::BlocksSince(ShareMember member) const {
+  if (!window_ || window_->NextToRead()) return std::nullopt;
+  const std::optional<MonoTime> expiry = window_->NextExpiry(member);
+  return expiry ? std::optional(*expiry - lock_duration()) : std::nullopt;
+}
+
 void SharePartition::Acquire(Request request) {
   used_at_ = parts_.clock.Now();
+  if (request.demand.has_records && reading_ && downloading_)
+    return request.done(NothingAcquired(absl::OkStatus(), /*retry=*/true));
   std::erase_if(queue_, [](const Request& queued) { return queued.claimed->load(); });
   queue_.push_back(std::move(request));
   Advance();
@@ -232,6 +240,7 @@ void SharePartition::Serve(Partition& partition) {
     }
     read_memory_ = *std::move(memory);
     reading_ = true;
+    downloading_ = partition.reader().IsArchived(*from);
     partition.Read({*from, Term{}}, bytes, isolation(),
                    lifetime_.Guard([this, at = *from](const absl::StatusOr<ReadOutcome>& read) {
                      OnRead(at, read);

@@ -67,6 +67,8 @@ class SharePartition {
   // Returns true if Acquire is worth calling now. Otherwise `wake` runs once when it may be, unless
   // `watcher` has expired by then.
   bool Watch(MonoTime valid_at, std::weak_ptr<void> watcher, Task wake);
+  // If the window is full and the member holds some of its locks, when it got the oldest.
+  [[nodiscard]] std::optional<MonoTime> BlocksSince(ShareMember member) const;
   void Acquire(Request request);
   // Requires that the window is loaded.
   void Acknowledge(ShareMember member, const ShareAcknowledgeRequest::Item& item,
@@ -125,6 +127,7 @@ class SharePartition {
   // The wait for new records or another leader, and the offset that it is for.
   std::optional<std::pair<uint64_t, Offset>> log_wait_;
   bool reading_ = false;
+  bool downloading_ = false;  // The last read went to the object store.
   bool closed_ = false;
   size_t record_bytes_ = 1024;  // the average of the last read
   MonoTime used_at_;

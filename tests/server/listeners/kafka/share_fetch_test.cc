@@ -104,7 +104,7 @@ class KafkaShareFetch : public testing::Test {
 };
 
 TEST_F(KafkaShareFetch, AWaitingFetchWakesOnRecordsReleasesExpiryAndAnOpenWindow) {
-  Worker ann(*this, "ann"), ben(*this, "ben");
+  Worker ann(*this, "ann"), ben(*this, "ben"), cat(*this, "cat"), dan(*this, "dan");
   const auto woken = [&](Worker& worker, auto event) {
     const auto ticket = worker.kafka->Send(2, FetchOf(worker, 500, 300'000));
     sim_.scheduler.RunFor(kSecond);
@@ -114,8 +114,8 @@ TEST_F(KafkaShareFetch, AWaitingFetchWakesOnRecordsReleasesExpiryAndAnOpenWindow
   };
   EXPECT_EQ(woken(ann, [&] { Produce(150); }), (Acquired{{0, 99, 1}}));
   EXPECT_EQ(woken(ben, [&] { Acknowledge(ann, 0, 9, kAccept); }), (Acquired{{100, 109, 1}}));
-  EXPECT_EQ(woken(ben, [&] { Acknowledge(ann, 10, 19, kRelease); }), (Acquired{{10, 19, 2}}));
-  EXPECT_EQ(woken(ben, [&] { Acknowledge(ann, 20, 29, kRenew); }), (Acquired{{30, 99, 2}}));
+  EXPECT_EQ(woken(cat, [&] { Acknowledge(ann, 10, 19, kRelease); }), (Acquired{{10, 19, 2}}));
+  EXPECT_EQ(woken(dan, [&] { Acknowledge(ann, 20, 29, kRenew); }), (Acquired{{30, 99, 2}}));
   EXPECT_EQ(Acknowledge(ann, 30, 30, kAccept), ErrorCode::INVALID_RECORD_STATE);
   EXPECT_EQ(Acknowledge(ann, 20, 29, kAccept), ErrorCode::NONE);
 }
