@@ -171,3 +171,14 @@ def test_a_member_that_holds_up_a_full_window_does_not_wait_in_its_prefetch(clus
         began = time.monotonic()
         assert not error_codes(prefetch(max_wait_ms=20_000))
         assert time.monotonic() - began < 10
+
+
+def test_small_fetches_get_every_record_that_was_not_deleted(cluster, name):
+    topic_id = fill(cluster, name)
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch(max_records=3, share_acquire_mode=1) and member.held, "records")
+        assert not error_codes(client.ask("DeleteRecords", 2, timeout_ms=10_000, topics=[
+            {"name": name, "partitions": [{"offset": 7}]}]))
+        wait_for(lambda: member.fetch(max_records=3, share_acquire_mode=1) and 99 in member.offsets, "all", pause=0)
+    assert member.offsets == [0, 1, 2, *range(7, 100)]

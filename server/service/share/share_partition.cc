@@ -9,7 +9,6 @@
 #include "common/base/limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/partition_reader.h"
-#include "server/service/share/share_read.h"
 
 namespace varve::server {
 namespace {
@@ -22,6 +21,7 @@ constexpr Nanos kValidFor = 10 * kSecond;
 // Longer than any lock.
 constexpr Nanos kIdleTimeout = 300 * kSecond;
 constexpr size_t kLeastReadBytes = 64 * limits::kKiB;
+constexpr Nanos kRestTimeout = 500 * kMillisecond;
 constexpr size_t kWindowBytes = 4 * limits::kKiB;
 // While memory is short, windows grow to this many records only.
 constexpr uint32_t kLocksUnderPressure = 100;
@@ -181,6 +181,7 @@ void SharePartition::Advance() {
   if (partition == nullptr || !window_) return;
   Account(*partition);
   Serve(*partition);
+  KeepOrDropRest();
   store_->Flush(/*check=*/std::ranges::any_of(
       queue_, [this](const Request& request) { return !IsValid(request.valid_at); }));
   WakeOrWait(*partition);
@@ -223,13 +224,22 @@ void SharePartition::Serve(Partition& partition) {
       Answer(request, NothingAcquired());
       continue;
     }
-    if (request->demand.has_records && partition.reader().IsArchived(*from)) {
-      partition.reader().Prefetch(*from);
+    const size_t records =
+        std::min(request->demand.max_records, store_->settings().max_record_locks);
+    rest_.MoveTo(*from, isolation(), partition.bounds());
+    const Offset at = rest_.end();
+    downloading_ = partition.reader().IsArchived(at);
+    const bool may_read = !downloading_ || !request->demand.has_records;
+    if (at > *from && (static_cast<size_t>(at - *from) >= records ||
+                       rest_.bytes() >= request->max_bytes || !may_read)) {
+      Answer(request, Deliver(*request, *from, rest_.read()));
+      continue;
+    }
+    if (!may_read) {
+      partition.reader().Prefetch(at);
       Answer(request, NothingAcquired(absl::OkStatus(), /*retry=*/true));
       continue;
     }
-    const size_t records =
-        std::min(request->demand.max_records, store_->settings().max_record_locks);
     const size_t bytes =
         std::min(std::max({records * record_bytes_ / 4 * 5, request->min_bytes, kLeastReadBytes}),
                  std::max<size_t>(request->max_bytes, 1));
@@ -240,10 +250,9 @@ void SharePartition::Serve(Partition& partition) {
     }
     read_memory_ = *std::move(memory);
     reading_ = true;
-    downloading_ = partition.reader().IsArchived(*from);
-    partition.Read({*from, Term{}}, bytes, isolation(),
-                   lifetime_.Guard([this, at = *from](const absl::StatusOr<ReadOutcome>& read) {
-                     OnRead(at, read);
+    partition.Read({at, Term{}}, bytes, isolation(),
+                   lifetime_.Guard([this, first = *from](const absl::StatusOr<ReadOutcome>& read) {
+                     OnRead(first, read);
                    }));
   }
 }
@@ -253,13 +262,35 @@ void SharePartition::OnRead(Offset from, const absl::StatusOr<ReadOutcome>& read
   read_memory_ = MemoryPermit();
   Partition* const partition = LeadingOrClose();
   if (partition == nullptr) return;
-  if (ReasonOf(read.status()) == Reason::OFFSET_OUT_OF_RANGE) return SkipTrimmed(*partition, from);
+  if (read.ok()) {
+    rest_.Append(*read);
+    rest_until_ = parts_.clock.Now() + kRestTimeout;
+  }
+  // An error behind the rest is reported when the window gets there.
+  const bool failed = !read.ok() && rest_.end() == from;
+  if (failed && ReasonOf(read.status()) == Reason::OFFSET_OUT_OF_RANGE)
+    return SkipTrimmed(*partition, from);
   reading_ = false;
-  if (const auto request = NextRequest(); request != queue_.end()) {
-    Answer(request, read.ok() ? Deliver(*request, from, *read)
-                              : NothingAcquired(read.status(), /*retry=*/true));
+  // Records that were deleted during the read are not delivered.
+  const bool trimmed = !failed && from < partition->bounds().log_start;
+  if (const auto request = NextRequest(); !trimmed && request != queue_.end()) {
+    Answer(request, failed ? NothingAcquired(read.status(), /*retry=*/true)
+                           : Deliver(*request, from, rest_.read()));
   }
   Advance();
+}
+
+void SharePartition::KeepOrDropRest() {
+  if (reading_) return;
+  rest_memory_ = MemoryPermit();
+  Gate& gate = parts_.gate;
+  const std::optional<Offset> next = window_->NextToRead();
+  if ((next && *next >= rest_.end()) || parts_.clock.Now() >= rest_until_ ||
+      gate.memory_used(MemoryUse::kReplies) + rest_.bytes() >
+          gate.memory_limit(MemoryUse::kReplies) / 4)
+    rest_ = {};
+  else
+    rest_memory_ = gate.Charge(nullptr, MemoryUse::kReplies, rest_.bytes());
 }
 
 void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
@@ -359,6 +390,7 @@ void SharePartition::ArmTimer() {
   MonoTime due = used_at_ + kIdleTimeout;
   for (const std::optional<MonoTime>& at : {window_->NextExpiry(), store_->NextWork()})
     if (at) due = std::min(due, *at);
+  if (!reading_ && rest_.end() > Offset(0)) due = std::min(due, rest_until_);
   if (timer_.armed() && timer_due_ <= due) return;
   timer_due_ = due;
   timer_.Arm(std::max<Nanos>(due - parts_.clock.Now(), 0), [this] { OnTimer(); });

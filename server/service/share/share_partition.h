@@ -16,12 +16,12 @@
 #include "server/partition/lifetime.h"
 #include "server/partition/shard_timer.h"
 #include "server/service/share/local_share_delivery.h"
+#include "server/service/share/share_read.h"
 #include "server/service/share/window_store.h"
 
 namespace varve::server {
 
 class Partition;
-struct ReadOutcome;
 
 // Connects a ShareWindow to the log, the coordinator and the clock. It closes when this replica
 // stops leading, when the coordinator fences it, and when it is idle; the next fetch makes another.
@@ -107,6 +107,7 @@ class SharePartition {
   Queue::iterator NextRequest();
   void Serve(Partition& partition);
   void OnRead(Offset from, const absl::StatusOr<ReadOutcome>& read);
+  void KeepOrDropRest();
   void SkipTrimmed(Partition& partition, Offset from);
   Outcome Deliver(const Request& request, Offset from, const ReadOutcome& read);
   void Answer(const Queue::iterator& request, Outcome outcome);
@@ -133,6 +134,9 @@ class SharePartition {
   MonoTime used_at_;
   MemoryPermit memory_;
   MemoryPermit read_memory_;
+  ReadRest rest_;
+  MonoTime rest_until_;
+  MemoryPermit rest_memory_;
   ShardTimer timer_;
   MonoTime timer_due_;
   Lifetime lifetime_;

@@ -14,7 +14,7 @@ namespace varve::server {
 namespace {
 
 // Cutting a smaller batch would save less than it costs.
-constexpr size_t kLeastBytesToCut = 16 * limits::kKiB;
+constexpr size_t kLeastBytesToCut = 4 * limits::kKiB;
 
 // Compaction leaves batches that span far more offsets than they have records. An unreadable batch
 // counts as complete, so that it reaches the client.
@@ -79,6 +79,27 @@ std::vector<SharedBytes> BatchesOf(const std::vector<AcquiredRange>& acquired,
     if (first < end) batches.push_back(PartOf(entry, first->first, std::prev(end)->last));
   }
   return batches;
+}
+
+void ReadRest::MoveTo(Offset from, Isolation isolation, const LogBounds& bounds) {
+  if (from < std::max(from_, bounds.log_start) || from >= end() || isolation != isolation_) {
+    *this = {};
+    read_.next_offset = from;
+  }
+  from_ = from;
+  isolation_ = isolation;
+  read_.bounds = bounds;
+  auto kept = read_.entries.begin();
+  for (; kept != read_.entries.end() && kept->header.last_offset < from; ++kept)
+    bytes_ -= kept->header.payload_bytes;
+  read_.entries.erase(read_.entries.begin(), kept);
+}
+
+void ReadRest::Append(const ReadOutcome& read) {
+  for (const Entry& entry : read.entries) bytes_ += entry.header.payload_bytes;
+  read_.entries.insert(read_.entries.end(), read.entries.begin(), read.entries.end());
+  read_.next_offset = read.next_offset;
+  read_.bounds = read.bounds;
 }
 
 }  // namespace varve::server

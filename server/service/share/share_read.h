@@ -19,6 +19,27 @@ LogSlice SliceOfRead(Offset from, const ReadOutcome& read, size_t max_bytes, boo
 std::vector<SharedBytes> BatchesOf(const std::vector<AcquiredRange>& acquired,
                                    const std::vector<Entry>& entries);
 
+// The unused rest of a window's reads. Members that take a few records each then share one read,
+// and each read begins where the one before ended, which is where the log reads ahead.
+class ReadRest {
+ public:
+  // Drops what lies below `from`, or everything if that is not among its offsets.
+  void MoveTo(Offset from, Isolation isolation, const LogBounds& bounds);
+  // Requires a read that began at `end`.
+  void Append(const ReadOutcome& read);
+
+  // It is what a read at the offset of the last MoveTo would find.
+  [[nodiscard]] const ReadOutcome& read() const { return read_; }
+  [[nodiscard]] Offset end() const { return read_.next_offset; }
+  [[nodiscard]] size_t bytes() const { return bytes_; }
+
+ private:
+  Offset from_;
+  Isolation isolation_ = Isolation::kReadUncommitted;
+  ReadOutcome read_;
+  size_t bytes_ = 0;
+};
+
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_SERVICE_SHARE_SHARE_READ_H_
