@@ -6,7 +6,7 @@ from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
 NOT_LEADER_OR_FOLLOWER = 6
-ACCEPT, RELEASE = 1, 2
+ACCEPT, RELEASE, RENEW = 1, 2, 4
 TIERED = {"remote.storage.enable": "true", "segment.bytes": 65536, "local.retention.bytes": 1}
 
 
@@ -123,10 +123,12 @@ def test_a_quota_limits_and_delays_fetches(cluster, name):
     with WireClient(cluster.api.leader(name).kafka, client_id=name) as client:
         entity = [{"entity_type": "client-id", "entity_name": name}]
         assert not error_codes(client.ask("AlterClientQuotas", 1, entries=[
-            {"entity": entity, "ops": [{"key": "consumer_byte_rate", "value": 30_000}]}]))
+            {"entity": entity, "ops": [{"key": "consumer_byte_rate", "value": 3_000}]}]))
         wait_for(lambda: client.ask("DescribeClientQuotas", 1)["entries"], "the quota")
         member = Member(client, name, topic_id)
-        wait_for(lambda: member.fetch()["throttle_time_ms"] > 0, "a delay")
+        assert wait_for(lambda: member.fetch()["throttle_time_ms"], "a delay") <= 500
+        response = member.fetch()
+        assert not error_codes(response) and response["throttle_time_ms"] and not member.held
     assert member.offsets == list(range(len(member.offsets))) and 0 < len(member.offsets) < 100
 
 
@@ -182,3 +184,33 @@ def test_small_fetches_get_every_record_that_was_not_deleted(cluster, name):
             {"name": name, "partitions": [{"offset": 7}]}]))
         wait_for(lambda: member.fetch(max_records=3, share_acquire_mode=1) and 99 in member.offsets, "all", pause=0)
     assert member.offsets == [0, 1, 2, *range(7, 100)]
+
+
+def test_a_reset_reaches_a_member_whose_first_fetch_asks_for_nothing(cluster, name):
+    topic_id = fill(cluster, name)
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch() and member.held, "records")
+        member.fetch(max_records=0)
+        start_group(cluster, name)
+        Member(client, name, topic_id).fetch(max_records=0)
+        response = client.ask("ShareFetch", 2, group_id=name, member_id="m", share_session_epoch=1,
+                              max_wait_ms=10_000, max_records=1, batch_size=1)
+    assert response["responses"][0]["partitions"][0]["acquired_records"][0]["first_offset"] == 0
+
+
+def test_members_that_only_renew_get_a_changed_lock_duration(cluster, name):
+    topic_id = fill(cluster, name)
+    with WireClient(cluster.api.leader(name).kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch() and member.held, "records")
+        configure(cluster, name, {"share.record.lock.duration.ms": 50_000})
+        held = member.held
+
+        def renew():
+            member.held = held
+            response = member.fetch(RENEW, is_renew_ack=True, max_wait_ms=0, max_records=0, max_bytes=0)
+            assert not error_codes(response)
+            return response["acquisition_lock_timeout_ms"] == 50_000
+
+        wait_for(renew, "the new duration", pause=0.2)

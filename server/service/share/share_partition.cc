@@ -137,8 +137,9 @@ bool SharePartition::IsValid(MonoTime since) const {
 bool SharePartition::Watch(MonoTime valid_at, std::weak_ptr<void> watcher, Task wake) {
   used_at_ = parts_.clock.Now();
   Partition* const partition = LeadingOrClose();
+  joined_at_ = std::max(joined_at_, valid_at);
   if (partition == nullptr || !window_) return true;
-  const bool valid = IsValid(valid_at);
+  const bool valid = IsValid(joined_at_);
   if (!valid || !IsValid(used_at_ - kCheckInterval)) store_->Flush(/*check=*/true);
   if (!valid || Readable(*partition)) return true;
   if (!window_->NextToRead()) metrics_->window_full.Add(1);
@@ -158,6 +159,7 @@ void SharePartition::Acquire(Request request) {
   if (request.demand.has_records && reading_ && downloading_)
     return request.done(NothingAcquired(absl::OkStatus(), /*retry=*/true));
   std::erase_if(queue_, [](const Request& queued) { return queued.claimed->load(); });
+  request.valid_at = std::max(request.valid_at, joined_at_);
   queue_.push_back(std::move(request));
   Advance();
 }
@@ -173,6 +175,8 @@ void SharePartition::Acknowledge(ShareMember member, const ShareAcknowledgeReque
     done(std::move(status));
   else
     store_->AwaitDurable(std::move(done));
+  // Members that only renew must get changed settings too.
+  if (!IsValid(used_at_ - kCheckInterval)) store_->Flush(/*check=*/true);
   Advance();
 }
 

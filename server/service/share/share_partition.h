@@ -132,6 +132,7 @@ class SharePartition {
   bool closed_ = false;
   size_t record_bytes_ = 1024;  // the average of the last read
   MonoTime used_at_;
+  MonoTime joined_at_;  // A member's first fetch may take no records, so this holds for later ones.
   MemoryPermit memory_;
   MemoryPermit read_memory_;
   ReadRest rest_;

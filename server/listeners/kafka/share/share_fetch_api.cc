@@ -20,6 +20,8 @@ namespace varve::server::kafka {
 namespace {
 
 constexpr size_t kMaxMemberIdBytes = 36;
+// Shorter than any lock, because a pause also holds back acknowledgements.
+constexpr Nanos kLongestQuotaPause = 500 * kMillisecond;
 
 struct Verdict {
   ErrorCode code = ErrorCode::NONE;
@@ -211,10 +213,13 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
       if (closes() || request_.is_renew_ack) return Respond();
       ShareFetchRequest fetch = FetchOfSession();
       // A client that is over its quota gets no records, only the time to wait.
-      response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, 0);
-      if (fetch.partitions.empty() || request_.max_records <= 0 || request_.max_bytes <= 0 ||
-          response_.throttle_time_ms > 0)
-        return Respond();
+      ChargeQuota(0);
+      if (request_.max_records <= 0 || request_.max_bytes <= 0 || response_.throttle_time_ms > 0) {
+        // The leader must still learn of a new member. Java's first request may ask for nothing.
+        fetch.max_records = 0;
+        std::erase_if(fetch.partitions, [](const auto& item) { return !item.joins; });
+      }
+      if (fetch.partitions.empty()) return Respond();
       std::vector<ShareFetchRequest::Item> asked = fetch.partitions;
       call_->services().share_delivery->Fetch(
           call_->Context(), std::move(fetch),
@@ -272,8 +277,14 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
       row.result = std::move(result);
     }
     if (reply.lock_duration > 0) lock_duration_ = reply.lock_duration;
-    if (bytes > 0) response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, bytes);
+    if (bytes > 0) ChargeQuota(bytes);
     Respond();
+  }
+
+  void ChargeQuota(size_t bytes) {
+    const Nanos pause =
+        std::min(call_->CountAgainstQuota(Traffic::kConsume, bytes), kLongestQuotaPause);
+    response_.throttle_time_ms = call_->PauseConnection(pause, pause);
   }
 
   // Clients ask again at once.
