@@ -283,7 +283,11 @@ groups:
           summary: "partitions of group {{ $labels.group }} have been rebalancing for half an hour"
           runbook: "docs/operations/alerts.md#varvegroupneversettles"
       - alert: VarveShareGroupSkipsRecords  # doctor: past event
-        expr: sum by (group) (increase(varve_share_delivery_limit_records_total[1h])) > 0
+        # A new series may begin above 0, which increase() does not count.
+        expr: >-
+          sum by (group) (increase(varve_share_delivery_limit_records_total[1h])) > 0
+          or sum by (group) (max_over_time(varve_share_delivery_limit_records_total[1h])
+          unless last_over_time(varve_share_delivery_limit_records_total[10m] offset 1h)) > 0
         labels: {severity: warning}
         annotations:
           summary: "share group {{ $labels.group }} has skipped records that reached the delivery limit"

@@ -63,12 +63,13 @@ struct ShareAcknowledgeReply {
   Nanos lock_duration = 0;
 };
 
-// Records that reached the delivery limit.
+// Records that reached the delivery limit. Others may lie between them.
 struct ShareDrop {
   std::string group;
   std::string topic;
   PartitionId partition;
   Offset first;
+  Offset last;
   int64_t records = 0;
 };
 

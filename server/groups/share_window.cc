@@ -229,7 +229,8 @@ void ShareWindow::Unlock(Runs::value_type& run) {
     mark = {State::kAvailable, mark.deliveries, mark.companions};
     return;
   }
-  if (counts_.dropped == 0) counts_.first_dropped = run.first;
+  if (counts_.dropped == 0 || run.first < counts_.first_dropped) counts_.first_dropped = run.first;
+  counts_.last_dropped = std::max(counts_.last_dropped, run.second.last);
   counts_.dropped += run.second.last - run.first + 1;
   mark = {State::kArchived};
 }

@@ -70,7 +70,7 @@ struct ShareCounts {
   int64_t accepted = 0, released = 0, rejected = 0, renewed = 0;
   int64_t expired = 0;  // Their lock timed out.
   int64_t dropped = 0;  // They reached the delivery limit.
-  Offset first_dropped;
+  Offset first_dropped, last_dropped;
 };
 
 // A pure state machine. Changes take effect at once; the owner stores Progress whenever `version`

@@ -53,17 +53,15 @@ void LogQueueDrop(const queues::Drop& drop) {
 }
 
 std::function<void(const ShareDrop&)> MakeShareDropLog() {
-  return [budget = std::make_shared<LineBudget>()](const ShareDrop& drop) {
-    const std::optional<uint64_t> omitted = budget->Take();
-    if (!omitted) return;
+  return [](const ShareDrop& drop) {
     Log(LogLevel::kWarn, "groups",
         "records reached share.delivery.count.limit, and the share group will not get them again",
         {{"group", EscapeText(drop.group)},
          {"topic", drop.topic},
          {"partition", drop.partition.value()},
          {"first_offset", drop.first.value()},
-         {"records", drop.records},
-         {"omitted", *omitted}});
+         {"last_offset", drop.last.value()},
+         {"records", drop.records}});
   };
 }
 

@@ -13,7 +13,7 @@ struct ShareDrop;
 
 void LogQueueDrop(const queues::Drop& drop);
 
-// The result logs 20 lines at once and then one a second, and says how many it has omitted.
+// The result omits nothing, because operators need the offsets. Each window limits its own rate.
 std::function<void(const ShareDrop&)> MakeShareDropLog();
 
 // The result logs 20 errors at once and then one a second, and says how many it has omitted. Errors

@@ -983,11 +983,16 @@ tests:
   - name: VarveShareGroupSkipsRecords fires
     interval: 1m
     input_series:
-      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '0x10 1x20'}
+      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '0x80 1x20'}
+      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="new"}', values: '_x80 1x20'}
     alert_rule_test:
-      - eval_time: 20m
+      - eval_time: 90m
         alertname: VarveShareGroupSkipsRecords
         exp_alerts:
+          - exp_labels: {group: new, severity: warning}
+            exp_annotations:
+              summary: 'share group new has skipped records that reached the delivery limit'
+              runbook: docs/operations/alerts.md#varvesharegroupskipsrecords
           - exp_labels: {group: jobs, severity: warning}
             exp_annotations:
               summary: 'share group jobs has skipped records that reached the delivery limit'
@@ -995,9 +1000,9 @@ tests:
   - name: VarveShareGroupSkipsRecords is silent
     interval: 1m
     input_series:
-      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '3x30'}
+      - {series: 'varve_share_delivery_limit_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '3x100'}
     alert_rule_test:
-      - eval_time: 20m
+      - eval_time: 90m
         alertname: VarveShareGroupSkipsRecords
         exp_alerts: []
   - name: VarveQueueDeadLettersDropped fires

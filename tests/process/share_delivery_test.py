@@ -1,4 +1,5 @@
 """Share groups read remote segments, keep to quotas and follow leaders, on real brokers."""
+import re
 import time
 
 import pytest
@@ -214,3 +215,22 @@ def test_members_that_only_renew_get_a_changed_lock_duration(cluster, name):
             return response["acquisition_lock_timeout_ms"] == 50_000
 
         wait_for(renew, "the new duration", pause=0.2)
+
+
+def test_the_log_names_every_record_that_reaches_the_delivery_limit(cluster, name):
+    topic_id = fill(cluster, name)
+    configure(cluster, name, {"share.delivery.count.limit": 3})
+    leader = cluster.api.leader(name)
+    with WireClient(leader.kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch(RELEASE) and len(member.offsets) == 300 and not member.held, "drops", pause=0)
+        start_group(cluster, name)
+        Member(client, name, topic_id).fetch()  # The window closes, and logs the rest at once.
+
+    def lines():
+        found = re.findall(rf"group=\S*{name}.* first_offset=(\d+) last_offset=(\d+) records=(\d+)", leader.log())
+        return found if sum(int(line[2]) for line in found) == 100 else None
+
+    ranges = wait_for(lines, "the log lines")
+    assert len(ranges) < 10
+    assert {at for first, last, _ in ranges for at in range(int(first), int(last) + 1)} == set(range(100))

@@ -20,6 +20,8 @@ constexpr Nanos kCheckInterval = 3 * kSecond;
 constexpr Nanos kValidFor = 10 * kSecond;
 // Longer than any lock.
 constexpr Nanos kIdleTimeout = 300 * kSecond;
+// A window sums up the records that reach the delivery limit within this time.
+constexpr Nanos kReportInterval = 10 * kSecond;
 constexpr size_t kLeastReadBytes = 64 * limits::kKiB;
 constexpr Nanos kRestTimeout = 500 * kMillisecond;
 constexpr size_t kWindowBytes = 4 * limits::kKiB;
@@ -62,6 +64,7 @@ void SharePartition::Close(const absl::Status& why) {
   if (std::exchange(closed_, true)) return;
   lifetime_.Renew();
   timer_.Cancel();
+  if (unreported_) ReportDrops();
   if (Partition* const partition = Leading(); partition != nullptr && log_wait_)
     partition->CancelWait(log_wait_->first);
   if (store_) store_->Stop(why);
@@ -384,9 +387,21 @@ void SharePartition::Account(Partition& partition) {
   metrics_->renewed.Add(static_cast<uint64_t>(counts.renewed));
   metrics_->lock_timeouts.Add(static_cast<uint64_t>(counts.expired));
   metrics_->dropped.Add(static_cast<uint64_t>(counts.dropped));
-  if (counts.dropped > 0 && parts_.report_drop)
-    parts_.report_drop({identity_.group, identity_.topic, identity_.partition.partition,
-                        counts.first_dropped, counts.dropped});
+  if (counts.dropped > 0) {
+    if (!unreported_)
+      unreported_ = ShareDrop{identity_.group, identity_.topic, identity_.partition.partition,
+                              counts.first_dropped, counts.last_dropped};
+    unreported_->first = std::min(unreported_->first, counts.first_dropped);
+    unreported_->last = std::max(unreported_->last, counts.last_dropped);
+    unreported_->records += counts.dropped;
+  }
+  if (unreported_ && parts_.clock.Now() >= next_report_) ReportDrops();
+}
+
+void SharePartition::ReportDrops() {
+  next_report_ = parts_.clock.Now() + kReportInterval;
+  if (parts_.report_drop) parts_.report_drop(*unreported_);
+  unreported_.reset();
 }
 
 // The timer is only ever moved forward, since most locks end long before their deadline.
@@ -395,6 +410,7 @@ void SharePartition::ArmTimer() {
   for (const std::optional<MonoTime>& at : {window_->NextExpiry(), store_->NextWork()})
     if (at) due = std::min(due, *at);
   if (!reading_ && rest_.end() > Offset(0)) due = std::min(due, rest_until_);
+  if (unreported_) due = std::min(due, next_report_);
   if (timer_.armed() && timer_due_ <= due) return;
   timer_due_ = due;
   timer_.Arm(std::max<Nanos>(due - parts_.clock.Now(), 0), [this] { OnTimer(); });

@@ -113,6 +113,7 @@ class SharePartition {
   void Answer(const Queue::iterator& request, Outcome outcome);
   void WakeOrWait(Partition& partition);
   void Account(Partition& partition);
+  void ReportDrops();
   void ArmTimer();
   void OnTimer();
 
@@ -138,6 +139,8 @@ class SharePartition {
   ReadRest rest_;
   MonoTime rest_until_;
   MemoryPermit rest_memory_;
+  std::optional<ShareDrop> unreported_;
+  MonoTime next_report_;
   ShardTimer timer_;
   MonoTime timer_due_;
   Lifetime lifetime_;
