@@ -269,18 +269,15 @@ void SharePartition::OnRead(Offset from, const absl::StatusOr<ReadOutcome>& read
   read_memory_ = MemoryPermit();
   Partition* const partition = LeadingOrClose();
   if (partition == nullptr) return;
-  if (read.ok()) {
-    rest_.Append(*read);
-    rest_until_ = parts_.clock.Now() + kRestTimeout;
-  }
   // An error behind the rest is reported when the window gets there.
   const bool failed = !read.ok() && rest_.end() == from;
   if (failed && ReasonOf(read.status()) == Reason::OFFSET_OUT_OF_RANGE)
     return SkipTrimmed(*partition, from);
   reading_ = false;
-  // Records that were deleted during the read are not delivered.
-  const bool trimmed = !failed && from < partition->bounds().log_start;
-  if (const auto request = NextRequest(); !trimmed && request != queue_.end()) {
+  rest_until_ = parts_.clock.Now() + kRestTimeout;
+  if (!failed && (from < partition->bounds().log_start || (read.ok() && !rest_.Append(*read)))) {
+    rest_ = {};  // The log was trimmed or compacted meanwhile, so Serve reads again.
+  } else if (const auto request = NextRequest(); request != queue_.end()) {
     Answer(request, failed ? NothingAcquired(read.status(), /*retry=*/true)
                            : Deliver(*request, from, rest_.read()));
   }

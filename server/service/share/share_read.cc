@@ -95,11 +95,14 @@ void ReadRest::MoveTo(Offset from, Isolation isolation, const LogBounds& bounds)
   read_.entries.erase(read_.entries.begin(), kept);
 }
 
-void ReadRest::Append(const ReadOutcome& read) {
+bool ReadRest::Append(const ReadOutcome& read) {
+  if (from_ < end() && !read.entries.empty() && read.entries.front().header.base_offset < end())
+    return false;
   for (const Entry& entry : read.entries) bytes_ += entry.header.payload_bytes;
   read_.entries.insert(read_.entries.end(), read.entries.begin(), read.entries.end());
   read_.next_offset = read.next_offset;
   read_.bounds = read.bounds;
+  return true;
 }
 
 }  // namespace varve::server

@@ -25,8 +25,9 @@ class ReadRest {
  public:
   // Drops what lies below `from`, or everything if that is not among its offsets.
   void MoveTo(Offset from, Isolation isolation, const LogBounds& bounds);
-  // Requires a read that began at `end`.
-  void Append(const ReadOutcome& read);
+  // Requires a read that began at `end`. Returns false if it overlaps the rest, as it can after a
+  // compaction.
+  [[nodiscard]] bool Append(const ReadOutcome& read);
 
   // It is what a read at the offset of the last MoveTo would find.
   [[nodiscard]] const ReadOutcome& read() const { return read_; }
