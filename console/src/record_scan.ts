@@ -34,6 +34,10 @@ interface Span {
   partition: number;
   next: number;
   end: number;
+  /** The offset of the last record that was read, whether or not it matches. */
+  seen?: number;
+  /** A probe ends at the first records. */
+  probe?: boolean;
 }
 
 export const PAGE_RECORDS = 100;
@@ -82,12 +86,36 @@ export class RecordScan {
       if (open.length === 0) return;
       const width = Math.ceil(wanted / open.length);
       const windows = open.map((span) => {
-        const window = { ...span, next: Math.max(span.next, span.end - width) };
+        const window: Span = { ...span, next: Math.max(span.next, span.end - width) };
         span.end = window.next;
         return window;
       });
       yield* this.read(windows, false);
+      yield* this.skipGaps(open.filter((_, i) => windows[i]?.seen === undefined), width);
       if (spans.some((span) => span.next < span.end)) yield { found: [], mayPause: true };
+    }
+  }
+
+  /** Moves the end of each span back to within `width` of its last record, by bisection. A restore leaves billions of offsets unused. */
+  private async *skipGaps(spans: Span[], width: number): AsyncGenerator<ScanStep> {
+    let searches = spans.map((span) => ({ span, low: span.next }));
+    for (;;) {
+      searches = searches.filter(({ span, low }) => span.end - low > width && !this.failures.has(span.partition));
+      if (searches.length === 0) return;
+      const steps = searches.map((search) => {
+        const middle = search.low + Math.floor((search.span.end - search.low) / 2);
+        const probe: Span = { ...search.span, next: middle, probe: true };
+        return { search, middle, probe };
+      });
+      yield* this.read(steps.map(({ probe }) => probe), false);
+      for (const { search, middle, probe } of steps) {
+        if (probe.seen !== undefined) {
+          search.low = probe.seen;
+        } else if (probe.next >= probe.end) {
+          this.scanned += probe.end - middle;
+          search.span.end = middle;
+        }
+      }
     }
   }
 
@@ -112,11 +140,11 @@ export class RecordScan {
   private async *read(spans: Span[], mayPause: boolean): AsyncGenerator<ScanStep> {
     let open = spans.filter((span) => span.next < span.end);
     for (let fruitless = 0; open.length > 0;) {
-      const before = this.scanned;
       const found: FoundRecord[] = [];
       const asked = open.slice(0, PARTITIONS_PER_CALL);
+      const before = asked.map((span) => span.next);
       await this.atLeaders(asked, (node, part) => this.fetch(node, part, found));
-      fruitless = this.scanned > before ? 0 : fruitless + 1;
+      fruitless = asked.some((span, i) => span.next !== before[i]) ? 0 : fruitless + 1;
       // Only the first partition of a call may exceed its bytes, so the last one goes first next time.
       const again = fruitless < ATTEMPTS ? [...asked.slice(-1), ...asked.slice(0, -1)] : this.giveUp(asked);
       open = [...open.slice(asked.length), ...again].filter((span) => span.next < span.end);
@@ -157,8 +185,13 @@ export class RecordScan {
     }
     this.failures.delete(span.partition);
     const wanted = result.records.filter(({ offset }) => Number(offset) >= span.next && Number(offset) < span.end);
-    for (const record of await this.filter.select(wanted)) found.push({ ...record, partition: span.partition });
+    for (const { offset } of wanted) span.seen = Number(offset);
     next = Math.min(Math.max(next, span.next), span.end);
+    if (span.probe) {
+      span.next = wanted.length > 0 ? span.end : next;
+      return;
+    }
+    for (const record of await this.filter.select(wanted)) found.push({ ...record, partition: span.partition });
     this.scanned += next - span.next;
     span.next = next;
   }

@@ -3,6 +3,7 @@ import contextlib
 import functools
 import http.server
 import json
+import tempfile
 import threading
 import time
 import urllib.parse
@@ -158,6 +159,20 @@ def test_records_are_browsed_filtered_and_followed():
     page.press("Partitions")
     page.rows("partitions", lambda rows: [row[1] for row in rows] == ["in sync"] * 3)
     page.picture("partitions")
+
+
+def test_the_newest_records_are_found_before_the_gap_of_a_restore():
+    with tempfile.TemporaryDirectory() as store, Cluster(1, {"object_store.url": f"file://{store}"}) as cluster:
+        cluster.varve("topic", "create", "restored")
+        cluster.varve("produce", "restored", stdin="old\n" * 150)
+        cluster.varve("backup", "now")
+        cluster.varve("topic", "delete", "restored", "--yes")
+        cluster.varve("topic", "restore", "restored")
+        cluster.varve("produce", "restored", stdin="new\n")
+        with Page(cluster.brokers[1].http) as page:
+            page.open("topics/restored")
+            page.rows("records", lambda rows: len(rows) > 2 and [rows[0][4], rows[1][1]] == ["new", "149"])
+            page.see("unknown")
 
 
 def test_values_are_readable_and_stay_text():

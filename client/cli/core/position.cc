@@ -61,7 +61,7 @@ size_t AdvanceSearches(Reader& reader, TailSearches& searches) {
   size_t ended = 0;
   for (const ReaderPosition& at : reader.positions()) {
     TailSearch& search = searches.at(at.partition.partition);
-    if (search.done() || at.next_offset < search.until()) continue;
+    if (search.done() || (at.next_offset < search.until() && !search.overflows())) continue;
     search.EndWindow();
     ended += search.done() ? 1 : 0;
     (void)(search.done() ? reader.Pause({at.partition})

@@ -106,6 +106,13 @@ std::vector<PartitionRow> RowsOf(const TopicDescription& topic, const PartitionS
   return rows;
 }
 
+// Brokers do not tell how many offsets a restore has left unused.
+std::string RecordsText(const PartitionDescription& partition) {
+  constexpr int64_t kLeastRestoreGap = int64_t{1} << 38;
+  const int64_t offsets = std::max<int64_t>(0, partition.high_watermark - partition.log_start);
+  return offsets >= kLeastRestoreGap ? "unknown" : HumanCount(static_cast<double>(offsets));
+}
+
 std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bool bold) {
   std::vector<Table::Column> columns = {{"PARTITION", Align::kRight}, {"LEADER", Align::kRight},
                                         {"EPOCH", Align::kRight},     {"START", Align::kRight},
@@ -119,15 +126,10 @@ std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bo
   Table table(std::move(columns));
   for (const PartitionRow& row : rows) {
     const PartitionDescription& p = row.known;
-    std::vector<std::string> cells = {
-        std::to_string(p.partition),
-        NodeText(p.leader_node),
-        std::to_string(p.leader_epoch),
-        std::to_string(p.log_start),
-        std::to_string(p.high_watermark),
-        HumanCount(static_cast<double>(std::max<int64_t>(0, p.high_watermark - p.log_start))),
-        HumanSize(p.size_bytes),
-        row.replicas};
+    std::vector<std::string> cells = {std::to_string(p.partition),      NodeText(p.leader_node),
+                                      std::to_string(p.leader_epoch),   std::to_string(p.log_start),
+                                      std::to_string(p.high_watermark), RecordsText(p),
+                                      HumanSize(p.size_bytes),          row.replicas};
     if (tiered)
       cells.insert(cells.end() - 1, {std::to_string(row.local_start), HumanSize(row.remote_bytes)});
     if (marks) cells.push_back(row.marks);

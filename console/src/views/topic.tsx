@@ -60,6 +60,11 @@ function Partitions({ topic, surveyed, survey }: { topic: MeasuredTopic; surveye
   );
 }
 
+function recordsText(topic: MeasuredTopic): string {
+  const records = offsetCount(topic);
+  return records === undefined ? 'unknown' : count(records);
+}
+
 function meaning({ name, value }: TopicSetting): string {
   if (value === '-1') return 'no limit';
   if (!/^\d+$/.test(value)) return '';
@@ -151,7 +156,7 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
       <Loaded polled={polled}>
         {(topic) => (
           <>
-            <Stats items={[['Records', count(offsetCount(topic))], ['Size of one copy', topicSize(topic)],
+            <Stats items={[['Records', recordsText(topic)], ['Size of one copy', topicSize(topic)],
               ['Partitions', count(topic.partitionCount)], ['Replication factor', topic.replicationFactor]]} />
             <Tabs base={['topics', name]} tabs={TABS} current={tab} />
             {body(topic)}

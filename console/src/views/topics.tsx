@@ -12,9 +12,13 @@ import { Column, numberColumn, Table } from '../ui/table';
 
 export const settingOf = (topic: Topic, name: string) => topic.settings.find((setting) => setting.name === name)?.value;
 
-/** Compaction and transactions leave offsets without a record, so the count is an upper bound. */
-export const offsetCount = (topic: MeasuredTopic) =>
-  sum(topic.partitions, (partition) => Number(partition.highWatermark) - Number(partition.logStart));
+const LEAST_RESTORE_GAP = 2 ** 38;
+
+/** An upper bound, because compaction and transactions leave offsets without a record. Undefined across the offset gap of a restore. */
+export function offsetCount(topic: MeasuredTopic): number | undefined {
+  const counts = topic.partitions.map((partition) => Number(partition.highWatermark) - Number(partition.logStart));
+  return counts.some((offsets) => offsets >= LEAST_RESTORE_GAP) ? undefined : sum(counts, (offsets) => offsets);
+}
 
 export function topicSize(topic: MeasuredTopic): string {
   return `${topic.unmeasured.size > 0 ? 'at least ' : ''}${size(sum(topic.partitions, (partition) => partition.sizeBytes))}`;
@@ -31,7 +35,9 @@ function retention(topic: Topic): string {
 function Contents({ name }: { name: string }) {
   const { data, error } = useRowPoll(() => measureTopic(name));
   if (!data || error) return <Unknown error={error} />;
-  return <>{plural(offsetCount(data), 'record')} <span className="muted">· {topicSize(data)}</span></>;
+  const records = offsetCount(data);
+  if (records === undefined) return <>{topicSize(data)}</>;
+  return <>{plural(records, 'record')} <span className="muted">· {topicSize(data)}</span></>;
 }
 
 async function createTopic(fields: Fields): Promise<string> {

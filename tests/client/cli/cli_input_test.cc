@@ -187,5 +187,19 @@ TEST(TailSearchTest, FindsTheLastRecordsWhateverTheGaps) {
   }
 }
 
+TEST(TailSearchTest, ReadsLittleOfALongLogBeforeAWideGap) {
+  for (const int64_t records : {1'010, 1'011, 1'500, 3'000'017, 1'000'000'000}) {
+    TailSearch search(0, records + (int64_t{3} << 37), 10);
+    for (int read = 0; !search.done(); search.EndWindow()) {
+      for (int64_t offset = search.from();
+           offset < std::min(records, search.until()) && !search.overflows(); ++offset) {
+        search.Add(offset);
+        ASSERT_LT(++read, 40'000);
+      }
+    }
+    EXPECT_EQ(search.from(), records - 10);
+  }
+}
+
 }  // namespace
 }  // namespace varve::cli
