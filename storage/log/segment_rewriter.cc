@@ -112,7 +112,7 @@ void SegmentRewriter::Absorb(const EntryHeader& header, std::vector<Entry>* out)
   if (pending_) {
     EntryHeader& wide = pending_->header;
     if (wide.term == header.term &&
-        header.last_offset - wide.base_offset <= std::numeric_limits<int32_t>::max()) {
+        header.last_offset - wide.base_offset < std::numeric_limits<int32_t>::max()) {
       wide.last_index = header.last_index;
       wide.last_offset = header.last_offset;
       changed_ = true;

@@ -100,6 +100,16 @@ TEST_F(SegmentRewriterTest, AnEntryWithoutRecordsIsCoveredByTheOneBeforeIt) {
   EXPECT_EQ(out[2].frame.view(), log_[3].frame.view());
 }
 
+// Kafka and the mirror count the offsets of a batch in an int32.
+TEST_F(SegmentRewriterTest, NoFrameCoversMoreOffsetsThanABatchCanCount) {
+  Put("a", "1");
+  EntryHeader gap = KeyedEntry(kGroup, end_, term_, {{"b", "1"}}).header;
+  gap.last_offset = gap.base_offset + (INT32_MAX - 1);
+  Add(FrameBuffer::Copy(EmptyRecordBatch(INT32_MAX - 1)).Seal(gap));
+  for (const Entry& entry : Rewrite(log_))
+    EXPECT_LE(entry.header.next_offset() - entry.header.base_offset, INT32_MAX);
+}
+
 TEST_F(SegmentRewriterTest, NoFrameCoversTwoTerms) {
   Put("a", "1");
   Put("b", "1");
