@@ -205,6 +205,55 @@ def test_readers_without_epochs_skip_nothing_when_new_records_come_first(make_cl
             assert [next(py).value.decode() for _ in expected] == expected
 
 
+@pytest.mark.parametrize("whole_cluster", [False, True])
+def test_a_restore_names_its_gap_and_the_command_line_crosses_it(make_cluster, tmp_path, whole_cluster):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.create_topic("t")
+    cluster.varve("produce", "t", stdin="".join(f"{number}\n" for number in range(5000)))
+    cluster.varve("backup", "now")
+    if whole_cluster:
+        cluster.close()
+        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"})
+        output = cluster.logs()
+    else:
+        cluster.varve("topic", "delete", "t", "--yes")
+        output = cluster.cli.attempt("topic", "restore", "t").stderr
+    assert cluster.varve("consume", "t", "-e", "--from=-2").split() == ["4998", "4999"]
+    assert f"partition 0: 5000 to {cluster.api.produce('t', ['new']).base_offset - 1})" in output
+    assert cluster.varve("consume", "t", "-e", "--from=-3").split() == ["4998", "4999", "new"]
+    assert " unknown " in cluster.varve("topic", "describe", "t")
+
+
+@pytest.mark.parametrize("first_pack", [False, True])
+def test_policies_of_a_lost_pack_drop_nothing_and_can_be_changed(make_cluster, tmp_path, first_pack):
+    cluster = backed_up(make_cluster, tmp_path)
+    cluster.varve("queue", "create", "jobs")
+    cluster.varve("policy", "set", "cap", "^jobs$", '{"max-length": 1, "delivery-limit": 1}')
+    cluster.varve("backup", "now")
+    for length in (7, 8, 9):
+        cluster.varve("policy", "set", "cap", "^jobs$", "--max-length", length)
+    for body in "abc":
+        cluster.varve("queue", "send", "jobs", body)
+    intact = set(tmp_path.glob("backup/*/packs/*"))
+    cluster.varve("backup", "now")
+    cluster.close()
+    for pack in set(tmp_path.glob("backup/*/packs/*")) - (set() if first_pack else intact):
+        # Only @routes has this key directly before the length of the value.
+        pack.write_bytes(re.sub(rb"(?<=b)cap", b"???", pack.read_bytes()))
+    cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.accept_loss": True})
+
+    def queue():
+        return cluster.cli.json("queue", "describe", "jobs")[0]
+
+    assert "the list of policies may be outdated" in cluster.logs()
+    assert first_pack or "max-length=1" in cluster.logs()
+    assert queue()["effective_policy"] == {"max-length": 9}
+    cluster.varve("policy", "set", "other", "^other$", "--max-length", 1)
+    assert "max-length" not in (queue()["effective_policy"] or {})
+    cluster.varve("policy", "set", "cap", "^jobs$", "--max-length", 5)
+    assert (queue()["effective_policy"], queue()["ready"]) == ({"max-length": 5}, 3)
+
+
 def test_a_refused_queue_restore_continues_with_its_point_and_keeps_new_messages(make_cluster, tmp_path):
     cluster = backed_up(make_cluster, tmp_path)
     cluster.varve("queue", "create", "jobs")

@@ -11,6 +11,7 @@
 #include "server/cluster/topic_lineage.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
+#include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/object_storage/backup/restore/share_plan.h"
 
@@ -227,6 +228,11 @@ void TopicRestore::CommitOffsets() {
     answer_.add_warnings(
         "all restored records are older than the topic's retention.ms, which deletes them now; to "
         "read them, restore the topic with --set retention.ms=unlimited");
+  if (const int64_t gap = bounds_.empty() ? 0 : bounds_.front().gap; gap > 0) {
+    std::map<PartitionId, Offset> starts;
+    for (uint32_t i = 0; i < bounds_.size(); ++i) starts[PartitionId(i)] = bounds_[i].end;
+    answer_.add_warnings(GapNotice(topic_.name, gap, starts));
+  }
   if (!SetsOffsets()) return Create();
   if (parts_.catalogue.feature_level() < kFeatureLevel9) {
     answer_.add_warnings(

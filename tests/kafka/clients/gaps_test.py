@@ -22,6 +22,8 @@ from varve_harness import Cluster, run, wait_for
 
 # kafka-python 2.0.2 knows no transactions. With any broker, it shows aborted records, and markers as records.
 OLD_CLIENT = "debian_kafka_python"
+CLIENTS = ["java", "confluent_kafka", "debian_confluent_kafka", "kafka_python", OLD_CLIENT, "aiokafka", "kafkajs",
+           "franz", "sarama"]
 # The Go clients tell no position. That of the old client stays before a removed end until a record follows.
 WITHOUT_POSITION = ("franz", "sarama", OLD_CLIENT)
 
@@ -110,8 +112,7 @@ def await_ends(readers, extended):
         pytest.fail("\n".join(lines))
 
 
-@pytest.mark.parametrize("client", ["java", "confluent_kafka", "debian_confluent_kafka", "kafka_python", OLD_CLIENT,
-                                    "aiokafka", "kafkajs", "franz", "sarama"])
+@pytest.mark.parametrize("client", CLIENTS)
 def test_a_client_crosses_every_gap(make_cluster, programs, logs, client):
     command, (data, writer) = command_of(client, programs), logs
     cluster = make_cluster(start=False)
@@ -123,3 +124,34 @@ def test_a_client_crosses_every_gap(make_cluster, programs, logs, client):
     await_ends(readers, extended=False)
     writer.extend_logs(cluster)
     await_ends(readers, extended=True)
+
+
+@pytest.mark.parametrize("client", CLIENTS)
+def test_a_client_crosses_the_gap_of_a_restore(make_cluster, programs, tmp_path, client):
+    starts = (0, 2, 5)  # in the restored records, at their end, and where lost records were
+    command = command_of(client, programs)
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    cluster.create_topic(gap_logs.TOPIC, len(starts))
+    for partition in range(len(starts)):
+        cluster.api.produce(gap_logs.TOPIC, [VALUE] * 2, partition)
+    cluster.varve("backup", "now")
+    cluster.varve("topic", "delete", gap_logs.TOPIC, "--yes")
+    cluster.varve("topic", "restore", gap_logs.TOPIC)
+    cases = [("read_uncommitted", 1)] + ([] if client == OLD_CLIENT else [("read_committed", 1 << 20)])
+    for isolation, size in cases:
+        before = [[offset for offset, _ in cluster.api.read(gap_logs.TOPIC, partition) if offset >= start]
+                  for partition, start in enumerate(starts)]
+        path = cluster.directory / isolation
+        with path.open("w") as output:
+            process = cluster.spawn([*command, cluster.bootstrap, "follow", isolation, size, *starts], stdout=output)
+
+        def read(path=path):
+            lines = [line.split() for line in path.read_text().split("\n")[:-1]]
+            return [[int(offset) for number, offset, value in lines if (int(number), value) == (partition, VALUE)]
+                    for partition in range(len(starts))]
+
+        wait_for(lambda before=before: read() == before, "the records so far", pause=0.2)
+        after = [[*offsets, cluster.api.produce(gap_logs.TOPIC, [VALUE], partition).base_offset]
+                 for partition, offsets in enumerate(before)]
+        wait_for(lambda after=after: read() == after, "the new records", pause=0.2)
+        process.kill()

@@ -1,5 +1,6 @@
 """A Kafka Streams application with exactly_once_v2, a repartition topic and a state store."""
 import json
+import tempfile
 
 from java_programs import service
 from kafka_cluster import Cluster, main
@@ -58,6 +59,26 @@ def test_counts_are_exact_across_kills():
         with start("second") as application:
             write()
             await_exact_counts(application)
+
+
+def test_counts_continue_across_the_gap_of_a_restore():
+    need("javac")
+    with tempfile.TemporaryDirectory() as store:
+        backed_up = {"object_store.url": f"file://{store}", "backup.interval": "0s"}
+        for count, settings in enumerate((backed_up, {"restore": f"file://{store}"}), 1):
+            with Cluster(1, settings) as cluster:
+                for topic in ("words", "counts") if count == 1 else ():
+                    cluster.varve("topic", "create", topic)
+                cluster.varve("produce", "words", stdin="word\n")
+                with service(cluster.directory / "log", HERE / "java/WordCount.java", cluster.bootstrap,
+                             cluster.directory / "state") as application:
+                    def counts(cluster=cluster):
+                        return [int(each) for each in cluster.varve("consume", "counts", "-e").split()]
+
+                    application.until(lambda count=count: len(counts()) >= count, "the count")
+                    assert counts() == list(range(1, count + 1))
+                if count == 1:
+                    cluster.varve("backup", "now")
 
 
 main(globals())

@@ -108,8 +108,7 @@ void PointState::Read(ObjectStore::Done done) {
         metadata_before_loss_ = metadata_;
         report_(StrCat(
             "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
-            " are lost, so users, passwords, ACLs, quotas, virtual hosts, policies, topic "
-            "defaults ",
+            " are lost, so users, passwords, ACLs, quotas, virtual hosts, topic defaults "
             "and settings may be missing or outdated, and revoked access may be granted again (",
             MessageOf(why), ")"));
       });

@@ -5,7 +5,9 @@
 
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
+#include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/history_copy.h"
+#include "server/object_storage/backup/restore/restored_policies.h"
 
 namespace varve::server {
 namespace {
@@ -14,6 +16,16 @@ DirectoryId DirectoryIdIn(std::string_view bytes) {
   DirectoryId id;
   std::ranges::copy(bytes.substr(0, id.bytes.size()), id.bytes.begin());
   return id;
+}
+
+void ReportGap(const RestoreOptions& options, const TopicEntry& topic, int64_t gap,
+               const RestoredGaps& gaps) {
+  std::map<PartitionId, Offset> starts;
+  for (uint32_t i = 0; i < topic.partitions.size(); ++i)
+    if (const auto at = gaps.find({topic.id, PartitionId(i)}); at != gaps.end())
+      starts[PartitionId(i)] = at->second.first;
+  options.warn("new records follow an offset gap",
+               MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, starts)));
 }
 
 }  // namespace
@@ -95,6 +107,8 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
       NoteGap({topic.id, PartitionId(i)}, *FindImage(point_, placement.group), gap);
       if (node->second == self_.node) AddLog(placement, names.at(placement.group), gap, share);
     }
+    if (gap > 0 && NodeId(plan.shares(0).node()) == self_.node)
+      ReportGap(options_, topic, gap, gaps_);
   }
   NoteProgress(0);
   jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
@@ -155,6 +169,11 @@ void ShareLoader::PlanTail(LogLoad* load) const {
       VARVE_RETURN_IF_ERROR(MoveOffsetsOverGaps(loaded.values, gaps_, &tail));
       return FenceGroupMembers(loaded.values, parts_.clock.Wall(),
                                loaded.damaged || state_.strands_transactions(), &tail);
+    };
+  } else if (group == kRoutesPartition && load->report_loss) {
+    load->keeps_key = MayBePolicyKey;
+    load->add_tail = [report = load->report_loss](LogTail& tail, const LoadedImage& loaded) {
+      return loaded.damaged ? SuspendPolicyLimits(loaded.values, report, &tail) : absl::OkStatus();
     };
   } else if (group >= kFirstTopicGroup && state_.strands_transactions()) {
     load->needs_state = true;
