@@ -163,6 +163,8 @@ def test_a_mirror_copies_start_offsets_and_settings():
     filled_topic("moved")
     alter("moved", "moved", 3)
     assert not configure(cluster[1], "moved", (SET, "share.isolation.level", "read_committed"))
+    alter("unstarted", "moved", -1)
+    assert not configure(cluster[1], "unstarted", (SET, "share.auto.offset.reset", "earliest"))
     with Cluster() as copy:
         copy.varve("mirror", "create", "m", "--from", cluster.bootstrap, "--topics", "moved")
         wait_for(lambda: varve_json(copy, "group", "list"), "the group")
@@ -171,6 +173,7 @@ def test_a_mirror_copies_start_offsets_and_settings():
         group = varve_json(copy, "group", "describe", "moved")
         assert (group["type"], [row["committed"] for row in group["partitions"]]) == ("share", [6]), group
         assert overrides(copy[1], "moved") == {"share.isolation.level": "read_committed"}
+        assert overrides(copy[1], "unstarted") == {"share.auto.offset.reset": "earliest"}
 
 
 with Cluster(3) as cluster:

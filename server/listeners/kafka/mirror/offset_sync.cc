@@ -54,9 +54,11 @@ AsyncOr<GroupOffsets> FetchGroupOffsets(SourceClient& source, const std::string&
   co_return out;
 }
 
-AsyncOr<GroupOffsets> FetchShareOffsets(SourceClient& source, const std::string& broker,
-                                        const std::string& group,
-                                        const std::set<std::string>& topics) {
+// Absent if the group reads only other topics.
+AsyncOr<std::optional<GroupOffsets>> FetchShareOffsets(SourceClient& source,
+                                                       const std::string& broker,
+                                                       const std::string& group,
+                                                       const std::set<std::string>& topics) {
   kafka::wire::DescribeShareGroupOffsetsRequest request;
   request.groups.emplace_back().group_id = group;
   request.groups.back().topics.reset();
@@ -65,8 +67,10 @@ AsyncOr<GroupOffsets> FetchShareOffsets(SourceClient& source, const std::string&
     co_return MakeError(Reason::SOURCE_FAILED, "the source does not describe it");
   GroupOffsets out;
   kafka::ErrorCode error = response.groups[0].error_code;
+  bool concerned = response.groups[0].topics.empty();
   for (const auto& topic : response.groups[0].topics) {
     if (!topics.contains(topic.topic_name)) continue;
+    concerned = true;
     for (const auto& partition : topic.partitions) {
       if (partition.error_code != kafka::ErrorCode::NONE) error = partition.error_code;
       if (partition.start_offset < 0) continue;
@@ -75,7 +79,7 @@ AsyncOr<GroupOffsets> FetchShareOffsets(SourceClient& source, const std::string&
   }
   if (error != kafka::ErrorCode::NONE)
     co_return MakeErrorText(Reason::SOURCE_FAILED, DescribeSourceError(error));
-  co_return out;
+  co_return concerned ? std::optional(std::move(out)) : std::nullopt;
 }
 
 // Leaves out the settings that do not exist here, which are those of streams groups.
@@ -107,8 +111,9 @@ AsyncOr<SourceGroup> FetchGroup(SourceClient& source, const std::string& broker,
       out.offsets, co_await FetchGroupOffsets(source, broker, name, topics, require_stable));
   out.share = out.offsets.empty() && listed.protocol_type == "share";
   if (!out.share) co_return out;
-  VARVE_CO_ASSIGN_OR_RETURN(out.offsets, co_await FetchShareOffsets(source, broker, name, topics));
-  if (out.offsets.empty()) co_return out;
+  VARVE_CO_ASSIGN_OR_RETURN(auto starts, co_await FetchShareOffsets(source, broker, name, topics));
+  if (!starts) co_return out;
+  out.offsets = *std::move(starts);
   VARVE_CO_ASSIGN_OR_RETURN(out.settings, co_await FetchGroupSettings(source, broker, name));
   co_return out;
 }
@@ -152,7 +157,7 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
       if (!read.ok())
         problems->push_back(
             OffsetProblem(group.group_id, StrCat("cannot be read: ", MessageOf(read.status()))));
-      if (!read.ok() || read->offsets.empty()) continue;
+      if (!read.ok() || (read->offsets.empty() && read->settings.empty())) continue;
       bytes += read->settings.size() * kMaxSourceSettingBytes;
       for (const auto& [name, offset] : read->offsets)
         bytes += kSourceOffsetOverhead + group.group_id.size() + name.first.size() +
@@ -172,7 +177,8 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
           problems->push_back(OffsetProblem(
               group.group_id, StrCat("cannot be read: ", MessageOf(described.status()))));
       }
-      read->has_members = !state.empty() && state != "Empty" && state != "Dead";
+      read->has_members =
+          !read->offsets.empty() && !state.empty() && state != "Empty" && state != "Dead";
       groups[group.group_id] = *std::move(read);
     }
   }
