@@ -63,7 +63,7 @@ struct ShareAcknowledgeReply {
   Nanos lock_duration = 0;
 };
 
-// Records that reached the delivery limit. Others may lie between them.
+// Records that reached the delivery limit, or that the log lost first. Others may lie between them.
 struct ShareDrop {
   std::string group;
   std::string topic;
@@ -71,6 +71,7 @@ struct ShareDrop {
   Offset first;
   Offset last;
   int64_t records = 0;
+  bool trimmed = false;  // They were deleted, and `records` counts offsets.
 };
 
 // Thread-safe. The caller checks rights and quotas. Each reply is called once, on a shard, and

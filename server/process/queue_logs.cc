@@ -55,7 +55,9 @@ void LogQueueDrop(const queues::Drop& drop) {
 std::function<void(const ShareDrop&)> MakeShareDropLog() {
   return [](const ShareDrop& drop) {
     Log(LogLevel::kWarn, "groups",
-        "records reached share.delivery.count.limit, and the share group will not get them again",
+        drop.trimmed ? "retention or a trim deleted records that the share group had not finished"
+                     : "records reached share.delivery.count.limit, and the share group will not "
+                       "get them again",
         {{"group", EscapeText(drop.group)},
          {"topic", drop.topic},
          {"partition", drop.partition.value()},

@@ -305,7 +305,13 @@ void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
         if (bounds->log_start <= from)
           return Close(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the log has no offset ", from));
         reading_ = false;
+        const ShareProgress before = window_->Progress();
         window_->SkipTo(bounds->log_start);
+        const ShareProgress after = window_->Progress();
+        const int64_t lost = after.start - before.start + after.completed() - before.completed();
+        if (lost > 0 && parts_.report_drop)
+          parts_.report_drop({identity_.group, identity_.topic, identity_.partition.partition, from,
+                              bounds->log_start - 1, lost, /*trimmed=*/true});
         Advance();
       }));
 }
