@@ -23,6 +23,10 @@ class GroupLinks {
   // Asks the coordinator that the call names, once. The answer comes on any thread, never from
   // within this function, and only when its effects are durable.
   void Call(varve::state::v1::GroupCall call, Reply<varve::state::v1::GroupAnswer> reply) const;
+  // The epoch of the log's leader as this broker knows it, which may be an earlier one. 0: unknown.
+  [[nodiscard]] Term LeaderEpochOf(GroupId log) const {
+    return view_.LeaderOf(log).value_or(ClusterView::Leader{}).term;
+  }
 
  private:
   PartitionHost& host_;

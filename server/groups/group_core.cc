@@ -284,8 +284,8 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
       same = same && known.topics == had;
     }
     const auto former = std::exchange(group.topics, SubscribedTopics(group));
-    if (group.type == GroupType::kShare)
-      ShareWindows(*this, name).Open(wall_ - kNewTopicLookBack / kMillisecond);
+    // All records of a topic that appears now are new to the group, whatever the clocks say.
+    if (group.type == GroupType::kShare) ShareWindows(*this, name).Open(/*since=*/WallTime(1));
     // A coordinator that has just begun does not know by which topics the targets were made.
     if (same && !former.empty() && former == group.topics) continue;
     group.assignment_due = true;

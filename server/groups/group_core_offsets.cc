@@ -205,7 +205,8 @@ absl::Status GroupCore::RestoreOffsets(const GroupTimes& times, const std::strin
     ShareWindows windows(*this, group);
     VARVE_RETURN_IF_ERROR(windows.Create(times.wall));
     for (const OffsetToCommit& item : offsets)
-      windows.Reset(times.wall, item.partition, item.offset);
+      windows.Reset(times.wall, item.partition, item.offset, /*keeps=*/false,
+                    Term(item.leader_epoch));
     return absl::OkStatus();
   }
   VARVE_ASSIGN_OR_RETURN(NamedGroup* const named, FindOrCreate(group, times.wall, expires));

@@ -84,10 +84,10 @@ absl::Status ShareWindows::CheckCapacityFor(const std::set<TopicId>& topics) con
 }
 
 void ShareWindows::Start(WallTime now, const TopicPartition& partition, uint64_t state_epoch,
-                         Offset start) {
+                         Offset start, Term leader_epoch) {
   const StoredWindow* window = Find(partition);
   if (window != nullptr && !window->started() && window->state_epoch == state_epoch)
-    Reset(now, partition, start);
+    Reset(now, partition, start, /*keeps=*/false, leader_epoch);
 }
 
 void ShareWindows::PostponeStart(WallTime now, const TopicPartition& partition,
@@ -146,8 +146,9 @@ absl::Status ShareWindows::Alter(const GroupTimes& times,
   VARVE_RETURN_IF_ERROR(core_.CheckReset(name_));
   for (const TopicId& topic : topics) OpenTopic(topic, WallTime{});
   for (const OffsetToCommit& item : offsets)
-    item.offset < Offset(0) ? Reset(WallTime{}, item.partition, Offset(-1))
-                            : Reset(times.wall, item.partition, item.offset);
+    item.offset < Offset(0)
+        ? Reset(WallTime{}, item.partition, Offset(-1))
+        : Reset(times.wall, item.partition, item.offset, /*keeps=*/false, Term(item.leader_epoch));
   return absl::OkStatus();
 }
 
@@ -184,14 +185,15 @@ absl::Status ShareWindows::Load(const TopicPartition& partition, std::string_vie
   return absl::OkStatus();
 }
 
-bool ShareWindows::Reset(WallTime now, const TopicPartition& partition, Offset start, bool keeps) {
+bool ShareWindows::Reset(WallTime now, const TopicPartition& partition, Offset start, bool keeps,
+                         Term leader_epoch) {
   const auto [at, added] = group_->windows.try_emplace(partition);
   if (keeps && !added) return false;
   if (added) core_.share_bytes_ += kShareWindowBytes;
   StoredWindow& window = at->second;
   SetProgress({start}, &window);
   window.state_epoch = core_.NextNumber();
-  window.written_in = {};
+  window.written_in = leader_epoch;
   window.written = now;
   if (core_.topics_->partitions.contains(partition.topic))
     window.metadata_index = core_.topics_->revision;

@@ -32,8 +32,10 @@ class ShareWindows {
 
   // GROUP_FULL unless the coordinator has the memory for the windows of these topics.
   [[nodiscard]] absl::Status CheckCapacity(const std::set<std::string>& topics) const;
-  // Sets the start offset of a window that has none and still has `state_epoch`.
-  void Start(WallTime now, const TopicPartition& partition, uint64_t state_epoch, Offset start);
+  // Sets the start offset of a window that has none and still has `state_epoch`. The offset
+  // holds only for the records of `leader_epoch` and of earlier epochs.
+  void Start(WallTime now, const TopicPartition& partition, uint64_t state_epoch, Offset start,
+             Term leader_epoch);
   // Notes that the start offset of such a window could not be found at `now`.
   void PostponeStart(WallTime now, const TopicPartition& partition, uint64_t state_epoch);
 
@@ -53,7 +55,8 @@ class ShareWindows {
   void OpenTopic(TopicId topic, WallTime since);
   absl::Status Create(WallTime now);
   // Forgets the progress. With `keeps`, an existing window stays. Returns whether it was set.
-  bool Reset(WallTime now, const TopicPartition& partition, Offset start, bool keeps = false);
+  bool Reset(WallTime now, const TopicPartition& partition, Offset start, bool keeps = false,
+             Term leader_epoch = {});
   void DropDeletedTopics(const TopicTable& before);
   absl::Status Load(const TopicPartition& partition, std::string_view value);
 

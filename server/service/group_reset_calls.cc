@@ -67,6 +67,7 @@ struct OffsetsReset {
   std::vector<TopicPartition> partitions;  // of the results
   std::vector<GroupId> logs;
   std::vector<ResetTarget> to;
+  std::vector<Term> epochs;  // of the leaders, before they were asked
 
   void Add(const Catalogue& catalogue, const ResetOffsetsRequest::Item& item) {
     const auto topic = ResolveTopic(catalogue, item.topic, std::nullopt);
@@ -138,6 +139,7 @@ void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
   std::vector<LookUpItem> items;
   std::vector<size_t> places;
   for (size_t i = 0; i < reset->partitions.size(); ++i) {
+    reset->epochs.push_back(parts_.links.LeaderEpochOf(reset->logs[i]));
     if (!reset->reply.results[i].status.ok()) continue;
     items.push_back({reset->logs[i], reset->PositionOf(i)});
     places.push_back(i);
@@ -167,9 +169,17 @@ void LocalGroupService::FinishReset(std::shared_ptr<OffsetsReset> reset,
       [reset = std::move(reset)](GroupCore& core,
                                  const GroupTimes& times) -> absl::StatusOr<ResetOffsetsReply> {
         std::vector<OffsetToCommit> offsets;
-        for (size_t i = 0; i < reset->partitions.size(); ++i)
-          if (const auto& result = reset->reply.results[i]; result.status.ok())
-            offsets.push_back({reset->partitions[i], result.offset, "", 0});
+        const Group* const known = core.Find(reset->group);
+        const bool share = known != nullptr && known->type == GroupType::kShare;
+        for (size_t i = 0; i < reset->partitions.size(); ++i) {
+          ResetOffsetsReply::Result& result = reset->reply.results[i];
+          // A share group's start offset holds only for the records of the epoch that it names.
+          const auto epoch = static_cast<uint32_t>(share ? reset->epochs[i].value() : 0);
+          if (result.status.ok() && share && epoch == 0)
+            result.status = MakeError(Reason::LEADER_UNKNOWN, "the partition had no leader");
+          if (result.status.ok())
+            offsets.push_back({reset->partitions[i], result.offset, "", epoch});
+        }
         VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets));
         return std::move(reset->reply);
       });

@@ -153,23 +153,27 @@ void ShareGroupCalls::StartWindows(ConsumerHeartbeatRequest request, WallTime no
                                    Pending<ConsumerHeartbeatReply> pending) const {
   std::vector<LookUpItem> items;
   std::vector<UnstartedWindow> windows;
+  std::vector<Term> epochs;  // taken first, so that no later leader vouches for an earlier answer
   for (const UnstartedWindow& window : first.unstarted) {
     const TopicRef topic = parts_.catalogue.FindById(window.partition.topic);
     if (!topic || !CheckPartition(*topic, window.partition.partition).ok()) continue;
     const GroupId log = topic->partitions[window.partition.partition.value()].group;
     items.push_back(StartQueryOf(log, first.offset_reset, window, now));
     windows.push_back(window);
+    epochs.push_back(parts_.links.LeaderEpochOf(log));
   }
   if (items.empty()) return pending->Answer(std::move(first.reply));
   request.epoch = first.reply.epoch;
   request.topics.reset();
-  auto start = [request, now, windows = std::move(windows), before = std::move(first.reply)](
+  auto start = [request, now, windows = std::move(windows), epochs = std::move(epochs),
+                before = std::move(first.reply)](
                    const std::vector<LookUpResult>& found, GroupCore& core,
                    const GroupTimes& times) -> absl::StatusOr<ConsumerHeartbeatReply> {
     ShareWindows stored(core, request.group);
     for (size_t i = 0; i < windows.size(); ++i)
-      found[i].status.ok()
-          ? stored.Start(times.wall, windows[i].partition, windows[i].state_epoch, found[i].offset)
+      found[i].status.ok() && epochs[i] != Term{}
+          ? stored.Start(times.wall, windows[i].partition, windows[i].state_epoch, found[i].offset,
+                         epochs[i])
           : stored.PostponeStart(now, windows[i].partition, windows[i].state_epoch);
     VARVE_ASSIGN_OR_RETURN(ShareHeartbeatOutcome again, HandleShareHeartbeat(core, times, request));
     if (!again.reply.assignment) again.reply.assignment = before.assignment;
@@ -211,14 +215,24 @@ void ShareGroupCalls::AlterOffsets(RequestContext context, AlterShareOffsetsRequ
   std::string group = request.group;
   Decide<ShareOffsetsReply>(
       std::move(group), std::move(pending), items * kOffsetBytes,
-      [&catalogue = parts_.catalogue, request = std::move(request)](
+      [&catalogue = parts_.catalogue, &links = parts_.links, request = std::move(request)](
           GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ShareOffsetsReply> {
         ShareOffsetsReply out;
         std::vector<OffsetToCommit> offsets;
         for (const auto& item : request.offsets) {
-          out.results.push_back(FindShareTopic(catalogue, item.topic, item.partition));
-          if (out.results.back().status.ok())
-            offsets.push_back({{out.results.back().topic, item.partition}, item.start, "", 0});
+          auto& result =
+              out.results.emplace_back(FindShareTopic(catalogue, item.topic, item.partition));
+          if (!result.status.ok()) continue;
+          const absl::StatusOr<GroupId> log = catalogue.FindGroup(item.topic, item.partition);
+          const Term epoch = log.ok() ? links.LeaderEpochOf(*log) : Term{};
+          // Without an epoch, the offset could apply to other records after a forced recovery.
+          if (epoch == Term{} && item.start > Offset(0))
+            result.status = MakeError(Reason::LEADER_UNKNOWN, "the partition has no leader");
+          else
+            offsets.push_back({{result.topic, item.partition},
+                               item.start,
+                               "",
+                               static_cast<uint32_t>(epoch.value())});
         }
         VARVE_RETURN_IF_ERROR(ShareWindows(core, request.group).Alter(times, offsets));
         return out;

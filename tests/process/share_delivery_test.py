@@ -234,3 +234,56 @@ def test_the_log_names_every_record_that_reaches_the_delivery_limit(cluster, nam
     ranges = wait_for(lines, "the log lines")
     assert len(ranges) < 10
     assert {at for first, last, _ in ranges for at in range(int(first), int(last) + 1)} == set(range(100))
+
+
+def test_the_log_counts_the_records_that_are_deleted_before_their_delivery(cluster, name):
+    topic_id = fill(cluster, name)
+    leader = cluster.api.leader(name)
+    leader.call("DeleteRecords", items=[{"topic": name, "offset": 42}])
+    with WireClient(leader.kafka) as client:
+        member = Member(client, name, topic_id)
+        wait_for(lambda: member.fetch() and len(member.offsets) >= 58, "the remaining records")
+    assert member.offsets == list(range(42, 100))
+    wait_for(lambda: re.search(rf"had not finished.*{name}.* first_offset=0 last_offset=41 records=42", leader.log()),
+             "the log line")
+
+
+def test_start_offsets_that_no_leader_has_read_skip_nothing_after_a_forced_recovery(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("jobs", replicas=1)
+    cluster.api.produce("jobs", ["lost"] * 10)
+    lost = cluster.api.leader("jobs")
+
+    def coordinator_answers(api, version, group, **fields):
+        for broker in cluster:
+            with WireClient(broker.kafka) as client:
+                client.ask("FindCoordinator", 3, key=group)
+                if not error_codes(response := client.ask(api, version, group_id=group, **fields)):
+                    return response
+        return None
+
+    def alter(group, start):
+        topics = [{"topic_name": "jobs", "partitions": [{"start_offset": start}]}]
+        return wait_for(lambda: coordinator_answers("AlterShareGroupOffsets", 0, group, topics=topics), "the reset")
+
+    def join():
+        coordinator_answers("ShareGroupHeartbeat", 1, "joined", member_id="m", subscribed_topic_names=["jobs"])
+        return [row.committed.offset for row in cluster.api.call("DescribeGroup", group="joined").partitions] == [10]
+
+    topic_id = alter("altered", 10)["responses"][0]["topic_id"]
+    for group in ("shifted", "joined"):
+        alter(group, -1 if group == "joined" else 0)
+    cluster.varve("group", "reset", "shifted", "--all-topics", "--shift", 10)
+    wait_for(join, "the latest offset")
+    cluster.await_healthy()
+    lost.wipe()
+    lost.start()
+    wait_for(lambda: "jobs/0" in cluster.varve("partition", "recover"), "the lost partition to be listed")
+    cluster.varve("partition", "recover", "--accept-loss")
+    cluster.await_healthy()
+    cluster.api.produce("jobs", ["new"] * 12)
+    for group in ("altered", "shifted", "joined"):
+        with WireClient(cluster.api.leader("jobs").kafka) as client:
+            member = Member(client, group, topic_id)
+            wait_for(lambda member=member: member.fetch() and 11 in member.offsets, "the new records")
+        assert member.offsets == list(range(12)), group

@@ -49,7 +49,8 @@ class ShareGroupTest : public testing::Test, protected ClassicHost {
     unstarted = got->unstarted;
     if (unstarted.empty() || !leaders_answer) return Reason::OK;
     for (const UnstartedWindow& window : unstarted)
-      ShareWindows(*core, g).Start(times.wall, window.partition, window.state_epoch, log_end);
+      ShareWindows(*core, g).Start(times.wall, window.partition, window.state_epoch, log_end,
+                                   log_epoch);
     return Poll(worker, false);
   }
   void Quit(Worker& worker) {
@@ -89,6 +90,7 @@ class ShareGroupTest : public testing::Test, protected ClassicHost {
 
   const std::string g = "g";
   Offset log_end{10};
+  Term log_epoch{1};
   std::vector<UnstartedWindow> unstarted;
   Worker a{"a"}, b{"b"};
 };
@@ -109,7 +111,7 @@ TEST_F(ShareGroupTest, APartitionIsAssignedOnlyWhenItsStartOffsetIsStored) {
   ASSERT_EQ(Poll(a), Reason::OK);
   EXPECT_EQ(a.assigned.size(), 4u);
   EXPECT_EQ(a.interval, 5 * kSecond);
-  ShareWindows(*core, g).Start(times.wall, late.partition, late.state_epoch, Offset(99));
+  ShareWindows(*core, g).Start(times.wall, late.partition, late.state_epoch, Offset(99), log_epoch);
   EXPECT_EQ(Read(At(1, 0), 1).progress.start, Offset(10));
 }
 
@@ -129,7 +131,7 @@ TEST_F(ShareGroupTest, AnAddedPartitionStartsAtZeroAndARecreatedTopicAnew) {
   EXPECT_EQ(core->Find(g)->windows.size(), 1u);
   Poll(a, /*leaders_answer=*/false);
   EXPECT_TRUE(a.assigned.empty());
-  EXPECT_NE(unstarted.at(0).since, WallTime{});
+  EXPECT_EQ(unstarted.at(0).since, WallTime(1)) << "no clock may hide a record of a new topic";
   Poll(a);
   EXPECT_EQ(a.assigned, std::set{At(2, 0)});
 }
@@ -210,6 +212,19 @@ TEST_F(ShareGroupTest, OnlyTheLastReaderWritesAndOnlyForwards) {
   ASSERT_EQ(Alter(At(1, 0), 2), Reason::OK);
   EXPECT_EQ(ReasonOf(Write({At(1, 0), read.state_epoch})), Reason::SHARE_STATE_FENCED);
   EXPECT_EQ(Read(At(1, 0), 4).progress, ShareProgress{Offset(2)});
+}
+
+TEST_F(ShareGroupTest, AStartOffsetKeepsItsEpochThoughNoLeaderHasReadIt) {
+  log_epoch = Term(3);
+  Poll(a);
+  Quit(a);
+  ASSERT_TRUE(ShareWindows(*core, g).Alter(times, {{At(1, 1), Offset(5), "", 4}}).ok());
+  ASSERT_TRUE(core->RestoreOffsets(times, g, false, {{At(1, 2), Offset(7), "", 2}}, true).ok());
+  Fold();
+  Failover();
+  EXPECT_EQ(Read(At(1, 0), 9).written_in, Term(3));
+  EXPECT_EQ(Read(At(1, 1), 9).written_in, Term(4));
+  EXPECT_EQ(Read(At(1, 2), 9).written_in, Term(2));
 }
 
 TEST_F(ShareGroupTest, OffsetsOfANewGroupLeaveItsOtherPartitionsToTheResetPolicy) {
