@@ -35,6 +35,17 @@ absl::StatusOr<std::string> WithoutMembers(std::string_view value, Term term, Wa
   return GroupValue(name, group);
 }
 
+// The leader of the partition passes a gap by itself. `emptied`: the partition begins again at
+// offset 0 and at the first epoch.
+absl::StatusOr<std::string> RestoredWindow(std::string_view value, Term term, bool emptied) {
+  VARVE_ASSIGN_OR_RETURN(StoredWindow window, ReadWindowValue(value));
+  if (emptied) window.progress = {Offset(0)};
+  // The start offset must not apply to new records. The term of a restore has none of them.
+  if (window.written_in == Term{}) window.written_in = term;
+  window.leader_epoch = {};
+  return WindowValue(window);
+}
+
 }  // namespace
 
 bool IsMembershipKey(std::string_view key) {
@@ -50,17 +61,8 @@ absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool dro
   std::vector<KeyedChange> changes;
   for (const auto& [key, value] : groups) {
     VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
-    if (entity.type == GroupEntity::kOffset) continue;
+    if (entity.type == GroupEntity::kOffset || entity.type == GroupEntity::kWindow) continue;
     if (entity.type == GroupEntity::kPendingOffset && !drops_pending) continue;
-    if (entity.type == GroupEntity::kWindow) {
-      // The start offset must not apply to new records. The term of a restore has none of them.
-      VARVE_ASSIGN_OR_RETURN(StoredWindow window, ReadWindowValue(value));
-      if (window.written_in == Term{}) window.written_in = tail->term();
-      // A partition that the point lacks may begin again at the first epoch.
-      window.leader_epoch = {};
-      changes.push_back({key, WindowValue(window)});
-      continue;
-    }
     changes.push_back({key, std::nullopt});
     if (entity.type != GroupEntity::kGroup) continue;
     VARVE_ASSIGN_OR_RETURN(changes.back().value, WithoutMembers(value, tail->term(), now));
@@ -76,10 +78,15 @@ absl::Status MoveOffsetsOverGaps(const KeyedValues& groups, const RestoredGaps& 
                                  LogTail* tail) {
   std::vector<KeyedChange> changes;
   for (const auto& [key, value] : groups) {
-    if (!IsOffsetKey(key)) continue;
     VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
-    VARVE_ASSIGN_OR_RETURN(CommittedOffset committed, ReadOffsetValue(value));
     const auto gap = gaps.find(entity.partition);
+    if (entity.type == GroupEntity::kWindow) {
+      const bool emptied = gap != gaps.end() && gap->second.second == Offset(0);
+      VARVE_ASSIGN_OR_RETURN(std::string window, RestoredWindow(value, tail->term(), emptied));
+      changes.push_back({key, std::move(window)});
+    }
+    if (entity.type != GroupEntity::kOffset) continue;
+    VARVE_ASSIGN_OR_RETURN(CommittedOffset committed, ReadOffsetValue(value));
     if (gap == gaps.end() || committed.offset < gap->second.first) continue;
     committed.offset = gap->second.second;
     committed.leader_epoch = 0;

@@ -28,6 +28,11 @@ void ReportGap(const RestoreOptions& options, const TopicEntry& topic, int64_t g
                MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, starts)));
 }
 
+// A mirrored topic has the offsets of its source.
+int64_t GapOf(const TopicEntry& topic, const RestorePlan& plan) {
+  return IsInternalTopic(topic.name) || topic.mirrored ? 0 : plan.offset_gap();
+}
+
 }  // namespace
 
 ShareLoader::ShareLoader(const RestoreParts& parts, const RestoreOptions& options,
@@ -90,9 +95,15 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   share->set_has_read_point(true);
   const std::map<GroupId, NodeId> nodes = NodesOfLogs(point_, plan);
   const std::map<GroupId, std::string> names = PartitionNames(point_);
+  // Without a gap, such a partition repeats its offsets and epochs, so its groups must begin at 0.
+  // Only the first broker has a topic without any image among `topics_`.
+  const absl::StatusOr<std::vector<TopicEntry>> all = state_.Topics();
+  if (!all.ok()) return done(all.status());
+  for (const TopicEntry& topic : *all)
+    for (uint32_t i = 0; GapOf(topic, plan) == 0 && i < topic.partitions.size(); ++i)
+      if (!nodes.contains(topic.partitions[i].group)) gaps_[{topic.id, PartitionId(i)}] = {};
   for (TopicEntry& topic : topics_) {
-    // A mirrored topic has the offsets of its source.
-    const int64_t gap = IsInternalTopic(topic.name) || topic.mirrored ? 0 : plan.offset_gap();
+    const int64_t gap = GapOf(topic, plan);
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
       PartitionPlacement& placement = topic.partitions[i];
       const auto node = nodes.find(placement.group);

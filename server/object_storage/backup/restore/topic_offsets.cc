@@ -44,8 +44,10 @@ void AddRestoredGroup(const std::string& name, const Group& group, const Pending
   for (const auto& [partition, pending] : group.pending)
     ApplyPending(pending, markers, partition, &decided);
   // A share group restarts at its start offsets, and gets the records above them again.
-  for (const auto& [partition, window] : group.windows)
+  for (const auto& [partition, window] : group.windows) {
     decided.offsets[partition].offset = window.progress.start;
+    decided.offsets[partition].leader_epoch = static_cast<uint32_t>(window.written_in.value());
+  }
   if (decided.offsets.empty()) return;
   stored::RestoredGroup& restored = out->emplace_back();
   restored.set_name(name);
@@ -82,7 +84,8 @@ void ClampOffsets(const std::vector<TopicOffsets::Bounds>& bounds, stored::Resto
     const TopicOffsets::Bounds& within = bounds[offset.partition()];
     Offset clamped = std::max(Offset(offset.offset()), within.start);
     if (clamped >= within.end) clamped = within.end + within.gap;
-    if (clamped != Offset(offset.offset())) offset.clear_leader_epoch();
+    // A share group's epoch still says which of the records before the offset it has seen.
+    if (clamped != Offset(offset.offset()) && !group->share()) offset.clear_leader_epoch();
     offset.set_offset(clamped.value());
   }
 }

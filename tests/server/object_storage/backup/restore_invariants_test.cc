@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/base/error_detail.h"
+#include "server/api/share_group_service.h"
 #include "server/api/status_messages.h"
 #include "server/cluster/restored_terms.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
@@ -346,6 +347,35 @@ TEST_F(RestoreInvariantsTest, APartitionThatWasNeverUploadedGetsTheGapToo) {
           .status(),
       absl::OkStatus());
   EXPECT_EQ(first.Write({"u", "new"}).value().base_offset, Offset(10));
+}
+
+TEST_F(RestoreInvariantsTest, AShareGroupBeginsAnewInAPartitionThatRepeatsItsOffsetsAndEpochs) {
+  TieredCluster& first = Begin(3);
+  ASSERT_EQ(first.CreateTopic("alone", {}, 1, 1), absl::OkStatus());
+  ASSERT_TRUE(first.Write({"alone", "lost"}).ok());
+  ASSERT_TRUE(Beat(first, {}).ok());  // creates the coordinators
+  first.RunFor(5 * kSecond);
+  const auto altered = first.Await<ShareOffsetsReply>(
+      [](Broker& broker, const RequestContext& context, Reply<ShareOffsetsReply> reply) {
+        broker.groups().share().AlterOffsets(context, {"s", {{"alone", PartitionId(0), Offset(1)}}},
+                                             std::move(reply));
+      });
+  ASSERT_EQ(altered.value().results.at(0).status, absl::OkStatus());
+  first.sim.node(first.Leader("alone")).Crash();
+  first.RunFor(5 * kSecond);
+  RestoreOptions options;
+  options.offset_gap = 0;
+  options.choice.time = first.Backup().value().time;
+  TieredCluster& restored = Restore(first.bucket().objects(), options, 3);
+  ASSERT_EQ(restored.Write({"alone", "new"}).value().base_offset, Offset(0));
+  const ReadShareStateRequest request{"s",
+                                      {{{altered->results[0].topic, PartitionId(0)}, Term(1)}}};
+  const auto read = restored.Await<ReadShareStateReply>(
+      [&](Broker& broker, const RequestContext& /*context*/, Reply<ReadShareStateReply> reply) {
+        broker.groups().share().ReadState(request, std::move(reply));
+      });
+  ASSERT_EQ(read.value().results.at(0).status, absl::OkStatus());
+  EXPECT_EQ(read->results[0].progress.start, Offset(0));
 }
 
 TEST(RestoredTermTest, AClockBehindThePointGivesRandomTerms) {
