@@ -65,10 +65,6 @@ def _scenarios() -> dict[str, list[Op]]:
     start = [Op("create"), Op("configure", value="earliest")]
     six = [*start, Op("produce", keys="abc"), Op("produce", keys="def")]
     other = Op("acquire", member="b")
-    as_consumer_group = [Op("join_classic"), Op("join_consumer"), Op("commit"), Op("fetch_offset"),
-                         Op("delete_offset"), Op("describe_group"), Op("describe_consumers"), Op("list_group")]
-    as_share_group = [Op("join"), Op("heartbeat", epoch=1), Op("heartbeat", epoch=-1), Op("alter_offset"),
-                      Op("delete_offsets"), Op("offsets"), Op("list_group")]
 
     def both(**arguments: object) -> list[Op]:
         return [Op("request", **arguments), Op("request", fetch=True, **arguments)]
@@ -134,6 +130,15 @@ def _scenarios() -> dict[str, list[Op]]:
         "settings": _settings(),
         "consumer_settings": [Op("create"), Op("configure", name="consumer.heartbeat.interval.ms", value=9000),
                               Op("join_consumer"), Op("join_consumer", leave=True)],
+    }
+
+
+def _type_clashes() -> dict[str, list[Op]]:
+    as_consumer_group = [Op("join_classic"), Op("join_consumer"), Op("commit"), Op("fetch_offset"),
+                         Op("delete_offset"), Op("describe_group"), Op("describe_consumers"), Op("list_group")]
+    as_share_group = [Op("join"), Op("heartbeat", epoch=1), Op("heartbeat", epoch=-1), Op("alter_offset"),
+                      Op("delete_offsets"), Op("offsets"), Op("list_group")]
+    return {
         "share_group_refuses_consumers": [
             Op("create"), Op("join"), *as_consumer_group, Op("leave"), *as_consumer_group, Op("delete_group"),
             Op("commit")],
@@ -145,4 +150,4 @@ def _scenarios() -> dict[str, list[Op]]:
 
 
 SHARE_AREAS = _areas()
-SHARE_SCENARIOS = _scenarios()
+SHARE_SCENARIOS = _scenarios() | _type_clashes()

@@ -158,8 +158,7 @@ void AddScrub(Page& page, const storage::ScrubStats& scrub) {
   page.Counter("varve_scrub_errors_total", "Read errors during scrubbing.", scrub.errors);
 }
 
-void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
-  const storage::JournalStats& journal = broker.journal;
+void AddJournal(Page& page, const storage::JournalStats& journal) {
   page.Counter("varve_journal_commits_total", "Group commits: one write and one sync each.",
                journal.commits);
   page.Counter("varve_journal_frames_total", "Journal frames made durable.", journal.frames);
@@ -183,6 +182,10 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
              static_cast<double>(journal.live_files));
   page.Gauge("varve_journal_spare_files", "Journal files that are ready for reuse.",
              static_cast<double>(journal.spare_files));
+}
+
+void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
+  AddJournal(page, broker.journal);
   page.Counter("varve_trimmed_segments_total",
                "Segment files removed by trimming, compaction or repair.", broker.trimmed_segments);
   AddDisk(page, broker);
