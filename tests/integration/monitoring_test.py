@@ -112,10 +112,10 @@ def check_lint(pages):
 def names_in(expression):
     """The metrics that an expression of PromQL names."""
     bare = re.sub(r'"[^"]*"', "", expression)
-    bare = re.sub(r"\{[^}]*\}|\[[^\]]*\]", "", bare)
+    bare = re.sub(r"\{[^}]*\}|\[[^\]]*\]|\boffset \w+", "", bare)
     bare = re.sub(r"\b(by|without|on|ignoring|group_left|group_right)\s*\([^)]*\)", "", bare)
     words = re.findall(r"[a-zA-Z_:][a-zA-Z0-9_:]*(?!\w*\s*\()", bare)
-    return set(words) - {"and", "or", "unless", "bool", "offset", "e"}
+    return set(words) - {"and", "or", "unless", "bool", "e"}
 
 
 def dashboard_expressions():
