@@ -270,6 +270,10 @@ bool CommandRunner::Defer(const Session& session, const pb::QueueCommand& comman
       queue->stored().owner_session() == session.id)
     return false;
   const Session* const owner = sessions_.Find(queue->stored().owner_session());
+  // The owner is on another shard of the same broker, and its heartbeats are not overdue.
+  if (owner != nullptr && owner->node == session.node &&
+      session.heard_at < owner->heard_at + 2 * kSecond)
+    return false;
   deferred_.push_back(
       {session.id, session.link, command, queue->id(), owner == nullptr ? 0 : owner->requests});
   return true;

@@ -208,6 +208,18 @@ TEST_F(QueueCoreTest, AnExclusiveQueueLocksOthersOutUntilItsConnectionCloses) {
   EXPECT_EQ(Publish("late"), Reason::UNKNOWN_QUEUE);
 }
 
+TEST_F(QueueCoreTest, AnotherShardOfTheOwnersBrokerIsLockedOutAtOnce) {
+  const std::string declare = "connection: 1 declare { definition { name: 'q' exclusive: true } }";
+  TestSession owner(host_, 2, /*node=*/2);
+  TestSession neighbour(host_, 3, /*node=*/2);
+  owner.Call(CommandFrom(declare));
+  EXPECT_EQ(ReasonIn(neighbour.Call(CommandFrom(declare))), Reason::QUEUE_LOCKED);
+  Pass(3'000);
+  const uint64_t late = neighbour.Send({CommandFrom(declare)});
+  neighbour.Sync();
+  EXPECT_FALSE(neighbour.replies.contains(late)) << "the owner's session may be over";
+}
+
 TEST_F(QueueCoreTest, ARestartedBrokerEndsItsFormerSessionAtOnce) {
   Declare();
   Publish("a");
