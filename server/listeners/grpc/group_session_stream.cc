@@ -65,6 +65,8 @@ void GroupSessionStream::OnAnswer(uint64_t number, const absl::StatusOr<Heartbea
   {
     std::lock_guard lock(mutex_);
     under_way_.erase(number);
+    // A half-close that comes before Stop must not end the call with OK.
+    if (!answer.ok() && (!end_ || end_->ok())) end_ = ToGrpcStatus(answer.status());
   }
   if (!answer.ok()) return Stop(ToGrpcStatus(answer.status()));
   EndIfOver();
