@@ -16,8 +16,10 @@ using FoundCoordinators = std::vector<kafka::wire::FindCoordinatorResponse::Coor
 // other hash, they miss one of 16 partitions once in four million clusters.
 std::vector<std::string> CoveringGroupNames(const std::string& prefix) {
   constexpr int kJavaHashFactor = 31;
+  constexpr int kNames = 9 * kJavaHashFactor;
   std::vector<std::string> names;
-  for (int i = 0; i < 9 * kJavaHashFactor; ++i)
+  names.reserve(kNames);
+  for (int i = 0; i < kNames; ++i)
     names.push_back(ProbeName(prefix) + static_cast<char>('A' + i / kJavaHashFactor) +
                     static_cast<char>('A' + i % kJavaHashFactor));
   return names;

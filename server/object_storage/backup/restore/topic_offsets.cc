@@ -104,7 +104,7 @@ absl::StatusOr<stored::BackupAnswer> ApplyOffsets(const stored::BackupCall& call
                          offset.metadata(),
                          offset.leader_epoch()});
     if (!group.name().empty()) {
-      const absl::Status stored =
+      absl::Status stored =
           core.RestoreOffsets(times, group.name(), group.expires(), offsets, group.share());
       if (ReasonOf(stored) == Reason::INCONSISTENT_GROUP_PROTOCOL)
         answer.add_warnings(StrCat(MessageOf(stored), ", so it did not get its former offsets; ",
