@@ -63,7 +63,8 @@ def test_a_mirror_keeps_its_topics_and_can_be_promoted(make_cluster, tmp_path, r
         "missed": False, "moved": True, "orders": False}
     wait_for(lambda: "deleted offsets 0 to 0" in cluster.varve("mirror", "describe", "old"), "the fault", pause=0.2)
     assert cluster.api.read("orders") == [(2, "commit=True")]
-    assert cluster.api.produce("moved", ["own"]).base_offset == 1
+    offset = cluster.api.produce("moved", ["own"]).base_offset
+    assert offset > 2**38 if restored else offset == 1, "a restore leaves a gap in a promoted topic"
     assert "TOPIC_MIRRORED" in cluster.cli.attempt("produce", "orders", "own", "-o", "json").stderr
     cluster.varve("mirror", "promote", "old", "--force")
     assert cluster.api.produce("orders", ["own"]).base_offset == 6
