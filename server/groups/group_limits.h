@@ -79,9 +79,6 @@ inline constexpr size_t kShareWindowBytes = 160;
 inline constexpr size_t kGroupSettingBytes = 192;
 // What a coordinator has for both, however high the memory limit is. One batch can hold it all.
 inline constexpr size_t kMaxShareCoordinatorBytes = 8 * limits::kMiB;
-// If a topic appears while a share group subscribes to it, "latest" includes the records appended
-// this long before the coordinator noticed.
-inline constexpr Nanos kNewTopicLookBack = 60 * kSecond;
 // How far a leader's clock can be behind the coordinator's while the leader takes records.
 inline constexpr int64_t kShareStartSkewMs = 2'000;
 
