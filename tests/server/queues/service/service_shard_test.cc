@@ -80,6 +80,7 @@ TEST_F(QueueServiceTest, TheShardsOfABrokerShareItsConsumersAndRespectExclusiveQ
   EXPECT_EQ(sessions.size(), 3U);
   EXPECT_EQ(connections.size(), 3U);
   clients.pop_front();
+  cluster_.scheduler.RunFor(kSecond / 2);  // Nobody waits for the close of a dropped connection.
   EXPECT_TRUE(clients[0].Call(&QueueChannel::DeclareQueue, exclusive).value().created);
 }
 
