@@ -138,7 +138,7 @@ def test_a_quorum_queue_that_refuses_basic_get_moves_without_the_management_api(
     assert cluster.cli.json("queue", "describe", "jobs")[0]["ready"] == 600
 
 
-def test_a_queue_that_would_drop_a_returned_message_stays_until_it_has_a_dead_letter_exchange(source, make_cluster):
+def test_a_queue_that_would_drop_a_returned_message_stays_even_with_a_dead_letter_exchange(source, make_cluster):
     rabbit, management = source
     cluster, api = make_cluster(1), Management(management)
     with pika.BlockingConnection(pika.URLParameters(f"amqp://{rabbit}")) as connection:
@@ -152,5 +152,8 @@ def test_a_queue_that_would_drop_a_returned_message_stays_until_it_has_a_dead_le
     [refused] = cluster.cli.json(*command, code=8)["queues"]
     assert (refused["moved"], refused["left"]) == (0, 1) and "delivery limit" in refused["error"]
     api.call("PUT", "policies/%2F/once", {"pattern": "^once$", "definition": {"dead-letter-exchange": "amq.fanout"}})
-    cluster.cli.await_success(*command)
+    wait_for(lambda: api.call("GET", "queues/%2F/once").get("policy") == "once", "the policy", pause=0.5)
+    [refused] = cluster.cli.json(*command, code=8)["queues"]
+    assert (refused["moved"], refused["left"]) == (0, 1), "nothing is bound to the exchange"
+    assert cluster.cli.json(*command, "--accept-last-delivery")["moved"] == 1
     assert cluster.varve("queue", "receive", "once") == "work\n"

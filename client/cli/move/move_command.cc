@@ -165,10 +165,10 @@ class MoveRun {
                          "Copy what you need of it into a topic, and delete it.");
     if (queue.drops_returned)
       return SourceError(Reason::QUEUE_NOT_EMPTY,
-                         "it has a delivery limit and no dead-letter exchange, so the source could "
-                         "drop messages if this command fails",
-                         "At the source, set delivery-limit to -1 or give the queue a dead-letter "
-                         "exchange. Or give --accept-last-delivery.");
+                         "it has a delivery limit, so the source could drop or dead-letter "
+                         "messages if this command fails",
+                         "Set delivery-limit to -1 at the source. If the queue's arguments have "
+                         "the limit, let its consumers empty it, or give --accept-last-delivery.");
     return SourceError(Reason::QUEUE_NOT_EMPTY, "the source still has messages",
                        "Stop its publishers and consumers and run the command again.");
   }

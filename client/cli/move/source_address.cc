@@ -80,10 +80,10 @@ std::vector<nlohmann::json> ValuesOf(const nlohmann::json& queue, const std::str
   return values;
 }
 
-// Since version 4, quorum queues have a limit by default, which a negative one lifts.
+// Since version 4, quorum queues have a limit by default, which a negative one lifts. A dead-letter
+// exchange does not help, because it may be missing or have no route for a message's key.
 bool DropsReturnedMessages(const nlohmann::json& queue, int version) {
   if (!queue.contains("type") || queue["type"] != "quorum") return false;
-  if (!ValuesOf(queue, "dead-letter-exchange").empty()) return false;
   const std::vector<nlohmann::json> limits = ValuesOf(queue, "delivery-limit");
   if (limits.empty()) return version >= 4;
   return std::any_of(limits.begin(), limits.end(),

@@ -42,7 +42,7 @@ struct ListedQueue {
   bool stream = false;
   // Messages that are not ready, such as unacknowledged ones. The count is some seconds old.
   uint64_t withheld = 0;
-  // It has a delivery limit and no dead-letter exchange, so it may drop a message that returns.
+  // It has a delivery limit, so it may drop a message that returns.
   bool drops_returned = false;
 };
 // The queues of the address's virtual host, from RabbitMQ's management API at `url`. AMQP itself
