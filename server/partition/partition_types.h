@@ -50,6 +50,8 @@ struct LogPolicy {
   double min_dirty_ratio = 0.5;        // or are this share of the closed segments
   TierPolicy tier = {};
   bool mirrored = false;  // only its mirror may append
+  // The lowest offset that a client's record may get. The leader leaves those below it unused.
+  Offset first_client_offset = {};
   bool operator==(const LogPolicy&) const = default;
 };
 
