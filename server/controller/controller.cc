@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/cluster/promotion_gap.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "varve/state/v1/backup.pb.h"
@@ -285,6 +286,8 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   place.options.policy = PolicyOf(topic.config);
   place.options.policy.is_folded = IsInternalTopic(topic.name);
   place.options.policy.mirrored = topic.mirrored;
+  place.options.policy.first_client_offset =
+      FirstClientOffset(topic, static_cast<size_t>(&p - topic.partitions.data()));
   // The log start of a mirrored topic follows the source's.
   if (topic.mirrored) place.options.policy.retention_ms = place.options.policy.retention_bytes = -1;
   place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());

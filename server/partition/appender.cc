@@ -1,5 +1,7 @@
 #include "server/partition/appender.h"
 
+#include <algorithm>
+#include <cstdint>
 #include <utility>
 
 #include "common/base/check.h"
@@ -7,6 +9,7 @@
 #include "common/log/append_time_stamp.h"
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
+#include "common/record/record_batch_thin.h"
 #include "server/api/defect.h"
 #include "server/partition/client_errors.h"
 #include "server/partition/producers/state_rebuilder.h"
@@ -18,6 +21,8 @@ namespace {
 constexpr Nanos kLongestNameless = 200 * kMillisecond;
 // How long the state waits when descriptors or memory ran out while it was read.
 constexpr Nanos kStateRetryPause = 500 * kMillisecond;
+// So many empty batches are proposed together. They cover the default gap of one restore.
+constexpr size_t kMostGapBatches = 512;
 
 }  // namespace
 
@@ -72,6 +77,10 @@ void Appender::Admit() {
     if (!waiting_.empty())
       WantSegmentIfFull(kEntryHeaderBytes + waiting_.front().batch.payload_bytes());
     if (!BeginWantedSegment() || waiting_.empty() || IsHeld()) return;
+    if (NeedsGap(waiting_.front())) {
+      if (!QueueGap()) return;
+      continue;
+    }
     Waiting& next = waiting_.front();
     const Admission admission =
         next.produced.idempotent() ? AdmitProducer(&next) : Admission::kAppend;
@@ -82,6 +91,46 @@ void Appender::Admit() {
     }
     waiting_.pop_front();
   }
+}
+
+// The log's end decides, so a new leader completes a gap that its predecessor has begun.
+bool Appender::NeedsGap(const Waiting& next) const {
+  return !next.options.mirror_offset && raft_->core().end().next_offset < first_client_offset_;
+}
+
+// Each batch names its offset, so the last one is appended only if the whole range is.
+bool Appender::QueueGap() {
+  const Term term = raft_->core().term();
+  if (std::exchange(gap_term_, term) == term) return false;
+  std::vector<Waiting> gap;
+  Offset at = raft_->core().end().next_offset;
+  while (at < first_client_offset_ && gap.size() < kMostGapBatches) {
+    const int64_t width = std::min<int64_t>(first_client_offset_ - at, INT32_MAX);
+    FrameBuffer batch = FrameBuffer::Copy(EmptyRecordBatch(static_cast<int32_t>(width - 1)));
+    const ProducedBatch produced = ProducedBatchOf(*RecordBatchView::Parse(batch.payload_view()));
+    AppendOptions options;
+    options.mirror_offset = at;
+    gap.push_back({std::move(batch), static_cast<uint32_t>(width),
+                   [](const absl::StatusOr<AppendOutcome>&) {}, term, produced, options});
+    at = at + width;
+  }
+  gap.back().done = [self = self_, term](const absl::StatusOr<AppendOutcome>& outcome) {
+    if (*self != nullptr) (*self)->OnGapDecided(term, outcome.status());
+  };
+  for (auto last = gap.rbegin(); last != gap.rend(); ++last) waiting_.push_front(std::move(*last));
+  return true;
+}
+
+// The batch that has waited for the gap shares its failure, so a lasting refusal causes no loop.
+void Appender::OnGapDecided(Term term, const absl::Status& status) {
+  if (stopped_ || gap_term_ != term) return;
+  gap_term_.reset();
+  if (!status.ok() && term == raft_->core().term() && !waiting_.empty() &&
+      NeedsGap(waiting_.front())) {
+    Reply(std::move(waiting_.front().done), status);
+    waiting_.pop_front();
+  }
+  Admit();
 }
 
 bool Appender::IsHeld() {

@@ -90,6 +90,8 @@ class Appender {
   // One is wanted, or under way.
   [[nodiscard]] bool segment_under_way() const { return segment_wanted_ || roll_; }
   void SetSegmentBytes(uint64_t bytes) { segment_bytes_ = bytes; }
+  // Empty batches fill the offsets below this one before a client's batch or a marker is appended.
+  void SetFirstClientOffset(Offset offset) { first_client_offset_ = offset; }
 
   // What a leader remembers of the producer, once every batch of it is decided; none when it has
   // appended nothing, or nothing for long. NOT_LEADER when another one leads meanwhile.
@@ -129,6 +131,10 @@ class Appender {
   enum class Admission : uint8_t { kAppend, kAnswered, kWait };
 
   void Admit();
+  [[nodiscard]] bool NeedsGap(const Waiting& next) const;
+  // Puts empty batches in front of those that wait. False while earlier ones are in flight.
+  bool QueueGap();
+  void OnGapDecided(Term term, const absl::Status& status);
   bool ReserveDirty(size_t bytes);
   // If proposals are held, Admit runs again afterwards.
   bool IsHeld();
@@ -166,6 +172,9 @@ class Appender {
   bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;
   std::multimap<int64_t, ProducerDone> questions_;  // about producers
+
+  Offset first_client_offset_ = {};
+  std::optional<Term> gap_term_;  // in which empty batches are in flight
 
   std::vector<AppendDone> nameless_;  // refused, and nobody leads
   TimerId name_timer_;

@@ -46,6 +46,7 @@ LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWat
       trim_eraser_(replica, appender, policy_,
                    [this] { return compactor_.paused() || compactor_.compacting(); }) {
   appender_.SetSegmentBytes(policy_.segment_bytes);
+  appender_.SetFirstClientOffset(policy_.first_client_offset);
 }
 
 void LogCleaner::SetPolicy(const LogPolicy& policy) {
@@ -53,6 +54,7 @@ void LogCleaner::SetPolicy(const LogPolicy& policy) {
   if (policy_ == policy) return;
   policy_ = policy;
   appender_.SetSegmentBytes(policy_.segment_bytes);
+  appender_.SetFirstClientOffset(policy_.first_client_offset);
   compactor_.OnPolicyChanged();
   ReviewRetention();
 }

@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "server/listeners/kafka/mirror/inspection.h"
 #include "server/listeners/kafka/mirror/source_watch.h"
+#include "server/listeners/kafka/mirror/supervisor.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -15,6 +16,22 @@ constexpr int kMaxDescribedProblems = 1'000;
 constexpr int64_t kFollowingLagMs = 5'000;
 constexpr Nanos kPromotePatience = 8 * kSecond;
 constexpr Nanos kLastLookPatience = 20 * kSecond;
+
+bool AwaitsOffsetGap(const TopicRef& topic) {
+  return topic->mirrored && topic->mirror->offset_gap() > 0;
+}
+
+// A restore's offset gap outlasts the mirror, so such a topic keeps a value that names no mirror.
+LocalCluster::TopicEdit DetachmentAt(const pb::Mirror& status) {
+  return [promote = PromotionAt(status)](const TopicEntry& topic, stored::TopicMirror& mirror) {
+    if (mirror.offset_gap() == 0) return false;
+    promote(topic, mirror);
+    mirror.clear_mirror();
+    mirror.clear_source_topic_id();
+    mirror.clear_promoted_ends();
+    return true;
+  };
+}
 
 bool HasBlockingProblem(const pb::Mirror& mirror) {
   return std::ranges::any_of(mirror.problems(),
@@ -280,9 +297,9 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
   }
   VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(name, true));
   const std::vector<TopicRef> topics = local_.TopicsOf(name);
-  const LocalCluster::TopicEdit detach = [](const TopicEntry&, stored::TopicMirror&) {
-    return false;
-  };
+  pb::Mirror status;
+  if (std::ranges::any_of(topics, AwaitsOffsetGap)) status = co_await local_.GatherStatus(name);
+  const LocalCluster::TopicEdit detach = DetachmentAt(status);
   VARVE_CO_RETURN_IF_ERROR(co_await local_.EditTopics(topics, detach));
   const LocalCluster::MirrorEdit remove = [](const MirrorRef&) { return MirrorRef(); };
   VARVE_CO_RETURN_IF_ERROR(co_await local_.ChangeMirror(name, remove));

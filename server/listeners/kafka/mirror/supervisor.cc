@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/cluster/promotion_gap.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
 #include "server/listeners/kafka/mirror/copier.h"
 #include "server/listeners/kafka/mirror/source_coordinators.h"
@@ -424,11 +425,15 @@ Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics
         if (!mirror.promoted()) mirror.mutable_promoted_topics()->Add(all.begin(), all.end());
       };
   VARVE_CO_RETURN_IF_ERROR(co_await local_.EditMirror(scope_->spec.name(), mark));
+  const LocalCluster::TopicEdit promote = PromotionAt(status);
+  co_return co_await local_.EditTopics(topics, promote);
+}
+
+LocalCluster::TopicEdit PromotionAt(const pb::Mirror& status) {
   const auto ends = std::make_shared<std::map<PartitionName, int64_t>>();
   for (const pb::MirrorPartition& partition : status.partitions())
     (*ends)[{partition.topic(), partition.partition()}] = partition.end_offset();
-  const LocalCluster::TopicEdit promote = [ends](const TopicEntry& topic,
-                                                 stored::TopicMirror& mirror) {
+  return [ends](const TopicEntry& topic, stored::TopicMirror& mirror) {
     if (mirror.promoted()) return true;
     mirror.set_promoted(true);
     mirror.clear_faults();
@@ -436,10 +441,10 @@ Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
       const auto end = ends->find({topic.name, i});
       mirror.add_promoted_ends(end == ends->end() ? -1 : end->second);
+      PlaceGapAfter(Offset(end == ends->end() ? 0 : end->second), i, &mirror);
     }
     return true;
   };
-  co_return co_await local_.EditTopics(topics, promote);
 }
 
 }  // namespace varve::server::mirror

@@ -84,6 +84,9 @@ class Supervisor {
   Job job_;
 };
 
+// The edit that makes a topic writable after the ends of its partitions in `status`.
+LocalCluster::TopicEdit PromotionAt(const pb::Mirror& status);
+
 }  // namespace varve::server::mirror
 
 #endif  // VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SUPERVISOR_H_
