@@ -13,6 +13,7 @@
 #include "server/controller/controller.h"
 #include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
+#include "server/object_storage/backup/restore/restored_mirrors.h"
 #include "server/object_storage/backup/restore/share_plan.h"
 
 namespace varve::server {
@@ -158,9 +159,9 @@ void TopicRestore::ReserveTerms(ReplicaId broker, GroupId first) {
   }));
 }
 
-// No consumer has a position under a new name, and a mirrored topic has the offsets of its source.
+// No consumer has a position under a new name. A mirrored topic gets its gap at once, because it
+// returns without its mirror, and so is writable.
 int64_t TopicRestore::OffsetGap(GroupId first) const {
-  if (topic_.mirrored) return 0;
   if (call_.restore().offset_gap() != kRandomOffsetGap) return call_.restore().offset_gap();
   if (call_.topic() != call_.new_name() || parts_.catalogue.feature_level() < kFeatureLevel9)
     return 0;
@@ -173,7 +174,7 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
   const LoaderParts loader{source_.store(), NameOf(point_),          parts_.directory,
                            parts_.home,     terms_->term(),          &own_store_,
                            generation,      /*defers_archive=*/false};
-  const int64_t gap = OffsetGap(first);
+  const int64_t gap = WithPendingGap(OffsetGap(first), topic_, point_);
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
   bounds_.resize(topic_.partitions.size());

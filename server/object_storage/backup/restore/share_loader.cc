@@ -7,6 +7,7 @@
 #include "server/cluster/topic_settings.h"
 #include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/history_copy.h"
+#include "server/object_storage/backup/restore/restored_mirrors.h"
 #include "server/object_storage/backup/restore/restored_policies.h"
 
 namespace varve::server {
@@ -28,9 +29,15 @@ void ReportGap(const RestoreOptions& options, const TopicEntry& topic, int64_t g
                MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, starts)));
 }
 
-// A mirrored topic has the offsets of its source.
-int64_t GapOf(const TopicEntry& topic, const RestorePlan& plan) {
-  return IsInternalTopic(topic.name) || topic.mirrored ? 0 : plan.offset_gap();
+// A mirrored topic has the offsets of its source until its promotion.
+int64_t GapOf(const TopicEntry& topic, const RestorePlan& plan, const Manifest& point) {
+  if (IsInternalTopic(topic.name) || topic.mirrored) return 0;
+  return WithPendingGap(plan.offset_gap(), topic, point);
+}
+
+void ReportPendingGap(const RestoreOptions& options, const TopicEntry& topic, int64_t gap) {
+  options.warn("new records follow an offset gap once the topic is promoted",
+               MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, {})));
 }
 
 }  // namespace
@@ -100,10 +107,11 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   const absl::StatusOr<std::vector<TopicEntry>> all = state_.Topics();
   if (!all.ok()) return done(all.status());
   for (const TopicEntry& topic : *all)
-    for (uint32_t i = 0; GapOf(topic, plan) == 0 && i < topic.partitions.size(); ++i)
-      if (!nodes.contains(topic.partitions[i].group)) gaps_[{topic.id, PartitionId(i)}] = {};
+    if (GapOf(topic, plan, point_) == 0)
+      for (uint32_t i = 0; i < topic.partitions.size(); ++i)
+        if (!nodes.contains(topic.partitions[i].group)) gaps_[{topic.id, PartitionId(i)}] = {};
   for (TopicEntry& topic : topics_) {
-    const int64_t gap = GapOf(topic, plan);
+    const int64_t gap = GapOf(topic, plan, point_);
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
       PartitionPlacement& placement = topic.partitions[i];
       const auto node = nodes.find(placement.group);
@@ -232,9 +240,15 @@ void ShareLoader::LoadMetadata(const RestorePlan& plan, ObjectStore::Done done) 
       if (const auto time = times.find(placement.group); time != times.end())
         placement.created = time->second;
   LogLoad load{kMetadataGroup, self_, FindImage(point_, kMetadataGroup), /*copies_entries=*/false};
-  load.add_tail = [this, next = DescribeCluster(plan)](LogTail& tail,
-                                                       const LoadedImage& /*loaded*/) {
-    return WriteMetadata(state_.metadata(), topics_, next, &tail);
+  std::vector<TopicEntry> topics = topics_;
+  for (TopicEntry& topic : topics) {
+    if (topic.mirrored && plan.offset_gap() > 0)
+      ReportPendingGap(options_, topic, WithPendingGap(plan.offset_gap(), topic, point_));
+    RecordPendingGap(plan.offset_gap(), point_, &topic);
+  }
+  load.add_tail = [this, topics = std::move(topics), next = DescribeCluster(plan)](
+                      LogTail& tail, const LoadedImage& /*loaded*/) {
+    return WriteMetadata(state_.metadata(), topics, next, &tail);
   };
   load.before_install = [this] { return losses_.Save(kMetadataGroup); };
   loaded_.insert(loaded_.begin(), kMetadataGroup);
