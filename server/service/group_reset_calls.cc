@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/promotion_gap.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
@@ -40,23 +41,23 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     places.push_back(i);
   }
   if (items.empty()) return pending->Answer(std::move(described));
+  auto add = [this, places = std::move(places), described = std::move(described),
+              pending = std::move(pending)](std::vector<LookUpResult> results) mutable {
+    if (pending->answered()) return;
+    const WallTime now = parts_.clock.Wall();
+    for (size_t k = 0; k < places.size(); ++k) {
+      if (!results[k].status.ok()) continue;
+      DescribedPartition& partition = described.partitions[places[k]];
+      const auto& committed = partition.committed.committed;
+      const Lag lag =
+          LagOf(results[k], now, {committed ? committed->offset : Offset(0), partition.completed});
+      partition.lag_records = lag.records;
+      partition.lag = lag.time;
+    }
+    pending->Answer(std::move(described));
+  };
   parts_.lookup.Find(items, kLookUpTimeout,
-                     [this, places = std::move(places), described = std::move(described),
-                      pending = std::move(pending)](std::vector<LookUpResult> results) mutable {
-                       if (pending->answered()) return;
-                       const WallTime now = parts_.clock.Wall();
-                       for (size_t k = 0; k < places.size(); ++k) {
-                         if (!results[k].status.ok()) continue;
-                         DescribedPartition& partition = described.partitions[places[k]];
-                         const auto& committed = partition.committed.committed;
-                         const Lag lag = LagOf(
-                             results[k], now,
-                             {committed ? committed->offset : Offset(0), partition.completed});
-                         partition.lag_records = lag.records;
-                         partition.lag = lag.time;
-                       }
-                       pending->Answer(std::move(described));
-                     });
+                     CountingPromotionGaps(parts_.catalogue, items, std::move(add)));
 }
 
 // A reset on its way: what was committed, then where the positions lie, then the new offsets.

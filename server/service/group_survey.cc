@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/promotion_gap.h"
 #include "server/coordinator/group_coordinator.h"
 
 namespace varve::server {
@@ -51,19 +52,19 @@ void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGrou
     }
   }
   if (items.empty()) return take(coordinator, std::move(groups));
-  lookup_.Find(items, kSurveyTimeout,
-               [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
-                places = std::move(places)](const std::vector<LookUpResult>& results) mutable {
-                 for (size_t k = 0; k < places.size(); ++k) {
-                   std::optional<Lag>& sum = groups[places[k].first].lag;
-                   if (!results[k].status.ok()) sum.reset();
-                   if (!sum) continue;
-                   const Lag lag = LagOf(results[k], now, places[k].second);
-                   sum->records += lag.records;
-                   sum->time = std::max(sum->time, lag.time);
-                 }
-                 take(coordinator, std::move(groups));
-               });
+  auto add = [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
+              places = std::move(places)](const std::vector<LookUpResult>& results) mutable {
+    for (size_t k = 0; k < places.size(); ++k) {
+      std::optional<Lag>& sum = groups[places[k].first].lag;
+      if (!results[k].status.ok()) sum.reset();
+      if (!sum) continue;
+      const Lag lag = LagOf(results[k], now, places[k].second);
+      sum->records += lag.records;
+      sum->time = std::max(sum->time, lag.time);
+    }
+    take(coordinator, std::move(groups));
+  };
+  lookup_.Find(items, kSurveyTimeout, CountingPromotionGaps(catalogue_, items, std::move(add)));
 }
 
 }  // namespace varve::server

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/promotion_gap.h"
 #include "server/queues/core/queue_problems.h"
 #include "server/service/offset_lookup.h"
 
@@ -29,13 +30,14 @@ Nanos FeedMonitor::NoteObstacle(int64_t partition, std::string cause, Nanos grac
 void FeedMonitor::MeasureLag(const std::vector<LookUpItem>& cursors) {
   if (cursors.empty()) return OnMeasured({}, {});
   measure_at_ = kAfterTheReply;
-  parts_.lookup.Find(
-      cursors, kFeedLagPatience,
-      [home = parts_.home, weak = weak_from_this(), cursors](std::vector<LookUpResult> results) {
-        home.Post([weak, cursors, results = std::move(results)] {
-          if (const auto self = weak.lock()) self->OnMeasured(cursors, results);
-        });
-      });
+  auto take = [home = parts_.home, weak = weak_from_this(),
+               cursors](std::vector<LookUpResult> results) {
+    home.Post([weak, cursors, results = std::move(results)] {
+      if (const auto self = weak.lock()) self->OnMeasured(cursors, results);
+    });
+  };
+  parts_.lookup.Find(cursors, kFeedLagPatience,
+                     CountingPromotionGaps(parts_.catalogue, cursors, std::move(take)));
 }
 
 void FeedMonitor::OnMeasured(const std::vector<LookUpItem>& cursors,
