@@ -40,9 +40,12 @@ LookUpDone CountingPromotionGaps(const Catalogue& catalogue, const std::vector<L
       [gaps = std::move(gaps), done = std::move(done)](std::vector<LookUpResult> results) mutable {
         for (const auto& [item, gap] : gaps) {
           LookUpResult& result = results[item];
-          if (result.status.ok() && result.bounds.high_watermark >= gap.second)
-            result.unused_offsets +=
-                std::max<int64_t>(gap.second - std::max(gap.first, result.offset), 0);
+          if (!result.status.ok() || result.bounds.high_watermark < gap.second) continue;
+          const int64_t unused = gap.second - std::max(gap.first, result.offset);
+          const int64_t uncounted =
+              result.bounds.high_watermark - result.offset - result.unused_offsets;
+          // The leader has counted the gap already if it took that term for a restore's.
+          if (unused > 0 && unused <= uncounted) result.unused_offsets += unused;
         }
         done(std::move(results));
       };
