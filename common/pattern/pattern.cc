@@ -47,7 +47,7 @@ bool SpellForPcre2(int error, size_t offset, std::string& text) {
 }  // namespace
 
 struct Pattern::Code {
-  std::unique_ptr<pcre2_code, Deleter<pcre2_code_free>> compiled;
+  std::unique_ptr<pcre2_code, decltype(&pcre2_code_free)> compiled{nullptr, pcre2_code_free};
   bool anchored = false;
 };
 
