@@ -25,7 +25,6 @@
 #include "server/process/process.h"
 #include "server/process/security_setup.h"
 #include "server/process/signals.h"
-#include "server/process/time_slices.h"
 #include "storage/tools/inspect.h"
 #include "storage/tools/recover_command.h"
 
@@ -145,7 +144,6 @@ int Main(const std::vector<std::string>& arguments) {
     return files.ok() ? 0 : Fail(files);
   }
   CaptureGrpcLog();
-  UseTimeSlices(TimeSlices::kShort);
   return RunProcess(*std::move(config), command->ready_file);
 }
 

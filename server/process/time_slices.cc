@@ -4,6 +4,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <cstdint>
+
 namespace varve::server {
 namespace {
 
@@ -19,16 +21,20 @@ struct SchedulingAttributes {
   uint64_t period = 0;
 };
 
-constexpr uint64_t kShortestSliceNanos = 100'000;
+constexpr uint64_t kLongSliceNanos = 10'000'000;
 
-}  // namespace
-
-void UseTimeSlices(TimeSlices slices) {
+// Applies to the calling thread and to those that it starts later. 0 means the kernel's default.
+void UseTimeSlices(uint64_t nanos) {
   SchedulingAttributes attributes;
   if (::syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return;
   if (attributes.policy != SCHED_OTHER) return;
-  attributes.runtime = slices == TimeSlices::kShort ? kShortestSliceNanos : 0;
+  attributes.runtime = nanos;
   ::syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
+
+}  // namespace
+
+BackgroundThreads::BackgroundThreads() { UseTimeSlices(kLongSliceNanos); }
+BackgroundThreads::~BackgroundThreads() { UseTimeSlices(0); }
 
 }  // namespace varve::server

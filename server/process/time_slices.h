@@ -1,25 +1,16 @@
-// The length of the time slices that the broker's threads ask of the kernel.
+// Lets the threads that serve requests preempt those that do background work.
 #ifndef VARVE_SERVER_PROCESS_TIME_SLICES_H_
 #define VARVE_SERVER_PROCESS_TIME_SLICES_H_
 
-#include <cstdint>
-
 namespace varve::server {
 
-// A request passes through several threads that each work for microseconds. From Linux 6.12 on, a
-// thread with a short slice preempts one with a longer slice when it wakes. Its share of the CPU
-// stays the same, so this needs no privilege.
-enum class TimeSlices : uint8_t { kShort, kDefault };
-
-// Applies to the calling thread and to those that it starts later. It does nothing on an older
-// kernel, or if the operator has chosen another scheduling policy.
-void UseTimeSlices(TimeSlices slices);
-
-// The threads that are started while this lives get the default slices, so requests preempt them.
+// The threads that are started while this lives ask for long time slices. From Linux 6.12 on, a
+// thread with a shorter slice preempts them when it wakes. Their share of the CPU stays the same,
+// so this needs no privilege. It does nothing if the operator has chosen another scheduling policy.
 class BackgroundThreads {
  public:
-  BackgroundThreads() { UseTimeSlices(TimeSlices::kDefault); }
-  ~BackgroundThreads() { UseTimeSlices(TimeSlices::kShort); }
+  BackgroundThreads();
+  ~BackgroundThreads();
   BackgroundThreads(const BackgroundThreads&) = delete;
   BackgroundThreads& operator=(const BackgroundThreads&) = delete;
 };
