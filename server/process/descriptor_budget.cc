@@ -28,7 +28,8 @@ DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t 
   const uint32_t sockets = (total - fixed - files) / per_connection;
   DescriptorPlan plan{.limit = limit};
   plan.open_segments = std::min(open_segments, files / 2);
-  plan.unsynced_segments = files - plan.open_segments;
+  plan.deleted_files = std::min(files / 8, 4096U);
+  plan.unsynced_segments = files - plan.open_segments - plan.deleted_files;
   plan.http = std::clamp(sockets / 16, 4U, 256U);
   plan.peers = std::clamp(sockets / 8, 8U, 2048U);
   const uint32_t set_aside = plan.http + 2 * plan.peers;

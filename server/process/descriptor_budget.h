@@ -20,6 +20,7 @@ struct DescriptorPlan {
   // Segment files: those that are kept open, and those that wait for their sync.
   uint32_t open_segments = 0;
   uint32_t unsynced_segments = 0;
+  uint32_t deleted_files = 0;  // whose blocks are being freed in steps
   // Connections. As many descriptors as `peers` are set aside for connections to other brokers.
   uint32_t clients = 0;
   uint32_t peers = 0;

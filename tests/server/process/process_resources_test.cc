@@ -11,8 +11,8 @@ namespace {
 TEST(DescriptorPlanning, EveryUseHasAShareAndTheSharesFitTheLimit) {
   for (uint64_t limit = kMinOpenFiles; limit < (uint64_t{1} << 32); limit += limit / 16) {
     const DescriptorPlan plan = PlanDescriptors(limit, 1'000'000, 1'000'000);
-    EXPECT_LE(uint64_t{48} + plan.open_segments + plan.unsynced_segments + plan.clients +
-                  2 * uint64_t{plan.peers} + plan.http,
+    EXPECT_LE(uint64_t{48} + plan.open_segments + plan.unsynced_segments + plan.deleted_files +
+                  plan.clients + 2 * uint64_t{plan.peers} + plan.http,
               limit);
     for (const uint32_t share :
          {plan.open_segments, plan.unsynced_segments, plan.clients, plan.peers, plan.http})
@@ -26,9 +26,15 @@ TEST(DescriptorPlanning, SettingsHoldWhereTheyFit) {
   EXPECT_EQ(PlanDescriptors(1024, 512, 50'000).clients, 352U);
 }
 
+TEST(DescriptorPlanning, TheSegmentsOfALargeDeletedTopicCanAllWait) {
+  EXPECT_EQ(PlanDescriptors(1024, 512, 50'000).deleted_files, 32U);
+  EXPECT_GT(PlanDescriptors(65'536, 512, 50'000).deleted_files, 2000U);
+}
+
 TEST(DescriptorPlanning, AnObjectStoreTakesTwelve) {
   const DescriptorPlan plan = PlanDescriptors(1024, 1'000'000, 1'000'000, 1, true);
-  EXPECT_EQ(plan.open_segments + plan.unsynced_segments + plan.clients + 2 * plan.peers + plan.http,
+  EXPECT_EQ(plan.open_segments + plan.unsynced_segments + plan.deleted_files + plan.clients +
+                2 * plan.peers + plan.http,
             1024U - 256 - 12);
 }
 
