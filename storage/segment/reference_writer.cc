@@ -17,8 +17,14 @@ namespace {
 constexpr size_t kSegmentsPerRound = 8;
 constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
 // A sync waits for all that the device has cached, so small appends need that to stay little.
-constexpr size_t kBytesPerSlice = 768 * limits::kKiB;
-constexpr int kCarefulSlices = 16;
+constexpr size_t kBytesPerSlice = 256 * limits::kKiB;
+constexpr int kCarefulSlices = 48;
+
+// A slice ends with a block, so that the next one does not write that block again.
+uint64_t SliceBytes(uint64_t position, size_t unsynced_bytes) {
+  const uint64_t end = position + kBytesPerSlice - unsynced_bytes;
+  return (end + limits::kBlockBytes - 1) / limits::kBlockBytes * limits::kBlockBytes - position;
+}
 
 void ReplaceAppendWithReference(JournalFrame* frame) {
   for (JournalStep& step : frame->steps) {
@@ -168,15 +174,23 @@ bool ReferenceWriter::Write(const Target& target) {
 
 absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
                                             std::span<const Entry> entries) {
-  while (!entries.empty()) {
+  std::string_view rest;  // of the frame in which the last slice has ended
+  while (!rest.empty() || !entries.empty()) {
     const bool careful = careful_slices_.load(std::memory_order_relaxed) > 0;
-    size_t count = 0;
+    const uint64_t most = careful ? SliceBytes(position, unsynced_bytes_) : UINT64_MAX;
+    std::vector<std::string_view> pieces;
     size_t bytes = 0;
-    while (count < entries.size() && (!careful || unsynced_bytes_ + bytes < kBytesPerSlice))
-      bytes += entries[count++].frame.size();
-    VARVE_RETURN_IF_ERROR(segment.Write(position, entries.first(count), /*uncached=*/true));
+    while (bytes < most && (!rest.empty() || !entries.empty())) {
+      if (rest.empty()) {
+        rest = entries.front().frame.view();
+        entries = entries.subspan(1);
+      }
+      pieces.push_back(rest.substr(0, most - bytes));
+      rest.remove_prefix(pieces.back().size());
+      bytes += pieces.back().size();
+    }
+    VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, /*uncached=*/true));
     position += bytes;
-    entries = entries.subspan(count);
     if (careful) unsynced_bytes_ += bytes;
     if (unsynced_bytes_ < kBytesPerSlice) continue;
     VARVE_RETURN_IF_ERROR(segment.SyncData());

@@ -135,15 +135,18 @@ absl::Status Segment::Touch() {
   return absl::OkStatus();
 }
 
-absl::Status Segment::Write(uint64_t position, std::span<const Entry> entries, bool uncached) {
-  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+absl::Status Segment::Write(uint64_t position, std::span<const Entry> entries) {
   std::vector<std::string_view> pieces;
   pieces.reserve(entries.size());
+  for (const Entry& entry : entries) pieces.push_back(entry.frame.view());
+  return WriteBytes(position, pieces, /*uncached=*/false);
+}
+
+absl::Status Segment::WriteBytes(uint64_t position, std::span<const std::string_view> pieces,
+                                 bool uncached) {
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   uint64_t end = position;
-  for (const Entry& entry : entries) {
-    pieces.push_back(entry.frame.view());
-    end += entry.frame.size();
-  }
+  for (const std::string_view piece : pieces) end += piece.size();
   VARVE_RETURN_IF_ERROR(uncached ? file->WriteUncached(position, pieces)
                                  : file->WriteAt(position, pieces));
   std::lock_guard lock(mutex_);

@@ -95,8 +95,10 @@ class Segment {
   absl::Status CheckHeader();
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
-  // `uncached`: see File::WriteUncached.
-  absl::Status Write(uint64_t position, std::span<const Entry> entries, bool uncached = false);
+  absl::Status Write(uint64_t position, std::span<const Entry> entries);
+  // The pieces may begin and end within a frame. `uncached`: see File::WriteUncached.
+  absl::Status WriteBytes(uint64_t position, std::span<const std::string_view> pieces,
+                          bool uncached);
   // Has the disk begin with what was written, once that is 256 KiB: left to the next sync, all
   // would come at once, and the journal's syncs would wait behind it. An error counts like one of a
   // sync.

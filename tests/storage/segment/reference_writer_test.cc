@@ -115,7 +115,8 @@ TEST_F(ReferenceBurstTest, LargeAppendsAreSyncedInSlicesOnlyAfterASmallOne) {
     return segment_syncs;
   };
   AppendOne(10);
-  EXPECT_EQ(syncs_of_burst(16), 16u);
+  EXPECT_EQ(syncs_of_burst(1), 4u) << "slices also cut a single batch";
+  EXPECT_EQ(syncs_of_burst(16), 46u);
   EXPECT_EQ(syncs_of_burst(3), 1u);
   host.Crash(true);
   Reopen();
