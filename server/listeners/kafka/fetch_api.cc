@@ -31,7 +31,7 @@ struct FetchRotation {
 struct FetchPace {
   static constexpr size_t kLeastPartitions = 100;
   static constexpr size_t kKeepingUpBytes = 256 * limits::kKiB;
-  static constexpr Nanos kPerPartition = 25 * kMicrosecond;
+  static constexpr Nanos kPerPartition = 60 * kMicrosecond;
   static constexpr Nanos kLongest = 20 * kMillisecond;
   MonoTime next_read;
 };
