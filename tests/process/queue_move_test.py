@@ -1,9 +1,15 @@
 """`varve queue move`, with a second varve broker as the source. differential/rabbitmq_move_test.py has RabbitMQ."""
+import contextlib
 import datetime
 import decimal
+import http.server
 import json
+import select
 import signal
+import socket
+import socketserver
 import subprocess
+import threading
 
 import pika
 import pytest
@@ -146,6 +152,60 @@ def test_all_names_a_queue_that_varve_lacks_and_follow_waits_for_it(make_cluster
     mover.send_signal(signal.SIGINT)
     assert json.load(mover.stdout)["moved"] >= 4 and mover.wait() == 0
     assert set(drain(new, name)) == {0, 1, 2, 3}
+
+
+@contextlib.contextmanager
+def serving(handler):
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+
+
+def posing_as_rabbitmq(address, version):
+    """A relay to `address` that changes the product and the version in connection.start."""
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self):
+            host, port = address.rsplit(":", 1)
+            with socket.create_connection((host, int(port))) as broker, contextlib.suppress(ConnectionError):
+                broker.sendall(self.request.recv(8, socket.MSG_WAITALL))
+                head = broker.recv(7, socket.MSG_WAITALL)
+                rest = broker.recv(int.from_bytes(head[3:], "big") + 1, socket.MSG_WAITALL)
+                start = pika.frame.decode_frame(head + rest)[1]
+                start.method.server_properties.update(product="RabbitMQ", version=version)
+                self.request.sendall(start.marshal())
+                other = {broker: self.request, self.request: broker}
+                while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
+                    other[ready].sendall(data)
+
+    return serving(Relay)
+
+
+def listing(queue):
+    """A management API that lists this queue."""
+    class Api(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps([queue]).encode())
+
+    return serving(Api)
+
+
+@pytest.mark.parametrize(("version", "moved"), [("3.13.7", 0), ("4.2.0", 1)])
+def test_a_negative_delivery_limit_means_none_only_from_rabbitmq_4_on(source, target, old, new, name, version, moved):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    fill(old, name, range(1))
+    queue = {"name": name, "type": "quorum", "effective_policy_definition": {"delivery-limit": -1}}
+    with posing_as_rabbitmq(source[1].amqp, version) as rabbit, listing(queue) as api:
+        [report] = target.cli.json("queue", "move", "--from", f"amqp://guest:guest@{rabbit}//", "--management",
+                                   f"http://{api}", name, code=0 if moved else 8)["queues"]
+    assert (report["moved"], report["left"]) == (moved, 1 - moved)
+    assert moved or "delivery limit" in report["error"]
 
 
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):

@@ -167,8 +167,9 @@ class MoveRun {
       return SourceError(Reason::QUEUE_NOT_EMPTY,
                          "it has a delivery limit, so the source could drop or dead-letter "
                          "messages if this command fails",
-                         "Set delivery-limit to -1 at the source. If the queue's arguments have "
-                         "the limit, let its consumers empty it, or give --accept-last-delivery.");
+                         "Remove delivery-limit from its policy in RabbitMQ 3, or set it to -1 in "
+                         "RabbitMQ 4. If the queue's arguments have the limit, let its consumers "
+                         "empty it, or give --accept-last-delivery.");
     return SourceError(Reason::QUEUE_NOT_EMPTY, "the source still has messages",
                        "Stop its publishers and consumers and run the command again.");
   }

@@ -86,6 +86,7 @@ bool DropsReturnedMessages(const nlohmann::json& queue, int version) {
   if (!queue.contains("type") || queue["type"] != "quorum") return false;
   const std::vector<nlohmann::json> limits = ValuesOf(queue, "delivery-limit");
   if (limits.empty()) return version >= 4;
+  if (version == 3) return true;  // It treats a negative limit like 0.
   return std::any_of(limits.begin(), limits.end(),
                      [](const nlohmann::json& limit) { return !limit.is_number() || limit >= 0; });
 }
