@@ -1,12 +1,13 @@
 """What the rows of scripts/benchmark share: the programs under test, their brokers, and baselines of the disk."""
 
+import contextlib
 import os
 import platform
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar, cast
 
 from varve_harness import Cluster, CommandLine
 
@@ -15,6 +16,7 @@ RECORD_BYTES = 1024
 SPREAD = ("--keys", "1000000")
 Figures = dict[str, float]
 Stall = dict[str, float | str]
+Kept = TypeVar("Kept")
 
 
 class BenchmarkError(Exception):
@@ -29,6 +31,18 @@ class Bench:
         self.varved, self.program = self.built("server/varved"), self.built("client/cli/varve")
         self.cli = CommandLine(str(self.program), {})
         self.stalls: list[Stall] = []  # of the row that is running
+        self._kept: dict[object, object] = {}
+        self._cleanup = contextlib.ExitStack()
+
+    def keep(self, start: "Callable[[Bench], contextlib.AbstractContextManager[Kept]]") -> Kept:
+        """Enters `start` once, and leaves it at the next `release`."""
+        if start not in self._kept:
+            self._kept[start] = self._cleanup.enter_context(start(self))
+        return cast(Kept, self._kept[start])
+
+    def release(self) -> None:
+        self._kept.clear()
+        self._cleanup.close()
 
     def built(self, path: str) -> Path:
         program = self.build / path
@@ -76,13 +90,14 @@ class Bench:
 @dataclass(frozen=True)
 class Row:
     """`run` returns the figures of one run, or a list of its own rounds. `met` judges their medians, or with
-    `every_round` each round."""
+    `every_round` each round. Consecutive rows with `warm_kafka` use the same brokers, so Kafka is warmed once."""
 
     name: str
     budget: str
     run: Callable[[Bench], Figures | list[Figures]]
     met: Callable[[Figures], bool]
     every_round: bool = False
+    warm_kafka: bool = False
 
 
 def load_seconds(bench: Bench) -> int:

@@ -204,9 +204,9 @@ def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
 
 
 def versus_kafka(bench: Bench) -> list[Figures]:
-    with both_systems(bench) as (kafka, varve):
-        return [with_ratios(measure(bench, kafka) | measure(bench, varve)
-                            | {"bare synced stream MB/s": bench.bare_stream()}) for _ in rounds(bench)]
+    kafka, varve = bench.keep(both_systems)
+    return [with_ratios(measure(bench, kafka) | measure(bench, varve)
+                        | {"bare synced stream MB/s": bench.bare_stream()}) for _ in rounds(bench)]
 
 
 def versus_kafka_on_tmpfs(on_disk: Bench) -> list[Figures]:
@@ -265,10 +265,10 @@ def partitions_met(figures: Figures) -> bool:
 
 DISK_BUDGETS = f"three replicas at 0.9 x a bare synced stream; {MEMORY_BUDGET}"
 OWN_BUDGETS = f"at 15 MB/s, 3 x the CPU per GB of saturation; {DISK_BUDGETS}"
-ROWS = [Row("versus-kafka",
-            f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
-            versus_kafka, versus_kafka_met),
-        Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
+ROWS = [Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
             lambda figures: figures["varve / Kafka: on tmpfs MB/s"] >= 2),
         Row("kafka-partitions", f"p50 over 1,000 partitions at most 2.5 x that over 8; {DISK_BUDGETS}",
-            kafka_partitions, partitions_met)]
+            kafka_partitions, partitions_met),
+        Row("versus-kafka",
+            f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
+            versus_kafka, versus_kafka_met, warm_kafka=True)]

@@ -1,6 +1,7 @@
 """Records what the brokers and a bare sync do during a latency round, and describes the round's stalls with it."""
 
 import bisect
+import os
 import threading
 import time
 import urllib.request
@@ -98,6 +99,8 @@ class Recorder:
         self._readings.append([read_broker(broker) for broker in self._brokers])
 
     def _sample_until_stopped(self) -> None:
+        # A sample takes tens of milliseconds, which the load must not wait for. Linux applies this to the thread.
+        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
         while not self._stop.wait(SAMPLE_SECONDS):
             self._sample()
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import itertools
 from collections.abc import Callable, Iterator
 
 import java_programs
@@ -12,15 +13,16 @@ from benchmark_kafka import (MEMORY_BUDGET, MODERATE_RATE, OverloadError, System
 TOPIC, PARTITIONS = "keyed", 24
 P99_LIMIT_MS = 100
 LOWEST_RATE = 250  # records per second
+HEAVY_TOPICS = itertools.count()
 
 
 @contextlib.contextmanager
 def keyed_systems(bench: Bench) -> Iterator[tuple[System, System]]:
-    with both_systems(bench) as systems:
-        for system in systems:
-            create_topic(system, TOPIC, PARTITIONS)
-            load(bench, system, "produce", 2000, 1, TOPIC)  # The first record of a partition creates its files.
-        yield systems
+    systems = bench.keep(both_systems)
+    for system in systems:
+        create_topic(system, TOPIC, PARTITIONS)
+        load(bench, system, "produce", 2000, 1, TOPIC)  # The first record of a partition creates its files.
+    yield systems
 
 
 def in_turns(bench: Bench, systems: tuple[System, System], measure: Callable[[System], Figures]) -> Figures:
@@ -38,8 +40,8 @@ def moderate_load(bench: Bench, system: System) -> Figures:
 
 
 def steady_latency(bench: Bench) -> list[Figures]:
-    with keyed_systems(bench) as systems:
-        return [in_turns(bench, systems, lambda system: moderate_load(bench, system)) for _ in rounds(bench)]
+    systems = bench.keep(keyed_systems)
+    return [in_turns(bench, systems, lambda system: moderate_load(bench, system)) for _ in rounds(bench)]
 
 
 def latency_after_deletion(bench: Bench) -> list[Figures]:
@@ -50,9 +52,9 @@ def latency_after_deletion(bench: Bench) -> list[Figures]:
         java_programs.tool(system.bootstrap, "topics", "--delete", "--topic", topic)
         return moderate_load(bench, system) | {"MB/s before": written}
 
-    with keyed_systems(bench) as systems:
-        return [in_turns(bench, systems, functools.partial(measure, topic=f"heavy-{number}"))
-                for number in rounds(bench)]
+    systems = bench.keep(keyed_systems)
+    return [in_turns(bench, systems, functools.partial(measure, topic=f"heavy-{next(HEAVY_TOPICS)}"))
+            for _ in rounds(bench)]
 
 
 def highest_rate(holds: Callable[[int, bool], bool], start: int, ceiling: int, refinements: int) -> int:
@@ -83,8 +85,8 @@ def sustained_rate(bench: Bench) -> Figures:
                 else highest_rate(holds, MODERATE_RATE, 1_000_000, 3))
         return {"MB/s": rate * RECORD_BYTES / 1e6}
 
-    with keyed_systems(bench) as systems:
-        return in_turns(bench, systems, measure)
+    systems = bench.keep(keyed_systems)
+    return in_turns(bench, systems, measure)
 
 
 def backlog_readers(bench: Bench) -> list[Figures]:
@@ -92,8 +94,8 @@ def backlog_readers(bench: Bench) -> list[Figures]:
         load(bench, system, "produce", 0)
         return read_backlog(bench, system)
 
-    with both_systems(bench) as systems:
-        return [in_turns(bench, systems, measure) for _ in rounds(bench)]
+    systems = bench.keep(both_systems)
+    return [in_turns(bench, systems, measure) for _ in rounds(bench)]
 
 
 def latency_met(figures: Figures) -> bool:
@@ -111,10 +113,11 @@ def readers_met(figures: Figures) -> bool:
 
 LATENCY_BUDGET = f"in every round, a p99 of 2 x a bare sync's and 0.5 x Kafka's at 15 MB/s; {MEMORY_BUDGET}"
 ROWS = [
-    Row("steady-latency", LATENCY_BUDGET, steady_latency, latency_met, every_round=True),
-    Row("latency-after-deletion", LATENCY_BUDGET, latency_after_deletion, latency_met, every_round=True),
+    Row("steady-latency", LATENCY_BUDGET, steady_latency, latency_met, every_round=True, warm_kafka=True),
+    Row("latency-after-deletion", LATENCY_BUDGET, latency_after_deletion, latency_met, every_round=True,
+        warm_kafka=True),
     Row("sustained-rate", f"2 x Kafka's highest rate with a p99 under {P99_LIMIT_MS} ms; {MEMORY_BUDGET}",
-        sustained_rate, rate_met),
+        sustained_rate, rate_met, warm_kafka=True),
     Row("backlog-readers", f"the second and third reader of a backlog as fast as Kafka's; {MEMORY_BUDGET}",
-        backlog_readers, readers_met),
+        backlog_readers, readers_met, warm_kafka=True),
 ]
