@@ -135,11 +135,11 @@ absl::Status Segment::Touch() {
   return absl::OkStatus();
 }
 
-absl::Status Segment::Write(uint64_t position, std::span<const Entry> entries) {
+absl::Status Segment::Write(uint64_t position, std::span<const Entry> entries, bool uncached) {
   std::vector<std::string_view> pieces;
   pieces.reserve(entries.size());
   for (const Entry& entry : entries) pieces.push_back(entry.frame.view());
-  return WriteBytes(position, pieces, /*uncached=*/false);
+  return WriteBytes(position, pieces, uncached);
 }
 
 absl::Status Segment::WriteBytes(uint64_t position, std::span<const std::string_view> pieces,

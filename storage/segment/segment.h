@@ -95,8 +95,9 @@ class Segment {
   absl::Status CheckHeader();
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
-  absl::Status Write(uint64_t position, std::span<const Entry> entries);
-  // The pieces may begin and end within a frame. `uncached`: see File::WriteUncached.
+  // `uncached`: see File::WriteUncached.
+  absl::Status Write(uint64_t position, std::span<const Entry> entries, bool uncached = false);
+  // The pieces may begin and end within a frame.
   absl::Status WriteBytes(uint64_t position, std::span<const std::string_view> pieces,
                           bool uncached);
   // Has the disk begin with what was written, once that is 256 KiB: left to the next sync, all
