@@ -157,3 +157,20 @@ def test_a_queue_that_would_drop_a_returned_message_stays_even_with_a_dead_lette
     assert (refused["moved"], refused["left"]) == (0, 1), "nothing is bound to the exchange"
     assert cluster.cli.json(*command, "--accept-last-delivery")["moved"] == 1
     assert cluster.varve("queue", "receive", "once") == "work\n"
+
+
+def test_the_guides_policy_lifts_the_default_limit_of_an_existing_queue(source):
+    """The move relies on this when it reads a policy's -1 as no limit."""
+    rabbit, management = source
+    api, url = Management(management), pika.URLParameters(f"amqp://{rabbit}")
+    with pika.BlockingConnection(url) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("lifted", durable=True, arguments={"x-queue-type": "quorum"})
+        channel.basic_publish("", "lifted", b"work")
+        api.call("PUT", "operator-policies/%2F/lifted", {"pattern": "^lifted$", "definition": {"delivery-limit": -1}})
+        wait_for(lambda: api.call("GET", "queues/%2F/lifted").get("operator_policy") == "lifted", "the policy",
+                 pause=0.5)
+        for _ in range(30):
+            with connection.channel() as taker:
+                assert next(taker.consume("lifted", inactivity_timeout=30))[2] == b"work"
