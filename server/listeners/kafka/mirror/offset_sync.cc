@@ -18,6 +18,8 @@ namespace {
 
 // A commit restarts the group's expiry here.
 constexpr Nanos kOffsetRefreshInterval = 600 * kSecond;
+// How long one listing of all groups waits for coordinators that are loading or moving.
+constexpr Nanos kCoordinatorPatience = 3 * kSecond;
 constexpr size_t kOffsetCallBytes = 256 * limits::kKiB;
 // The controller holds all copied offsets in memory.
 constexpr size_t kMaxSourceOffsetBytes = 32 * limits::kMiB;
@@ -130,6 +132,19 @@ AsyncOr<std::string> FetchGroupState(SourceClient& source, const std::string& br
   co_return response.groups[0].group_state;
 }
 
+AsyncOr<kafka::wire::ListGroupsResponse> ListGroupsOf(MirrorScope& scope, const std::string& broker,
+                                                      MonoTime give_up) {
+  const kafka::wire::ListGroupsRequest all;
+  for (;;) {
+    auto listed = co_await scope.source.Ask(broker, all, 0, 4);
+    const bool passes =
+        listed.ok() && (listed->error_code == kafka::ErrorCode::COORDINATOR_LOAD_IN_PROGRESS ||
+                        listed->error_code == kafka::ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    if (!passes || scope.local.Now() >= give_up) co_return listed;
+    co_await Sleep(scope.local.runtime(), 200 * kMillisecond);
+  }
+}
+
 bool HasHadMembers(const GroupSummary& group) {
   return group.members > 0 || group.was_assigned || !group.classic.protocol_type.empty();
 }
@@ -141,9 +156,9 @@ Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& m
                                      Problems* problems) {
   SourceGroups groups;
   size_t bytes = 0;
-  const kafka::wire::ListGroupsRequest all;
+  const MonoTime give_up = scope.local.Now() + kCoordinatorPatience;
   for (const std::string& broker : metadata.brokers) {
-    const auto listed = co_await scope.source.Ask(broker, all, 0, 4);
+    const auto listed = co_await ListGroupsOf(scope, broker, give_up);
     if (!listed.ok() || listed->error_code != kafka::ErrorCode::NONE) {
       problems->push_back(
           {kOffsetsNotCopied, StrCat("the groups of ", broker, " cannot be listed: ",

@@ -93,6 +93,31 @@ TEST_F(MirrorTest, APromotionFindsMembersAtASourceThatListsNoGroupStates) {
   tamper = nullptr;
 }
 
+TEST_F(MirrorTest, ACheckWaitsBrieflyForCoordinatorsThatAreLoading) {
+  Pause();
+  api::CheckMirrorRequest request;
+  *request.mutable_spec() = Describe().spec();
+  int refusals = 0;
+  // This is a ListGroups response of version 4 without groups.
+  tamper = [&](std::string* frame) {
+    if (frame->size() != 17 || !frame->ends_with(std::string("\0\0\1\0", 4)) || refusals == 0)
+      return;
+    --refusals;
+    (*frame)[14] = static_cast<char>(kafka::ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+  };
+  const auto check = [&](int count) {
+    refusals = count;
+    std::string text;
+    const auto reply = Call<api::CheckMirrorReply>(Rpc::kCheckMirror, request).value();
+    for (const auto& problem : reply.problems()) text += problem.message();
+    return text;
+  };
+  EXPECT_THAT(check(3), testing::Not(HasSubstr("cannot be listed")));
+  EXPECT_EQ(refusals, 0);
+  EXPECT_THAT(check(1000), HasSubstr("cannot be listed"));
+  tamper = nullptr;
+}
+
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
   Pause();
   ASSERT_TRUE(copy.Ask(0, &BrokerService::AlterTopic,
