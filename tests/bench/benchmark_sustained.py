@@ -91,8 +91,8 @@ def sustained_rate(bench: Bench) -> Figures:
 
 def backlog_readers(bench: Bench) -> list[Figures]:
     def measure(system: System) -> Figures:
-        load(bench, system, "produce", 0)
-        return read_backlog(bench, system)
+        written = named("write ", load(bench, system, "produce", 0), "MB/s", "CPU s/GB")
+        return written | read_backlog(bench, system)
 
     systems = bench.keep(both_systems)
     return [in_turns(bench, systems, measure) for _ in rounds(bench)]
