@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
-scripts/benchmark --runs 1 -o json versus-kafka small-records cold compaction > result.json
+scripts/benchmark --runs 1 -o json steady-latency backlog-readers > result.json
 tests/bench/benchmark_chart.py result.json docs/images/versus-kafka.svg
 
 Several results may be named. The chart has a panel for each comparison that they contain.
@@ -27,26 +27,19 @@ class Panel:
     labels: tuple[str, str]
 
 
-def against_kafka(figure: str, title: str) -> Panel:
-    return Panel("versus-kafka", title, (f"varve: {figure}", f"Kafka: {figure}"),
-                 ("varve\nwith fsync", "Kafka\nwithout fsync"))
+def against_kafka(row: str, figure: str, title: str) -> Panel:
+    return Panel(row, title, (f"varve: {figure}", f"Kafka: {figure}"), ("varve\nwith fsync", "Kafka\nwithout fsync"))
 
 
 PANELS = (
-    against_kafka("MB/s", "Throughput, MB/s (higher is better)"),
-    against_kafka("CPU s/GB", "Broker CPU, seconds per GB"),
-    against_kafka("15 MB/s p99 ms", "End-to-end p99 at 15 MB/s, ms"),
-    against_kafka("100 records/s p50 ms", "End-to-end p50 at 100 records/s, ms"),
-    against_kafka("first read MB/s", "First read of a backlog, MB/s (higher is better)"),
-    against_kafka("second read MB/s", "Second read, MB/s (higher is better)"),
-    against_kafka("peak resident MiB", "Peak memory per broker, MiB"),
-    against_kafka("transactions/s", "Transactions per second (higher is better)"),
-    Panel("small-records", "Cores for 2,000 records/s over 1,000 partitions",
-          ("1,000 partitions: broker cores", "baseline, 1,000 partitions: broker cores"), ("varve", "earlier build")),
-    Panel("cold", "A writer's p99 on one broker, ms", ("beside it p99 ms", "alone p99 ms"),
-          ("beside a reader\nthat catches up", "alone")),
-    Panel("compaction", "Compaction on one broker, MB/s (higher is better)", ("compacted MB/s", "produce MB/s"),
-          ("compacted", "produced")),
+    against_kafka("backlog-readers", "write MB/s", "Throughput, MB/s (higher is better)"),
+    against_kafka("backlog-readers", "write CPU s/GB", "Broker CPU, seconds per GB"),
+    against_kafka("steady-latency", "p50 ms", "End-to-end p50 at 15 MB/s, ms"),
+    against_kafka("steady-latency", "p99 ms", "End-to-end p99 at 15 MB/s, ms"),
+    against_kafka("backlog-readers", "first read MB/s", "First read of a backlog, MB/s (higher is better)"),
+    against_kafka("backlog-readers", "second read MB/s", "Second read, MB/s (higher is better)"),
+    against_kafka("backlog-readers", "third read MB/s", "Third read, MB/s (higher is better)"),
+    against_kafka("backlog-readers", "peak resident MiB", "Peak memory per broker, MiB"),
 )
 
 
