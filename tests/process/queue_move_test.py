@@ -195,12 +195,14 @@ def listing(queue):
     return serving(Api)
 
 
-@pytest.mark.parametrize(("version", "moved"), [("3.13.7", 0), ("4.2.0", 1)])
-def test_a_negative_delivery_limit_means_none_only_from_rabbitmq_4_on(source, target, old, new, name, version, moved):
+@pytest.mark.parametrize(("version", "policy", "moved"), [
+    ("3.13.7", {"delivery-limit": -1}, 0), ("4.2.0", {"delivery-limit": -1}, 1),
+    ("3.13.7", {}, 1), ("3.13.7", None, 0)])
+def test_a_quorum_queue_moves_only_if_it_shows_no_limit(source, target, old, new, name, version, policy, moved):
     for channel in (old, new):
         channel.queue_declare(name)
     fill(old, name, range(1))
-    queue = {"name": name, "type": "quorum", "effective_policy_definition": {"delivery-limit": -1}}
+    queue = {"name": name, "type": "quorum"} | ({} if policy is None else {"effective_policy_definition": policy})
     with posing_as_rabbitmq(source[1].amqp, version) as rabbit, listing(queue) as api:
         [report] = target.cli.json("queue", "move", "--from", f"amqp://guest:guest@{rabbit}//", "--management",
                                    f"http://{api}", name, code=0 if moved else 8)["queues"]

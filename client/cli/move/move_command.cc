@@ -165,8 +165,8 @@ class MoveRun {
                          "Copy what you need of it into a topic, and delete it.");
     if (queue.drops_returned)
       return SourceError(Reason::QUEUE_NOT_EMPTY,
-                         "it has a delivery limit, so the source could drop or dead-letter "
-                         "messages if this command fails",
+                         "it has a delivery limit, or the management API does not show its "
+                         "policies, so the source could drop messages if this command fails",
                          "Remove delivery-limit from its policy in RabbitMQ 3, or set it to -1 in "
                          "RabbitMQ 4. If the queue's arguments have the limit, let its consumers "
                          "empty it, or give --accept-last-delivery.");

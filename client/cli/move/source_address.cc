@@ -84,6 +84,8 @@ std::vector<nlohmann::json> ValuesOf(const nlohmann::json& queue, const std::str
 // exchange does not help, because it may be missing or have no route for a message's key.
 bool DropsReturnedMessages(const nlohmann::json& queue, int version) {
   if (!queue.contains("type") || queue["type"] != "quorum") return false;
+  // The policies are part of the statistics, which may be turned off or not yet collected.
+  if (version > 0 && !queue.contains("effective_policy_definition")) return true;
   const std::vector<nlohmann::json> limits = ValuesOf(queue, "delivery-limit");
   if (limits.empty()) return version >= 4;
   if (version == 3) return true;  // It treats a negative limit like 0.
