@@ -271,8 +271,8 @@ bool CommandRunner::Defer(const Session& session, const pb::QueueCommand& comman
     return false;
   const Session* const owner = sessions_.Find(queue->stored().owner_session());
   // The owner is on another shard of the same broker, and its heartbeats are not overdue.
-  if (owner != nullptr && owner->node == session.node &&
-      session.heard_at < owner->heard_at + 2 * kSecond)
+  if (owner != nullptr && owner->node == session.node && owner->requested_at.has_value() &&
+      session.heard_at < *owner->requested_at + 2 * kSecond)
     return false;
   deferred_.push_back(
       {session.id, session.link, command, queue->id(), owner == nullptr ? 0 : owner->requests});

@@ -126,6 +126,7 @@ Session* SessionTable::Attach(pb::QueueSessionRequest& request) {
 void SessionTable::Accept(Session& session, pb::QueueSessionRequest& request) {
   session.received = request.number();
   session.heard_at = step_.now();
+  session.requested_at = step_.now();
   ++session.requests;
   // The record catches up with its next change.
   session.replies.erase(session.replies.begin(),

@@ -37,7 +37,8 @@ struct Session {
   uint64_t committed_through = 0;
   uint64_t purged = 0;  // by the first command so far, if it is a purge that takes several steps
 
-  MonoTime heard_at;
+  MonoTime heard_at;  // starts the timeout; a new or paused leader resets it without a request
+  std::optional<MonoTime> requested_at;  // of the last request that this leader has received
   MonoTime answered_at;
   uint64_t requests = 0;  // that this leader has received
 

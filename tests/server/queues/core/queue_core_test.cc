@@ -220,6 +220,20 @@ TEST_F(QueueCoreTest, AnotherShardOfTheOwnersBrokerIsLockedOutAtOnce) {
   EXPECT_FALSE(neighbour.replies.contains(late)) << "the owner's session may be over";
 }
 
+TEST_F(QueueCoreTest, AfterALeadersPauseAnotherShardWaitsForTheOwnersSession) {
+  const std::string declare = "connection: 1 declare { definition { name: 'q' exclusive: true } }";
+  TestSession owner(host_, 2, /*node=*/2);
+  TestSession neighbour(host_, 3, /*node=*/2);
+  owner.Call(CommandFrom(declare));
+  host_.Tick(8'500);
+  const uint64_t again = neighbour.Send({CommandFrom(declare)});
+  neighbour.Sync();
+  EXPECT_FALSE(neighbour.replies.contains(again)) << "the owner's shard may have given up";
+  owner.Send({CommandFrom("end_session {}")});
+  neighbour.Sync();
+  EXPECT_TRUE(neighbour.replies[again].created());
+}
+
 TEST_F(QueueCoreTest, ARestartedBrokerEndsItsFormerSessionAtOnce) {
   Declare();
   Publish("a");
