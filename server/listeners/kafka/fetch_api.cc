@@ -67,6 +67,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     // Like Kafka, the broker reports an error at once.
     fetch.max_wait_ms = failed_ ? 0 : static_cast<uint32_t>(std::max(request.max_wait_ms, 0));
     fetch.isolation = IsolationOfLevel(request.isolation_level);
+    reads_committed_ = fetch.isolation == Isolation::kReadCommitted;
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
     if (!request.rack_id.empty() && ChooseReplicas(request.rack_id)) fetch.max_wait_ms = 0;
     if (request.replica_id == kDebuggingReplica ||
@@ -79,6 +80,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     const MonoTime start = std::min(call_->ConnectionState<FetchPace>()->next_read,
                                     now + fetch.max_wait_ms * kMillisecond);
     if (start <= now) return Read(std::move(fetch));
+    fetch.max_wait_ms -= static_cast<uint32_t>((start - now) / kMillisecond);
     call_->executor()->RunAt(
         start, [self = shared_from_this(), fetch = std::move(fetch)]() mutable {
           self->call_->Post(
@@ -186,6 +188,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
       call_->ConnectionState<ReplicaSelector>()->NoteRedirect(*call_, slot.asked,
                                                               result.leader_epoch);
     }
+    const Offset end = reads_committed_ ? result.bounds.last_stable : result.bounds.high_watermark;
+    if (!result.entries.empty() && result.next_offset < end) has_backlog_ = true;
     out.records.chunks.reserve(result.entries.size());
     for (const Entry& entry : result.entries) {
       out.records.chunks.push_back(
@@ -245,7 +249,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   void Finish() {
     if (bytes_ > 0) ApplyQuota();
-    if (slots_.size() >= FetchPace::kLeastPartitions && bytes_ < FetchPace::kKeepingUpBytes)
+    const bool keeps_up = !has_backlog_ && bytes_ < FetchPace::kKeepingUpBytes;
+    if (keeps_up && slots_.size() >= FetchPace::kLeastPartitions)
       call_->ConnectionState<FetchPace>()->next_read =
           call_->clock().Now() +
           std::min(static_cast<Nanos>(slots_.size()) * FetchPace::kPerPartition,
@@ -261,7 +266,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   wire::FetchResponse response_;
   std::vector<Slot> slots_;  // the partitions of the service call, in order
   bool failed_ = false;
-  size_t bytes_ = 0;  // of the records in the response
+  bool reads_committed_ = false;
+  bool has_backlog_ = false;  // A partition has more records than the response carries.
+  size_t bytes_ = 0;          // of the records in the response
 };
 
 }  // namespace

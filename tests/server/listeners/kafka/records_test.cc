@@ -246,6 +246,36 @@ TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
   EXPECT_EQ(kafka->Ask(12, request).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
 }
 
+TEST_F(KafkaRecordsTest, FetchesOfManyPartitionsAreSpacedWithinTheirWaitAndNotInABacklog) {
+  constexpr int32_t kPartitions = 340;  // enough for the longest pause, 20 ms
+  CreateTopicRequest create;
+  create.name = "t";
+  create.partitions = static_cast<uint32_t>(kPartitions);
+  ASSERT_TRUE(sim.Ask(&BrokerService::CreateTopic, std::move(create)).ok());
+  sim.scheduler.RunFor(5 * kSecond);
+  for (int i = 0; i < 3; ++i) ASSERT_EQ(Produce(BatchAtTimes({1})).error_code, ErrorCode::NONE);
+  wire::FetchRequest request = FetchOf("t", 0);
+  request.max_wait_ms = 30;
+  auto& partitions = request.topics[0].partitions;
+  partitions[0].partition_max_bytes = 1;  // one batch in each response
+  for (int32_t index = 1; index < kPartitions; ++index) {
+    auto next = partitions[0];
+    next.partition = index;
+    partitions.push_back(next);
+  }
+  const auto duration_of_fetch = [&](int64_t offset) -> Nanos {
+    partitions[0].fetch_offset = offset;
+    const MonoTime began = sim.scheduler.clock().Now();
+    EXPECT_EQ(FetchedBatches(FetchOne(*kafka, request)).size(), offset < 3 ? 1u : 0u);
+    return sim.scheduler.clock().Now() - began;
+  };
+  duration_of_fetch(0);
+  EXPECT_LT(duration_of_fetch(1), 15 * kMillisecond);
+  EXPECT_LT(duration_of_fetch(2), 15 * kMillisecond);
+  EXPECT_GT(duration_of_fetch(2), 15 * kMillisecond) << "the last response has reached the end";
+  EXPECT_LT(duration_of_fetch(3), 45 * kMillisecond);
+}
+
 TEST_F(KafkaRecordsTest, AFetchSessionReturnsOnlyChangesAndStarvesNoPartition) {
   Create();
   Create({}, "u");
