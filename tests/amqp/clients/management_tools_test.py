@@ -83,7 +83,9 @@ def test_rabbitmqadmin_manages_a_broker(make_cluster, tmp_path):
                        "vhost_limits": "No items"}.items():
         assert word in admin("list", kind), kind
     assert "4.2.0" in admin("show", "overview")
-    admin("declare", "vhost_limit", "vhost=shop", "name=max-queues", "value=1", code=1)
+    admin("declare", "vhost_limit", "vhost=shop", "name=max-queues", "value=1")
+    assert listed("vhost_limits") == [{"vhost": "shop", "value": {"max-queues": 1}}]
+    admin("declare", "queue", "name=second", code=1)
 
     admin("export", tmp_path / "shop.json")
     admin("purge", "queue", "name=jobs")
@@ -111,7 +113,9 @@ def test_definitions_move_from_rabbitmq_and_back(rabbitmq, cluster, tmp_path):
         rabbitmq.call(method, path, body)
     original, file = rabbitmq.get("definitions/shop"), tmp_path / "rabbitmq.json"
     file.write_bytes(rabbitmq.send("GET", "definitions").body)
-    assert 'user "ann": Its password hash is left out' in cluster.varve("definitions", "import", file)
+    report = cluster.varve("definitions", "import", file)
+    assert 'user "guest": Its password is left out' in report
+    assert 'user "ann"' not in report
     with cluster.amqp(virtual_host="shop") as connection:
         import pika
         channel = connection.channel()
