@@ -41,27 +41,27 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   [[nodiscard]] bool borrowable() const { return borrowable_; }
 
   void Post(Task task) {
-    bool wake = false;
+    std::shared_ptr<TaskLoop> sleeper;
     {
       const std::lock_guard lock(mutex_);
       if (stopping_) return;
       posted_.push_back(std::move(task));
-      wake = std::exchange(asleep_, false);
+      sleeper = TakeSleeper();
     }
-    if (wake) WakeOrHold();
+    WakeOrHold(std::move(sleeper));
   }
 
   TimerId RunAt(MonoTime when, Task task) {
-    bool wake = false;
+    std::shared_ptr<TaskLoop> sleeper;
     TimerId id;
     {
       const std::lock_guard lock(mutex_);
       if (stopping_) return TimerId{};
       id = ++last_timer_;
       timers_by_id_.emplace(id, timers_.emplace(TimerKey{when, id}, std::move(task)).first);
-      if (when < wakes_at_) wake = std::exchange(asleep_, false);
+      if (when < wakes_at_) sleeper = TakeSleeper();
     }
-    if (wake) WakeOrHold();
+    WakeOrHold(std::move(sleeper));
     return id;
   }
 
@@ -131,9 +131,16 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
  private:
   using TimerKey = std::pair<MonoTime, TimerId>;
 
-  void WakeOrHold() {
-    if (open_batches > 0) return held_loops.push_back(shared_from_this());
-    Wake();
+  // Returns this loop if the caller must wake it. Once the lock is released, the new task may run
+  // and lead to the executor's destruction, so the caller needs a reference of its own.
+  std::shared_ptr<TaskLoop> TakeSleeper() {
+    return std::exchange(asleep_, false) ? shared_from_this() : nullptr;
+  }
+
+  static void WakeOrHold(std::shared_ptr<TaskLoop> sleeper) {
+    if (sleeper == nullptr) return;
+    if (open_batches > 0) return held_loops.push_back(std::move(sleeper));
+    sleeper->Wake();
   }
 
   [[nodiscard]] MonoTime FirstTimer() const {

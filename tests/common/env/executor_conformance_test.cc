@@ -463,5 +463,20 @@ TEST(ThreadExecutorTest, DestructionLetsTheRunningTaskFinishAndDropsTheRest) {
   EXPECT_EQ(held.use_count(), 1);
 }
 
+// ThreadSanitizer reports a poster that still uses the destroyed executor.
+TEST(ThreadExecutorTest, MayBeDestroyedAsSoonAsAnotherThreadsTaskHasRun) {
+  for (int round = 0; round < 100; ++round) {
+    auto executor = ThreadExecutor("brief");
+    std::atomic<bool> ran = false;
+    std::thread poster([&ran, round, tested = executor.get()] {
+      if (round % 2 == 0) return tested->Post([&ran] { ran = true; });
+      tested->RunAt(RealClock().Now(), [&ran] { ran = true; });
+    });
+    while (!ran) std::this_thread::yield();
+    executor.reset();
+    poster.join();
+  }
+}
+
 }  // namespace
 }  // namespace varve
