@@ -58,9 +58,12 @@ class ShareDriver(KafkaDriver):
         self._address = address
         self._members: dict[str, Member] = {}
         self._topic_id = bytes(range(16))
+        self._most_aborted = 0  # An upper bound of the topic's aborted records.
 
     def apply(self, op: Op) -> View:
         view = super().apply(op)
+        if op.name == "end":
+            self._most_aborted = self._values
         if op.name in ("create", "grow", "delete"):
             found = self._ask("Metadata", 12, topics=[{"name": self._name}], allow_auto_topic_creation=False)
             if not error_codes(found):
@@ -192,7 +195,8 @@ class ShareDriver(KafkaDriver):
 
     def _fetch(self, sender: Member, partitions: Iterable[int], records: int, exact: bool) -> tuple[View, list[Any]]:
         """Returns the errors and the acquired records. It acknowledges offsets without a record, as clients do."""
-        for _ in range(3):  # Kafka's response is empty once after a trim, and after a read of aborted records.
+        # Kafka's response is empty once after a trim, and whenever all the records that it acquired are aborted.
+        for _ in range(3 + self._most_aborted // records):
             response = self._request(
                 sender, {each: [] for each in partitions}, True, max_records=records, batch_size=records,
                 share_acquire_mode=int(exact), min_bytes=1, max_bytes=1 << 20,
