@@ -151,8 +151,12 @@ endfunction()
 # A pytest file that starts its brokers with tests/support/varve_harness.
 function(varve_pytest name file)
   get_filename_component(file ${file} ABSOLUTE)
+  set(command_line $<TARGET_FILE:varve>)
+  if(VARVE_SANITIZE MATCHES thread)  # The client's threads meet inside gRPC, which is not instrumented.
+    set(command_line ${CMAKE_SOURCE_DIR}/build/ci/client/cli/varve)
+  endif()
   varve_script_test(${name} ${ARGN}
-    COMMAND env VARVED=$<TARGET_FILE:varved> VARVE=$<TARGET_FILE:varve>
+    COMMAND env VARVED=$<TARGET_FILE:varved> VARVE=${command_line}
       /usr/bin/python3 -B -m pytest --verbose ${file})
 endfunction()
 

@@ -58,7 +58,7 @@ def build_tsan(run: Run) -> None:
 
 
 def tsan(run: Run) -> None:
-    if run.build("tsan", ["varved"]):
+    if run.build("tsan", ["varved"]) and run.build("ci", ["varve"]):
         _run_sanitized_brokers(run, "tsan")
 
 

@@ -1,15 +1,14 @@
 """Kafka and AMQP load on three brokers, of which one is killed and one is restarted.
 
-scripts/test --deep also runs this under the sanitizers. It must not use the command line, which the stage tsan does
-not build.
+scripts/test --deep also runs this under the sanitizers.
 """
 import pytest
 from protocol_loads import AmqpLoad, KafkaLoad
 
 
-@pytest.mark.parametrize("tls", [False, True], ids=["plaintext", "tls"])
-def test_no_acknowledged_message_is_lost(make_cluster, tls):
-    cluster = make_cluster(3, tls=tls)
+@pytest.mark.parametrize(("tls", "shards"), [(False, 8), (True, 2)], ids=["plaintext", "tls"])
+def test_no_acknowledged_message_is_lost(make_cluster, tls, shards):
+    cluster = make_cluster(3, tls=tls, settings={"shards": shards})
     with KafkaLoad(cluster, "events") as kafka, AmqpLoad(cluster, "jobs") as amqp:
         def await_progress():
             kafka.await_progress()
