@@ -11,10 +11,11 @@ from varve_harness import Skip
 @pytest.fixture(scope="module")
 def start_reference():
     """Takes a function of references.py. Returns the broker's address and directory, or skips the file's tests."""
-    with tempfile.TemporaryDirectory(prefix="varve-reference-") as name, contextlib.ExitStack() as cleanup:
+    with contextlib.ExitStack() as cleanup:
         def start(reference):
+            directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="varve-reference-")))
             try:
-                return cleanup.enter_context(reference(pathlib.Path(name))), pathlib.Path(name)
+                return cleanup.enter_context(reference(directory)), directory
             except Skip as reason:
                 pytest.skip(str(reason))
 
