@@ -70,10 +70,11 @@ TEST(ClusterSim, ManySeeds) {
 
 // Half of the brokers had clocks that were ahead, and producers were forgotten; the next process on
 // a wiped disk was taken for the former one, and nobody heard whom it led; a move
-// that was taken back brought an epoch back whose data was gone.
+// that was taken back brought an epoch back whose data was gone. In the last seed, a new replica
+// receives a batch whose trimmed records are erased.
 TEST(ClusterSim, SeedsThatFoundDefects) {
-  for (const uint64_t seed :
-       {uint64_t{4152}, uint64_t{4248}, uint64_t{2721012844014076}, uint64_t{809095942280569}}) {
+  for (const uint64_t seed : {uint64_t{4152}, uint64_t{4248}, uint64_t{2721012844014076},
+                              uint64_t{809095942280569}, uint64_t{53392320176504}}) {
     const RunResult result = RunCluster(DrawOptions(seed));
     EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/bytes.h"
+#include "common/record/record_batch.h"
 #include "tests/sim/raft/core_view.h"
 #include "tests/support/sim/trace_hash.h"
 
@@ -33,6 +34,14 @@ raftsim::SimEntry SeenEntry(const Entry& entry) {
         std::make_shared<const Configuration>(*DecodeConfiguration(entry.payload()));
   }
   return seen;
+}
+
+// Trimmed records are erased from their batches. The judge checks that no other record is missing.
+bool LacksRecords(const Entry& entry) {
+  if (entry.header.kind != EntryKind::kData) return false;
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  return batch.ok() &&
+         entry.header.base_offset + batch->record_count() < entry.header.next_offset();
 }
 
 }  // namespace
@@ -263,9 +272,10 @@ void RaftChecks::AddWrites(const raft::DiskOperation& operation,
   write.truncate_from = operation.write.truncate_from;
   write.hard_state = operation.write.hard_state;
   for (const Entry& entry : operation.write.entries) {
-    write.entries.push_back(SeenEntry(entry));
-    const raftsim::SimEntry& seen = write.entries.back();
-    entries_.try_emplace({seen.index, seen.term}, seen);
+    raftsim::SimEntry& seen = write.entries.emplace_back(SeenEntry(entry));
+    const auto original = entries_.try_emplace({seen.index, seen.term}, seen).first;
+    if (seen.index <= ledger_.last() && LacksRecords(entry))
+      seen.payload = original->second.payload;
   }
   out->push_back(std::move(write));
 }
