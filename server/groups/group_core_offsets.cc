@@ -262,7 +262,9 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
     return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
                      " bytes, not ", name.size());
   Group group;
-  group.id = ConsumerGroupId(NextNumber() << kCoordinatorBits | partition_);
+  do {  // A damaged counter must not give two groups one id.
+    group.id = ConsumerGroupId(NextNumber() << kCoordinatorBits | partition_);
+  } while (names_.contains(group.id));
   group.created = now;
   if (by_kafka) group.idle_since = now;
   added_bytes_ += kIdleGroupBytes + name.size();
