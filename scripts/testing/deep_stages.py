@@ -80,7 +80,7 @@ def _mutate_one(name: str, limit: str, seed: int) -> str | None:
         env={**os.environ, **_sanitizer_variables(), "TMPDIR": str(BUILD / "asan/tmp")},
         capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
-        print(re.sub(r"(?m)^#\d+\t.*\n", "", done.stderr)[:8000], flush=True)
+        print(re.sub(r"(?m)^(#\d+\t|\[libprotobuf ).*\n", "", done.stderr)[:8000], flush=True)
         return f"found a defect; commit the input from {crashes} to tests/fuzz/corpus/{name} with the fix"
     counts = [int(count) for count in re.findall(r"(?m)^#(\d+)\s+(?:INITED|DONE)", done.stderr)]
     if len(counts) < 2:
@@ -88,7 +88,7 @@ def _mutate_one(name: str, limit: str, seed: int) -> str | None:
     if counts[1] - counts[0] < FEWEST_MUTATIONS and not limit.startswith("-runs"):
         # Reading the corpus counts against the time limit, and can use it up.
         return _mutate_one(name, f"-runs={counts[1] + FEWEST_MUTATIONS}", seed)
-    print(f"{name}: {counts[1] - counts[0]} mutated inputs", flush=True)
+    print(f"{name}: {counts[1] - counts[0]} mutated inputs\n", end="", flush=True)  # One write keeps the line whole.
     return None
 
 
