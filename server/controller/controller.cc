@@ -234,11 +234,10 @@ void Controller::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int at
     return follower.second.known_commit >= decided || !view_.IsLive(follower.first.node);
   });
   // It exists, whoever leads it and whenever.
-  if ((led == partitions.size() && known) || attempts == 0 || stopped_) return done(topic);
+  if ((led == partitions.size() && known) || attempts == 0) return done(topic);
   metadata_.shard().RunAt(clock_.Now() + kLedInterval, [self = self_, topic, decided, led, attempts,
                                                         done = std::move(done)]() mutable {
-    if (*self == nullptr)
-      return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
+    if (*self == nullptr) return done(topic);
     (*self)->AnswerWhenLed(topic, decided, led, attempts - 1, std::move(done));
   });
 }
@@ -415,6 +414,8 @@ void Controller::Stop() {
   for (auto& [node, join] : std::exchange(joins_, {})) join.second(unknown);
   if (ready_) std::exchange(ready_, {})(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
   store_.Flush().IgnoreError();
+  // The metadata partition is destroyed before the controller, so no timer or callback may enter.
+  *self_ = nullptr;
 }
 
 }  // namespace varve::server

@@ -305,6 +305,8 @@ void Controller::ProposeAlteration(TopicId id, std::vector<EntityChange> changes
                                       done = std::move(done)](absl::Status status) mutable {
     if (*self != nullptr) (*self)->altering_.erase(id);
     if (!status.ok()) return done(std::move(status));
+    if (*self == nullptr)
+      return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
     const TopicRef topic = (*self)->catalogue_.FindById(id);
     if (!topic) return done(MakeError(Reason::UNKNOWN_TOPIC, "the topic was deleted meanwhile"));
     (*self)->PlaceTopic(topic, [self, topic, done = std::move(done)](absl::Status placed) mutable {
@@ -388,9 +390,9 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
             if (*self != nullptr && InfoOf(ReasonOf(status)).outcome == Outcome::NOT_APPLIED &&
                 !status.ok())
               (*self)->deleting_.erase(id);
-            if (!status.ok() || *self == nullptr) return done(std::move(status));
+            if (!status.ok()) return done(std::move(status));
             // Decided, but this fold applies no more: nobody would answer.
-            if ((*self)->stopped_)
+            if (*self == nullptr || (*self)->stopped_)
               return done(MakeError(Reason::OUTCOME_UNKNOWN,
                                     "the broker stopped before the deletion was carried out"));
             (*self)->deletes_.emplace(id, std::move(done));

@@ -80,6 +80,12 @@ TEST(ClusterSim, SeedsThatFoundDefects) {
   }
 }
 
+// A timer of a stopped controller read the metadata partition, which was gone.
+TEST(ClusterSim, ABrokerStopsWhileANewTopicAwaitsItsLeaders) {
+  const RunResult result = RunCluster(DrawOptions(53392320177427));
+  EXPECT_TRUE(result.violations.empty()) << Told(result);
+}
+
 // An idle replica did not lead again after its repair; two of three were emptied at once; a flipped
 // bit made up a term.
 TEST(ClusterSim, SeedsWithDamageThatFoundDefects) {
