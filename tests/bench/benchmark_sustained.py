@@ -44,6 +44,17 @@ def steady_latency(bench: Bench) -> list[Figures]:
     return [in_turns(bench, systems, lambda system: moderate_load(bench, system)) for _ in rounds(bench)]
 
 
+def light_load(bench: Bench) -> list[Figures]:
+    """No request waits for another one, so a sync is most of varve's latency."""
+    def measure(system: System) -> Figures:
+        figures = named("", deliver(bench, system, 100), "p50 ms", "p99 ms", "bare sync p99 ms")
+        report = load(bench, system, "transactions", 1, max(load_seconds(bench) // 2, 1))
+        return figures | {"transactions/s": report["count"] / report["seconds"]}
+
+    systems = bench.keep(both_systems)
+    return [in_turns(bench, systems, measure) for _ in rounds(bench)]
+
+
 def latency_after_deletion(bench: Bench) -> list[Figures]:
     """Retention deletes segments during the heavy load, and the round starts as soon as its topic is deleted."""
     def measure(system: System, topic: str) -> Figures:
@@ -116,6 +127,7 @@ ROWS = [
     Row("steady-latency", LATENCY_BUDGET, steady_latency, latency_met, every_round=True, warm_kafka=True),
     Row("latency-after-deletion", LATENCY_BUDGET, latency_after_deletion, latency_met, every_round=True,
         warm_kafka=True),
+    Row("light-load", MEMORY_BUDGET, light_load, memory_met, warm_kafka=True),
     Row("sustained-rate", f"2 x Kafka's highest rate with a p99 under {P99_LIMIT_MS} ms; {MEMORY_BUDGET}",
         sustained_rate, rate_met, warm_kafka=True),
     Row("backlog-readers", f"the second and third reader of a backlog as fast as Kafka's; {MEMORY_BUDGET}",
