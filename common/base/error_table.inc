@@ -31,7 +31,7 @@ VARVE_ERROR(21, PROPOSAL_LOST, PROPOSED, NOT_APPLIED, true, kAborted, 6, 6, "Ret
 VARVE_ERROR(22, OUTCOME_UNKNOWN, PROPOSED, UNKNOWN, true, kUnavailable, 7, 7, "The record may or may not be in the log: read back, or retry as an idempotent producer.")
 VARVE_ERROR(23, DEADLINE_EXCEEDED, PROPOSED, UNKNOWN, true, kDeadlineExceeded, 7, 7, "The record may or may not be in the log: read back, or allow more time.")
 VARVE_ERROR(24, SHUTTING_DOWN, ADMISSION, NOT_APPLIED, true, kUnavailable, 6, 6, "The broker is stopping: retry, elsewhere or later.")
-VARVE_ERROR(25, STARTING, ADMISSION, NOT_APPLIED, true, kUnavailable, 14, 6, "The broker is starting: retry shortly.")
+VARVE_ERROR(25, STARTING, ADMISSION, NOT_APPLIED, true, kUnavailable, 14, 6, "The broker is starting, or its metadata is out of date: retry shortly, or use another broker.")
 VARVE_ERROR(26, DATA_LOSS, ADMISSION, NOT_APPLIED, false, kDataLoss, 56, 1, "Stored bytes fail their checksum. Run 'varved inspect' on the data directory.")
 VARVE_ERROR(27, DISK_FAILED, ADMISSION, NOT_APPLIED, true, kUnavailable, 56, 6, "The broker's disk reported an error; it takes no more writes until it is restarted on a healthy disk.")
 VARVE_ERROR(28, NO_SPACE, ADMISSION, NOT_APPLIED, true, kResourceExhausted, 56, 6, "The disk is full: free space or delete topics; writes resume by themselves.")

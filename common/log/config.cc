@@ -19,12 +19,12 @@ void PutReplicas(const std::vector<ReplicaId>& replicas, ByteWriter* out) {
   }
 }
 
-absl::Status GetReplicas(ByteReader* in, std::string_view list, std::vector<ReplicaId>* out) {
+absl::Status GetReplicas(ByteReader* in, std::string_view list, std::vector<ReplicaId>* out,
+                         size_t most = limits::kMaxReplicas) {
   const auto count = in->Get<uint32_t>();
-  if (!in->ok() || count > limits::kMaxReplicas || in->remaining() / 8 < count) {
+  if (!in->ok() || count > most || in->remaining() / 8 < count) {
     return MakeError(Reason::DATA_LOSS, "configuration: ", list, " claims ", count,
-                     " replicas, more than the bytes or the limit of ", limits::kMaxReplicas,
-                     " allow");
+                     " replicas, more than the bytes or the limit of ", most, " allow");
   }
   out->reserve(count);
   for (uint32_t i = 0; i < count; ++i) {
@@ -59,9 +59,9 @@ absl::Status CheckLeaving(const Configuration& configuration) {
     }
   }
   const size_t count = learners.size() + configuration.learners_next.size();
-  if (count > limits::kMaxReplicas) {
+  if (count > limits::kMaxBrokers) {
     return MakeError(Reason::DATA_LOSS, "configuration: ", count,
-                     " learners after leaving, more than the limit of ", limits::kMaxReplicas);
+                     " learners after leaving, more than the limit of ", limits::kMaxBrokers);
   }
   return absl::OkStatus();
 }
@@ -116,7 +116,7 @@ absl::StatusOr<Configuration> DecodeConfiguration(std::string_view bytes) {
   out.auto_leave = auto_leave == 1;
   VARVE_RETURN_IF_ERROR(GetReplicas(&in, "voters", &out.voters));
   VARVE_RETURN_IF_ERROR(GetReplicas(&in, "outgoing", &out.outgoing));
-  VARVE_RETURN_IF_ERROR(GetReplicas(&in, "learners", &out.learners));
+  VARVE_RETURN_IF_ERROR(GetReplicas(&in, "learners", &out.learners, limits::kMaxBrokers));
   VARVE_RETURN_IF_ERROR(GetReplicas(&in, "learners_next", &out.learners_next));
   if (in.remaining() != 0) {
     return MakeError(Reason::DATA_LOSS, "configuration: ", in.remaining(), " bytes left over");

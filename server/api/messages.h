@@ -355,6 +355,7 @@ struct SetBrokerDutyRequest {
   bool leave = false;  // false: it is to stay after all
   NodeId replacement;  // takes the replicas; 0: whoever has room
   std::vector<std::string> required_features;
+  std::optional<bool> maintenance = {};  // if present, nothing else changes
 };
 struct SetBrokerDutyReply {};
 struct GetTopicRequest {
@@ -404,6 +405,7 @@ struct ClusterBroker {
   std::string kafka_address = {};  // empty: it has no Kafka listener
   uint32_t max_feature_level = 0;
   std::string rack = {};  // empty: none
+  bool maintenance = false;
 };
 struct GetClusterReply {
   ClusterId cluster;

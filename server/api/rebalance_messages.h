@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,11 +18,20 @@ namespace varve::server {
 inline constexpr size_t kMaxListedMoves = 1000;
 
 // In order of urgency.
-enum class MoveReason : uint8_t { kDeadBroker, kRack, kBalance, kOther };
+enum class MoveReason : uint8_t { kDeadBroker, kLeaving, kRack, kDisk, kBalance, kOther };
+
+enum class RebalanceAction : uint8_t { kStart, kPause, kResume, kCancel };
 
 struct RebalanceRequest {
   bool dry_run = false;
   std::vector<std::string> required_features;
+  RebalanceAction action = RebalanceAction::kStart;
+  std::optional<uint64_t> rate = {};
+  std::optional<uint32_t> max_disk_use = {};
+  // Whether it changes what the metadata stores.
+  [[nodiscard]] bool controls() const {
+    return action != RebalanceAction::kStart || rate || max_disk_use;
+  }
 };
 
 struct ReplicaMove {
@@ -31,6 +41,8 @@ struct ReplicaMove {
   std::vector<NodeId> to;
   MoveReason reason = MoveReason::kOther;
   bool active = false;
+  uint64_t bytes = 0;
+  uint64_t copied_bytes = 0;
 };
 
 struct BrokerBalance {
@@ -40,6 +52,10 @@ struct BrokerBalance {
   uint64_t replicas = 0;
   uint64_t planned_replicas = 0;
   uint64_t leaders = 0;
+  uint64_t disk_total_bytes = 0;
+  uint64_t disk_used_bytes = 0;
+  uint64_t planned_disk_used_bytes = 0;
+  uint64_t leader_bytes_per_second = 0;
 };
 
 struct PinnedPartition {
@@ -56,6 +72,13 @@ struct RebalanceReply {
   std::vector<BrokerBalance> brokers;
   std::vector<ReplicaMove> moves;
   std::vector<PinnedPartition> pinned;
+  bool paused = false;
+  uint64_t rate = 0;
+  uint32_t max_disk_use = 0;
+  uint64_t remaining_bytes = 0;
+  uint64_t copied_bytes = 0;
+  std::optional<uint64_t> remaining_seconds;
+  uint64_t waiting_repairs = 0;
 };
 
 struct PinPartitionsRequest {

@@ -53,11 +53,11 @@ Configuration WithVoters(Configuration next, Replicas voters) {
 
 // Everybody of `members` who does not vote learns, and nobody else. Those for whom a configuration
 // has no room wait until a learner is promoted or leaves.
-void SetLearners(const Replicas& members, Configuration* next) {
+void SetLearners(const Replicas& members, size_t most, Configuration* next) {
   std::erase_if(next->learners, [&](const ReplicaId& r) { return !Has(members, r); });
   for (const ReplicaId& replica : members)
     if (!HasNode(next->voters, replica.node) && !Has(next->learners, replica) &&
-        next->learners.size() < limits::kMaxReplicas)
+        next->learners.size() < most)
       next->learners.push_back(replica);
   std::sort(next->learners.begin(), next->learners.end());
 }
@@ -163,7 +163,7 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
   for (const auto& [node, epoch] : wanted.brokers) members.push_back({node, epoch});
   for (const ReplicaId& voter : now.voters)
     if (!Has(members, voter)) return WithoutVoter(std::move(next), voter, wanted.ready);
-  SetLearners(members, &next);
+  SetLearners(members, wanted.max_learners, &next);
   if (next.learners != now.learners) return next;
 
   Replicas promotable;
@@ -194,7 +194,7 @@ std::optional<Configuration> NextReplicas(const Configuration& now,
   const std::optional<ReplicaId> former = FormerVoter(now.voters, goal, ready);
   if (former && (!ready.contains(*former) || now.voters.size() >= goal.size()))
     return WithoutVoter(std::move(next), *former, ready);
-  SetLearners(goal, &next);
+  SetLearners(goal, limits::kMaxReplicas, &next);
   if (next.learners != now.learners) return next;
   if (former) return PromoteOne(next, ready);
   for (const ReplicaId& replica : goal)

@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "common/base/limits.h"
 #include "common/base/types.h"
 #include "common/log/config.h"
 #include "server/cluster/racks.h"
@@ -25,6 +26,7 @@ struct MetadataMembers {
   std::set<ReplicaId> ready;
   ReplicaId leader;
   Racks racks = {};
+  size_t max_learners = limits::kMaxReplicas;  // that every broker can read
 };
 // Towards: every broker a learner or voter, and 1, 3 or 5 voters, as many as there are brokers for
 // (from 1 directly to 3: two voters survive no failure and fail twice as often), in as many racks

@@ -74,7 +74,8 @@ TEST(Configuration, RefusesWhatIsInvalid) {
   std::vector<ReplicaId> crowd;
   for (uint32_t i = 1; i <= limits::kMaxReplicas + 1; ++i) crowd.push_back(R(i));
   const std::vector<ReplicaId> most(crowd.begin(), crowd.begin() + limits::kMaxReplicas);
-  const std::vector<ReplicaId> learners = {R(80)};
+  std::vector<ReplicaId> learners;
+  for (uint32_t i = 0; i <= limits::kMaxBrokers - most.size(); ++i) learners.push_back(R(100 + i));
   const struct {
     const char* name;
     std::string bytes;

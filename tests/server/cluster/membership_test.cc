@@ -81,6 +81,20 @@ TEST(MembershipTest, ManyBrokersAtOnceNeverOverfillTheLearners) {
   EXPECT_EQ(now.learners.size(), 32U);
 }
 
+TEST(MembershipTest, TheLargestClusterHasAConfigurationThatCanBeRead) {
+  MetadataMembers wanted{
+      OfNodes(limits::kMaxBrokers), {}, AllOf(OfNodes(limits::kMaxBrokers)), R(1)};
+  wanted.max_learners = limits::kMaxBrokers;
+  Configuration now = Alone();
+  while (const auto next = NextMetadataMembers(now, wanted)) {
+    now = *next;
+    ASSERT_EQ(DecodeConfiguration(EncodeConfiguration(now)).value_or(Configuration{}), now);
+    Leave(&now);
+  }
+  EXPECT_EQ(now.voters.size(), 5U);
+  EXPECT_EQ(now.learners.size(), 123U);
+}
+
 TEST(MembershipTest, VotersSpreadOverRacks) {
   MetadataMembers wanted{OfNodes(7), {}, AllOf(OfNodes(7)), R(1)};
   for (uint32_t node = 1; node <= 7; ++node)

@@ -122,8 +122,8 @@ TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
   }
 }
 
-TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
-  SimCluster cluster(8, 3);
+void ExpectBrokerLimit(uint32_t level, uint32_t most) {
+  SimCluster cluster(8, 3, {.max_feature_level = level});
   ASSERT_TRUE(cluster.AwaitReady());
   const auto join = [&cluster](uint32_t node) {
     JoinRequest request;
@@ -136,10 +136,16 @@ TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
     cluster.scheduler.RunUntil([&] { return status.has_value(); }, 10 * kSecond);
     return status.value();
   };
-  for (uint32_t node = 4; node <= 37; ++node) ASSERT_EQ(join(node), absl::OkStatus());
-  EXPECT_EQ(MessageOf(join(38)),
-            "node 38 cannot join, because the cluster has 37 brokers, which is the limit");
-  EXPECT_EQ(join(37), absl::OkStatus());
+  for (uint32_t node = 4; node <= most; ++node) ASSERT_EQ(join(node), absl::OkStatus());
+  EXPECT_EQ(MessageOf(join(most + 1)),
+            StrCat("node ", most + 1, " cannot join, because the cluster has ", most,
+                   " brokers, which is the limit at feature level ", level));
+  EXPECT_EQ(join(most), absl::OkStatus());
+}
+
+TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
+  ExpectBrokerLimit(kFeatureLevel9, 37);
+  ExpectBrokerLimit(kFeatureLevel10, 128);
 }
 
 TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
