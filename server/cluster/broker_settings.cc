@@ -116,6 +116,15 @@ std::optional<int64_t> BrokerSettings::Effective(NodeId node, std::string_view n
   return text ? ParseByteRate(*text) : std::nullopt;
 }
 
+RebalanceControl BrokerSettings::rebalance_control() const {
+  RebalanceControl control;
+  control.paused = Find(NodeId{}, kRebalancePaused).has_value();
+  control.rate = static_cast<uint64_t>(Effective(NodeId{}, kRebalanceRate).value_or(0));
+  if (const auto percent = Effective(NodeId{}, kRebalanceMaxDiskUse))
+    control.max_disk_use = static_cast<uint32_t>(std::min<int64_t>(*percent, 100));
+  return control;
+}
+
 bool BrokerSettings::empty() const {
   const std::lock_guard lock(mutex_);
   return values_.empty();

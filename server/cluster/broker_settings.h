@@ -33,6 +33,16 @@ absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request);
 // The request's changes of topic defaults, under the names of topic settings; none if it has none.
 std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request);
 
+// What operators have set with the request Rebalance. These are settings of node 0.
+inline constexpr std::string_view kRebalancePaused = "rebalance.paused";
+inline constexpr std::string_view kRebalanceRate = "rebalance.rate";
+inline constexpr std::string_view kRebalanceMaxDiskUse = "rebalance.max_disk_use";
+struct RebalanceControl {
+  bool paused = false;
+  uint64_t rate = 0;  // bytes per second that a broker receives; 0: no limit
+  std::optional<uint32_t> max_disk_use;
+};
+
 // This broker's copy of the settings of all brokers, which the metadata log stores. Node 0 holds
 // the defaults. Thread-safe.
 class BrokerSettings {
@@ -45,6 +55,7 @@ class BrokerSettings {
   [[nodiscard]] std::optional<std::string> Find(NodeId node, std::string_view name) const;
   // The node's own value, or else the default.
   [[nodiscard]] std::optional<int64_t> Effective(NodeId node, std::string_view name) const;
+  [[nodiscard]] RebalanceControl rebalance_control() const;
   [[nodiscard]] bool empty() const;
 
  private:

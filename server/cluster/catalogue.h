@@ -3,6 +3,7 @@
 #ifndef VARVE_SERVER_CLUSTER_CATALOGUE_H_
 #define VARVE_SERVER_CLUSTER_CATALOGUE_H_
 
+#include <algorithm>
 #include <atomic>
 #include <map>
 #include <memory>
@@ -19,6 +20,7 @@
 #include "common/base/types.h"
 #include "server/api/feature_level.h"
 #include "server/api/messages.h"
+#include "server/api/rebalance_messages.h"
 
 namespace varve::state::v1 {
 class MirrorValue;
@@ -46,6 +48,7 @@ struct PartitionPlacement {
   std::optional<bool> pinned = {};
   // An operator gave up the replicas up to this epoch, except the only founder; 0: never.
   ReplicaEpoch abandoned_through{};
+  MoveReason move_reason = MoveReason::kOther;  // of the move in progress; stored from level 10 on
   [[nodiscard]] bool IsAbandoned(ReplicaId replica) const {
     return replica.epoch <= abandoned_through && !founders.empty() && replica != founders.front();
   }
@@ -56,6 +59,11 @@ struct PartitionPlacement {
   // The nodes of the target assignment, in its order.
   [[nodiscard]] std::vector<NodeId> nodes() const;
   [[nodiscard]] bool moving() const { return !leaving.empty() || !moved_from.empty(); }
+  // Whether the move in progress comes from the rebalancing plan, which an operator can pause.
+  [[nodiscard]] bool rebalancing() const {
+    return !moved_from.empty() && move_reason != MoveReason::kOther &&
+           move_reason != MoveReason::kLeaving;
+  }
 };
 
 // One topic. Immutable; a change replaces the whole object, so a holder keeps a consistent picture.
@@ -71,6 +79,12 @@ struct TopicEntry {
   // Null unless a mirror has created the topic. `mirrored` holds until the topic is promoted.
   std::shared_ptr<const varve::state::v1::TopicMirror> mirror = {};
   bool mirrored = false;
+  // What a request named, or else the default of a large cluster. 0 below feature level 10.
+  uint32_t wanted_replication_factor = 0;
+  // The replication factor that the controller gives the topic once there are enough brokers.
+  [[nodiscard]] uint32_t final_replication_factor() const {
+    return std::max({replication_factor, promised_replication_factor, wanted_replication_factor});
+  }
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
 using MirrorRef = std::shared_ptr<const varve::state::v1::MirrorValue>;

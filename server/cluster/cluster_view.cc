@@ -15,6 +15,7 @@ void ClusterView::PutBroker(const BrokerInfo& broker) {
 void ClusterView::RemoveBroker(NodeId node) {
   std::lock_guard lock(mutex_);
   brokers_.erase(node);
+  in_maintenance_.erase(node);
   leaving_.erase(node);
 }
 
@@ -47,6 +48,20 @@ std::optional<NodeId> ClusterView::LeavingFor(NodeId node) const {
   const auto at = leaving_.find(node);
   if (at == leaving_.end()) return std::nullopt;
   return at->second;
+}
+
+void ClusterView::SetMaintenance(NodeId node, bool maintenance) {
+  std::lock_guard lock(mutex_);
+  if (maintenance) {
+    in_maintenance_.insert(node);
+  } else {
+    in_maintenance_.erase(node);
+  }
+}
+
+bool ClusterView::InMaintenance(NodeId node) const {
+  std::shared_lock lock(mutex_);
+  return in_maintenance_.contains(node);
 }
 
 void ClusterView::NoteLeader(GroupId group, NodeId node, Term term) {

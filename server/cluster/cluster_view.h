@@ -33,6 +33,8 @@ class ClusterView {
   // Whether the broker is to leave, and who takes its replicas (0: whoever has room).
   void SetLeaving(NodeId node, std::optional<NodeId> replacement);
   [[nodiscard]] std::optional<NodeId> LeavingFor(NodeId node) const;
+  void SetMaintenance(NodeId node, bool maintenance);
+  [[nodiscard]] bool InMaintenance(NodeId node) const;
 
   // A later term wins; of one term the first says who leads.
   void NoteLeader(GroupId group, NodeId node, Term term);
@@ -72,6 +74,7 @@ class ClusterView {
   mutable std::shared_mutex mutex_;
   std::map<NodeId, BrokerInfo> brokers_;
   std::map<NodeId, NodeId> leaving_;  // and its replacement
+  std::set<NodeId> in_maintenance_;
   std::map<GroupId, Leader> leaders_;
   std::set<GroupId> doubts_;  // of these
   std::set<NodeId> live_;

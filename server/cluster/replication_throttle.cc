@@ -42,19 +42,26 @@ bool IsAddedByMove(const PartitionPlacement& placement, ReplicaId replica) {
 void ReplicationThrottle::ComputeShares() {
   std::map<std::pair<NodeId, std::string_view>, std::vector<Copy>> limited;  // by node and rate
   ThrottledReplicaLists lists;
+  const bool paused = settings_.rebalance_control().paused;
+  shares_.clear();
   for (const GroupId group : catalogue_.MovingGroups()) {
     const auto at = catalogue_.FindPlacement(group);
     if (!at) continue;
     const NodeId leader = view_.LeaderOf(group).value_or(ClusterView::Leader{}).node;
     for (const ReplicaId replica : at->placement().goal()) {
       if (!IsAddedByMove(at->placement(), replica) || !view_.IsLive(replica.node)) continue;
+      if (paused && at->placement().rebalancing()) {
+        shares_[{group, replica.node}] = 0;
+        continue;
+      }
+      if (at->placement().move_reason != MoveReason::kOther)
+        limited[{replica.node, kRebalanceRate}].emplace_back(group, replica.node);
       if (lists.Names(*at, "leader.replication.throttled.replicas", leader))
         limited[{leader, kLeaderThrottleRate}].emplace_back(group, replica.node);
       if (lists.Names(*at, "follower.replication.throttled.replicas", replica.node))
         limited[{replica.node, kFollowerThrottleRate}].emplace_back(group, replica.node);
     }
   }
-  shares_.clear();
   for (const auto& [limit, copies] : limited) {
     const std::optional<int64_t> rate = settings_.Effective(limit.first, limit.second);
     if (!rate) continue;

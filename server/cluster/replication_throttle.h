@@ -1,4 +1,5 @@
-// ReplicationThrottle: Kafka's limits on the rate at which a reassignment copies partitions.
+// ReplicationThrottle: the limits on the rate at which moves copy partitions: Kafka's throttles,
+// and the rate and the pause of rebalancing.
 #ifndef VARVE_SERVER_CLUSTER_REPLICATION_THROTTLE_H_
 #define VARVE_SERVER_CLUSTER_REPLICATION_THROTTLE_H_
 

@@ -85,12 +85,13 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       fold_(store, catalogue, view, security, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
       security_writer_(log_, security, catalogue),
+      load_(fold_, catalogue, view, clock),
       mover_(std::make_unique<ReplicaMover>(
-          fold_, catalogue, view, clock,
+          fold_, catalogue, view, load_, host.throttle().settings(), clock,
           [this](const std::vector<EntityChange>& changes, Done done) {
             ProposeAndFold(changes, std::move(done));
           })),
-      rebalancer_(options_.rebalance, *mover_, catalogue, view, clock, *options_.metrics),
+      rebalancer_(options_.rebalance, *mover_, catalogue, view, load_, clock, *options_.metrics),
       balancer_(catalogue, view, clock,
                 [this](GroupId group, NodeId to) {
                   if (options_.transfer) options_.transfer(group, to);
@@ -124,14 +125,17 @@ absl::Status Controller::Apply(const Entry& entry) {
   VARVE_ASSIGN_OR_RETURN(const MetadataChanges changes,
                          fold_.Apply(entry, metadata_.log().consistent_from()));
   if (changes.brokers && brokers_listener_) brokers_listener_();
+  load_.Notice(changes);
   mover_->Notice(changes);
+  replication_pending_ |= changes.brokers;
   for (const TopicRef& topic : changes.put_topics)
-    replication_promised_ |= topic->promised_replication_factor != 0;
+    replication_pending_ |= topic->final_replication_factor() > topic->replication_factor;
   if (caught_up_) Act(changes);
   return absl::OkStatus();
 }
 
 void Controller::OnApplied() {
+  host_.recovery_pace().AllowAtLeast(mover_->control().rate);
   ResolveDeletes();
   ResolveJoins();
 }
@@ -171,6 +175,7 @@ void Controller::OnCurrent() {
       (awaited_proposals_ == 0 || !log_.alone()))
     std::exchange(ready_, {})(absl::OkStatus());
   if (std::exchange(caught_up_, true)) return;
+  host_.recovery_pace().AllowAtLeast(mover_->control().rate);
   RemoveGroups(fold_.removed_groups());
   auto left = std::make_shared<size_t>(1);
   auto finish = [self = self_, left](absl::Status status) {
@@ -198,7 +203,8 @@ void Controller::OnDeciding() {
   deleting_.clear();
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
   ReviewFeatureLevel();
-  replication_promised_ = true;
+  replication_pending_ = true;
+  load_.Begin();
   mover_->Begin();
   rebalancer_.Begin();
   RegisterSelf();
@@ -327,12 +333,21 @@ void Controller::RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& g
 // --- Decisions
 // ------------------------------------------------------------------------------------
 
+Controller::Done Controller::ReserveSpace(const std::vector<EntityChange>& changes, Done done) {
+  load_.Reserve(changes);
+  return [self = self_, done = std::move(done)](absl::Status status) mutable {
+    if (*self != nullptr && !status.ok()) (*self)->load_.AssignAll();
+    done(std::move(status));
+  };
+}
+
 void Controller::Propose(const std::vector<EntityChange>& changes, Done done) {
   log_.Propose(KeyedChanges(changes), log_.deciding_in(), std::move(done));
 }
 
 void Controller::ProposeAndFold(const std::vector<EntityChange>& changes, Done done) {
-  log_.ProposeAndFold(KeyedChanges(changes), log_.deciding_in(), std::move(done));
+  log_.ProposeAndFold(KeyedChanges(changes), log_.deciding_in(),
+                      ReserveSpace(changes, std::move(done)));
 }
 
 EntityChange Controller::ClusterChange(GroupId next_group) const {

@@ -13,11 +13,13 @@
 #include "absl/status/statusor.h"
 #include "common/env/random.h"
 #include "server/api/status_messages.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/rebalancer.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/security_writer.h"
+#include "server/controller/survivor_wait.h"
 #include "server/controller/unclean_election.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_machine/keyed_log.h"
@@ -67,9 +69,13 @@ class Controller final : private KeyedState {
   void SetBrokersListener(Task listener) { brokers_listener_ = std::move(listener); }
 
   // Records the broker, or its new addresses; answered with its replica of the metadata log.
-  // NOT_LEADER; FOREIGN_DIRECTORY when a live broker has the node id with another directory.
+  // NOT_LEADER; FOREIGN_DIRECTORY when a live broker has the node id with another directory, for a
+  // retired directory, and for one that a recovery excludes.
   using JoinDone = absl::AnyInvocable<void(absl::StatusOr<ReplicaEpoch>)>;
-  void Join(BrokerInfo broker, JoinDone done);
+  void Join(JoinRequest request, JoinDone done);
+  [[nodiscard]] const std::map<NodeId, BrokerRecord>& broker_records() const {
+    return fold_.brokers();
+  }
 
   // Producer ids that nobody had before. NOT_LEADER and the like as Append.
   using ProducerIdsDone = absl::AnyInvocable<void(absl::StatusOr<ProducerIdBlock>)>;
@@ -84,17 +90,21 @@ class Controller final : private KeyedState {
   // decides.
   [[nodiscard]] std::vector<Condition> DescribeLostReplicas() const;
 
-  // What brokers tell of their replicas; answered when what follows is decided.
-  void TakeReports(const std::vector<ReplicaReport>& reports, Done done);
+  // Appends `repair_waiting`, if this broker decides.
+  void AddRepairConditions(std::vector<Condition>* out) const;
+
+  // Takes what a broker reports of its replicas or its load; answered when what follows is decided.
+  void TakeReports(const ReportRequest& request, Reply<ReportReply> reply);
   // Moves all replicas of a broker to others (to `replacement`, where that is not empty), or calls
-  // that off. Answered when it is recorded. UNKNOWN_BROKER; INVALID_REPLICATION when too few
-  // brokers would stay for some topic.
+  // that off, or sets its maintenance. Answered when it is recorded. UNKNOWN_BROKER;
+  // INVALID_REPLICATION when too few brokers would stay for some topic.
   void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
   // Moves the replicas of one partition to other brokers; answered when it is recorded.
   // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
   void MovePartition(MovePartitionRequest request, Done done);
-  // The plan and its progress; without dry_run, also starts it. UNSUPPORTED_FEATURE.
-  absl::StatusOr<RebalanceReply> Rebalance(const RebalanceRequest& request);
+  // The plan and its progress; without dry_run, also starts or controls it. UNSUPPORTED_FEATURE,
+  // INVALID_REQUEST.
+  void Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply);
   // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNSUPPORTED_FEATURE.
   void PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply);
 
@@ -176,7 +186,15 @@ class Controller final : private KeyedState {
   // controller_loss.cc
   [[nodiscard]] absl::Status CheckReturn(const CheckLossRequest& request) const;
   [[nodiscard]] std::map<GroupId, GroupCopies> GroupsOn(NodeId node) const;
+  // controller_join.cc
+  [[nodiscard]] absl::Status CheckDirectory(const JoinRequest& request) const;
   // controller_recovery.cc
+  // Whether a broker that has missed a recovery may take part with the replicas that it has.
+  [[nodiscard]] absl::Status CheckSurvivor(const JoinRequest& request) const;
+  // Whether the broker has not come back since the metadata group was recovered without it.
+  [[nodiscard]] bool IsMissing(NodeId node) const;
+  // As ReplicaMover::LookAtBrokers, but missing brokers count as leaving.
+  [[nodiscard]] Brokers BrokersForRecovery() const;
   void AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done);
   // After `varved recover --only-survivor`. Returns whether that work is unfinished.
   bool RestartLostPartitions();
@@ -204,7 +222,9 @@ class Controller final : private KeyedState {
   void RegisterSelf();
   void ArmMembership();
   void ReviewMembership();
+  void ReviewLeaders();
   void ReviewMetadataVoters();
+  void SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request, Done done);
   void ResolveJoins();
   absl::Status CheckEnoughStay(const Brokers& brokers) const;
   void Act(const MetadataChanges& changes);
@@ -213,24 +233,28 @@ class Controller final : private KeyedState {
   void Propose(const std::vector<EntityChange>& changes, Done done);
   // The same; OK when the fold has applied it.
   void ProposeAndFold(const std::vector<EntityChange>& changes, Done done);
+  // Reserves the disk space that the changes need, until `done` gets an error.
+  Done ReserveSpace(const std::vector<EntityChange>& changes, Done done);
   // Whether nobody may write about the topic's partitions now.
   [[nodiscard]] bool IsBusy(TopicId topic) const;
   [[nodiscard]] Placement PlacementHere(const TopicEntry& topic, const PartitionPlacement& p,
                                         const PlacedReplica& mine) const;
   // Those under way included.
   [[nodiscard]] uint64_t PartitionsInAll() const;
-  absl::Status CheckCreate(CreateTopicRequest* request, uint32_t* promised) const;
-  // `promised`: TopicEntry::promised_replication_factor.
-  std::vector<EntityChange> CreateChanges(const CreateTopicRequest& request, uint32_t promised,
-                                          TopicId id, WallTime now);
-  void ProposeTopic(const CreateTopicRequest& request, uint32_t promised, TopicDone done);
+  // Returns the topic that the request asks for, without id and partitions, and fills in the
+  // request's defaults.
+  absl::StatusOr<TopicEntry> CheckCreate(CreateTopicRequest* request) const;
+  void ProposeTopic(TopicEntry topic, uint32_t partitions,
+                    const std::vector<std::vector<NodeId>>& assignments, TopicDone done);
   void ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
                        const std::vector<EntityChange>& changes, TopicDone done);
   [[nodiscard]] absl::Status CheckNewTopic(const TopicEntry& topic) const;
   // Internal topics have three replicas, or as many as there are brokers.
-  // Other topics grow to the default replication that they were promised.
+  // Other topics grow to their final replication factor.
   void ReviewReplication();
   void SetReplication(const TopicRef& topic, uint32_t replicas);
+  // Records that a request has named the topic's replication factor.
+  void ChooseReplication(uint32_t replicas, TopicEntry* topic) const;
   absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
                                 size_t replicas) const;
   absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
@@ -255,6 +279,9 @@ class Controller final : private KeyedState {
   void ResolveDeletes();
   // controller_rebalance.cc
   void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
+  [[nodiscard]] absl::Status CheckRebalance(const RebalanceRequest& request) const;
+  // Whether the request copies replicas, and the first report of some disk is still expected.
+  [[nodiscard]] bool WaitsForLoads(const ForwardRequest& request) const;
   // Whether the controller's own change of the topic is in flight. A request waits for that with
   // RetrySoon, because its sender has done nothing that would explain a refusal.
   [[nodiscard]] bool IsBeingMoved(std::string_view name) const;
@@ -283,6 +310,7 @@ class Controller final : private KeyedState {
   bool stopped_ = false;
   bool found_damage_ = false;  // in the metadata log, while starting
   Task brokers_listener_;
+  ClusterLoad load_;
   std::unique_ptr<ReplicaMover> mover_;
   Rebalancer rebalancer_;
   LeaderBalancer balancer_;
@@ -296,7 +324,8 @@ class Controller final : private KeyedState {
   uint32_t proposed_level_ = 0;
   size_t awaited_proposals_ = 0;  // of ProposeBeforeServing
   MonoTime next_replication_review_;
-  bool replication_promised_ = true;          // false: no topic waits for its default replication
+  MonoTime next_traffic_review_;
+  bool replication_pending_ = true;  // false: no topic can grow until a topic or a broker changes
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
   // The load of new partitions that may not be in the catalogue yet, by the first one's group.
   std::map<GroupId, std::map<NodeId, NodeLoad>> proposed_loads_;
@@ -310,6 +339,7 @@ class Controller final : private KeyedState {
       deleting_;  // decided or about to be: nothing may be written about them any more
   std::shared_ptr<Controller*> self_;
   UncleanElection unclean_election_;
+  SurvivorWait survivor_wait_;
 };
 
 }  // namespace varve::server

@@ -1,10 +1,8 @@
-// Controller: brokers that join, and the members of the metadata log.
+// Controller: the brokers, and the members of the metadata log.
 #include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
-#include "common/base/rack_name.h"
 #include "server/cluster/membership.h"
 #include "server/controller/controller.h"
 
@@ -13,6 +11,10 @@ namespace {
 
 // How often the members are looked at while this broker leads.
 constexpr Nanos kMembershipInterval = 250 * kMillisecond;
+// How often the leader balancer gets the partitions' traffic, and when it may begin to act on it.
+constexpr Nanos kTrafficInterval = 2 * kSecond;
+constexpr Nanos kTrafficIntervalPerPartition = 100'000;
+constexpr Nanos kLeastTrafficMeasurement = 15 * kSecond;
 // A learner that lacks no more entries than this has caught up.
 constexpr uint64_t kCaughtUpEntries = 100;
 
@@ -39,10 +41,14 @@ std::vector<NodeId> Controller::BrokersForReplicas(size_t wanted) const {
     all.push_back(options_.self.node);
     std::sort(all.begin(), all.end());
   }
-  for (const NodeId node : all)
-    if (node == options_.self.node || view_.IsLive(node)) live.push_back(node);
   if (wanted >= all.size()) return all;
+  const auto is_live = [this](NodeId node) {
+    return node == options_.self.node || view_.IsLive(node);
+  };
+  for (const NodeId node : all)
+    if (is_live(node) && !view_.InMaintenance(node)) live.push_back(node);
   // A partition that needs dead brokers still gets every live one, and so a majority if possible.
+  std::stable_partition(all.begin(), all.end(), is_live);
   for (const NodeId node : all)
     if (live.size() < wanted && std::find(live.begin(), live.end(), node) == live.end())
       live.push_back(node);
@@ -80,69 +86,6 @@ void Controller::RegisterSelf() {
   ProposeBeforeServing({BrokerChange(record)}, [](absl::Status) {});
 }
 
-void Controller::Join(BrokerInfo broker, JoinDone done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) {
-    const auto leader = view_.LeaderOf(kMetadataGroup);
-    const auto known = leader ? view_.FindBroker(leader->node) : std::nullopt;
-    if (known) SetErrorDetail("leader_address", known->peer_address, &status);
-    return done(std::move(status));
-  }
-  if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
-    return done(MakeError(Reason::INVALID_REQUEST,
-                          "a join request requires a node id, a directory id and a peer address"));
-  if (!IsRackName(broker.rack))
-    return done(MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
-                          " printable ASCII characters"));
-  broker = Storable(std::move(broker));
-  const uint32_t level = std::max(catalogue_.feature_level(), proposed_level_);
-  if (broker.max_feature_level < level)
-    return done(MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
-                          ", and node ", broker.node, " supports only level ",
-                          broker.max_feature_level, ": run a newer version"));
-  const auto at = fold_.brokers().find(broker.node);
-  BrokerRecord record;
-  const bool known = at != fold_.brokers().end();
-  if (known) record = at->second;
-  const bool same = known && record.info.directory == broker.directory;
-  if (same && record.duty == BrokerDuty::kLeft)
-    return done(MakeError(Reason::BROKER_LEFT, "node ", broker.node, " left the cluster"));
-  if (known && !same && (view_.IsLive(broker.node) || broker.node == options_.self.node))
-    return done(MakeError(Reason::FOREIGN_DIRECTORY, "node ", broker.node,
-                          " is a running broker with another data directory"));
-  if (same && record.info == broker) return done(record.metadata_epoch);
-  if (!same) {
-    record.metadata_epoch = known ? record.metadata_epoch + 1 : ReplicaEpoch(1);
-    if (record.duty == BrokerDuty::kLeft) record.duty = BrokerDuty::kActive;
-  }
-  record.info = broker;
-  record.joined = clock_.Wall();
-  const NodeId node = broker.node;
-  auto change = BrokerChange(record);
-  joins_.emplace(node, std::pair(std::move(broker), std::move(done)));
-  Propose({std::move(change)}, [self = self_, node](absl::Status status) {
-    if (status.ok() || *self == nullptr) return;  // answered when the fold has applied it
-    auto range = (*self)->joins_.equal_range(node);
-    std::vector<JoinDone> failed;
-    for (auto join = range.first; join != range.second; ++join)
-      failed.push_back(std::move(join->second.second));
-    (*self)->joins_.erase(range.first, range.second);
-    for (JoinDone& answer : failed) answer(status);
-  });
-}
-
-void Controller::ResolveJoins() {
-  for (auto at = joins_.begin(); at != joins_.end();) {
-    if (view_.FindBroker(at->first) != at->second.first) {
-      ++at;
-      continue;
-    }
-    JoinDone done = std::move(at->second.second);
-    const NodeId node = at->first;
-    at = joins_.erase(at);
-    done(EpochOf(node));
-  }
-}
-
 // --- Members
 // --------------------------------------------------------------------------------------
 
@@ -157,14 +100,18 @@ void Controller::ArmMembership() {
 
 // Looks again while something is to be done; else when a broker joins.
 void Controller::ReviewMembership() {
-  if (!CheckDeciding().ok()) return rebalancer_.End();
+  if (!CheckDeciding().ok()) {
+    load_.End();
+    return rebalancer_.End();
+  }
   ArmMembership();
+  load_.Review();
   if (RestartLostPartitions()) return;
   ElectUncleanLeaders();
   const auto busy = [this](TopicId topic) { return IsBusy(topic); };
   mover_->Review(busy);
   rebalancer_.Review(busy);
-  balancer_.Review(/*across_topics=*/rebalancer_.steady());
+  ReviewLeaders();
   ReviewFeatureLevel();
   // The rack can be stored only once the feature level has risen.
   if (awaited_proposals_ == 0) RegisterSelf();
@@ -172,14 +119,32 @@ void Controller::ReviewMembership() {
   ReviewMetadataVoters();
 }
 
+void Controller::ReviewLeaders() {
+  balancer_.Review(/*across_topics=*/rebalancer_.steady());
+  const MonoTime now = clock_.Now();
+  if (now < next_traffic_review_) return;
+  const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
+  next_traffic_review_ =
+      now + std::max(kTrafficInterval, partitions * kTrafficIntervalPerPartition);
+  balancer_.SetTraffic(load_.Rates(), load_.measured_for() >= kLeastTrafficMeasurement);
+  if (!view_.InMaintenance(options_.self.node) || !options_.transfer) return;
+  // The metadata is in no topic, so the balancer does not see its leader.
+  std::vector<ReplicaId> takers = metadata_.core().log().configuration().voters;
+  std::erase_if(takers, [this](ReplicaId voter) {
+    return view_.InMaintenance(voter.node) || !view_.IsLive(voter.node);
+  });
+  if (!takers.empty()) options_.transfer(kMetadataGroup, takers[random_.Below(takers.size())].node);
+}
+
 void Controller::ReviewMetadataVoters() {
   const raft::Core& core = metadata_.core();
   if (core.configurations().uncommitted) return;
   MetadataMembers wanted;
   wanted.leader = metadata_.self();
+  if (catalogue_.feature_level() >= kFeatureLevel10) wanted.max_learners = limits::kMaxBrokers;
   wanted.brokers[options_.self.node] = metadata_.self().epoch;
   for (const auto& [node, record] : fold_.brokers()) {
-    if (record.duty == BrokerDuty::kLeft) continue;
+    if (record.duty == BrokerDuty::kLeft || IsMissing(node)) continue;
     wanted.brokers[node] = record.metadata_epoch;
     if (record.duty == BrokerDuty::kLeaving) wanted.leaving.insert(node);
     wanted.racks.Add(node, record.info.rack);
@@ -187,7 +152,7 @@ void Controller::ReviewMetadataVoters() {
   wanted.brokers[options_.self.node] = metadata_.self().epoch;
   // A dead broker gives its vote to a live one, as long as three voters remain.
   for (const NodeId node : rebalancer_.dead())
-    if (rebalancer_.running() && wanted.brokers.contains(node) &&
+    if (rebalancer_.enabled() && wanted.brokers.contains(node) &&
         wanted.brokers.size() - wanted.leaving.size() > 3)
       wanted.leaving.insert(node);
   wanted.ready = {metadata_.self()};
@@ -206,14 +171,32 @@ bool Controller::IsBusy(TopicId topic) const {
   return deleting_.contains(topic) || altering_.contains(topic);
 }
 
-void Controller::TakeReports(const std::vector<ReplicaReport>& reports, Done done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
+void Controller::TakeReports(const ReportRequest& request, Reply<ReportReply> reply) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
+  if (request.load) return reply(load_.Take(*request.load));
   mover_->TakeReports(
-      reports, [this](TopicId topic) { return IsBusy(topic); }, std::move(done));
+      request.reports, [this](TopicId topic) { return IsBusy(topic); },
+      [reply = std::move(reply)](absl::Status status) mutable {
+        if (!status.ok()) return reply(std::move(status));
+        reply(ReportReply{});
+      });
+}
+
+void Controller::SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request,
+                                Done done) {
+  if (record.maintenance == *request.maintenance) return done(absl::OkStatus());
+  if (absl::Status level = catalogue_.RequireFeatureLevel(kFeatureLevel10, "maintenance");
+      !level.ok())
+    return done(std::move(level));
+  record.maintenance = *request.maintenance;
+  ProposeAndFold({BrokerChange(record)}, std::move(done));
 }
 
 void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
   if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
+  if (request.maintenance && (request.leave || request.replacement != NodeId{}))
+    return done(
+        MakeError(Reason::INVALID_REQUEST, "maintenance excludes leave and replacement_node"));
   const auto at = fold_.brokers().find(request.node);
   const bool left = at != fold_.brokers().end() && at->second.duty == BrokerDuty::kLeft;
   if (left && request.leave) return done(absl::OkStatus());
@@ -221,6 +204,7 @@ void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
     return done(MakeError(Reason::UNKNOWN_BROKER, "node ", request.node,
                           left ? " has left the cluster already" : " is no broker of the cluster"));
   BrokerRecord record = at->second;
+  if (request.maintenance) return SetMaintenance(std::move(record), request, std::move(done));
   record.duty = request.leave ? BrokerDuty::kLeaving : BrokerDuty::kActive;
   record.replacement = request.leave ? request.replacement : NodeId{};
   if (record == at->second) return done(absl::OkStatus());

@@ -6,11 +6,50 @@
 
 namespace varve::server {
 
-absl::StatusOr<RebalanceReply> Controller::Rebalance(const RebalanceRequest& request) {
+absl::Status Controller::CheckRebalance(const RebalanceRequest& request) const {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
   VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "rebalancing"));
-  if (!request.dry_run) rebalancer_.Start();
-  return rebalancer_.Describe();
+  if (!request.controls()) return absl::OkStatus();
+  if (request.dry_run)
+    return MakeError(Reason::INVALID_REQUEST, "dry_run excludes action, rate and max_disk_use");
+  if (request.rate > uint64_t{INT64_MAX})
+    return MakeError(Reason::INVALID_REQUEST, "rate is at most ", INT64_MAX, " bytes per second");
+  if (request.max_disk_use > 99u)
+    return MakeError(Reason::INVALID_REQUEST, "max_disk_use is a percentage from 1 to 99");
+  return catalogue_.RequireFeatureLevel(kFeatureLevel10, "controlling the rebalancing");
+}
+
+void Controller::Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply) {
+  if (absl::Status status = CheckRebalance(request); !status.ok()) return reply(std::move(status));
+  // Without the sizes, the plan would be empty, and a client would take that for the end.
+  if (request.controls() ? rebalancer_.MustWait(request, [this](TopicId id) { return IsBusy(id); })
+                         : !load_.settled()) {
+    return RetrySoon([request = std::move(request),
+                      reply = std::move(reply)](const absl::StatusOr<Controller*>& self) mutable {
+      if (!self.ok()) return reply(self.status());
+      (*self)->Rebalance(std::move(request), std::move(reply));
+    });
+  }
+  if (!request.controls()) {
+    if (!request.dry_run) rebalancer_.Start();
+    return reply(rebalancer_.Describe());
+  }
+  rebalancer_.Control(request, [this, reply = std::move(reply)](absl::Status status) mutable {
+    if (!status.ok()) return reply(std::move(status));
+    reply(rebalancer_.Describe());
+  });
+}
+
+void Controller::AddRepairConditions(std::vector<Condition>* out) const {
+  if (CheckDeciding().ok()) rebalancer_.AddConditions(out);
+}
+
+bool Controller::WaitsForLoads(const ForwardRequest& request) const {
+  const auto* alter = std::get_if<AlterTopicRequest>(&request);
+  const auto* move = std::get_if<MovePartitionRequest>(&request);
+  const bool copies = (alter != nullptr && alter->replication_factor != 0) ||
+                      (move != nullptr && !move->nodes.empty());
+  return copies && CheckDeciding().ok() && !load_.settled();
 }
 
 void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply) {

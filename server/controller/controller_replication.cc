@@ -10,8 +10,23 @@
 namespace varve::server {
 namespace {
 
-// The review of promised replication reads every topic.
+// The review of pending replication reads every topic.
 constexpr Nanos kReplicationReviewInterval = kSecond;
+
+bool HaveReplicas(const TopicEntry& topic, size_t replicas) {
+  return std::ranges::all_of(topic.partitions, [&](const PartitionPlacement& placement) {
+    return placement.replicas.size() == replicas;
+  });
+}
+
+absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, int64_t bytes,
+                        std::string_view where) {
+  return MakeError(Reason::INVALID_REPLICATION, "a replica of partition ", partition,
+                   " of topic \"", topic.name, "\" has ", (bytes >> 20) + 1,
+                   " MiB, which would take ", where,
+                   " past the limit: free space, or raise the limit with 'varve cluster rebalance "
+                   "--max-disk-use'");
+}
 
 }  // namespace
 
@@ -27,24 +42,29 @@ void Controller::ReviewReplication() {
   for (const auto& [node, record] : fold_.brokers())
     active += record.duty == BrokerDuty::kActive ? 1 : 0;
   const auto possible = static_cast<uint32_t>(std::min(active, kMaxDefaultReplicas));
-  if (possible == 0) return;
+  if (possible == 0 || !load_.settled()) return;
   for (const InternalTopic& internal : kInternalTopics)
     if (const TopicRef topic = catalogue_.Find(internal.name)) SetReplication(topic, possible);
-  if (possible == 1 || !replication_promised_ || clock_.Now() < next_replication_review_) return;
+  if (possible == 1 || !replication_pending_ || clock_.Now() < next_replication_review_) return;
   next_replication_review_ = clock_.Now() + kReplicationReviewInterval;
-  replication_promised_ = false;
+  replication_pending_ = false;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
-    replication_promised_ |= topic->promised_replication_factor > topic->replication_factor;
     const uint32_t wanted =
-        std::min(topic->promised_replication_factor, static_cast<uint32_t>(active));
-    if (wanted > topic->replication_factor) SetReplication(topic, wanted);
+        std::min(topic->final_replication_factor(), static_cast<uint32_t>(active));
+    if (wanted <= topic->replication_factor) continue;
+    replication_pending_ = true;
+    SetReplication(topic, wanted);
   }
 }
 
-// The next review tries again if the topic is busy or too few brokers are live.
+void Controller::ChooseReplication(uint32_t replicas, TopicEntry* topic) const {
+  topic->promised_replication_factor = 0;
+  topic->wanted_replication_factor = catalogue_.feature_level() >= kFeatureLevel10 ? replicas : 0;
+}
+
+// The next review tries again if the topic is busy, or too few brokers are live and have space.
 void Controller::SetReplication(const TopicRef& topic, uint32_t replicas) {
-  if (replicas == topic->replication_factor || IsBusy(topic->id) || mover_->IsChanging(topic->id))
-    return;
+  if (HaveReplicas(*topic, replicas) || IsBusy(topic->id) || mover_->IsChanging(topic->id)) return;
   auto altered = std::make_shared<TopicEntry>(*topic);
   std::vector<EntityChange> changes;
   if (!ChangeReplication(replicas, altered.get(), &changes).ok()) return;
@@ -56,9 +76,7 @@ void Controller::SetReplication(const TopicRef& topic, uint32_t replicas) {
 // The first replicas in different racks stay; others come to the brokers that have the fewest.
 absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
                                            std::vector<EntityChange>* changes) {
-  const auto has_count = [&](const PartitionPlacement& p) { return p.replicas.size() == replicas; };
-  if (std::all_of(topic->partitions.begin(), topic->partitions.end(), has_count))
-    return absl::OkStatus();
+  if (HaveReplicas(*topic, replicas)) return absl::OkStatus();
   Brokers brokers = mover_->LookAtBrokers();
   brokers.CountTopic(*topic);
   for (size_t i = 0; i < topic->partitions.size(); ++i) {
@@ -69,11 +87,13 @@ absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
       if (nodes.size() > replicas && !brokers.live.contains(node)) std::erase(nodes, node);
     nodes = KeptNodes(std::move(nodes), replicas, brokers.racks);
     while (nodes.size() < replicas) {
-      const auto node = brokers.LeastLoaded(nodes);
+      const int64_t bytes = brokers.size_of(placement.group);
+      const auto node = brokers.LeastLoaded(nodes, bytes);
+      if (!node && brokers.HasSpare(nodes)) return NoSpaceFor(*topic, i, bytes, "any other disk");
       if (!node)
         return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
                          " needs as many live brokers");
-      brokers.Count(*node, 1);
+      brokers.Count(*node, 1, bytes);
       nodes.push_back(*node);
     }
     placement = WithReplicasOn(placement, nodes, brokers);
@@ -126,8 +146,15 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
   if (status.ok() && any_count)
     status = CheckSettings(topic.config, static_cast<uint32_t>(nodes.size()));
   if (!status.ok()) return done(std::move(status));
+  const Brokers brokers = mover_->LookAtBrokers();
+  const int64_t bytes = brokers.size_of(placement.group);
+  for (const NodeId node : nodes)
+    if (!request.cancel && !placement.MayBeOn(node) && !brokers.disks.Fits(node, bytes))
+      return done(
+          NoSpaceFor(topic, request.partition.value(), bytes, StrCat("the disk of node ", node)));
 
-  placement = Reassigned(placement, nodes, mover_->LookAtBrokers());
+  const bool resizes = nodes.size() != placement.replicas.size();
+  placement = Reassigned(placement, nodes, brokers);
   // A cancellation pins too, or the rebalancer would start the same move again.
   if (catalogue_.feature_level() >= kPlacementFeatureLevel) placement.pinned = true;
   std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
@@ -135,9 +162,9 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
   size_t most = 0;
   for (const PartitionPlacement& each : topic.partitions)
     most = std::max(most, each.replicas.size());
-  if (most != topic.replication_factor) {
+  if (resizes) {
     topic.replication_factor = static_cast<uint32_t>(most);
-    topic.promised_replication_factor = 0;
+    ChooseReplication(topic.replication_factor, &topic);
     changes.insert(changes.begin(), TopicChange(topic));
   }
   ProposeOperatorsChoice(topic.id, changes, std::move(done));

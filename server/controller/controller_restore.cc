@@ -26,8 +26,7 @@ absl::Status Controller::CheckNewTopic(const TopicEntry& topic) const {
   request.name = topic.name;
   request.config = KeepingValues(topic.config, catalogue_.topic_defaults());
   request.partitions = static_cast<uint32_t>(topic.partitions.size());
-  uint32_t promised = 0;
-  return CheckCreate(&request, &promised);
+  return CheckCreate(&request).status();
 }
 
 void Controller::ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply) {

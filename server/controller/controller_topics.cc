@@ -59,7 +59,7 @@ uint64_t Controller::PartitionsInAll() const {
   return partitions;
 }
 
-absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* promised) const {
+absl::StatusOr<TopicEntry> Controller::CheckCreate(CreateTopicRequest* request) const {
   VARVE_RETURN_IF_ERROR(CheckTopicName(request->name));
   if (catalogue_.Find(request->name))
     return MakeError(Reason::TOPIC_EXISTS, "topic \"", request->name, "\" exists already");
@@ -81,11 +81,14 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
   }
   if (request->partitions == 0) request->partitions = 1;
   const size_t brokers = BrokersForReplicas(SIZE_MAX).size();
+  TopicEntry topic;
+  ChooseReplication(
+      request->replication_factor != 0 ? request->replication_factor : kMaxDefaultReplicas, &topic);
   if (request->replication_factor == 0) {
     request->replication_factor = InitialReplication();
     if (request->replication_factor < DefaultReplication() &&
         catalogue_.feature_level() >= kKafkaFeatureLevel)
-      *promised = DefaultReplication();
+      topic.promised_replication_factor = DefaultReplication();
   }
   if (request->partitions > limits::kMaxPartitionsPerTopic)
     return MakeError(Reason::INVALID_PARTITIONS, request->partitions, " partitions are more than ",
@@ -101,9 +104,13 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
                      brokers);
   VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
   VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
-  request->config = WithDefaults(request->config, catalogue_.topic_defaults());
-  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config));
-  return CheckSettings(request->config, std::max(request->replication_factor, *promised));
+  topic.name = request->name;
+  topic.replication_factor = request->replication_factor;
+  topic.config = WithDefaults(request->config, catalogue_.topic_defaults());
+  topic.mirror = request->mirror;
+  VARVE_RETURN_IF_ERROR(CheckTiering({}, topic.config));
+  VARVE_RETURN_IF_ERROR(CheckSettings(topic.config, topic.final_replication_factor()));
+  return topic;
 }
 
 absl::Status Controller::CheckTiering(const TopicConfig& before, const TopicConfig& config) const {
@@ -157,7 +164,8 @@ void Controller::AddNewPartitions(size_t count, const std::vector<std::vector<No
                                   WallTime now, TopicEntry* topic,
                                   std::vector<EntityChange>* changes) {
   const size_t old = topic->partitions.size();
-  TopicSpread spread(BrokersByLoad(*topic), topic->partitions);
+  TopicSpread spread(BrokersByLoad(*topic), load_.LookAtDisks(mover_->control().max_disk_use),
+                     topic->partitions);
   std::map<NodeId, NodeLoad> added;
   const InternalTopic* internal =
       IsInternalTopic(topic->name) ? &InternalTopicNamed(topic->name) : nullptr;
@@ -184,43 +192,26 @@ void Controller::AddNewPartitions(size_t count, const std::vector<std::vector<No
   changes->push_back(ClusterChange(next_group_));
 }
 
-std::vector<EntityChange> Controller::CreateChanges(const CreateTopicRequest& request,
-                                                    uint32_t promised, TopicId id, WallTime now) {
-  TopicEntry topic;
-  topic.name = request.name;
-  topic.id = id;
-  topic.replication_factor = request.replication_factor;
-  topic.config = request.config;
-  topic.created = now;
-  topic.promised_replication_factor = promised;
-  topic.mirror = request.mirror;
-  std::vector<EntityChange> changes;
-  AddNewPartitions(request.partitions, request.assignments, now, &topic, &changes);
-  changes.insert(changes.begin(), TopicChange(topic));
-  return changes;
-}
-
 void Controller::CreateTopic(CreateTopicRequest request, TopicDone done) {
   if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  uint32_t promised = 0;
-  if (absl::Status status = CheckCreate(&request, &promised); !status.ok())
-    return done(std::move(status));
+  absl::StatusOr<TopicEntry> topic = CheckCreate(&request);
+  if (!topic.ok()) return done(topic.status());
   if (request.validate_only) {
-    auto topic = std::make_shared<TopicEntry>();
-    topic->name = request.name;
-    topic->replication_factor = request.replication_factor;
-    topic->config = request.config;
     topic->partitions.resize(request.partitions);
-    return done(TopicRef(std::move(topic)));
+    topic->mirror = nullptr;
+    return done(std::make_shared<const TopicEntry>(*std::move(topic)));
   }
-  ProposeTopic(request, promised, std::move(done));
+  ProposeTopic(*std::move(topic), request.partitions, request.assignments, std::move(done));
 }
 
-void Controller::ProposeTopic(const CreateTopicRequest& request, uint32_t promised,
-                              TopicDone done) {
-  const auto id = RandomTopicId(random_);
-  ProposeCreation(id, request.name, request.partitions,
-                  CreateChanges(request, promised, id, clock_.Wall()), std::move(done));
+void Controller::ProposeTopic(TopicEntry topic, uint32_t partitions,
+                              const std::vector<std::vector<NodeId>>& assignments, TopicDone done) {
+  topic.id = RandomTopicId(random_);
+  topic.created = clock_.Wall();
+  std::vector<EntityChange> changes;
+  AddNewPartitions(partitions, assignments, topic.created, &topic, &changes);
+  changes.insert(changes.begin(), TopicChange(topic));
+  ProposeCreation(topic.id, topic.name, partitions, changes, std::move(done));
 }
 
 void Controller::ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
@@ -244,14 +235,13 @@ void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done
   std::vector<TopicDone>& opening = opening_[internal.name];
   opening.push_back(std::move(done));
   if (opening.size() > 1) return;
-  CreateTopicRequest request;
-  request.name = std::string(internal.name);
-  request.partitions = internal.partitions;
-  request.replication_factor = InitialReplication();
-  request.config = InternalConfig();
+  TopicEntry created;
+  created.name = std::string(internal.name);
+  created.replication_factor = InitialReplication();
+  created.config = InternalConfig();
   // Message bodies pass through these logs.
-  if (internal.name == kQueuesTopic) request.config.segment_bytes = 32 * limits::kMiB;
-  ProposeTopic(request, /*promised=*/0,
+  if (internal.name == kQueuesTopic) created.config.segment_bytes = 32 * limits::kMiB;
+  ProposeTopic(std::move(created), internal.partitions, {},
                [this, name = internal.name](const absl::StatusOr<TopicRef>& topic) {
                  for (TopicDone& waiting : std::exchange(opening_[name], {})) waiting(topic);
                });
@@ -284,15 +274,14 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   if (status.ok()) status = CheckKeepsInheritedTiering(**topic, altered->config, defaults);
   if (status.ok()) status = CheckTiering((*topic)->config, altered->config);
   if (status.ok() && request.replication_factor != 0) {
-    altered->promised_replication_factor = 0;
+    ChooseReplication(request.replication_factor, altered.get());
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);
   }
-  if (status.ok())
-    status = CheckSettings(altered->config, std::max(altered->replication_factor,
-                                                     altered->promised_replication_factor));
+  if (status.ok()) status = CheckSettings(altered->config, altered->final_replication_factor());
   if (!status.ok()) return done(std::move(status));
   const bool same = altered->config == (*topic)->config && changes.empty() &&
-                    altered->promised_replication_factor == (*topic)->promised_replication_factor;
+                    altered->promised_replication_factor == (*topic)->promised_replication_factor &&
+                    altered->wanted_replication_factor == (*topic)->wanted_replication_factor;
   if (request.validate_only || same) return done(TopicRef(altered));
   changes.insert(changes.begin(), TopicChange(*altered));
   ProposeAlteration(altered->id, std::move(changes), std::move(done));
@@ -401,7 +390,8 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
 }
 
 void Controller::Execute(ForwardRequest request, TopicDone done) {
-  if (IsBeingMoved(AlteredTopicOf(request)) || WaitsForTopicDefaults(request)) {
+  if (IsBeingMoved(AlteredTopicOf(request)) || WaitsForTopicDefaults(request) ||
+      WaitsForLoads(request)) {
     return RetrySoon([request = std::move(request),
                       done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
       if (!self.ok()) return done(self.status());

@@ -1,6 +1,7 @@
 #include "server/controller/entity_values.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/base/error.h"
@@ -12,6 +13,11 @@ namespace varve::server {
 namespace {
 
 namespace state = varve::state::v1;
+
+// By state::MoveReason.
+constexpr std::array kStoredMoveReasons = {MoveReason::kOther,   MoveReason::kDeadBroker,
+                                           MoveReason::kLeaving, MoveReason::kRack,
+                                           MoveReason::kDisk,    MoveReason::kBalance};
 
 template <class Message>
 absl::Status ParseValue(std::string_view bytes, const char* what, Message* out) {
@@ -53,6 +59,15 @@ std::vector<ReplicaId> ReadReplicas(const Placements& placements) {
   return out;
 }
 
+absl::StatusOr<DirectoryId> ReadDirectoryId(NodeId node, const std::string& bytes) {
+  DirectoryId id;
+  if (bytes.size() != id.bytes.size())
+    return MakeError(Reason::DATA_LOSS, "a directory id of broker ", node, " has ", bytes.size(),
+                     " bytes");
+  std::ranges::copy(bytes, id.bytes.begin());
+  return id;
+}
+
 }  // namespace
 
 EntityChange TopicChange(const TopicEntry& topic) {
@@ -80,6 +95,7 @@ EntityChange TopicChange(const TopicEntry& topic) {
   }
   if (config.value_format) value.set_value_format(*config.value_format);
   value.set_promised_replication_factor(topic.promised_replication_factor);
+  value.set_wanted_replication_factor(topic.wanted_replication_factor);
   if (topic.mirror != nullptr) *value.mutable_mirror() = *topic.mirror;
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
 }
@@ -114,6 +130,8 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
   for (const NodeId node : placement.moved_from) value.add_moved_from(node.value());
   if (placement.pinned.has_value()) value.set_pinned(*placement.pinned);
   value.set_abandoned_through(placement.abandoned_through.value());
+  value.set_move_reason(static_cast<state::MoveReason>(
+      std::ranges::find(kStoredMoveReasons, placement.move_reason) - kStoredMoveReasons.begin()));
   return {PartitionKey(std::string(kNamespace), topic, partition), value.SerializeAsString()};
 }
 
@@ -139,6 +157,9 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_rack(broker.info.rack);
   value.set_external_grpc_address(broker.info.external.grpc);
   value.set_external_kafka_address(broker.info.external.kafka);
+  value.set_maintenance(broker.maintenance);
+  for (const DirectoryId& retired : broker.retired_directories)
+    value.add_retired_directories(StoredId(retired));
   return {BrokerKey(broker.info.node), value.SerializeAsString()};
 }
 
@@ -179,6 +200,7 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
     topic->config.texts[setting.name()] = setting.value();
   if (in.has_value_format()) topic->config.value_format = in.value_format();
   topic->promised_replication_factor = in.promised_replication_factor();
+  topic->wanted_replication_factor = in.wanted_replication_factor();
   if (in.has_mirror()) topic->mirror = std::make_shared<state::TopicMirror>(in.mirror());
   topic->mirrored = in.has_mirror() && !in.mirror().promoted();
   topic->created = WallTime(in.created_ms());
@@ -200,6 +222,8 @@ absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value) {
   for (const uint32_t node : in.moved_from()) out.moved_from.emplace_back(node);
   if (in.has_pinned()) out.pinned = in.pinned();
   out.abandoned_through = ReplicaEpoch(in.abandoned_through());
+  if (const auto reason = static_cast<size_t>(in.move_reason()); reason < kStoredMoveReasons.size())
+    out.move_reason = kStoredMoveReasons[reason];
   out.founders = in.founders().empty() ? out.goal() : ReadReplicas(in.founders());
   return out;
 }
@@ -218,10 +242,11 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
   out.info.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   out.info.rack = in.rack();
   out.info.external = {in.external_grpc_address(), in.external_kafka_address()};
-  if (in.directory_id().size() != out.info.directory.bytes.size())
-    return MakeError(Reason::DATA_LOSS, "the directory id of broker ", node, " has ",
-                     in.directory_id().size(), " bytes");
-  std::copy(in.directory_id().begin(), in.directory_id().end(), out.info.directory.bytes.begin());
+  VARVE_ASSIGN_OR_RETURN(out.info.directory, ReadDirectoryId(node, in.directory_id()));
+  for (const std::string& retired : in.retired_directories()) {
+    VARVE_ASSIGN_OR_RETURN(out.retired_directories.emplace_back(), ReadDirectoryId(node, retired));
+  }
+  out.maintenance = in.maintenance();
   out.metadata_epoch = ReplicaEpoch(in.metadata_epoch());
   out.joined = WallTime(in.joined_ms());
   // A duty that a newer version gave is none that brings replicas here.

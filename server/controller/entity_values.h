@@ -32,6 +32,8 @@ struct BrokerRecord {
   WallTime joined;
   BrokerDuty duty = BrokerDuty::kActive;
   NodeId replacement;  // of a leaving one; 0: anybody
+  bool maintenance = false;
+  std::vector<DirectoryId> retired_directories = {};  // oldest first
   bool operator==(const BrokerRecord&) const = default;
 };
 

@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <tuple>
 #include <unordered_map>
 #include <utility>
+
+#include "server/controller/traffic_balance.h"
 
 namespace varve::server {
 namespace {
@@ -17,13 +20,17 @@ constexpr Nanos kBetweenRounds = 2 * kSecond;
 constexpr Nanos kLongestSettleWhileMoving = 5 * kSecond;
 // More partitions take longer to move, and that must not multiply the number of rounds.
 constexpr Nanos kSettleWhileMovingPerPartition = 500'000;
-// Finding a round reads every partition, so a larger cluster has longer rounds and longer pauses.
-constexpr size_t kMovesPerRound = 32;
-constexpr size_t kPartitionsPerMoveOfRound = 8;
+// Finding a round reads every partition, so a larger cluster has longer pauses.
 constexpr Nanos kBetweenRoundsPerPartition = 100'000;
-// Each is a short gap for writers, and those that happen together lengthen each other's.
+// Each is a short gap for writers, and those that happen together lengthen each other's. So a round
+// takes its time, but no more than so many reviews.
 constexpr size_t kMovesAtOnce = 2;
-constexpr size_t kBrokersPerMoveAtOnce = 4;
+constexpr size_t kReviewsPerRound = 40;
+constexpr size_t kMostMovesAtOncePerBroker = 32;
+// A partition is busy from this rate on, and from this share of the mean partition's rate. It stays
+// busy until it has fallen to a quarter of that.
+constexpr double kLeastBusyRate = 32 * 1024;
+constexpr double kLeastBusyShare = 0.03;
 // Passes over all topics in one round of BalanceAcrossTopics.
 constexpr int kMostSweeps = 4;
 // Between two reviews. After a longer time another broker may have been the controller.
@@ -295,16 +302,18 @@ std::vector<NodeId> CountableLeaders(const TopicEntry& topic, const ClusterView&
   return leaders;
 }
 
-// A moving partition counts for its leader, and cannot get another.
+// A moving or busy partition counts for its leader, and cannot get another.
 std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic,
-                                          const std::vector<NodeId>& leaders) {
+                                          const std::vector<NodeId>& leaders,
+                                          const std::set<GroupId>& busy) {
   std::vector<LedPartition> partitions;
   partitions.reserve(leaders.size());
   for (size_t i = 0; i < leaders.size(); ++i) {
     const PartitionPlacement& placement = topic.partitions[i];
     if (leaders[i] == NodeId{}) continue;
+    const bool movable = placement.leaving.empty() && !busy.contains(placement.group);
     partitions.push_back({placement.group, leaders[i],
-                          placement.leaving.empty() ? placement.nodes() : std::vector{leaders[i]},
+                          movable ? placement.nodes() : std::vector{leaders[i]},
                           placement.pinned == true});
   }
   return partitions;
@@ -314,7 +323,8 @@ std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic,
 using TopicsWithLeaders = std::vector<std::pair<TopicRef, std::vector<NodeId>>>;
 
 std::deque<LeaderMove> MovesAcrossTopics(const TopicsWithLeaders& topics,
-                                         const LivePositions& positions, int sweeps) {
+                                         const LivePositions& positions,
+                                         const std::set<GroupId>& busy, int sweeps) {
   std::vector<int64_t> totals(positions.nodes().size());
   for (const auto& [topic, leaders] : topics)
     for (const NodeId leader : leaders)
@@ -323,7 +333,8 @@ std::deque<LeaderMove> MovesAcrossTopics(const TopicsWithLeaders& topics,
   if (DifferByOneAtMost(totals)) return moves;
   std::vector<std::vector<LedPartition>> balanced;
   balanced.reserve(topics.size());
-  for (const auto& [topic, leaders] : topics) balanced.push_back(LedPartitionsOf(*topic, leaders));
+  for (const auto& [topic, leaders] : topics)
+    balanced.push_back(LedPartitionsOf(*topic, leaders, busy));
   SweepTopics(&balanced, positions, sweeps);
   for (size_t i = 0; i < topics.size(); ++i) {
     auto partition = balanced[i].begin();
@@ -348,32 +359,78 @@ void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
   SweepTopics(topics, LivePositions(live), kMostSweeps);
 }
 
+void LeaderBalancer::SetTraffic(std::map<GroupId, double> rates, bool reliable) {
+  rates_ = std::move(rates);
+  rates_reliable_ = reliable;
+  double total = 0;
+  for (const auto& [group, rate] : rates_) total += rate;
+  const auto partitions = static_cast<double>(std::max<uint64_t>(catalogue_.partition_count(), 1));
+  const double least = std::max(kLeastBusyRate, kLeastBusyShare * total / partitions);
+  std::set<GroupId> busy;
+  for (const auto& [group, rate] : rates_)
+    if (rate >= (busy_.contains(group) ? least / 4 : least)) busy.insert(busy.end(), group);
+  if (!busy.empty() || !busy_.empty()) balanced_ = false;
+  if (busy != busy_) even_.clear();
+  busy_ = std::move(busy);
+}
+
+std::vector<LeaderMove> LeaderBalancer::FindTrafficMoves() const {
+  if (!rates_reliable_ || busy_.empty()) return {};
+  std::map<NodeId, double> other_rates;
+  for (const NodeId node : live_) other_rates[node] = 0;
+  std::vector<BusyPartition> partitions;
+  for (const auto& [group, rate] : rates_) {
+    const auto leader = view_.LeaderOf(group);
+    if (!leader || !live_.contains(leader->node)) continue;
+    const auto at = busy_.contains(group) ? catalogue_.FindPlacement(group) : std::nullopt;
+    if (at && !at->placement().moving()) {
+      partitions.push_back({{group, leader->node, at->placement().nodes()}, rate});
+    } else {
+      other_rates[leader->node] += rate;
+    }
+  }
+  return BalanceTraffic(std::move(partitions), other_rates);
+}
+
+// Each round asks another replica, because one may lag or refuse.
+void LeaderBalancer::Evacuate(const TopicEntry& topic, const std::vector<NodeId>& leaders,
+                              std::deque<LeaderMove>* moves) {
+  for (size_t i = 0; i < leaders.size() && !in_maintenance_.empty(); ++i) {
+    if (!in_maintenance_.contains(leaders[i])) continue;
+    std::vector<NodeId> takers = topic.partitions[i].nodes();
+    std::erase_if(takers, [this](NodeId node) { return !live_.contains(node); });
+    if (takers.empty()) continue;
+    moves->push_back(
+        {topic.partitions[i].group, takers[(rounds_ + moves->size()) % takers.size()]});
+  }
+}
+
 std::deque<LeaderMove> LeaderBalancer::FindMoves() {
-  const size_t most =
-      std::max<size_t>(kMovesPerRound, catalogue_.partition_count() / kPartitionsPerMoveOfRound);
   const LivePositions live(live_);
   std::erase_if(even_, [](const auto& each) { return each.second.topic.expired(); });
+  ++rounds_;
   TopicsWithLeaders user_topics;
-  std::deque<LeaderMove> moves;
+  std::deque<LeaderMove> moves, by_count;
   for (TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     std::vector<NodeId> leaders = CountableLeaders(*topic, view_);
+    Evacuate(*topic, leaders, &moves);
     EvenTopic& even = even_[topic->id];
     if (even.topic.lock() != topic || even.leaders != leaders) {
       const std::vector<LeaderMove> found =
-          TopicLeaders(LedPartitionsOf(*topic, leaders), live).Balance();
+          TopicLeaders(LedPartitionsOf(*topic, leaders, busy_), live).Balance();
       if (found.empty()) even = {topic, leaders};
-      moves.insert(moves.end(), found.begin(), found.end());
-      if (moves.size() >= most) break;
+      by_count.insert(by_count.end(), found.begin(), found.end());
     }
     if (across_topics_ && !IsInternalTopic(topic->name))
       user_topics.emplace_back(std::move(topic), std::move(leaders));
   }
   // The totals follow once every topic is even. While new brokers still receive replicas, later
   // sweeps would shuffle leaderships among the old ones that have to give them up anyway.
-  if (moves.empty())
-    moves =
-        MovesAcrossTopics(user_topics, live, catalogue_.MovingGroups().empty() ? kMostSweeps : 1);
-  if (moves.size() > most) moves.resize(most);
+  if (by_count.empty())
+    by_count = MovesAcrossTopics(user_topics, live, busy_,
+                                 catalogue_.MovingGroups().empty() ? kMostSweeps : 1);
+  std::ranges::copy(FindTrafficMoves(), std::back_inserter(moves));
+  moves.insert(moves.end(), by_count.begin(), by_count.end());
   return moves;
 }
 
@@ -382,12 +439,12 @@ bool LeaderBalancer::IsRoundDue(MonoTime now) const {
   return now >= (catalogue_.MovingGroups().empty() ? settled_ : overdue_);
 }
 
-void LeaderBalancer::Review(bool across_topics) {
-  const MonoTime now = clock_.Now();
-  if (std::exchange(across_topics_, across_topics) != across_topics) balanced_ = false;
+void LeaderBalancer::NoticeChanges(MonoTime now) {
   std::set<NodeId> live;
+  in_maintenance_.clear();
   for (const BrokerInfo& broker : view_.brokers())
-    if (view_.IsLive(broker.node)) live.insert(broker.node);
+    if (view_.IsLive(broker.node))
+      (view_.InMaintenance(broker.node) ? in_maintenance_ : live).insert(broker.node);
   if (std::exchange(live_, live) != live) {
     round_.clear();
     even_.clear();
@@ -404,18 +461,26 @@ void LeaderBalancer::Review(bool across_topics) {
     balanced_ = false;
   }
   if (now - std::exchange(reviewed_, now) > kLongestBreak) round_.clear();
+}
+
+void LeaderBalancer::Review(bool across_topics) {
+  const MonoTime now = clock_.Now();
+  if (std::exchange(across_topics_, across_topics) != across_topics) balanced_ = false;
+  NoticeChanges(now);
   if (round_.empty()) {
     if (!IsRoundDue(now)) return;
     round_ = FindMoves();
     balanced_ = round_.empty();
+    pace_ =
+        std::max(kMovesAtOnce, std::min((round_.size() + kReviewsPerRound - 1) / kReviewsPerRound,
+                                        kMostMovesAtOncePerBroker * live_.size()));
   }
   const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
   next_round_ = now + std::max(kBetweenRounds, partitions * kBetweenRoundsPerPartition);
   if (!round_.empty())
     overdue_ =
         now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
-  for (size_t left = std::max(kMovesAtOnce, live_.size() / kBrokersPerMoveAtOnce);
-       left > 0 && !round_.empty(); --left) {
+  for (size_t left = pace_; left > 0 && !round_.empty(); --left) {
     const LeaderMove move = round_.front();
     round_.pop_front();
     transfer_(move.group, move.to);

@@ -42,8 +42,10 @@ void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
                          const std::set<NodeId>& live);
 
 // Decides on hand-overs when leaders have been where they are for a while: elections settle by
-// themselves, and a broker that comes back gets its leaders back. Confined to the metadata
-// partition's shard; looks at the topics only after a leader, a broker or the metadata changed.
+// themselves, and a broker that comes back gets its leaders back. Busy partitions are balanced by
+// their traffic and all others by their number, and a broker in maintenance gives up all of them.
+// Confined to the metadata partition's shard; looks at the topics only after a leader, a broker,
+// the metadata or the traffic changed.
 class LeaderBalancer {
  public:
   // Asks that `to` leads the group; nothing is made of the answer.
@@ -51,9 +53,11 @@ class LeaderBalancer {
   LeaderBalancer(const Catalogue& catalogue, const ClusterView& view, const Clock& clock,
                  Transfer transfer)
       : catalogue_(catalogue), view_(view), clock_(clock), transfer_(std::move(transfer)) {}
-  // Called several times a second while this broker is the controller. Asks for at most two
-  // hand-overs, or one for every four live brokers. `across_topics`: also evens out the totals.
+  // Called several times a second while this broker is the controller. Spreads the hand-overs of a
+  // round over up to 40 calls. `across_topics`: also evens out the totals.
   void Review(bool across_topics = false);
+  // Takes the bytes per second of each partition. Until they are `reliable`, busy partitions stay.
+  void SetTraffic(std::map<GroupId, double> rates, bool reliable);
 
  private:
   // A version of a topic, and leaders with which BalanceTopic found nothing to do.
@@ -62,8 +66,13 @@ class LeaderBalancer {
     std::vector<NodeId> leaders;
   };
 
+  void NoticeChanges(MonoTime now);
   [[nodiscard]] bool IsRoundDue(MonoTime now) const;
   std::deque<LeaderMove> FindMoves();
+  // Appends the hand-overs of the brokers in maintenance.
+  void Evacuate(const TopicEntry& topic, const std::vector<NodeId>& leaders,
+                std::deque<LeaderMove>* moves);
+  [[nodiscard]] std::vector<LeaderMove> FindTrafficMoves() const;
 
   const Catalogue& catalogue_;
   const ClusterView& view_;
@@ -77,9 +86,15 @@ class LeaderBalancer {
   MonoTime next_round_;
   MonoTime reviewed_;
   bool across_topics_ = false;
-  std::set<NodeId> live_;
-  std::map<TopicId, EvenTopic> even_;  // for these live brokers
+  std::set<NodeId> live_;  // without those in maintenance
+  std::set<NodeId> in_maintenance_;
+  size_t rounds_ = 0;
+  std::map<GroupId, double> rates_;
+  bool rates_reliable_ = false;
+  std::set<GroupId> busy_;
+  std::map<TopicId, EvenTopic> even_;  // for these live brokers and busy partitions
   std::deque<LeaderMove> round_;       // not asked for yet
+  size_t pace_ = 0;                    // hand-overs of this round in one call
 };
 
 }  // namespace varve::server

@@ -222,6 +222,7 @@ absl::Status MetadataFold::ReadBroker(NodeId node, std::string_view value) {
     view_.PutBroker(broker.info);
     const bool leaves = broker.duty == BrokerDuty::kLeaving;
     view_.SetLeaving(node, leaves ? std::optional(broker.replacement) : std::nullopt);
+    view_.SetMaintenance(node, broker.maintenance);
   }
   return absl::OkStatus();
 }

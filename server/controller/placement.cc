@@ -20,26 +20,26 @@ void BeginAnew(NodeId node, const Brokers& brokers, PartitionPlacement* placemen
     if (placed.replica.node != node || Planted(Defect::kWipedKeepsEpoch)) continue;
     placement->leaving.push_back(placed);
     placed = NewReplica(node, brokers, placement);
+    // The repair needs the move in progress to end, so no pause or rate may hold that up.
+    placement->move_reason = MoveReason::kOther;
   }
 }
 
-// Puts others in the place of brokers that leave, as far as there are any; whether it did.
-bool MoveFromLeaving(Brokers* brokers, std::vector<NodeId>* nodes) {
-  bool changed = false;
-  for (NodeId& node : *nodes) {
-    const auto record = brokers->records.find(node);
-    if (record == brokers->records.end() || record->second.duty == BrokerDuty::kActive) continue;
-    const NodeId named = record->second.replacement;
-    const bool takes =
-        brokers->IsActive(named) && std::find(nodes->begin(), nodes->end(), named) == nodes->end();
-    const std::optional<NodeId> other = takes ? named : brokers->LeastLoaded(*nodes);
-    if (!other) continue;
-    brokers->Count(node, -1);
-    brokers->Count(*other, 1);
-    node = *other;
-    changed = true;
-  }
-  return changed;
+// Chooses another broker in place of `node`, which is one of `nodes`. Returns whether there is one.
+bool Substitute(NodeId& node, const std::vector<NodeId>& nodes, int64_t bytes, Brokers* brokers) {
+  const NodeId named = brokers->records.at(node).replacement;
+  const bool takes = brokers->IsActive(named) && std::ranges::count(nodes, named) == 0 &&
+                     brokers->disks.Fits(named, bytes);
+  const std::optional<NodeId> other = takes ? named : brokers->LeastLoaded(nodes, bytes);
+  if (!other) return false;
+  brokers->Count(node, -1);
+  brokers->Count(*other, 1, bytes);
+  node = *other;
+  return true;
+}
+
+void SetMoveReason(MoveReason reason, const Brokers& brokers, PartitionPlacement* placement) {
+  placement->move_reason = brokers.feature_level >= kFeatureLevel10 ? reason : MoveReason::kOther;
 }
 
 }  // namespace
@@ -64,22 +64,29 @@ void Brokers::CountTopic(const TopicEntry& topic) {
     for (const PlacedReplica& placed : placement.replicas) ++in_topic[placed.replica.node];
 }
 
-void Brokers::Count(NodeId node, int change) {
+void Brokers::Count(NodeId node, int change, int64_t bytes) {
   replicas[node] += change;
   in_topic[node] += change;
+  disks.Assign(node, change * bytes, change > 0 ? bytes : 0);
 }
 
-std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others) const {
+bool Brokers::HasSpare(const std::vector<NodeId>& others) const {
+  return std::ranges::any_of(
+      live, [&](NodeId node) { return IsActive(node) && std::ranges::count(others, node) == 0; });
+}
+
+std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others, int64_t bytes) const {
   const auto count = [](const std::map<NodeId, int64_t>& counts, NodeId node) -> int64_t {
     const auto at = counts.find(node);
     return at == counts.end() ? 0 : at->second;
   };
   std::optional<NodeId> best;
-  std::tuple<size_t, int64_t, int64_t> least;
+  std::tuple<bool, size_t, bool, int64_t, int64_t> least;
   for (const auto& [node, record] : records) {
     if (record.duty != BrokerDuty::kActive || !live.contains(node)) continue;
-    if (std::find(others.begin(), others.end(), node) != others.end()) continue;
-    const std::tuple cost(racks.CountBeside(node, others), count(in_topic, node),
+    if (std::ranges::count(others, node) > 0 || !disks.Fits(node, bytes)) continue;
+    const std::tuple cost(record.maintenance, racks.CountBeside(node, others),
+                          !disks.IsRoomy(node, bytes), count(in_topic, node),
                           count(replicas, node));
     if (best && cost >= least) continue;
     best = node;
@@ -88,7 +95,7 @@ std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others) co
   return best;
 }
 
-TopicSpread::TopicSpread(const std::vector<BrokerInfo>& brokers,
+TopicSpread::TopicSpread(const std::vector<BrokerInfo>& brokers, const Disks& disks,
                          const std::vector<PartitionPlacement>& present) {
   std::map<NodeId, size_t> replicas, leaders;
   for (const PartitionPlacement& placement : present) {
@@ -97,7 +104,9 @@ TopicSpread::TopicSpread(const std::vector<BrokerInfo>& brokers,
   }
   for (const BrokerInfo& broker : brokers) {
     const size_t rack = racks_.Add(broker.node, broker.rack);
-    candidates_.push_back({broker.node, rack, replicas[broker.node], leaders[broker.node]});
+    candidates_.push_back({broker.node, rack, replicas[broker.node], leaders[broker.node],
+                           !disks.Fits(broker.node, 0),
+                           disks.AboveMean(broker.node) > kDiskLeeway});
     rack_replicas_.resize(racks_.size());
     rack_replicas_[rack] += replicas[broker.node];
   }
@@ -107,7 +116,9 @@ TopicSpread::TopicSpread(const std::vector<BrokerInfo>& brokers,
 // wins: otherwise the last empty brokers end up in one rack, where a partition can use only one.
 bool TopicSpread::IsBetter(const Candidate& a, const Candidate& b,
                            const std::vector<size_t>& used) const {
+  if (a.full != b.full) return b.full;
   if (used[a.rack] != used[b.rack]) return used[a.rack] < used[b.rack];
+  if (a.fuller != b.fuller) return b.fuller;
   if (a.replicas != b.replicas) return a.replicas < b.replicas;
   return rack_replicas_[a.rack] * racks_.BrokersIn(b.rack) <
          rack_replicas_[b.rack] * racks_.BrokersIn(a.rack);
@@ -218,16 +229,18 @@ PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<Node
         !Planted(Defect::kLeavingForgotten))
       now.leaving.push_back(placed);
   now.replicas = std::move(goal);
+  now.move_reason = MoveReason::kOther;
   return now;
 }
 
 PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<NodeId>& nodes,
-                              const Brokers& brokers) {
+                              const Brokers& brokers, MoveReason reason) {
   const std::vector<NodeId> before = now.moved_from.empty() ? now.nodes() : now.moved_from;
   PartitionPlacement next = WithReplicasOn(now, nodes, brokers);
   const bool moves = !std::is_permutation(before.begin(), before.end(), nodes.begin(), nodes.end());
   next.moved_from.clear();
   if (moves && brokers.feature_level >= kKafkaFeatureLevel) next.moved_from = before;
+  if (moves) SetMoveReason(reason, brokers, &next);
   return next;
 }
 
@@ -243,25 +256,38 @@ bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& su
                      });
 }
 
-std::optional<PartitionPlacement> RenewedPlacement(const PartitionPlacement& now,
-                                                   const SuspectReplicas& suspects,
-                                                   const std::function<bool(ReplicaId)>& can_lose,
-                                                   Brokers* brokers) {
-  std::vector<NodeId> nodes = now.nodes();
-  PartitionPlacement next = now;
-  bool changed = MoveFromLeaving(brokers, &nodes);
-  if (changed) next = WithReplicasOn(std::move(next), nodes, *brokers);
-  for (const PlacedReplica& placed : now.replicas) {
-    const NodeId node = placed.replica.node;
-    if (next.OnNode(node) == nullptr || !brokers->IsActive(node)) continue;
-    if (!IsOfFormerDirectory(placed, *brokers) && !suspects.contains({now.group, placed.replica}))
+Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& suspects,
+                         const std::function<bool(ReplicaId)>& can_lose, Brokers* brokers) {
+  const int64_t bytes = brokers->size_of(now.group);
+  Renewal out;
+  std::vector<NodeId> nodes = now.nodes(), anew;
+  MoveReason reason = MoveReason::kLeaving;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const PlacedReplica& placed = now.replicas[i];
+    if (!brokers->records.contains(nodes[i])) continue;
+    if (!brokers->IsActive(nodes[i])) {
+      if (!Substitute(nodes[i], nodes, bytes, brokers)) out.lacks_space |= brokers->HasSpare(nodes);
       continue;
-    if (!can_lose(placed.replica)) continue;
-    BeginAnew(node, *brokers, &next);
-    changed = true;
+    }
+    const bool wiped = IsOfFormerDirectory(placed, *brokers);
+    if ((!wiped && !suspects.contains({now.group, placed.replica})) || !can_lose(placed.replica))
+      continue;
+    if (!wiped || brokers->disks.Fits(nodes[i], bytes)) {
+      anew.push_back(nodes[i]);
+      if (wiped) brokers->disks.Assign(nodes[i], bytes, bytes);
+    } else if (!IsPinned(now, *brokers) && Substitute(nodes[i], nodes, bytes, brokers)) {
+      reason = MoveReason::kOther;
+    } else {
+      out.lacks_space = true;
+    }
   }
-  if (!changed) return std::nullopt;
-  return next;
+  if (nodes != now.nodes()) {
+    out.next = WithReplicasOn(now, nodes, *brokers);
+    SetMoveReason(reason, *brokers, &*out.next);
+  }
+  if (!anew.empty() && !out.next) out.next = now;
+  for (const NodeId node : anew) BeginAnew(node, *brokers, &*out.next);
+  return out;
 }
 
 }  // namespace varve::server

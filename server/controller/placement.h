@@ -12,6 +12,7 @@
 #include "common/base/types.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/racks.h"
+#include "server/controller/disks.h"
 #include "server/controller/entity_values.h"
 
 namespace varve::server {
@@ -25,24 +26,33 @@ struct Brokers {
   std::map<NodeId, int64_t> replicas;
   std::map<NodeId, int64_t> in_topic;
   uint32_t feature_level = kBaseFeatureLevel;
+  Disks disks = {};  // likewise with the choices made since
+  // The bytes of one replica of a partition.
+  std::function<int64_t(GroupId)> size_of = [](GroupId) { return 0; };
 
   // May get replicas.
   [[nodiscard]] bool IsActive(NodeId node) const;
   // Fills `in_topic`.
   void CountTopic(const TopicEntry& topic);
-  void Count(NodeId node, int change);
-  // The best live active broker for one more replica beside `others`: in the rack with the fewest
-  // of them, then with the fewest replicas of the topic, then in all, then with the lowest node id.
-  [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& others) const;
+  // Records that the broker gets (1) or gives up (-1) a replica of so many bytes.
+  void Count(NodeId node, int change, int64_t bytes = 0);
+  // The best live active broker with space for a replica of `bytes` beside `others`: not in
+  // maintenance, then in the rack with the fewest of them, then with a disk that is not fuller than
+  // most, then with the fewest replicas of the topic, then in all, then with the lowest node id.
+  [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& others,
+                                                  int64_t bytes = 0) const;
+  // Whether a live active broker is not among `others`, whatever space it has.
+  [[nodiscard]] bool HasSpare(const std::vector<NodeId>& others) const;
 };
 
 // Chooses brokers for one new partition of a topic after another, in as many racks as possible.
-// Without racks, a topic that was placed by it alone has at most one replica, and one first leader,
-// more on one broker than on another.
+// A disk at its limit is used only if too few others exist, and one that is fuller than most only
+// for the sake of racks. Among equal disks without racks, a topic that was placed by it alone has
+// at most one replica, and one first leader, more on one broker than on another.
 class TopicSpread {
  public:
   // Of equal `brokers`, earlier ones are taken.
-  TopicSpread(const std::vector<BrokerInfo>& brokers,
+  TopicSpread(const std::vector<BrokerInfo>& brokers, const Disks& disks,
               const std::vector<PartitionPlacement>& present);
   // The first one is to lead. `replicas`: from 1 to the number of brokers.
   std::vector<NodeId> Next(size_t replicas);
@@ -53,6 +63,8 @@ class TopicSpread {
     size_t rack = 0;
     size_t replicas = 0;
     size_t leaders = 0;
+    bool full = false;
+    bool fuller = false;  // than the mean
   };
   [[nodiscard]] bool IsBetter(const Candidate& a, const Candidate& b,
                               const std::vector<size_t>& used) const;
@@ -87,7 +99,7 @@ PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<Node
 
 // The same, and it records the nodes before the move, so that the move can be listed and cancelled.
 PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<NodeId>& nodes,
-                              const Brokers& brokers);
+                              const Brokers& brokers, MoveReason reason = MoveReason::kOther);
 
 // A replica that lost its data, or is of no use any more.
 using SuspectReplicas = std::set<std::pair<GroupId, ReplicaId>>;
@@ -96,14 +108,16 @@ using SuspectReplicas = std::set<std::pair<GroupId, ReplicaId>>;
 bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& suspects,
                   const Brokers& brokers);
 
-// What is to change by itself, if anything: replicas on brokers that leave move to others, those
-// that were on a former directory of their node, or are suspect, begin anew under another epoch.
-// Nothing changes where nobody else could take over: see `can_lose`, asked for each replica that
-// would begin anew.
-std::optional<PartitionPlacement> RenewedPlacement(const PartitionPlacement& now,
-                                                   const SuspectReplicas& suspects,
-                                                   const std::function<bool(ReplicaId)>& can_lose,
-                                                   Brokers* brokers);
+struct Renewal {
+  std::optional<PartitionPlacement> next;  // none: nothing can change now
+  bool lacks_space = false;                // a replica waits for a disk with room
+};
+// What is to change by itself: replicas on brokers that leave move to others, and those that were
+// on a former directory of their node, or are suspect, begin anew under another epoch. A replica
+// that does not fit its node's new directory moves too. Nothing changes where nobody else could
+// take over: see `can_lose`, asked for each replica that would begin anew.
+Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& suspects,
+                         const std::function<bool(ReplicaId)>& can_lose, Brokers* brokers);
 
 }  // namespace varve::server
 

@@ -21,14 +21,14 @@ class RebalancePlanner {
   RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead);
 
   void AddTopic(const TopicEntry& topic, LeaderLookup leader_of);
-  std::vector<PlannedMove> Plan();
+  RebalancePlan Plan();
 
  private:
   struct Host {
     NodeId node;
     size_t rack = 0;
     bool active = false;
-    bool usable = false;  // active and live
+    bool usable = false;  // active, live and not in maintenance
     bool dead = false;
     int64_t total = 0;     // replicas, without those of internal topics
     int64_t in_topic = 0;  // replicas of the topic that is being planned
@@ -36,6 +36,7 @@ class RebalancePlanner {
   enum class Mobility : uint8_t { kFixed, kLost, kSettled, kPlanned };
   struct Replica {
     uint32_t host = 0;
+    uint32_t origin = 0;  // the host before the plan
     uint32_t part = 0;
     bool leads = false;
     Mobility mobility = Mobility::kFixed;
@@ -49,6 +50,7 @@ class RebalancePlanner {
     const PartitionPlacement* placement = nullptr;
     uint32_t topic = 0;
     Range replicas;
+    int64_t bytes = 0;                       // of one replica
     MoveReason reason = MoveReason::kOther;  // the most urgent reason of its moves
   };
   struct Topic {
@@ -63,7 +65,13 @@ class RebalancePlanner {
   void Move(uint32_t replica, uint32_t to, MoveReason reason);
   // How many of the partition's other replicas are in the rack of `host`. Null if one is on `host`.
   [[nodiscard]] std::optional<size_t> Neighbours(uint32_t replica, uint32_t host) const;
-  [[nodiscard]] std::optional<uint32_t> BestHost(uint32_t replica) const;
+  // The same, compared with now: whether the replica may go there without crowding a rack.
+  [[nodiscard]] bool KeepsRacksApart(uint32_t replica, uint32_t host) const;
+  [[nodiscard]] int64_t BytesOf(uint32_t replica) const {
+    return parts_[replicas_[replica].part].bytes;
+  }
+  bool Fits(uint32_t replica, uint32_t host, double margin = 0);
+  std::optional<uint32_t> BestHost(uint32_t replica);
   void Rebuild(uint32_t replica);
   bool SeparateOne(const Part& part);
   [[nodiscard]] int64_t Load(uint32_t host, Scope scope) const;
@@ -72,12 +80,16 @@ class RebalancePlanner {
   [[nodiscard]] bool IsCheapToMove(uint32_t replica) const;
   bool TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope);
   void EvenOut(Range replicas, Scope scope);
+  void RelieveDisks();
+  void Relieve(uint32_t from, std::vector<uint32_t> movable);
+  [[nodiscard]] std::optional<uint32_t> EmptiestHost(uint32_t replica) const;
   int32_t& TopicCount(uint32_t topic, uint32_t host) {
     return topic_counts_[uint64_t{topic} << 32 | host];
   }
   [[nodiscard]] std::vector<PlannedMove> Difference() const;
 
   const Brokers& brokers_;
+  Disks disks_;
   Racks racks_;
   std::map<NodeId, uint32_t> host_of_;
   std::vector<Host> hosts_;
@@ -87,17 +99,21 @@ class RebalancePlanner {
   std::unordered_map<uint64_t, int32_t>
       topic_counts_;  // filled for Scope::kCluster; never iterated
   bool somebody_leaves_ = false;
+  std::vector<GroupId> lacking_space_;
+  bool limited_by_space_ = false;
 };
 
 RebalancePlanner::RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead)
-    : brokers_(brokers) {
+    : brokers_(brokers), disks_(brokers.disks) {
   for (const auto& [node, record] : brokers.records) {
     if (record.duty == BrokerDuty::kLeft) continue;
     somebody_leaves_ = somebody_leaves_ || record.duty == BrokerDuty::kLeaving;
     const bool active = record.duty == BrokerDuty::kActive;
     host_of_[node] = static_cast<uint32_t>(hosts_.size());
+    const bool in_service = active && !record.maintenance;
     hosts_.push_back({node, racks_.Add(node, record.info.rack), active,
-                      active && brokers.live.contains(node), active && dead.contains(node)});
+                      in_service && brokers.live.contains(node),
+                      in_service && dead.contains(node)});
   }
 }
 
@@ -117,18 +133,21 @@ void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of)
     for (const PlacedReplica& placed : placement.replicas) {
       const uint32_t host = HostOf(placed.replica.node);
       replicas_.push_back(
-          {host, static_cast<uint32_t>(parts_.size()), leader == placed.replica.node});
+          {host, host, static_cast<uint32_t>(parts_.size()), leader == placed.replica.node});
       if (!internal) ++hosts_[host].total;
     }
-    parts_.push_back({&placement, static_cast<uint32_t>(topics_.size()), {begin, end()}});
+    parts_.push_back({&placement,
+                      static_cast<uint32_t>(topics_.size()),
+                      {begin, end()},
+                      brokers_.size_of(placement.group)});
     SetMobility(parts_.back(), leader && !IsPinned(placement, brokers_));
   }
   topics_.push_back({{first, end()}, internal});
 }
 
-// ReplicaMover looks after a partition with a replica on a broker that leaves.
+// ReplicaMover looks after a partition with a replica on a broker that leaves or was wiped.
 void RebalancePlanner::SetMobility(const Part& part, bool may_move) {
-  bool healthy = !part.placement->moving();
+  bool healthy = !part.placement->moving() && !NeedsRenewal(*part.placement, {}, brokers_);
   for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
     may_move = may_move && hosts_[replicas_[i].host].active;
     healthy = healthy && hosts_[replicas_[i].host].usable;
@@ -153,6 +172,8 @@ void RebalancePlanner::Move(uint32_t replica, uint32_t to, MoveReason reason) {
   --hosts_[moved.host].in_topic;
   hosts_[to].total += weight;
   ++hosts_[to].in_topic;
+  disks_.Assign(hosts_[moved.host].node, -part.bytes, moved.host == moved.origin ? 0 : -part.bytes);
+  disks_.Assign(hosts_[to].node, part.bytes, to == moved.origin ? 0 : part.bytes);
   moved.host = to;
   moved.mobility = Mobility::kPlanned;
   part.reason = std::min(part.reason, reason);
@@ -170,14 +191,27 @@ std::optional<size_t> RebalancePlanner::Neighbours(uint32_t replica, uint32_t ho
   return count;
 }
 
-std::optional<uint32_t> RebalancePlanner::BestHost(uint32_t replica) const {
+bool RebalancePlanner::KeepsRacksApart(uint32_t replica, uint32_t host) const {
+  const std::optional<size_t> neighbours = Neighbours(replica, host);
+  return neighbours &&
+         (*neighbours == 0 || neighbours <= Neighbours(replica, replicas_[replica].host));
+}
+
+bool RebalancePlanner::Fits(uint32_t replica, uint32_t host, double margin) {
+  const bool fits = disks_.Fits(hosts_[host].node, BytesOf(replica), margin);
+  limited_by_space_ |= !fits;
+  return fits;
+}
+
+std::optional<uint32_t> RebalancePlanner::BestHost(uint32_t replica) {
   std::optional<uint32_t> best;
-  std::tuple<size_t, int64_t, int64_t> least;
+  std::tuple<size_t, bool, int64_t, int64_t> least;
   for (uint32_t host = 0; host < hosts_.size(); ++host) {
     if (!hosts_[host].usable || host == replicas_[replica].host) continue;
     const std::optional<size_t> neighbours = Neighbours(replica, host);
-    if (!neighbours) continue;
-    const std::tuple cost(*neighbours, hosts_[host].in_topic, hosts_[host].total);
+    if (!neighbours || !Fits(replica, host)) continue;
+    const std::tuple cost(*neighbours, !disks_.IsRoomy(hosts_[host].node, BytesOf(replica)),
+                          hosts_[host].in_topic, hosts_[host].total);
     if (best && cost >= least) continue;
     best = host;
     least = cost;
@@ -196,7 +230,10 @@ void RebalancePlanner::Rebuild(uint32_t replica) {
     replicas_[replica].mobility = Mobility::kFixed;
     return;
   }
-  if (const auto host = BestHost(replica)) Move(replica, *host, MoveReason::kDeadBroker);
+  if (const auto host = BestHost(replica)) return Move(replica, *host, MoveReason::kDeadBroker);
+  for (uint32_t host = 0; host < hosts_.size(); ++host)
+    if (hosts_[host].usable && Neighbours(replica, host))
+      return lacking_space_.push_back(parts_[replicas_[replica].part].placement->group);
 }
 
 // Moves one replica out of the rack that has the most, from the fullest broker there.
@@ -255,11 +292,14 @@ bool RebalancePlanner::IsCheapToMove(uint32_t replica) const {
          (!chosen.leads && parts_[chosen.part].reason == MoveReason::kOther);
 }
 
-// Refuses a move that would crowd a rack or make its topic less even.
+// Refuses a move that would crowd a rack, make its topic less even, or take a disk far from the
+// mean.
 bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope) {
-  if (replicas_[replica].host != from) return false;
-  const std::optional<size_t> neighbours = Neighbours(replica, to);
-  if (!neighbours || (*neighbours > 0 && neighbours > Neighbours(replica, from))) return false;
+  if (replicas_[replica].host != from || !KeepsRacksApart(replica, to) ||
+      !Fits(replica, to, kDiskLeeway) ||
+      disks_.AboveMean(hosts_[to].node, BytesOf(replica)) > kDiskLeeway ||
+      disks_.AboveMean(hosts_[from].node, -BytesOf(replica)) < -kDiskLeeway)
+    return false;
   if (scope == Scope::kCluster) {
     const uint32_t topic = parts_[replicas_[replica].part].topic;
     if (TopicCount(topic, from) <= TopicCount(topic, to)) return false;
@@ -311,11 +351,67 @@ void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
   }
 }
 
-std::vector<PlannedMove> RebalancePlanner::Plan() {
+// The taker ends near the mean, or clearly below the giver: racks may keep both above the mean.
+std::optional<uint32_t> RebalancePlanner::EmptiestHost(uint32_t replica) const {
+  const uint32_t from = replicas_[replica].host;
+  const int64_t bytes = BytesOf(replica);
+  const double giver = disks_.AboveMean(hosts_[from].node, -bytes);
+  double least = std::max(kDiskRelievedTo, giver - kDiskRelievedTo);
+  std::optional<uint32_t> best;
+  for (uint32_t host = 0; host < hosts_.size(); ++host) {
+    const NodeId node = hosts_[host].node;
+    if (host == from || !hosts_[host].usable || disks_.Find(node) == nullptr ||
+        disks_.AboveMean(node, bytes) >= least || !disks_.Fits(node, bytes, kDiskLeeway) ||
+        !KeepsRacksApart(replica, host))
+      continue;
+    best = host;
+    least = disks_.AboveMean(node, bytes);
+  }
+  return best;
+}
+
+// It moves the largest replicas that leave the disk at or above the mean. If those do not suffice,
+// it moves the smallest of the others.
+void RebalancePlanner::Relieve(uint32_t from, std::vector<uint32_t> movable) {
+  const NodeId node = hosts_[from].node;
+  const Disk& disk = *disks_.Find(node);
+  const auto spare = static_cast<int64_t>(kDiskLeeway * static_cast<double>(disk.capacity));
+  const auto give = [&](uint32_t replica) {
+    if (const auto to = EmptiestHost(replica)) Move(replica, *to, MoveReason::kDisk);
+  };
+  // Moving a nearly empty replica frees nothing.
+  constexpr int64_t kSmallestShare = 100'000;
+  std::erase_if(movable, [&](uint32_t i) { return BytesOf(i) <= disk.capacity / kSmallestShare; });
+  std::ranges::stable_sort(movable, {}, [this](uint32_t i) { return -BytesOf(i); });
+  for (const uint32_t replica : movable) {
+    if (disks_.AboveMean(node) <= kDiskRelievedTo && disk.assigned + spare <= disk.limit) return;
+    if (disks_.AboveMean(node, -BytesOf(replica)) >= 0) give(replica);
+  }
+  for (auto at = movable.rbegin(); at != movable.rend() && disks_.NeedsRelief(node); ++at)
+    if (replicas_[*at].host == from) give(*at);
+}
+
+void RebalancePlanner::RelieveDisks() {
+  if (somebody_leaves_ || !disks_.AnyNeedsRelief()) return;
+  std::vector<std::vector<uint32_t>> movable =
+      MovableByHost({0, static_cast<uint32_t>(replicas_.size())}, Scope::kTopic);
+  std::vector<uint32_t> givers;
+  for (uint32_t host = 0; host < hosts_.size(); ++host)
+    if (hosts_[host].usable && disks_.NeedsRelief(hosts_[host].node)) givers.push_back(host);
+  std::ranges::stable_sort(givers, {},
+                           [this](uint32_t host) { return -disks_.AboveMean(hosts_[host].node); });
+  for (const uint32_t host : givers) Relieve(host, std::move(movable[host]));
+}
+
+// Repairs come first, because they must not find the space taken.
+RebalancePlan RebalancePlanner::Plan() {
   for (const Topic& topic : topics_) {
     CountTopic(topic);
     for (uint32_t i = topic.replicas.begin; i < topic.replicas.end; ++i)
       if (replicas_[i].mobility == Mobility::kLost) Rebuild(i);
+  }
+  for (const Topic& topic : topics_) {
+    CountTopic(topic);
     for (uint32_t i = topic.replicas.begin; i < topic.replicas.end;) {
       const Part& part = parts_[replicas_[i].part];
       if (!SeparateOne(part)) i = part.replicas.end;
@@ -326,7 +422,8 @@ std::vector<PlannedMove> RebalancePlanner::Plan() {
     for (const Replica& replica : replicas_) ++TopicCount(parts_[replica.part].topic, replica.host);
     EvenOut({0, static_cast<uint32_t>(replicas_.size())}, Scope::kCluster);
   }
-  return Difference();
+  RelieveDisks();
+  return {Difference(), std::move(lacking_space_), limited_by_space_};
 }
 
 std::vector<PlannedMove> RebalancePlanner::Difference() const {
@@ -353,8 +450,8 @@ std::vector<PlannedMove> RebalancePlanner::Difference() const {
 
 }  // namespace
 
-std::vector<PlannedMove> PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                                       const std::set<NodeId>& dead, LeaderLookup leader_of) {
+RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
+                            const std::set<NodeId>& dead, LeaderLookup leader_of) {
   RebalancePlanner planner(brokers, dead);
   for (const TopicRef& topic : topics) planner.AddTopic(*topic, leader_of);
   return planner.Plan();

@@ -1,4 +1,5 @@
-// The rebalancing plan: which replicas should move, as a pure function of the metadata.
+// The rebalancing plan: which replicas should move, as a pure function of the metadata and the
+// load.
 #ifndef VARVE_SERVER_CONTROLLER_REBALANCE_PLAN_H_
 #define VARVE_SERVER_CONTROLLER_REBALANCE_PLAN_H_
 
@@ -20,25 +21,33 @@ struct PlannedMove {
   MoveReason reason = MoveReason::kBalance;
 };
 
+struct RebalancePlan {
+  std::vector<PlannedMove> moves;      // at most one for each partition, the most urgent first
+  std::vector<GroupId> lacking_space;  // on a dead broker, and no disk has room for the replica
+  bool limited_by_space = false;       // more free space might give another plan
+};
+
 // The live leader of a partition, if it has one.
 using LeaderLookup = absl::FunctionRef<std::optional<NodeId>(GroupId)>;
 
-// Returns at most one move for each partition, the most urgent first. In order of priority, the
-// plan
+// The plan
 //
 //   1. replaces the replicas on `dead` brokers,
 //   2. spreads each partition over as many racks as possible,
-//   3. evens out each topic's replicas over the live brokers, to a difference of one, and
-//   4. evens out the totals, without the internal topics, in the same way.
+//   3. evens out each topic's replicas over the live brokers, to a difference of one,
+//   4. evens out the totals, without the internal topics, in the same way, and
+//   5. relieves the disks that are far fuller than the mean, or beyond their limit.
 //
-// No step undoes an earlier one, so repeated planning ends with an empty plan. Steps 3 and 4 wait
-// while a broker is leaving. Pinned partitions and those without a leader never move, and those
-// that are moving or have a replica on a silent broker take part only in step 1. Where they have
-// the choice, steps 3 and 4 move followers, and one replica of a partition.
+// No move takes a disk past its limit. No step undoes step 1 or 2, and steps 3 and 4 keep the disks
+// near the mean, so repeated planning ends with an empty plan. Steps 3 to 5 wait while a broker is
+// leaving. A broker in maintenance neither gives nor takes. Pinned partitions and those without a
+// leader never move, and those that are moving or have a replica on a silent broker take part only
+// in step 1. Where they have the choice, steps 3 and 4 move followers, and one replica of a
+// partition.
 //
 // Equal inputs give equal plans. The time is at most proportional to replicas times brokers.
-std::vector<PlannedMove> PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                                       const std::set<NodeId>& dead, LeaderLookup leader_of);
+RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
+                            const std::set<NodeId>& dead, LeaderLookup leader_of);
 
 }  // namespace varve::server
 

@@ -4,6 +4,7 @@
 #include <optional>
 #include <tuple>
 
+#include "common/base/error.h"
 #include "server/api/broker_metrics.h"
 
 namespace varve::server {
@@ -15,6 +16,8 @@ constexpr Nanos kBrokersSettle = 3 * kSecond;
 // A plan reads every partition, so a larger cluster plans less often.
 constexpr Nanos kLeastBetweenPlans = kSecond;
 constexpr Nanos kBetweenPlansPerPartition = 100'000;
+// Disks change all the time, so a plan that they limit is renewed this often.
+constexpr Nanos kBetweenPlansForSpace = 5 * kSecond;
 constexpr size_t kMostPinsAtOnce = 1000;
 
 std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<NodeId> to) {
@@ -23,14 +26,26 @@ std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<Node
   return to;
 }
 
+// The brokers that copy the partition. A replacement on the same broker is one of them.
+std::vector<NodeId> ReceiversOf(const PartitionPlacement& placement) {
+  std::vector<NodeId> nodes = AddedNodes(NodesBeforeMove(placement), placement.nodes());
+  for (const PlacedReplica& former : placement.leaving)
+    if (const NodeId node = former.replica.node;
+        placement.OnNode(node) != nullptr && std::ranges::count(nodes, node) == 0)
+      nodes.push_back(node);
+  return nodes;
+}
+
 }  // namespace
 
 Rebalancer::Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
-                       const ClusterView& view, const Clock& clock, RebalanceMetrics& metrics)
+                       const ClusterView& view, const ClusterLoad& load, const Clock& clock,
+                       RebalanceMetrics& metrics)
     : settings_(settings),
       mover_(mover),
       catalogue_(catalogue),
       view_(view),
+      load_(load),
       clock_(clock),
       metrics_(metrics) {}
 
@@ -45,6 +60,8 @@ void Rebalancer::End() {
   standings_.clear();
   dead_.clear();
   started_.clear();
+  lacking_space_.clear();
+  progress_ = {};
   metrics_.planned_moves = 0;
   metrics_.active_moves = 0;
 }
@@ -56,7 +73,7 @@ void Rebalancer::DropPlan() {
 }
 
 bool Rebalancer::steady() const {
-  return running() && !standings_.empty() &&
+  return enabled() && !standings_.empty() &&
          std::none_of(standings_.begin(), standings_.end(),
                       [](const auto& each) { return each.second.first == Standing::kDown; });
 }
@@ -76,6 +93,7 @@ Brokers Rebalancer::LookAtBrokers() {
       standing = dead ? Standing::kDead : Standing::kDown;
       if (dead) dead_.insert(node);
     }
+    if (record.maintenance && standing != Standing::kLeaving) standing = Standing::kMaintenance;
     standings[node] = {standing, record.info.rack};
   }
   if (standings == standings_) return brokers;
@@ -92,10 +110,13 @@ bool Rebalancer::HasLeader(GroupId group) const {
 }
 
 // The plan's own moves change the metadata and the leaders, so those count only once it is used up.
-bool Rebalancer::PlanIsOld() const {
+bool Rebalancer::PlanIsOld(const Brokers& brokers) const {
   if (stale_ || partitions_ != catalogue_.partition_count()) return true;
-  return (planned_ == 0 || !running()) && (revision_ != catalogue_.revision() ||
-                                           (lacked_leaders_ && view_changes_ != view_.changes()));
+  if (planned_ > 0 && running()) return false;
+  return revision_ != catalogue_.revision() ||
+         (lacked_leaders_ && view_changes_ != view_.changes()) ||
+         (clock_.Now() - planned_at_ >= kBetweenPlansForSpace &&
+          (limited_by_space_ || brokers.disks.AnyNeedsRelief()));
 }
 
 void Rebalancer::Replan(const Brokers& brokers) {
@@ -113,8 +134,11 @@ void Rebalancer::Replan(const Brokers& brokers) {
     lacked_leaders_ = true;
     return std::nullopt;
   };
-  for (PlannedMove& move :
-       PlanRebalance(catalogue_.List("", SIZE_MAX), brokers, dead_, leader_of)) {
+  RebalancePlan plan = PlanRebalance(catalogue_.List("", SIZE_MAX), brokers, dead_, leader_of);
+  planned_at_ = clock_.Now();
+  lacking_space_ = std::move(plan.lacking_space);
+  limited_by_space_ = plan.limited_by_space;
+  for (PlannedMove& move : plan.moves) {
     // Lower node ids get free slots first. In the queue of a higher one, a move with two receivers
     // would block that queue until the lower one had received everything else.
     const std::vector<NodeId> added = AddedNodes(move.from, move.to);
@@ -127,11 +151,13 @@ void Rebalancer::Review(const Busy& busy) {
   if (catalogue_.feature_level() < kPlacementFeatureLevel) return;
   const Brokers brokers = LookAtBrokers();
   const std::set<GroupId> moving = catalogue_.MovingGroups();
+  NoteProgress(brokers, moving);
+  if (!proposing_) UndoOverfillingMoves(brokers, busy);
   // Assignments that are proposed and not yet applied would be missing from the counts.
-  if (const MonoTime now = clock_.Now(); now >= settled_ && !proposing_) {
+  if (const MonoTime now = clock_.Now(); now >= settled_ && !proposing_ && load_.settled()) {
     std::map<NodeId, size_t> incoming = CountIncoming(moving);
-    if (now >= next_plan_ && PlanIsOld()) Replan(brokers);
-    if (planned_ == 0 && started_.empty() && !PlanIsOld()) requested_ = false;
+    if (now >= next_plan_ && PlanIsOld(brokers)) Replan(brokers);
+    if (planned_ == 0 && started_.empty() && !PlanIsOld(brokers)) requested_ = false;
     if (!pins_recorded_) RecordInferredPins(brokers, busy);
     if (running()) StartMoves(brokers, std::move(incoming), busy);
   }
@@ -160,12 +186,15 @@ std::map<NodeId, size_t> Rebalancer::CountIncoming(const std::set<GroupId>& movi
 
 bool Rebalancer::IsStillValid(const PlannedMove& move, const PartitionPlacement& now,
                               const Brokers& brokers) const {
-  return now.nodes() == move.from && !IsPinned(now, brokers) && HasLeader(move.group) &&
+  const auto fits = [&](NodeId node) {
+    return now.MayBeOn(node) || brokers.disks.Fits(node, load_.SizeOf(move.group));
+  };
+  return now.nodes() == move.from && std::ranges::all_of(move.to, fits) &&
+         !IsPinned(now, brokers) && HasLeader(move.group) &&
          (!now.moving() || move.reason == MoveReason::kDeadBroker);
 }
 
-void Rebalancer::StartMoves(const Brokers& brokers, std::map<NodeId, size_t> incoming,
-                            const Busy& busy) {
+void Rebalancer::StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, const Busy& busy) {
   const auto is_full = [&](NodeId node) { return incoming[node] >= settings_.moves_per_broker; };
   std::vector<EntityChange> changes;
   for (auto& [receiver, moves] : waiting_) {
@@ -181,21 +210,131 @@ void Rebalancer::StartMoves(const Brokers& brokers, std::map<NodeId, size_t> inc
       if (std::any_of(added.begin(), added.end(), is_full) || busy(topic) ||
           mover_.IsChanging(topic))
         break;
-      for (const NodeId node : added) ++incoming[node];
-      changes.push_back(
-          PartitionChange(topic, at->partition, Reassigned(at->placement(), move.to, brokers)));
+      for (const NodeId node : added) {
+        ++incoming[node];
+        brokers.Count(node, 1, load_.SizeOf(move.group));
+      }
+      changes.push_back(PartitionChange(
+          topic, at->partition, Reassigned(at->placement(), move.to, brokers, move.reason)));
       started_[move.group] = move.reason;
     }
   }
   if (changes.empty()) return;
-  proposing_ = true;
   const size_t count = changes.size();
-  // The mover calls back only while it exists, and the controller destroys both together.
-  mover_.ProposePartitions(std::move(changes), [this, count](const absl::Status& status) {
-    proposing_ = false;
+  Propose(std::move(changes), [this, count](const absl::Status& status) {
     if (status.ok()) metrics_.started_moves.Add(count);
-    if (!status.ok()) stale_ = true;
   });
+}
+
+// The mover calls back only while it exists, and the controller destroys both together.
+void Rebalancer::Propose(std::vector<EntityChange> changes, ReplicaMover::Done done) {
+  proposing_ = true;
+  mover_.ProposePartitions(std::move(changes),
+                           [this, done = std::move(done)](absl::Status status) mutable {
+                             proposing_ = false;
+                             if (!status.ok()) stale_ = true;
+                             done(std::move(status));
+                           });
+}
+
+std::vector<EntityChange> Rebalancer::Undone(
+    const Brokers& brokers, absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const {
+  std::vector<EntityChange> changes;
+  for (const GroupId group : catalogue_.MovingGroups()) {
+    const auto at = catalogue_.FindPlacement(group);
+    if (!at || !at->placement().rebalancing() || !chosen(*at)) continue;
+    const PartitionPlacement& now = at->placement();
+    changes.push_back(
+        PartitionChange(at->topic->id, at->partition, Reassigned(now, now.moved_from, brokers)));
+  }
+  return changes;
+}
+
+// Writes can use up the space that a long copy was counting on. The copy is given up once it would
+// take half of what the limit keeps free.
+void Rebalancer::UndoOverfillingMoves(const Brokers& brokers, const Busy& busy) {
+  std::vector<EntityChange> changes = Undone(brokers, [&](const Catalogue::GroupAt& at) {
+    const auto overfills = [&](NodeId node) {
+      const Disk* disk = brokers.disks.Find(node);
+      return disk != nullptr && 2 * disk->peak > disk->limit + disk->capacity;
+    };
+    return !busy(at.topic->id) && !mover_.IsChanging(at.topic->id) &&
+           std::ranges::any_of(ReceiversOf(at.placement()), overfills);
+  });
+  if (changes.empty()) return;
+  stale_ = true;
+  Propose(std::move(changes), [](const absl::Status&) {});
+}
+
+bool Rebalancer::MustWait(const RebalanceRequest& request, const Busy& busy) const {
+  if (proposing_ || request.action != RebalanceAction::kCancel) return proposing_;
+  return std::ranges::any_of(catalogue_.MovingGroups(), [&](GroupId group) {
+    const auto at = catalogue_.FindPlacement(group);
+    return at && (busy(at->topic->id) || mover_.IsChanging(at->topic->id));
+  });
+}
+
+void Rebalancer::Control(const RebalanceRequest& request, ReplicaMover::Done done) {
+  std::vector<EntityChange> changes;
+  if (request.action == RebalanceAction::kCancel) {
+    changes = Undone(LookAtBrokers(), [](const Catalogue::GroupAt&) { return true; });
+    requested_ = false;
+  }
+  const auto set = [&](std::string_view name, uint64_t value) {
+    changes.push_back({BrokerSettingKey(NodeId{}, std::string(name)),
+                       value == 0 ? std::nullopt : std::optional(StrCat(value))});
+  };
+  if (request.action != RebalanceAction::kStart)
+    set(kRebalancePaused, request.action == RebalanceAction::kResume ? 0 : 1);
+  if (request.rate) set(kRebalanceRate, *request.rate);
+  if (request.max_disk_use) set(kRebalanceMaxDiskUse, *request.max_disk_use);
+  Propose(std::move(changes), [this, cancels = request.action == RebalanceAction::kCancel,
+                               done = std::move(done)](absl::Status status) mutable {
+    stale_ = true;
+    if (cancels) progress_ = {};
+    done(std::move(status));
+  });
+}
+
+MoveProgress::Move Rebalancer::ProgressOf(const PartitionPlacement& placement) const {
+  MoveProgress::Move move;
+  for (const NodeId node : ReceiversOf(placement)) {
+    move.bytes += static_cast<uint64_t>(load_.SizeOf(placement.group));
+    move.copied += static_cast<uint64_t>(load_.BytesOn(placement.group, node));
+  }
+  return move;
+}
+
+void Rebalancer::NoteProgress(const Brokers& brokers, const std::set<GroupId>& moving) {
+  const auto leaves = [](const auto& each) { return each.second.duty == BrokerDuty::kLeaving; };
+  if (moving.empty() && !proposing_ && (planned_ == 0 || !enabled()) &&
+      std::ranges::none_of(brokers.records, leaves)) {
+    progress_ = {};
+    return;
+  }
+  std::map<GroupId, MoveProgress::Move> moves;
+  for (const GroupId group : moving)
+    moves[group] = ProgressOf(catalogue_.FindPlacement(group)->placement());
+  progress_.Note(clock_.Now(), std::move(moves));
+}
+
+void Rebalancer::AddConditions(std::vector<Condition>* out) const {
+  std::set<GroupId> groups = mover_.lacking_space();
+  groups.insert(lacking_space_.begin(), lacking_space_.end());
+  int64_t bytes = 0;
+  for (const GroupId group : groups) bytes += load_.SizeOf(group);
+  if (!groups.empty())
+    out->push_back({ConditionCode::kRepairWaiting, 0,
+                    StrCat("replicas of ", groups.size(), " partitions need ", (bytes >> 20) + 1,
+                           " MiB, and no other disk can take one and stay below ",
+                           mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse), " %"),
+                    NodeId{}, *groups.begin()});
+  if (!mover_.control().paused) return;
+  for (const auto& [receiver, moves] : waiting_)
+    if (!moves.empty() && moves.front().reason == MoveReason::kDeadBroker)
+      return out->push_back({ConditionCode::kRepairWaiting, 0,
+                             "rebalancing is paused, so no replica of a dead broker is rebuilt",
+                             NodeId{}, moves.front().group});
 }
 
 // The inference depends on brokers that may leave later, so its result is written down.
@@ -219,12 +358,20 @@ void Rebalancer::RecordInferredPins(const Brokers& brokers, const Busy& busy) {
 
 RebalanceReply Rebalancer::Describe() {
   const Brokers brokers = LookAtBrokers();
-  if (PlanIsOld() && !proposing_) Replan(brokers);
+  if (PlanIsOld(brokers) && !proposing_) Replan(brokers);
   RebalanceReply reply;
   reply.automatic = settings_.automatic;
   reply.running = running();
+  reply.paused = mover_.control().paused;
+  reply.rate = mover_.control().rate;
+  reply.max_disk_use = mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse);
+  reply.waiting_repairs = lacking_space_.size() + mover_.lacking_space().size();
+  NoteProgress(brokers, catalogue_.MovingGroups());
+  reply.copied_bytes = progress_.copied();
+  reply.remaining_bytes = progress_.remaining();
   DescribeBrokers(&reply);
   DescribeMoves(&reply);
+  if (!reply.paused) reply.remaining_seconds = progress_.SecondsFor(reply.remaining_bytes);
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
     for (uint32_t i = 0; i < topic->partitions.size(); ++i)
       if (IsPinned(topic->partitions[i], brokers) && ++reply.pinned_partitions <= kMaxListedMoves)
@@ -233,24 +380,36 @@ RebalanceReply Rebalancer::Describe() {
 }
 
 void Rebalancer::DescribeBrokers(RebalanceReply* reply) const {
-  static constexpr std::string_view kNames[] = {"live", "down", "dead", "leaving"};
+  static constexpr std::string_view kNames[] = {"live", "down", "dead", "leaving", "maintenance"};
   std::map<NodeId, NodeLoad> loads = catalogue_.Loads();
   std::map<NodeId, uint64_t> leaders = view_.LeaderCounts();
-  std::map<NodeId, int64_t> gains;
+  std::map<NodeId, int64_t> gains, gained_bytes;
   for (const auto& [receiver, moves] : waiting_) {
     for (const PlannedMove& move : moves) {
-      const auto at = catalogue_.FindPlacement(move.group);
-      if (!at || IsInternalTopic(at->topic->name)) continue;
-      for (const PlacedReplica& placed : at->placement().replicas) --gains[placed.replica.node];
+      const int64_t bytes = load_.SizeOf(move.group);
+      reply->remaining_bytes += AddedNodes(move.from, move.to).size() * bytes;
+      for (const NodeId node : move.from) gained_bytes[node] -= bytes;
+      for (const NodeId node : move.to) gained_bytes[node] += bytes;
+      if (move.group < kFirstTopicGroup) continue;
+      for (const NodeId node : move.from) --gains[node];
       for (const NodeId node : move.to) ++gains[node];
     }
   }
+  std::map<NodeId, double> rates;
+  for (const auto& [group, rate] : load_.Rates())
+    if (const auto leader = view_.LeaderOf(group)) rates[leader->node] += rate;
   for (const auto& [node, standing] : standings_) {
     const int64_t replicas = loads[node].replicas;
-    reply->brokers.push_back({node, standing.second, kNames[static_cast<size_t>(standing.first)],
-                              static_cast<uint64_t>(replicas),
-                              static_cast<uint64_t>(replicas + gains[node]),
-                              view_.IsLive(node) ? leaders[node] : 0});
+    BrokerBalance broker{node,
+                         standing.second,
+                         kNames[static_cast<size_t>(standing.first)],
+                         static_cast<uint64_t>(replicas),
+                         static_cast<uint64_t>(replicas + gains[node]),
+                         view_.IsLive(node) ? leaders[node] : 0};
+    broker.leader_bytes_per_second = static_cast<uint64_t>(rates[node]);
+    load_.Describe(gained_bytes[node], &broker);
+    if (standing.first == Standing::kLeaving) reply->remaining_bytes += load_.AssignedTo(node);
+    reply->brokers.push_back(std::move(broker));
   }
 }
 
@@ -266,9 +425,13 @@ void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
     if (!at || !at->placement().moving()) continue;
     if (reply->moves.size() == kMaxListedMoves) return;
     const auto started = started_.find(group);
-    reply->moves.push_back(
-        {at->topic->name, at->partition, NodesBeforeMove(at->placement()), at->placement().nodes(),
-         started == started_.end() ? MoveReason::kOther : started->second, true});
+    const PartitionPlacement& now = at->placement();
+    // Below feature level 10, only the controller that started a move knows its reason.
+    const bool remembered = started != started_.end() && !now.moved_from.empty();
+    const MoveProgress::Move progress = ProgressOf(now);
+    reply->moves.push_back({at->topic->name, at->partition, NodesBeforeMove(now), now.nodes(),
+                            remembered ? started->second : now.move_reason, true, progress.bytes,
+                            progress.copied});
   }
   std::vector<const PlannedMove*> planned;
   planned.reserve(planned_);
@@ -280,7 +443,9 @@ void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
   for (const PlannedMove* move : planned) {
     if (reply->moves.size() == kMaxListedMoves) return;
     if (const auto at = catalogue_.FindPlacement(move->group))
-      reply->moves.push_back({at->topic->name, at->partition, move->from, move->to, move->reason});
+      reply->moves.push_back({at->topic->name, at->partition, move->from, move->to, move->reason,
+                              false,
+                              AddedNodes(move->from, move->to).size() * load_.SizeOf(move->group)});
   }
 }
 

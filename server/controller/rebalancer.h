@@ -12,6 +12,8 @@
 
 #include "common/env/clock.h"
 #include "server/api/rebalance_messages.h"
+#include "server/api/status_messages.h"
+#include "server/controller/move_progress.h"
 #include "server/controller/rebalance_plan.h"
 #include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_mover.h"
@@ -22,14 +24,16 @@ struct RebalanceMetrics;
 
 // Confined to the metadata partition's shard, and used only while this broker is the controller.
 // The plan is in memory: the next controller computes its own from the target assignments. A move
-// is durable once it has started. Below kPlacementFeatureLevel the rebalancer does nothing.
+// is durable once it has started, and so are a pause and the limits. Below kPlacementFeatureLevel
+// the rebalancer does nothing.
 class Rebalancer {
  public:
   using Busy = std::function<bool(TopicId)>;
 
   // All must outlive the rebalancer.
   Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
-             const ClusterView& view, const Clock& clock, RebalanceMetrics& metrics);
+             const ClusterView& view, const ClusterLoad& load, const Clock& clock,
+             RebalanceMetrics& metrics);
 
   // This broker has become the controller. A broker's silence counts from now at the earliest.
   void Begin();
@@ -42,28 +46,44 @@ class Rebalancer {
   void Invalidate() { stale_ = true; }
   // Carries out the plan until nothing is left to do, even if the automation is off.
   void Start();
+  // Whether Control must wait for other changes in flight.
+  [[nodiscard]] bool MustWait(const RebalanceRequest& request, const Busy& busy) const;
+  // Records a pause, its end, a cancellation or new limits, in one step.
+  void Control(const RebalanceRequest& request, ReplicaMover::Done done);
   // Brings the plan up to date first.
   RebalanceReply Describe();
+  // Appends `repair_waiting` if a replica cannot be replaced for lack of space or during a pause.
+  void AddConditions(std::vector<Condition>* out) const;
 
-  [[nodiscard]] bool running() const { return settings_.automatic || requested_; }
-  // The brokers whose replicas are to be rebuilt.
+  // Whether the plan is to be carried out, apart from a pause.
+  [[nodiscard]] bool enabled() const { return settings_.automatic || requested_; }
+  // The brokers that have been silent for too long. In maintenance, they keep their replicas.
   [[nodiscard]] const std::set<NodeId>& dead() const { return dead_; }
-  // Whether it is running and no broker is expected back.
+  // Whether it is enabled and no broker is expected back.
   [[nodiscard]] bool steady() const;
 
  private:
-  enum class Standing : uint8_t { kLive, kDown, kDead, kLeaving };
+  enum class Standing : uint8_t { kLive, kDown, kDead, kLeaving, kMaintenance };
 
+  [[nodiscard]] bool running() const { return enabled() && !mover_.control().paused; }
   Brokers LookAtBrokers();
   [[nodiscard]] bool HasLeader(GroupId group) const;
-  [[nodiscard]] bool PlanIsOld() const;
+  [[nodiscard]] bool PlanIsOld(const Brokers& brokers) const;
   void Replan(const Brokers& brokers);
   void DropPlan();
   // The replicas that each broker is receiving. Forgets the moves that have ended.
   std::map<NodeId, size_t> CountIncoming(const std::set<GroupId>& moving);
   [[nodiscard]] bool IsStillValid(const PlannedMove& move, const PartitionPlacement& now,
                                   const Brokers& brokers) const;
-  void StartMoves(const Brokers& brokers, std::map<NodeId, size_t> incoming, const Busy& busy);
+  void StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, const Busy& busy);
+  // The changes that take the plan's moves in progress back, where `chosen` holds.
+  [[nodiscard]] std::vector<EntityChange> Undone(
+      const Brokers& brokers, absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const;
+  void UndoOverfillingMoves(const Brokers& brokers, const Busy& busy);
+  // No move starts until the proposal has ended.
+  void Propose(std::vector<EntityChange> changes, ReplicaMover::Done done);
+  [[nodiscard]] MoveProgress::Move ProgressOf(const PartitionPlacement& placement) const;
+  void NoteProgress(const Brokers& brokers, const std::set<GroupId>& moving);
   void RecordInferredPins(const Brokers& brokers, const Busy& busy);
   void DescribeBrokers(RebalanceReply* reply) const;
   void DescribeMoves(RebalanceReply* reply) const;
@@ -72,6 +92,7 @@ class Rebalancer {
   ReplicaMover& mover_;
   const Catalogue& catalogue_;
   const ClusterView& view_;
+  const ClusterLoad& load_;
   const Clock& clock_;
   RebalanceMetrics& metrics_;
 
@@ -86,11 +107,15 @@ class Rebalancer {
   std::map<NodeId, std::deque<PlannedMove>> waiting_;
   size_t planned_ = 0;
   std::map<GroupId, MoveReason> started_;
+  std::vector<GroupId> lacking_space_;
+  MoveProgress progress_;
   // What the plan was computed from.
   Index revision_;
   uint64_t view_changes_ = 0;
   uint64_t partitions_ = 0;
   bool lacked_leaders_ = false;
+  bool limited_by_space_ = false;
+  MonoTime planned_at_;
   bool stale_ = true;
   MonoTime next_plan_;
   MonoTime settled_;  // no move starts earlier

@@ -18,10 +18,13 @@ constexpr size_t kMostAtOnce = 1000;
 }  // namespace
 
 ReplicaMover::ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue,
-                           const ClusterView& view, const Clock& clock, Propose propose)
+                           const ClusterView& view, const ClusterLoad& load,
+                           const BrokerSettings& settings, const Clock& clock, Propose propose)
     : fold_(fold),
       catalogue_(catalogue),
       view_(view),
+      load_(load),
+      settings_(settings),
       clock_(clock),
       propose_(std::move(propose)),
       self_(std::make_shared<ReplicaMover*>(this)) {}
@@ -32,6 +35,7 @@ void ReplicaMover::Begin() {
   changing_.clear();
   reporting_ = false;
   suspects_.clear();
+  lacking_space_.clear();
   departing_.clear();
   look_ = check_all_ = check_removals_ = true;
 }
@@ -60,6 +64,8 @@ Brokers ReplicaMover::LookAtBrokers() const {
     if (record.duty == BrokerDuty::kActive) out.racks.Add(node, record.info.rack);
   }
   for (const auto& [node, load] : catalogue_.Loads()) out.replicas[node] = load.replicas;
+  out.disks = load_.LookAtDisks(control().max_disk_use);
+  out.size_of = [&load = load_](GroupId group) { return load.SizeOf(group); };
   return out;
 }
 
@@ -93,7 +99,7 @@ size_t ReplicaMover::FreeSlots(const Brokers& brokers) const {
 }
 
 bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
-                              std::vector<EntityChange>* changes) const {
+                              std::vector<EntityChange>* changes) {
   bool clean = true;
   for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
     const PartitionPlacement& placement = topic.partitions[i];
@@ -101,9 +107,10 @@ bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* br
     if (slots == 0) return false;
     if (std::exchange(clean, false)) brokers->CountTopic(topic);
     const auto can_lose = [&](ReplicaId replica) { return CanLose(placement.group, replica); };
-    const auto next = RenewedPlacement(placement, suspects_, can_lose, brokers);
-    if (!next) continue;
-    changes->push_back(PartitionChange(topic.id, PartitionId(i), *next));
+    const Renewal renewal = RenewedPlacement(placement, suspects_, can_lose, brokers);
+    if (renewal.lacks_space) lacking_space_.insert(placement.group);
+    if (!renewal.next) continue;
+    changes->push_back(PartitionChange(topic.id, PartitionId(i), *renewal.next));
     --slots;
   }
   return clean;
@@ -111,8 +118,9 @@ bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* br
 
 void ReplicaMover::Review(const std::function<bool(TopicId)>& busy) {
   const MonoTime now = clock_.Now();
-  if (!look_ && now < next_look_) return;
+  if ((!look_ && now < next_look_) || !load_.settled()) return;
   look_ = false;
+  lacking_space_.clear();
   next_look_ = now + kLookInterval;
   if (std::exchange(check_all_, false))
     for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) unchecked_.insert(topic->name);
@@ -140,6 +148,7 @@ void ReplicaMover::ReviewBrokers(const Brokers& brokers) {
     if (!departing_.insert(node).second) continue;
     BrokerRecord gone = record;
     gone.duty = BrokerDuty::kLeft;
+    gone.maintenance = false;
     propose_({BrokerChange(gone)}, [self = self_, node = node](absl::Status) {
       if (*self != nullptr) (*self)->departing_.erase(node);
     });
@@ -248,6 +257,7 @@ void ReplicaMover::OnGoalReached(const ReplicaReport& report, std::vector<Entity
   PartitionPlacement next = at->placement();
   if ((next.leaving.empty() && next.moved_from.empty()) || next.goal() != report.replicas) return;
   next.moved_from.clear();
+  next.move_reason = MoveReason::kOther;
   std::vector<ReplicaId>& gone = RemovedOf(report.group, removed);
   for (const PlacedReplica& placed : std::exchange(next.leaving, {}))
     if (std::find(gone.begin(), gone.end(), placed.replica) == gone.end())

@@ -11,6 +11,8 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "common/env/clock.h"
+#include "server/cluster/broker_settings.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/placement.h"
 
@@ -29,7 +31,8 @@ class ReplicaMover {
   using Propose = std::function<void(std::vector<EntityChange>, Done)>;
 
   ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue, const ClusterView& view,
-               const Clock& clock, Propose propose);
+               const ClusterLoad& load, const BrokerSettings& settings, const Clock& clock,
+               Propose propose);
   ~ReplicaMover();
 
   // A new leadership: nothing is under way.
@@ -53,7 +56,10 @@ class ReplicaMover {
                    const std::function<bool(TopicId)>& busy, Done done);
   // Brokers as a choice looks at them.
   [[nodiscard]] Brokers LookAtBrokers() const;
+  [[nodiscard]] RebalanceControl control() const { return settings_.rebalance_control(); }
   [[nodiscard]] const SuspectReplicas& suspects() const { return suspects_; }
+  // The partitions whose renewal found no disk with space at the last review.
+  [[nodiscard]] const std::set<GroupId>& lacking_space() const { return lacking_space_; }
 
  private:
   [[nodiscard]] bool CanLose(GroupId group, ReplicaId replica) const;
@@ -61,7 +67,7 @@ class ReplicaMover {
   [[nodiscard]] size_t FreeSlots(const Brokers& brokers) const;
   // Appends at most `slots` changes. Returns whether no partition of the topic needs one.
   bool RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
-                  std::vector<EntityChange>* changes) const;
+                  std::vector<EntityChange>* changes);
   void ReviewBrokers(const Brokers& brokers);
   [[nodiscard]] bool HasLeft(NodeId node) const;
   void ForgetRemovalsOfTheGone();
@@ -76,6 +82,8 @@ class ReplicaMover {
   const MetadataFold& fold_;
   const Catalogue& catalogue_;
   const ClusterView& view_;
+  const ClusterLoad& load_;
+  const BrokerSettings& settings_;
   const Clock& clock_;
   const Propose propose_;
   bool look_ = true;
@@ -87,6 +95,7 @@ class ReplicaMover {
   std::set<TopicId> changing_;
   bool reporting_ = false;  // a proposal that follows from reports is under way
   SuspectReplicas suspects_;
+  std::set<GroupId> lacking_space_;
   std::set<NodeId> departing_;  // proposed to be gone
   std::shared_ptr<ReplicaMover*> self_;
 };

@@ -60,24 +60,29 @@ void ReplicaReporter::Send() {
       request.reports.push_back(report);
     }
   }
+  AskController(std::move(request),
+                [this, sent = std::move(sent)](const absl::StatusOr<ReportReply>& reply) {
+                  OnAnswer(sent, reply.status());
+                });
+}
+
+void ReplicaReporter::AskController(ReportRequest request, Reply<ReportReply> reply) {
+  Reply<ReportReply> unless_stopped =
+      [self = self_, reply = std::move(reply)](absl::StatusOr<ReportReply> answer) mutable {
+        if (*self != nullptr) reply(std::move(answer));
+      };
   const auto leader = parts_.view.LeaderOf(kMetadataGroup);
   Controller* controller = parts_.controller();
-  if (leader && leader->node == parts_.self && controller != nullptr) {
-    return controller->TakeReports(
-        request.reports, [self = self_, sent = std::move(sent)](const absl::Status& status) {
-          if (*self != nullptr) (*self)->OnAnswer(sent, status);
-        });
-  }
+  if (leader && leader->node == parts_.self && controller != nullptr)
+    return controller->TakeReports(request, std::move(unless_stopped));
   const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
   if (!broker || broker->node == parts_.self || parts_.client == nullptr)
-    return OnAnswer(sent, MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-  parts_.client->Report(broker->peer_address, std::move(request), kTimeout,
-                        [self = self_, &home = *home_,
-                         sent = std::move(sent)](const absl::StatusOr<ReportReply>& reply) mutable {
-                          home.Post([self, sent = std::move(sent), status = reply.status()] {
-                            if (*self != nullptr) (*self)->OnAnswer(sent, status);
-                          });
-                        });
+    return unless_stopped(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
+  parts_.client->Report(
+      broker->peer_address, std::move(request), kTimeout,
+      [&home = *home_, then = std::move(unless_stopped)](absl::StatusOr<ReportReply> got) mutable {
+        home.Post([then = std::move(then), got = std::move(got)]() mutable { then(got); });
+      });
 }
 
 void ReplicaReporter::OnAnswer(const std::vector<std::pair<Key, ReplicaReport>>& sent,

@@ -38,6 +38,9 @@ class ReplicaReporter final : public ReplicaReports {
   // On `home`.
   void Stop();
   void Tell(ReplicaReport report) override;
+  // Sends one request, once. Call it on `home`. `reply` runs there, perhaps within the call, and
+  // not after Stop.
+  void AskController(ReportRequest request, Reply<ReportReply> reply);
 
  private:
   using Key = std::tuple<GroupId, ReplicaReport::Kind, ReplicaId>;

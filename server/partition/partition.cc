@@ -175,9 +175,9 @@ void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   if (why.ok()) why = CheckWriter(options);
   if (why.ok()) why = CheckRoom();
   if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
-  if (why.ok())
-    return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
-  appender_->Refuse(std::move(done), std::move(why));
+  if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
+  appended_bytes_ += batch.payload_bytes();
+  appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
 }
 
 void Partition::AppendTransactional(std::string transactional_id, FrameBuffer batch,
@@ -187,6 +187,7 @@ void Partition::AppendTransactional(std::string transactional_id, FrameBuffer ba
   if (why.ok()) why = CheckWriter(options);
   if (why.ok()) why = CheckRoom();
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
+  appended_bytes_ += batch.payload_bytes();
   appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
                                  std::move(done), options);
 }
@@ -465,6 +466,10 @@ absl::Status Partition::TransferTo(NodeId node) { return leadership_->TransferTo
 bool Partition::has_successor() const { return leadership_->has_successor(); }
 absl::Status Partition::WouldLead() const { return leadership_->WouldLead(); }
 void Partition::SetDiskSlow(bool slow) { leadership_->SetDiskSlow(slow); }
+uint64_t Partition::staged_bytes() const { return repair_->staged_bytes(); }
+uint64_t Partition::TakeTrafficBytes() {
+  return std::exchange(appended_bytes_, 0) + reader_->TakeDeliveredBytes();
+}
 void Partition::SetDraining(bool draining) { leadership_->SetDraining(draining); }
 bool Partition::draining() const { return leadership_->draining(); }
 void Partition::ReviewRoom() {

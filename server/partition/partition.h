@@ -234,6 +234,10 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] Term leader_epoch() const;
   [[nodiscard]] NodeId leader() const;
   [[nodiscard]] uint64_t size_bytes() const { return log_->size_bytes(); }
+  // Of a snapshot or a repair that is being fetched beside the log.
+  [[nodiscard]] uint64_t staged_bytes() const;
+  // Returns the bytes of the batches that were appended and read here since the last call.
+  uint64_t TakeTrafficBytes();
   [[nodiscard]] Index commit_index() const;
   [[nodiscard]] CompactionBacklog compaction_backlog() const;
   // The fold of this log is durable up to here: a start would go on from there.
@@ -312,6 +316,7 @@ class Partition final : private raft::GroupListener {
   NodeId doubted_leader_;
   bool state_failed_ = false;
   uint64_t refused_messages_ = 0;
+  uint64_t appended_bytes_ = 0;  // since TakeTrafficBytes
   absl::AnyInvocable<void(Index)> commit_listener_;
   Index foldable_told_;
   Index commit_written_;  // metadata partition only: the commit index last given to the journal

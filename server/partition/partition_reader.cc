@@ -321,6 +321,7 @@ void PartitionReader::Deliver(PendingRead pending, std::vector<Entry> entries,
     }
     DropLeadingGap(pending.from.offset, &out.entries);
   }
+  for (const Entry& entry : out.entries) delivered_bytes_ += entry.header.payload_bytes;
   pending.done(std::move(out));
 }
 

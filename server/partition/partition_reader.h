@@ -77,6 +77,9 @@ class PartitionReader {
   // Answers everything in flight with SHUTTING_DOWN.
   void Stop();
 
+  // Returns the bytes of the batches that reads have returned since the last call.
+  uint64_t TakeDeliveredBytes() { return std::exchange(delivered_bytes_, 0); }
+
  private:
   struct PendingRead {
     ReadPoint from;  // carries the current leader epoch, which the outcome reports
@@ -130,6 +133,7 @@ class PartitionReader {
   std::unique_ptr<ArchiveFailure> failure_;
   std::map<raft::ReadId, ConfirmDone> barriers_;
   uint64_t last_read_ = 0;
+  uint64_t delivered_bytes_ = 0;
   std::vector<Task> state_readers_;  // retried when more of the derived state is known
   std::map<Isolation, std::map<std::pair<Offset, WaiterId>, Task>> readers_;
   std::map<WaiterId, std::pair<Isolation, Offset>> waiters_;

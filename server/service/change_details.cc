@@ -91,8 +91,18 @@ std::string ChangeDetails(const TransferLeaderRequest& request) {
 }
 
 std::string ChangeDetails(const SetBrokerDutyRequest& request) {
+  if (request.maintenance)
+    return StrCat(", broker ", request.node, ", maintenance ", *request.maintenance ? "on" : "off");
   return StrCat(", broker ", request.node, request.leave ? " leaves" : " stays",
                 AuditedNumber("replaced by broker", request.replacement.value()));
+}
+
+std::string ChangeDetails(const RebalanceRequest& request) {
+  // By RebalanceAction.
+  static constexpr const char* kActions[] = {"", ", pause", ", resume", ", cancel"};
+  return StrCat(kActions[static_cast<size_t>(request.action)],
+                request.rate ? StrCat(", rate ", *request.rate) : "",
+                request.max_disk_use ? StrCat(", max disk use ", *request.max_disk_use) : "");
 }
 
 std::string ChangeDetails(const PinPartitionsRequest& request) {

@@ -10,10 +10,12 @@ void LocalService::Rebalance(RequestContext context, RebalanceRequest request,
                              Reply<RebalanceReply> reply) {
   auto pending = Admit(context, Rpc::kRebalance, request, std::move(reply));
   if (!pending) return;
-  WithController(std::move(pending),
-                 [request = std::move(request)](Controller& controller, const auto& answer) {
-                   answer->Answer(controller.Rebalance(request));
-                 });
+  WithController(std::move(pending), [request = std::move(request)](Controller& controller,
+                                                                    const auto& answer) mutable {
+    controller.Rebalance(std::move(request), [answer](absl::StatusOr<RebalanceReply> got) {
+      answer->Answer(std::move(got));
+    });
+  });
 }
 
 void LocalService::PinPartitions(RequestContext context, PinPartitionsRequest request,

@@ -9,7 +9,7 @@
 #include "common/base/error.h"
 #include "server/api/security.h"
 #include "server/api/version.h"
-#include "server/cluster/rack_conditions.h"
+#include "server/cluster/placement_conditions.h"
 #include "server/partition/replicas/missing_voters.h"
 #include "server/service/listener_conditions.h"
 #include "server/service/local_service.h"
@@ -98,22 +98,11 @@ void DropLeaderlessOfLost(std::vector<Condition>* conditions) {
   });
 }
 
-// Only the controller reports these, so that each topic appears once.
-void AddBelowDefaultReplication(const LocalServiceParts& parts, std::vector<Condition>* out) {
-  ForEachTopic(parts.catalogue, "", [&](const TopicRef& topic) {
-    if (topic->replication_factor >= topic->promised_replication_factor) return true;
-    const int64_t age_ms = std::max<int64_t>(parts.clock.Wall() - topic->created, 0);
-    out->push_back({ConditionCode::kBelowDefaultReplication, age_ms * kMillisecond,
-                    StrCat("topic \"", topic->name, "\" has ", topic->replication_factor,
-                           " of its ", topic->promised_replication_factor, " default replicas"),
-                    NodeId{}, topic->partitions.front().group, topic->name, PartitionId{}});
-    return true;
-  });
-}
-
 // A replica that is still being filled does not vote, so the leader does not call it out of sync.
 void AddMissingVoters(const LocalServiceParts& parts, const Partition& partition,
                       std::vector<Condition>* out) {
+  if (partition.group() == kMetadataGroup && partition.serving())
+    AddTooFewMetadataVoters(partition.core().log().configuration(), parts.view, out);
   const VoterCount voters = CountVoters(partition, parts.catalogue, parts.view);
   if (voters.present >= voters.assigned || partition.VotersOutOfSync() > 0) return;
   out->push_back({ConditionCode::kUnderReplicated, 0,
@@ -270,14 +259,19 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     out->reply.conditions = parts_.watch.Look(sight);
     AddReadErrors(parts_, &out->reply.conditions);
     AddRecentDamage(parts_, &out->reply.conditions);
-    if (const Controller* controller = parts_.controller())
-      for (Condition& lost : controller->DescribeLostReplicas())
-        out->reply.conditions.push_back(std::move(lost));
+    if (const Controller* controller = parts_.controller()) {
+      std::ranges::move(controller->DescribeLostReplicas(),
+                        std::back_inserter(out->reply.conditions));
+      controller->AddRepairConditions(&out->reply.conditions);
+    }
     const bool somebody_silent = std::any_of(sight.peers.begin(), sight.peers.end(),
                                              [](const auto& peer) { return !peer.live; });
     // This comes first: once the replicas are assigned, the partitions report them as missing.
-    if (out->reply.controller == parts_.self)
-      AddBelowDefaultReplication(parts_, &out->reply.conditions);
+    if (out->reply.controller == parts_.self) {
+      AddPlacementConditions(parts_.catalogue, parts_.view, parts_.clock.Wall(),
+                             &out->reply.conditions);
+      AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
+    }
     parts_.host.ForEach(
         [this, out](Partition& partition) {
           std::vector<Condition> conditions;
@@ -292,11 +286,6 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
           AddMissingReplicas(parts_, std::move(out->open), &out->reply.conditions);
           DropLeaderlessOfLost(&out->reply.conditions);
-          if (out->reply.controller == parts_.self) {
-            AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
-            AddTwoReplicas(parts_.catalogue, &out->reply.conditions);
-            AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
-          }
           done(std::move(out->reply));
         });
   });
@@ -316,9 +305,9 @@ DescribeBrokerReply LocalService::DescribeSelf(const BrokerSight& sight) const {
     out.address = self->client_address;
     out.peer_address = self->peer_address;
   }
-  out.state = parts_.gate.closed() ? BrokerState::kStopping
-              : parts_.gate.open() ? BrokerState::kServing
-                                   : BrokerState::kStarting;
+  out.state = parts_.gate.closed()                                    ? BrokerState::kStopping
+              : parts_.gate.open() && parts_.gate.CheckCurrent().ok() ? BrokerState::kServing
+                                                                      : BrokerState::kStarting;
   out.uptime = parts_.clock.Now() - parts_.watch.started();
   out.process_epoch = parts_.directory.process_epoch();
   if (const auto leader = parts_.view.LeaderOf(kMetadataGroup)) out.controller = leader->node;

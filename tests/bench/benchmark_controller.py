@@ -1,7 +1,8 @@
-"""The row controller-scale of scripts/benchmark: the real controller with 100 simulated brokers."""
+"""The rows controller-scale and controller-balance: the real controller with 100 simulated brokers."""
 
 import json
 import subprocess
+from typing import Any
 
 from benchmark_broker import Bench, BenchmarkError, Figures, Row
 
@@ -11,17 +12,25 @@ SCENARIOS = ("create", "restart", "add", "lose_rack")
 ALLOWANCE = 1.5
 # Each is judged by itself, because the rolling restart would hide the others in a sum.
 GROWING = (*(f"{scenario}: cpu_seconds" for scenario in SCENARIOS), "heap MB")
+LOADED_SCENARIOS = ("fill", "restart", "add", "lose_rack", "steady")
+# The most traffic of one partition, in percent of a broker's mean; 0 is no limit.
+BUSIEST = (50, 0)
 
 
-def simulate(bench: Bench, partitions: int) -> Figures:
+def report_of(bench: Bench, partitions: int, *options: str) -> dict[str, Any]:
     program = bench.built("tests/sim/scale/varve-scale-sim")
     sizes = ["--partitions", str(partitions)]
     if bench.tiny:
         sizes = ["--partitions", str(partitions // 10), "--brokers", "20", "--restart", "2"]
-    done = subprocess.run([program, *sizes], capture_output=True, text=True, check=False)
+    done = subprocess.run([program, *options, *sizes], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise BenchmarkError(done.stderr.strip())
-    report = json.loads(done.stdout)
+    report: dict[str, Any] = json.loads(done.stdout)
+    return report
+
+
+def simulate(bench: Bench, partitions: int) -> Figures:
+    report = report_of(bench, partitions)
     figures = {f"{partitions}: {scenario}: {name}": float(value)
                for scenario in SCENARIOS for name, value in report[scenario].items()}
     return figures | {f"{partitions}: heap MB": report["heap_bytes"] / 1e6,
@@ -42,5 +51,25 @@ def met(figures: Figures) -> bool:
     return few_moves and growth <= ALLOWANCE * LARGE / SMALL
 
 
+def controller_balance(bench: Bench) -> Figures:
+    figures: Figures = {}
+    for busiest in BUSIEST:
+        report = report_of(bench, SMALL, "--load", str(busiest), "--restart", "3")
+        for scenario in LOADED_SCENARIOS:
+            result = report[scenario]
+            result["bytes / least"] = result["moved_bytes"] / max(result["least_moved_bytes"], 1)
+            figures |= {f"{busiest}: {scenario}: {name}": float(result[name])
+                        for name in ("fullest_disk", "busiest_leader", "bytes / least", "replica_moves", "leader_moves")}
+    return figures
+
+
+def balanced(figures: Figures) -> bool:
+    most = {"fullest_disk": 10, "busiest_leader": 1.2, "bytes / least": 1.5, "steady: replica_moves": 0,
+            "steady: leader_moves": 0}
+    return all(value <= limit for name, value in figures.items() for end, limit in most.items() if name.endswith(end))
+
+
 ROWS = [Row("controller-scale", "at most 5 % more moves than needed; time and memory grow like the partitions",
-            controller_scale, met)]
+            controller_scale, met),
+        Row("controller-balance", "disks within 10 points, leaders within 1.2 times, 1.5 times the least bytes, then rest",
+            controller_balance, balanced)]

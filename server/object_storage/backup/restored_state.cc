@@ -92,6 +92,9 @@ absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata) 
 void PlaceRestoredTopic(ReplicaId broker, size_t brokers, TopicEntry* topic) {
   const auto wanted = static_cast<uint32_t>(std::min<size_t>(
       std::max(topic->replication_factor, topic->promised_replication_factor), brokers));
+  // Replicas for which the new cluster is too small are regained when brokers join.
+  if (topic->final_replication_factor() > brokers && !IsInternalTopic(topic->name))
+    topic->wanted_replication_factor = topic->final_replication_factor();
   topic->replication_factor = 1;
   topic->promised_replication_factor = wanted > 1 && !IsInternalTopic(topic->name) ? wanted : 0;
   for (PartitionPlacement& placement : topic->partitions) {

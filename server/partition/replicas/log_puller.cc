@@ -42,6 +42,7 @@ void LogPuller::Pull(ReplicaId from, Index first, Index last, bool with_state,
   last_ = last;
   with_state_ = with_state && !Planted(Defect::kStateNotInstalled);
   edition_.reset();
+  staged_bytes_ = 0;
   staged_ = std::move(staged);
   done_ = std::move(done);
   Ask(kFirstRepeat);
@@ -109,6 +110,7 @@ void LogPuller::OnPiece(raft::Piece piece) {
   next_ = piece.entries.back().header.last_index + 1;
   due_ = pace_ == nullptr ? clock_.Now() : pace_->Take(BytesOf(piece.entries));
   staging_ = true;
+  staged_bytes_ += BytesOf(piece.entries);
   const auto bytes = static_cast<double>(BytesOf(piece.entries));
   const auto current = [self = self_, token = token_] {
     return *self != nullptr && (*self)->token_ == token;

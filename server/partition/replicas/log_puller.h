@@ -37,6 +37,7 @@ class LogPuller {
             std::unique_ptr<storage::StagedLog> staged, Done done);
   void Cancel();
   [[nodiscard]] bool pulling() const { return staged_ != nullptr; }
+  [[nodiscard]] uint64_t staged_bytes() const { return pulling() ? staged_bytes_ : 0; }
 
   void OnPiece(raft::Piece piece);
   void OnStatePiece(raft::StatePiece piece);
@@ -68,6 +69,7 @@ class LogPuller {
   std::optional<uint64_t> edition_;  // of the first piece
   MonoTime due_;                     // of the next piece
   bool staging_ = false;
+  uint64_t staged_bytes_ = 0;
   std::unique_ptr<storage::StagedLog> staged_;  // null: no pull
   Done done_;
   TimerId timer_;

@@ -9,8 +9,9 @@ MonoTime RecoveryPace::Take(uint64_t bytes) {
   const MonoTime now = clock_.Now();
   if (bytes_per_second_ == 0) return now;
   // Without rounding errors that would add up: a piece has at most some MiB.
-  const auto cost = static_cast<Nanos>(static_cast<double>(bytes) * kSecond /
-                                       static_cast<double>(bytes_per_second_));
+  const auto cost =
+      static_cast<Nanos>(static_cast<double>(bytes) * kSecond /
+                         static_cast<double>(std::max(bytes_per_second_, at_least_.load())));
   Nanos free_at = free_at_.load(std::memory_order_relaxed);
   Nanos next = 0;
   do {

@@ -19,6 +19,8 @@ class RecoveryPace {
   explicit RecoveryPace(const Clock& clock) : clock_(clock) {}
   // Before anything is copied; 0 is no limit.
   void SetLimit(uint64_t bytes_per_second) { bytes_per_second_ = bytes_per_second; }
+  // An operator's rate for moves lifts a lower limit for as long as it is set; 0 is none.
+  void AllowAtLeast(uint64_t bytes_per_second) { at_least_.store(bytes_per_second); }
 
   // Counts a piece that was copied; from when on its receiver may have the next one.
   MonoTime Take(uint64_t bytes);
@@ -29,6 +31,7 @@ class RecoveryPace {
  private:
   const Clock& clock_;
   uint64_t bytes_per_second_ = 0;
+  std::atomic<uint64_t> at_least_{0};
   std::atomic<uint64_t> bytes_{0};
   std::atomic<Nanos> free_at_{0};  // when all that was taken has had its time
 };

@@ -55,6 +55,7 @@ class ReplicaRepair {
   // Names the partition in a DATA_LOSS, or turns it into a retriable error for as long as a repair
   // may still succeed.
   absl::Status WhyUnreadable(absl::Status why);
+  [[nodiscard]] uint64_t staged_bytes() const { return puller_ ? puller_->staged_bytes() : 0; }
   void Stop();
 
  private:

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/env/random.h"
+#include "server/controller/traffic_balance.h"
 #include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
@@ -99,6 +100,54 @@ TEST_F(LeaderBalancerTest, HandsOverTwoAtATime) {
     all += now;
   }
   EXPECT_EQ(all, 50u);
+}
+
+TEST_F(LeaderBalancerTest, ALargeRoundTakesFortyReviews) {
+  PutLargeTopic(4000);
+  while (MovesWithin(100 * kMillisecond) == 0) ASSERT_LT(scheduler.Now(), MonoTime{10 * kSecond});
+  EXPECT_EQ(MovesWithin(3900 * kMillisecond), 2000u - 50);
+}
+
+TEST_F(LeaderBalancerTest, ABrokerInMaintenanceGivesUpAllLeadersAndGetsThemBack) {
+  PutLargeTopic(10);
+  view.SetMaintenance(kOld, true);
+  EXPECT_EQ(MovesWithin(10 * kSecond), 10u);
+  view.SetMaintenance(kOld, false);
+  PutTopic(false, Index{9});
+  EXPECT_EQ(MovesWithin(10 * kSecond), 6u);
+}
+
+TEST_F(LeaderBalancerTest, BusyPartitionsFollowTheirTrafficOnceItIsReliable) {
+  PutLargeTopic(4);
+  const std::map<GroupId, double> rates = {
+      {GroupId{100}, 3e6}, {GroupId{101}, 1e6}, {GroupId{102}, 1e6}, {GroupId{103}, 1e6}};
+  balancer.SetTraffic(rates, /*reliable=*/false);
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
+  balancer.SetTraffic(rates, /*reliable=*/true);
+  ASSERT_EQ(MovesWithin(10 * kSecond), 1u);
+  EXPECT_EQ(moves[0], (LeaderMove{GroupId{100}, kNew}));
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u) << "the uneven count is no reason to move";
+}
+
+std::vector<LeaderMove> TrafficMoves(
+    const std::vector<std::pair<uint32_t, double>>& leaders_and_rates) {
+  const std::vector nodes = {NodeId{1}, NodeId{2}, NodeId{3}};
+  std::vector<BusyPartition> partitions;
+  for (const auto& [leader, rate] : leaders_and_rates)
+    partitions.push_back({{GroupId{partitions.size()}, NodeId{leader}, nodes}, rate});
+  return BalanceTraffic(partitions, {{nodes[0], 0}, {nodes[1], 0}, {nodes[2], 0}});
+}
+
+TEST(BalanceTrafficTest, SmallDifferencesAndADominantPartitionMoveNothing) {
+  EXPECT_THAT(TrafficMoves({{1, 100}, {1, 12}, {2, 100}, {3, 88}}), testing::IsEmpty());
+  EXPECT_THAT(TrafficMoves({{1, 1000}, {2, 10}, {3, 10}}), testing::IsEmpty());
+  EXPECT_THAT(TrafficMoves({{1, 101}, {1, 100}, {2, 99}, {3, 98}}), testing::IsEmpty());
+}
+
+TEST(BalanceTrafficTest, ABrokerMakesRoomForALargePartition) {
+  EXPECT_THAT(
+      TrafficMoves({{1, 65}, {1, 65}, {2, 45}, {2, 20}, {2, 20}, {3, 45}, {3, 20}, {3, 20}}),
+      testing::Contains(testing::Field(&LeaderMove::group, testing::Le(GroupId{1}))));
 }
 
 // Another controller has spread the leaders meanwhile, in a way of its own.

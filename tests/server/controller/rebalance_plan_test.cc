@@ -52,7 +52,35 @@ class RebalancePlanTest : public testing::Test {
     }
     return *topics.back();
   }
-  std::vector<PlannedMove> Plan() {
+  // Gives the brokers, from 1, disks of these capacities. Each partition has `bytes` unless `sizes`
+  // says otherwise.
+  void SetDisks(std::vector<int64_t> each, int64_t bytes) {
+    capacities = std::move(each);
+    brokers.size_of = [this, bytes](GroupId group) {
+      return sizes.contains(group) ? sizes[group] : bytes;
+    };
+  }
+  // By node, from 1.
+  std::vector<int64_t> Bytes() const {
+    std::vector<int64_t> bytes(brokers.records.size());
+    for (const auto& topic : topics)
+      for (const PartitionPlacement& placement : topic->partitions)
+        for (const NodeId node : placement.nodes())
+          bytes[node.value() - 1] += brokers.size_of(placement.group);
+    return bytes;
+  }
+  void LookAtDisks() {
+    brokers.disks = {};
+    const std::vector<int64_t> bytes = Bytes();
+    for (uint32_t i = 0; i < capacities.size(); ++i)
+      brokers.disks.Put(
+          NodeId(i + 1),
+          {capacities[i], DiskLimit(capacities[i], capacities[i], {}), bytes[i], bytes[i]},
+          brokers.live.contains(NodeId(i + 1)));
+  }
+  std::vector<PlannedMove> Plan() { return WholePlan().moves; }
+  RebalancePlan WholePlan() {
+    LookAtDisks();
     return PlanRebalance({topics.begin(), topics.end()}, brokers, dead,
                          [this](GroupId group) -> std::optional<NodeId> {
                            if (leaderless.contains(group)) return std::nullopt;
@@ -108,6 +136,8 @@ class RebalancePlanTest : public testing::Test {
   std::set<GroupId> leaderless;  // other partitions are led by their first replica
   std::vector<std::shared_ptr<TopicEntry>> topics;
   uint64_t last_group = 0;
+  std::vector<int64_t> capacities;
+  std::map<GroupId, int64_t> sizes;
 };
 
 TEST_F(RebalancePlanTest, ANewBrokerGetsItsShareOfEachTopicWithTheFewestMoves) {
@@ -218,6 +248,117 @@ TEST_F(RebalancePlanTest, AnyAssignmentComesToRestEvenAndSpreadOverRacks) {
       }
     }
   }
+}
+
+TEST_F(RebalancePlanTest, ARebuildStopsAtTheLimitAndNamesWhatWaits) {
+  AddBrokers({"", "", "", ""});
+  AddTopic({{1, 2, 3}, {2, 3, 4}, {3, 4, 1}, {4, 1, 2}});
+  SetDisks({1000, 1000, 2000, 1000}, 250);
+  Kill(4);
+  const RebalancePlan plan = WholePlan();
+  EXPECT_EQ(Apply(plan.moves), 1u);
+  EXPECT_THAT(Bytes(), testing::ElementsAre(750, 750, 1000, 500));
+  EXPECT_EQ(plan.lacking_space.size(), 2u);
+}
+
+TEST_F(RebalancePlanTest, ARebuildWithoutASpareBrokerDoesNotWaitForSpace) {
+  AddBrokers({"", "", ""});
+  AddTopic({4, {1, 2, 3}});
+  SetDisks({1000, 1000, 1000}, 240);
+  Kill(3);
+  EXPECT_THAT(WholePlan().lacking_space, testing::IsEmpty());
+}
+
+TEST_F(RebalancePlanTest, DisksOfDifferentSizesFillAlikeAlthoughTheCountsDiffer) {
+  AddBrokers({"", "", ""});
+  for (uint32_t node = 1; node <= 3; ++node) AddTopic({20, {node}});
+  for (int plans = 0; Apply(Plan()) > 0; ++plans) ASSERT_LT(plans, 4);
+  SetDisks({1000, 1000, 4000}, 30);
+  const std::vector<PlannedMove> moves = Plan();
+  for (const PlannedMove& move : moves) EXPECT_EQ(move.reason, MoveReason::kDisk);
+  EXPECT_EQ(Apply(moves), 18u);
+  EXPECT_THAT(Bytes(), testing::ElementsAre(330, 330, 1140));
+  EXPECT_THAT(Plan(), testing::IsEmpty());
+}
+
+TEST_F(RebalancePlanTest, ADiskBeyondItsLimitIsRelievedEvenNearTheMean) {
+  AddBrokers({"", "", ""});
+  AddTopic({{1}, {2}, {3}}).partitions[0].pinned = true;
+  const TopicEntry& small = AddTopic({{1}, {2}, {3}});
+  SetDisks({1000, 1000, 1000}, 760);
+  sizes = {{GroupId(1), 830}};
+  for (const PartitionPlacement& placement : small.partitions) sizes[placement.group] = 25;
+  EXPECT_EQ(Apply(Plan()), 1u);
+  EXPECT_THAT(Bytes(), testing::ElementsAre(830, 810, 785));
+}
+
+TEST_F(RebalancePlanTest, ABrokerInMaintenanceIsNeitherRebuiltNorFilled) {
+  AddBrokers({"", "", "", ""});
+  AddTopic({4, {1, 2, 3}});
+  brokers.records[NodeId(4)].maintenance = true;
+  EXPECT_THAT(Plan(), testing::IsEmpty());
+  std::swap(brokers.records[NodeId(3)].maintenance, brokers.records[NodeId(4)].maintenance);
+  Kill(3);
+  EXPECT_THAT(Plan(), testing::IsEmpty());
+}
+
+TEST_F(RebalancePlanTest, AnySizesComeToRestAndNoMovePassesTheLimit) {
+  for (uint64_t seed = 1; seed <= 300; ++seed) {
+    SCOPED_TRACE(testing::Message() << "seed " << seed);
+    brokers = {.feature_level = kPlacementFeatureLevel};
+    topics.clear();
+    const auto random = SeededRandom(seed);
+    DrawCluster(*random);
+    SetDisks(std::vector<int64_t>(brokers.records.size()), 0);
+    for (int64_t& capacity : capacities) capacity = 1000 * (1 + random->Below(4));
+    for (const auto& topic : topics)
+      for (const PartitionPlacement& placement : topic->partitions)
+        sizes[placement.group] = static_cast<int64_t>(400 / (1 + random->Below(20)));
+    for (int plans = 0;; ++plans) {
+      ASSERT_LT(plans, 12);
+      const std::vector<int64_t> before = Bytes();
+      if (Apply(Plan()) == 0) break;
+      for (size_t i = 0; i < before.size(); ++i)
+        ASSERT_LE(Bytes()[i], std::max(before[i], capacities[i] * 85 / 100));
+    }
+  }
+}
+
+TEST_F(RebalancePlanTest, EveryChoiceOfABrokerAvoidsAFullDisk) {
+  AddBrokers({"", "", ""});
+  PartitionPlacement& placement = AddTopic({{3}, {1}}).partitions[0];
+  SetDisks({1000, 1000, 1000}, 860);
+  sizes[placement.group] = 500;
+  LookAtDisks();
+  EXPECT_EQ(brokers.LeastLoaded(NodeIds({3}), 850), NodeId(2));
+  EXPECT_EQ(brokers.LeastLoaded(NodeIds({3}), 851), std::nullopt);
+  TopicSpread spread({{NodeId(1)}, {NodeId(2)}, {NodeId(3)}}, brokers.disks, {});
+  EXPECT_THAT(spread.Next(2), testing::UnorderedElementsAre(NodeId(2), NodeId(3)));
+  EXPECT_THAT(spread.Next(2), testing::UnorderedElementsAre(NodeId(2), NodeId(3)));
+  EXPECT_EQ(spread.Next(3).size(), 3u);
+
+  // Broker 3 comes back with a small empty disk, and then leaves.
+  const auto renewed = [&] {
+    LookAtDisks();
+    return RenewedPlacement(
+        placement, {}, [](ReplicaId) { return true; }, &brokers);
+  };
+  brokers.records[NodeId(3)].metadata_epoch = ReplicaEpoch(2);
+  capacities = {1000, 1000, 400};
+  EXPECT_EQ(renewed().next.value().nodes(), NodeIds({2}));
+  capacities = {1000, 400, 400};
+  EXPECT_TRUE(renewed().lacks_space);
+  brokers.records[NodeId(3)].duty = BrokerDuty::kLeaving;
+  EXPECT_TRUE(renewed().lacks_space);
+  EXPECT_FALSE(renewed().next.has_value());
+}
+
+TEST(DiskLimitTest, ALargeDiskWithOtherFilesTakesReplicasUnlessAnOperatorSaysOtherwise) {
+  constexpr int64_t kGiB = int64_t{1} << 30;
+  EXPECT_EQ(DiskLimit(1000 * kGiB, 1000 * kGiB, {}), 850 * kGiB);
+  EXPECT_EQ(DiskLimit(1000 * kGiB, 100 * kGiB, {}), 50 * kGiB);
+  EXPECT_LT(DiskLimit(1000 * kGiB, 9 * kGiB, {}), 0);
+  EXPECT_LT(DiskLimit(1000 * kGiB, 100 * kGiB, 85), 0);
 }
 
 // These records have no field `pinned`, like those of the first release.

@@ -57,5 +57,20 @@ TEST(ScaleSim, TopicsOfOnePartitionSpreadTheirLeadersToo) {
   EXPECT_EQ(grown.leader_spread, 0u);
 }
 
+TEST(ScaleSim, DisksAndTrafficAreEvenedOutAndThenLeftAlone) {
+  ScaleSimulation simulation({.brokers = 10, .racks = 5, .partitions = 500});
+  simulation.Create();
+  for (const ScenarioResult& result :
+       {simulation.Fill(/*busiest=*/0.5), simulation.Restart(1), simulation.AddBrokers(2)}) {
+    EXPECT_LE(result.fullest_disk, 10);
+    EXPECT_LE(result.busiest_leader, 1.2);
+    EXPECT_LE(result.moved_bytes, 1.5 * result.least_moved_bytes);
+    EXPECT_EQ(result.shared_racks, 0u);
+  }
+  const ScenarioResult steady = simulation.Steady(300 * kSecond);
+  EXPECT_EQ(steady.replica_moves, 0u);
+  EXPECT_EQ(steady.leader_moves, 0u);
+}
+
 }  // namespace
 }  // namespace varve::scalesim

@@ -53,7 +53,7 @@ uint32_t ScaleSimulation::TopicSize(uint32_t number) const {
 void ScaleSimulation::Join(uint32_t node) {
   controller_.view().SetLive(NodeId(node), true, controller_.Now());
   controller_.Post([info = InfoOf(node)](Controller& controller) {
-    controller.Join(info, [](const absl::StatusOr<ReplicaEpoch>& joined) {
+    controller.Join({info}, [](const absl::StatusOr<ReplicaEpoch>& joined) {
       VARVE_CHECK(joined.ok(), MessageOf(joined.status()));
     });
   });
@@ -109,6 +109,7 @@ void ScaleSimulation::NoticeCopy(const PartitionPlacement& placement) {
   if (result_.replica_moves == 0)
     result_.first_move_seconds = SecondsOf(controller_.Now() - began_);
   result_.replica_moves += copy.receivers.size();
+  result_.moved_bytes += static_cast<double>(copy.receivers.size()) * load_.SizeOf(placement.group);
 }
 
 void ScaleSimulation::Step() {
@@ -134,11 +135,13 @@ void ScaleSimulation::Step() {
   }
   if (!reports.empty()) {
     controller_.Post([this, reports, deleted = deletions_.size()](Controller& controller) {
-      controller.TakeReports(reports, [this, deleted](const absl::Status& status) {
-        if (status.ok() && deleted == deletions_.size()) deletions_.clear();
-      });
+      controller.TakeReports({reports},
+                             [this, deleted](const absl::StatusOr<server::ReportReply>& reply) {
+                               if (reply.ok() && deleted == deletions_.size()) deletions_.clear();
+                             });
     });
   }
+  load_.Report();
   // Brokers report at any moment between two reviews of the controller.
   controller_.RunFor(kStep + static_cast<Nanos>(random_->Below(kMillisecond)));
   VARVE_CHECK(controller_.Now() - began_ < kLongestScenario, "the cluster does not come to rest");
@@ -155,6 +158,7 @@ void ScaleSimulation::Settle(Nanos quiet) {
 
 void ScaleSimulation::Begin() {
   result_ = {};
+  bytes_before_ = load_.AssignedBytes();
   began_ = last_change_ = controller_.Now();
   controller_.cpu_seconds = controller_.longest_task_seconds = 0;
 }
@@ -181,6 +185,10 @@ ScenarioResult ScaleSimulation::End() {
       if (controller_.view().IsLive(NodeId(node))) values.insert(counts[NodeId(node)]);
     return *values.rbegin() - *values.begin();
   };
+  for (const auto& [node, bytes] : load_.AssignedBytes())
+    result_.least_moved_bytes += std::max(0.0, bytes - bytes_before_[node]);
+  result_.fullest_disk = load_.FullestDiskAboveMean();
+  result_.busiest_leader = load_.BusiestLeader();
   result_.replica_spread = spread(replicas);
   result_.leader_spread = spread(leaders);
   return result_;
@@ -207,6 +215,19 @@ ScenarioResult ScaleSimulation::Create() {
     last_change_ = controller_.Now();
   }
   Settle(kQuiet);
+  return End();
+}
+
+ScenarioResult ScaleSimulation::Fill(double busiest) {
+  load_.Fill(busiest);
+  Begin();
+  Settle(2 * kQuiet);
+  return End();
+}
+
+ScenarioResult ScaleSimulation::Steady(Nanos span) {
+  Begin();
+  RunFor(span);
   return End();
 }
 

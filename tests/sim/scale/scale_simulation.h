@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/sim/scale/load_model.h"
 #include "tests/sim/scale/lone_controller.h"
 
 namespace varve::scalesim {
@@ -36,6 +37,10 @@ struct ScenarioResult {
   uint64_t leader_spread = 0;
   uint64_t shared_racks = 0;   // partitions with two replicas in one rack
   uint64_t lost_replicas = 0;  // replicas that are assigned to dead brokers
+  double moved_bytes = 0;
+  double least_moved_bytes = 0;  // that give each broker the bytes that it has in the end
+  double fullest_disk = 0;       // LoadModel::FullestDiskAboveMean
+  double busiest_leader = 0;     // LoadModel::BusiestLeader
 };
 
 // Every partition has three replicas. A modelled broker copies a replica in kCopyTime, elects
@@ -47,6 +52,10 @@ class ScaleSimulation {
   explicit ScaleSimulation(const ScaleOptions& options);
 
   ScenarioResult Create();
+  // The partitions get their sizes and their traffic at once; see LoadModel::Fill.
+  ScenarioResult Fill(double busiest);
+  // Nothing happens but the load.
+  ScenarioResult Steady(Nanos span);
   // Stops at most `count` brokers, one at a time, for ten seconds each. Waits for the leaders to
   // settle in between. The first is the controller's broker, so a new controller takes over.
   ScenarioResult Restart(uint32_t count);
@@ -83,6 +92,8 @@ class ScaleSimulation {
 
   const ScaleOptions options_;
   LoneController controller_;
+  LoadModel load_{controller_};
+  std::map<NodeId, double> bytes_before_;  // at the beginning of the scenario
   std::unique_ptr<Random> random_ = SeededRandom(2);
   uint32_t brokers_ = 1;
   Term term_;

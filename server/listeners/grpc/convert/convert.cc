@@ -360,6 +360,7 @@ void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
     to->set_kafka_address(broker.kafka_address);
     to->set_max_feature_level(broker.max_feature_level);
     to->set_rack(broker.rack);
+    to->set_maintenance(broker.maintenance);
   }
 }
 

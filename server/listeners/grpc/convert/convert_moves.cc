@@ -39,8 +39,10 @@ absl::StatusOr<TransferLeaderRequest> FromProto(const v1::TransferLeaderRequest&
 }
 
 absl::StatusOr<SetBrokerDutyRequest> FromProto(const v1::SetBrokerDutyRequest& in) {
-  return SetBrokerDutyRequest{NodeId(in.node()), in.leave(), NodeId(in.replacement_node()),
-                              Features(in.required_features())};
+  return SetBrokerDutyRequest{
+      NodeId(in.node()), in.leave(), NodeId(in.replacement_node()),
+      Features(in.required_features()),
+      in.has_maintenance() ? std::optional(in.maintenance()) : std::nullopt};
 }
 
 void ToProto(const CompactTopicReply& in, v1::CompactTopicReply* out) {

@@ -8,7 +8,14 @@ namespace varve::server {
 namespace v1 = varve::v1;
 
 absl::StatusOr<RebalanceRequest> FromProto(const v1::RebalanceRequest& in) {
-  return RebalanceRequest{in.dry_run(), Features(in.required_features())};
+  if (!v1::RebalanceAction_IsValid(in.action()))
+    return MakeError(Reason::INVALID_REQUEST, "action ", static_cast<int>(in.action()),
+                     " is not known");
+  RebalanceRequest out{in.dry_run(), Features(in.required_features()),
+                       static_cast<RebalanceAction>(in.action())};
+  if (in.has_rate()) out.rate = in.rate();
+  if (in.has_max_disk_use()) out.max_disk_use = in.max_disk_use();
+  return out;
 }
 
 absl::StatusOr<PinPartitionsRequest> FromProto(const v1::PinPartitionsRequest& in) {
@@ -22,12 +29,20 @@ absl::StatusOr<PinPartitionsRequest> FromProto(const v1::PinPartitionsRequest& i
 
 void ToProto(const RebalanceReply& in, v1::RebalanceReply* out) {
   // By MoveReason.
-  static constexpr const char* kReasons[] = {"dead_broker", "rack", "balance", "other"};
+  static constexpr const char* kReasons[] = {"dead_broker", "leaving", "rack",
+                                             "disk",        "balance", "other"};
   out->set_automatic(in.automatic);
   out->set_running(in.running);
   out->set_active_moves(in.active_moves);
   out->set_planned_moves(in.planned_moves);
   out->set_pinned_partitions(in.pinned_partitions);
+  out->set_paused(in.paused);
+  out->set_rate(in.rate);
+  out->set_max_disk_use(in.max_disk_use);
+  out->set_remaining_bytes(in.remaining_bytes);
+  out->set_copied_bytes(in.copied_bytes);
+  if (in.remaining_seconds) out->set_remaining_seconds(*in.remaining_seconds);
+  out->set_waiting_repairs(in.waiting_repairs);
   for (const BrokerBalance& broker : in.brokers) {
     v1::BrokerBalance* to = out->add_brokers();
     to->set_node(broker.node.value());
@@ -36,6 +51,10 @@ void ToProto(const RebalanceReply& in, v1::RebalanceReply* out) {
     to->set_replicas(broker.replicas);
     to->set_planned_replicas(broker.planned_replicas);
     to->set_leaders(broker.leaders);
+    to->set_disk_total_bytes(broker.disk_total_bytes);
+    to->set_disk_used_bytes(broker.disk_used_bytes);
+    to->set_planned_disk_used_bytes(broker.planned_disk_used_bytes);
+    to->set_leader_bytes_per_second(broker.leader_bytes_per_second);
   }
   for (const ReplicaMove& move : in.moves) {
     v1::ReplicaMove* to = out->add_moves();
@@ -45,6 +64,8 @@ void ToProto(const RebalanceReply& in, v1::RebalanceReply* out) {
     for (const NodeId node : move.to) to->add_to_nodes(node.value());
     to->set_reason(kReasons[static_cast<size_t>(move.reason)]);
     to->set_active(move.active);
+    to->set_bytes(move.bytes);
+    to->set_copied_bytes(move.copied_bytes);
   }
   for (const PinnedPartition& pinned : in.pinned) {
     v1::PinnedPartition* to = out->add_pinned();

@@ -1,0 +1,64 @@
+#include "server/controller/disks.h"
+
+#include <algorithm>
+
+namespace varve::server {
+
+int64_t DiskLimit(int64_t total_bytes, int64_t capacity, std::optional<uint32_t> max_disk_use) {
+  const int64_t percent = max_disk_use.value_or(kDefaultMaxDiskUse);
+  const int64_t limit = capacity - total_bytes * (100 - percent) / 100;
+  if (max_disk_use) return limit;
+  // A large disk that mostly holds other files, such as a developer's, still takes small replicas.
+  constexpr int64_t kAmpleFreeBytes = int64_t{10} << 30;
+  return std::max(limit, std::min(capacity - kAmpleFreeBytes, capacity / 2));
+}
+
+void Disks::Put(NodeId node, const Disk& disk, bool in_mean) {
+  in_mean = in_mean && disk.capacity > 0;
+  disks_[node] = {disk, in_mean};
+  if (!in_mean) return;
+  assigned_ += static_cast<double>(disk.assigned);
+  capacity_ += static_cast<double>(disk.capacity);
+}
+
+const Disk* Disks::Find(NodeId node) const {
+  const auto at = disks_.find(node);
+  return at == disks_.end() ? nullptr : &at->second.disk;
+}
+
+bool Disks::Fits(NodeId node, int64_t bytes, double margin) const {
+  const Disk* disk = Find(node);
+  return disk == nullptr || static_cast<double>(disk->limit - disk->peak - bytes) >=
+                                margin * static_cast<double>(disk->capacity);
+}
+
+double Disks::AboveMean(NodeId node, int64_t bytes) const {
+  const Disk* disk = Find(node);
+  if (disk == nullptr || disk->capacity == 0 || capacity_ == 0) return 0;
+  return static_cast<double>(disk->assigned + bytes) / static_cast<double>(disk->capacity) -
+         assigned_ / capacity_;
+}
+
+bool Disks::IsRoomy(NodeId node, int64_t bytes) const {
+  return Fits(node, bytes, kDiskLeeway) && AboveMean(node, bytes) <= kDiskLeeway;
+}
+
+bool Disks::NeedsRelief(NodeId node) const {
+  const auto at = disks_.find(node);
+  return at != disks_.end() && at->second.in_mean &&
+         (at->second.disk.assigned > at->second.disk.limit || AboveMean(node) > kDiskRelievedAbove);
+}
+
+bool Disks::AnyNeedsRelief() const {
+  return std::ranges::any_of(disks_, [this](const auto& each) { return NeedsRelief(each.first); });
+}
+
+void Disks::Assign(NodeId node, int64_t bytes, int64_t copied) {
+  const auto at = disks_.find(node);
+  if (at == disks_.end()) return;
+  at->second.disk.assigned += bytes;
+  at->second.disk.peak += copied;
+  if (at->second.in_mean) assigned_ += static_cast<double>(bytes);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,256 @@
+// Disk limits, maintenance, the control of rebalancing and regained replicas, with whole brokers in
+// one thread.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/api/rebalance_messages.h"
+#include "tests/support/server/sim_cluster.h"
+
+namespace varve::server {
+namespace {
+
+using testing::Contains;
+using testing::Each;
+using testing::Field;
+using testing::IsEmpty;
+using testing::Not;
+
+class OperatorControlTest : public testing::Test {
+ protected:
+  static constexpr uint64_t kPartitionBytes = 1'000'000;
+
+  void Start(size_t brokers, uint32_t level = kMaxFeatureLevel) {
+    SimNodeOptions options;
+    options.rebalance = {.dead_after = 10 * kSecond};
+    options.max_feature_level = level;
+    cluster_ = std::make_unique<SimCluster>(11, brokers, options);
+    ASSERT_TRUE(cluster_->AwaitReady());
+    Run(3);
+  }
+  void Run(int seconds) { cluster_->scheduler.RunFor(seconds * kSecond); }
+  Broker& Leader() { return cluster_->node(cluster_->Controller().value()).broker(); }
+  template <class Answer, class Request>
+  absl::StatusOr<Answer> Ask(void (BrokerService::*method)(RequestContext, Request, Reply<Answer>),
+                             const Request& request) {
+    return cluster_->Ask(cluster_->Controller().value(), method, request);
+  }
+  RebalanceReply Rebalance(const RebalanceRequest& request = {.dry_run = true}) {
+    const auto reply = Ask(&BrokerService::Rebalance, request);
+    EXPECT_TRUE(reply.ok()) << reply.status();
+    return reply.value_or(RebalanceReply{});
+  }
+  absl::Status SetMaintenance(size_t i, bool on) {
+    return Ask(&BrokerService::SetBrokerDuty,
+               SetBrokerDutyRequest{.node = cluster_->node(i).id(), .maintenance = on})
+        .status();
+  }
+  absl::Status SetReplication(const std::string& topic, uint32_t replicas) {
+    AlterTopicRequest alter;
+    alter.name = topic;
+    alter.replication_factor = replicas;
+    return Ask(&BrokerService::AlterTopic, alter).status();
+  }
+  std::set<ConditionCode> Conditions() {
+    std::set<ConditionCode> codes;
+    const auto reply = Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+    for (const Condition& condition : reply.value().conditions) codes.insert(condition.code);
+    return codes;
+  }
+  void Fill(uint32_t partitions, uint32_t replicas) {
+    ASSERT_TRUE(cluster_->CreateTopic("t", partitions, replicas).ok());
+    std::string value(kPartitionBytes / 20, 0);
+    const auto random = SeededRandom(1);
+    for (char& byte : value) byte = static_cast<char>(random->Next());
+    for (uint32_t i = 0; i < 20 * partitions; ++i)
+      ASSERT_TRUE(cluster_->Append("t", i % partitions, value).ok());
+    Run(3);
+  }
+  // Leaves the broker so many bytes below the default limit.
+  void LeaveRoom(size_t i, uint64_t bytes) {
+    SimFileSystem& disk = cluster_->node(i).disk();
+    disk.SetCapacity((disk.used_bytes() + bytes) * 100 / 85);
+  }
+  std::vector<std::vector<NodeId>> Assignment() {
+    std::vector<std::vector<NodeId>> nodes;
+    for (const PartitionPlacement& placement : Leader().catalogue().Find("t")->partitions)
+      nodes.push_back(placement.nodes());
+    return nodes;
+  }
+  uint64_t ReplicasOn(size_t i) {
+    return Leader().catalogue().CountReplicas(cluster_->node(i).id());
+  }
+
+  std::unique_ptr<SimCluster> cluster_;
+};
+
+TEST_F(OperatorControlTest, ARebuildThatDoesNotFitWaitsAndSaysSo) {
+  Start(4);
+  Fill(4, 3);
+  for (size_t i = 0; i < 4; ++i) LeaveRoom(i, kPartitionBytes / 2);
+  cluster_->node(3).Crash();
+  Run(25);
+  EXPECT_EQ(ReplicasOn(3), 3u);
+  EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
+  EXPECT_EQ(Rebalance().waiting_repairs, 3u);
+
+  for (size_t i = 0; i < 3; ++i) LeaveRoom(i, 2 * kPartitionBytes);
+  Run(15);
+  EXPECT_EQ(ReplicasOn(3), 0u);
+  EXPECT_THAT(Conditions(), Not(Contains(ConditionCode::kRepairWaiting)));
+}
+
+TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
+  Start(3);
+  Fill(1, 1);
+  for (size_t i = 0; i < 3; ++i) LeaveRoom(i, kPartitionBytes * 9 / 10);
+  Run(2);
+  const NodeId holder = Assignment()[0][0], other(holder.value() % 3 + 1);
+  EXPECT_EQ(ReasonOf(SetReplication("t", 3)), Reason::INVALID_REPLICATION);
+  const MovePartitionRequest move{"t", PartitionId(0), {other}, {}};
+  EXPECT_EQ(ReasonOf(Ask(&BrokerService::MovePartition, move).status()),
+            Reason::INVALID_REPLICATION);
+  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{holder, true}).ok());
+  Run(10);
+  EXPECT_EQ(Assignment()[0][0], holder);
+  EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
+
+  EXPECT_EQ(Rebalance({.max_disk_use = 95}).max_disk_use, 95u);
+  Run(10);
+  EXPECT_NE(Assignment()[0][0], holder);
+}
+
+TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUndoesTheMoves) {
+  Start(3);
+  Fill(4, 3);
+  const auto before = Assignment();
+  Rebalance({.rate = 60'000});
+  cluster_->AddNode();
+  Run(20);
+  const RebalanceReply slow = Rebalance();
+  EXPECT_EQ(slow.active_moves, 3u);
+  EXPECT_NEAR(slow.copied_bytes + slow.remaining_bytes, 3 * kPartitionBytes, kPartitionBytes / 10);
+  EXPECT_NEAR(slow.copied_bytes, 16 * 60'000, 400'000);
+  EXPECT_NEAR(slow.remaining_seconds.value_or(0), slow.remaining_bytes / 60'000, 20);
+
+  Rebalance({.action = RebalanceAction::kPause});
+  SimNode& controller = cluster_->node(cluster_->Controller().value());
+  controller.Stop();
+  controller.Start();
+  Run(10);
+  const RebalanceReply paused = Rebalance();
+  EXPECT_TRUE(paused.paused);
+  EXPECT_THAT(paused.moves, Each(Field(&ReplicaMove::reason, MoveReason::kBalance)));
+  Run(8);
+  EXPECT_LE(paused.remaining_bytes, Rebalance().remaining_bytes + kPartitionBytes / 5);
+
+  Rebalance({.action = RebalanceAction::kCancel});
+  Run(10);
+  EXPECT_EQ(Assignment(), before);
+  EXPECT_EQ(Rebalance().active_moves, 0u);
+  EXPECT_EQ(cluster_->node(3).broker().directory().groups(), std::vector{kMetadataGroup});
+
+  Rebalance({.action = RebalanceAction::kResume, .rate = 0});
+  Run(10);
+  EXPECT_EQ(ReplicasOn(3), 3u);
+  EXPECT_EQ(Rebalance().active_moves, 0u);
+}
+
+TEST_F(OperatorControlTest, ACopyIsGivenUpWhenItsSpaceIsTaken) {
+  Start(3);
+  Fill(2, 3);
+  const auto before = Assignment();
+  Rebalance({.rate = 10'000});
+  cluster_->AddNode();
+  Run(8);
+  ASSERT_EQ(Rebalance().active_moves, 1u);
+  SimFileSystem& disk = cluster_->node(3).disk();
+  disk.SetCapacity(disk.used_bytes() + kPartitionBytes);
+  Run(10);
+  EXPECT_EQ(Assignment(), before);
+}
+
+TEST_F(OperatorControlTest, ABrokerInMaintenanceLeadsNothingAndIsNotRebuilt) {
+  Start(4);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 8, 3).ok());
+  const size_t chosen = cluster_->Controller().value();
+  const NodeId node = cluster_->node(chosen).id();
+  ASSERT_TRUE(SetMaintenance(chosen, true).ok());
+  Run(10);
+  EXPECT_NE(cluster_->Controller(), chosen);
+  EXPECT_EQ(Leader().cluster_view().LeaderCounts()[node], 0u);
+  EXPECT_EQ(Conditions(), std::set{ConditionCode::kInMaintenance});
+  cluster_->node(chosen).Stop();
+  Run(30);
+  EXPECT_EQ(ReplicasOn(chosen), 6u);
+  cluster_->node(chosen).Start();
+  Run(10);
+  EXPECT_EQ(Leader().cluster_view().LeaderCounts()[node], 0u);
+
+  ASSERT_TRUE(SetMaintenance(chosen, false).ok());
+  Run(10);
+  EXPECT_EQ(Leader().cluster_view().LeaderCounts()[node], 2u);
+  EXPECT_THAT(Conditions(), IsEmpty());
+}
+
+TEST_F(OperatorControlTest, ADefaultTopicRegainsItsReplicasAndAChosenOneDoesNot) {
+  Start(1);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 3, 0).ok());
+  ASSERT_TRUE(cluster_->CreateTopic("chosen", 1, 1).ok());
+  EXPECT_THAT(Conditions(), IsEmpty());
+  cluster_->AddNode();
+  cluster_->AddNode();
+  ASSERT_TRUE(cluster_->AwaitReady());
+  ASSERT_TRUE(
+      cluster_->scheduler.RunUntil([&] { return cluster_->Controller().has_value(); }, kSecond));
+  for (int i = 0; !Conditions().empty(); ++i) {
+    ASSERT_LT(i, 300);
+    cluster_->scheduler.RunFor(100 * kMillisecond);
+  }
+  EXPECT_THAT(Assignment(), Each(testing::SizeIs(3)));
+  EXPECT_EQ(Leader().catalogue().Find("chosen")->replication_factor, 1u);
+}
+
+TEST_F(OperatorControlTest, ASingleReplicaOfAnEarlierReleaseIsAWarningUntilSomebodyChoosesIt) {
+  Start(3, kFeatureLevel9);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 1, 1).ok());
+  EXPECT_EQ(ReasonOf(SetMaintenance(0, true)), Reason::UNSUPPORTED_FEATURE);
+  EXPECT_THAT(Conditions(), IsEmpty()) << "no cure exists at this level";
+  for (size_t i = 0; i < 3; ++i) {
+    cluster_->node(i).Stop();
+    cluster_->node(i).SetMaxFeatureLevel(kMaxFeatureLevel);
+    cluster_->node(i).Start();
+    Run(5);
+  }
+  EXPECT_EQ(Conditions(), std::set{ConditionCode::kSingleReplica});
+  ASSERT_TRUE(SetReplication("t", 1).ok());
+  EXPECT_THAT(Conditions(), IsEmpty());
+}
+
+TEST_F(OperatorControlTest, TheLeadersOfBusyPartitionsEndOnDifferentBrokers) {
+  Start(3);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 9, 3).ok());
+  Run(5);
+  std::vector<uint32_t> busy;
+  for (uint32_t p = 0; p < 9; ++p)
+    if (cluster_->LeaderOf("t", p) == size_t{1}) busy.push_back(p);
+  ASSERT_EQ(busy.size(), 3u);
+  std::string value(80'000, 0);
+  const auto random = SeededRandom(1);
+  for (char& byte : value) byte = static_cast<char>(random->Next());
+  for (int second = 0; second < 25; ++second) {
+    for (const uint32_t p : busy) ASSERT_TRUE(cluster_->Append("t", p, value).ok());
+    Run(1);
+  }
+  std::set<size_t> leaders;
+  for (const uint32_t p : busy) leaders.insert(cluster_->LeaderOf("t", p).value());
+  EXPECT_EQ(leaders.size(), 3u);
+  EXPECT_THAT(Rebalance().brokers, Each(Field(&BrokerBalance::leaders, 3u)));
+}
+
+}  // namespace
+}  // namespace varve::server
