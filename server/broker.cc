@@ -7,9 +7,12 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/broker_readiness.h"
+#include "server/broker_sight.h"
 #include "server/cluster/relay/relay_calls.h"
 #include "server/cluster/relay/relay_queue_link.h"
 #include "server/cluster/relay/relay_transport.h"
+#include "server/controller/load_reporter.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/object_storage/archive/broker_archive.h"
@@ -386,6 +389,9 @@ void Broker::MakeRelay() {
 }
 
 void Broker::MakePeers() {
+  readiness_ = std::make_unique<BrokerReadiness>(
+      BrokerReadinessParts{gate_, *host_, view_, *transport_, *executors_.peers, clock_,
+                           [this] { return controller_->fold_position().applied; }});
   peers_ = std::make_unique<BrokerPeers>(BrokerPeersParts{
       .directory = *directory_,
       .host = *host_,
@@ -393,6 +399,7 @@ void Broker::MakePeers() {
       .transport = *transport_,
       .client = *options_.peer_client,
       .transactions = *transaction_links_,
+      .readiness = *readiness_,
       .home = *executors_.peers,
       .clock = clock_,
       .controller = [this] { return controller_.get(); },
@@ -402,6 +409,11 @@ void Broker::MakePeers() {
       .report_image = options_.report_image,
       .report_stall = options_.report_stall,
       .on_left = [this] { OnLeft(); },
+      .on_retired =
+          [this](const absl::Status& why) {
+            if (ready_.exchange(false)) gate_.Leave();
+            if (options_.report_retired) options_.report_retired(why);
+          },
   });
   host_->SetPeers(&peers_->hub());
   relay_calls_->Serve(*peers_);
@@ -470,10 +482,13 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
       std::move(options), *host_, *metadata, *store_, catalogue_, view_, security_->store(),
       random_, host_->clock_watch().best_clock(), *executors_.background);
   reporter_->Start(host_->ShardOf(kMetadataGroup));
+  load_reporter_ = LoadReporter::Start(*reporter_, *host_, *directory_, clock_,
+                                       [this] { return files_->Space(options_.directory.path); });
   room_watch_ = std::make_unique<RoomWatch>(*host_, *directory_, metadata->shard(), clock_);
   if (peers_ != nullptr) {
     controller_->SetBrokersListener([this] { peers_->UpdatePeers(); });
     peers_->Start();
+    readiness_->Start();
   }
   controller_->Start([this, ready = std::move(ready)](absl::Status status) mutable {
     if (!status.ok()) return ready(std::move(status));
@@ -498,46 +513,10 @@ void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
 // --------------------------------------------------------------------------------
 
 void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
-  auto look = [this, use = std::move(use)](std::vector<raft::PeerState> peers) mutable {
-    host_->With(kMetadataGroup, [this, use = std::move(use),
-                                 peers = std::move(peers)](Partition* metadata) mutable {
-      BrokerSight sight;
-      sight.health = directory_->health();
-      sight.room = directory_->AdmitData();
-      sight.disk_slow = directory_->disk_watch_stats().slow;
-      // A clock that is off deletes nothing either: said once is enough.
-      sight.clock_off = host_->clock_watch().Off();
-      if (sight.clock_off.empty()) sight.deletion_pause = host_->clock_watch().WhyPaused();
-      sight.not_joined = WhyNotJoined(metadata);
-      // `bootstrap.nodes` may name brokers that have left the cluster since.
-      if (view_.FindBroker(directory_->identity().node))
-        std::erase_if(peers, [this](const raft::PeerState& peer) {
-          return !view_.FindBroker(peer.node).has_value();
-        });
-      sight.peers = std::move(peers);
-      if (transport_ != nullptr) sight.relays = transport_->relays();
-      backup_->Describe(sight);
-      if (options_.complete_sight) options_.complete_sight(sight);
-      use(std::move(sight));
-    });
-  };
-  if (peers_ == nullptr) return look({});
-  peers_->hub().Describe(
-      [look = std::move(look)](std::vector<raft::PeerState> peers,
-                               const raft::PeerHubStats&) mutable { look(std::move(peers)); });
-}
-
-// On the metadata partition's shard.
-std::string Broker::WhyNotJoined(const Partition* metadata) const {
-  if (metadata == nullptr) return "the metadata partition is not open";
-  const NodeId self = directory_->identity().node;
-  const Configuration& now = metadata->core().log().configuration();
-  for (const auto* members : {&now.voters, &now.learners})
-    if (std::find(members->begin(), members->end(), metadata->self()) != members->end()) return {};
-  const auto known = view_.FindBroker(self);
-  if (!known || known->directory != directory_->identity().directory)
-    return StrCat("the metadata does not know node ", self, " with this data directory");
-  return StrCat("node ", self, " is registered, and no member of the metadata group yet");
+  GatherSight(*this, [this, use = std::move(use)](BrokerSight sight) mutable {
+    if (options_.complete_sight) options_.complete_sight(sight);
+    use(std::move(sight));
+  });
 }
 
 void Broker::NoteConditions() {
@@ -596,9 +575,11 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
 
 void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
   host_->ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
+    load_reporter_.reset();
     reporter_->Stop();
     room_watch_.reset();
     producer_ids_->Stop();
+    if (readiness_) readiness_->Stop();
     if (peers_) peers_->StopLagSurvey();
     if (first_admin_) first_admin_->Stop();
     controller_client_->Stop();

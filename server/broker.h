@@ -43,7 +43,9 @@
 
 namespace varve::server {
 
+class BrokerReadiness;
 class ClockFile;
+class LoadReporter;
 class PeerCallCodec;
 class RelayCalls;
 
@@ -117,6 +119,9 @@ struct BrokerOptions {
   std::function<void(const raft::ExecutorStall& stall)> report_stall;
   // For the log: this broker was taken out of the cluster; it serves nobody from now on.
   std::function<void()> report_left;
+  // This data directory is retired, or a recovery has excluded it. Called once; the process must
+  // end.
+  std::function<void(const absl::Status& why)> report_retired;
   // For the log, at a limited rate: queue messages were dropped. Called on `queues`.
   std::function<void(const queues::Drop&)> report_drop;
   // For the log: records of a share group reached the delivery limit. Called on a shard.
@@ -197,6 +202,8 @@ class Broker {
   [[nodiscard]] Controller* controller() { return controller_.get(); }
   // Whether Start has succeeded and Stop was not called.
   [[nodiscard]] bool ready() const { return ready_.load(std::memory_order_acquire); }
+  // Whether it is ready and not suspended; Gate::CheckCurrent gives the reason for the latter.
+  [[nodiscard]] bool serving() const { return ready() && gate_.CheckCurrent().ok(); }
   // OK, or why this broker cannot do its work.
   [[nodiscard]] absl::Status health() const { return directory_->health(); }
   // Looks at what is wrong about this broker, so that its age is known when somebody asks, and
@@ -228,7 +235,6 @@ class Broker {
   [[nodiscard]] StorageSummary DescribeStorage() const;
   // `use` runs on the metadata partition's shard.
   void Look(absl::AnyInvocable<void(BrokerSight)> use);
-  [[nodiscard]] std::string WhyNotJoined(const Partition* metadata) const;
   // `led`: what the step before left.
   void Drain(size_t step, size_t led, Task done);
   void StopParts(absl::AnyInvocable<void(absl::Status)> done);
@@ -268,7 +274,9 @@ class Broker {
   std::unique_ptr<ProducerIds> producer_ids_;
   std::unique_ptr<ControllerClient> controller_client_;
   std::unique_ptr<RoomWatch> room_watch_;
+  std::shared_ptr<LoadReporter> load_reporter_;
   Gate gate_;
+  std::unique_ptr<BrokerReadiness> readiness_;  // null without peers
   std::unique_ptr<LocalTransactionService> transactions_;
   std::unique_ptr<BrokerService> service_;
   std::unique_ptr<SecurityService> security_service_;

@@ -30,7 +30,7 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
      "consume_group", "transactions", "transactional_offsets", "client_quotas", "virtual_hosts",
      "forwarding", "backup_stores", "partial_restore", "operator_policies", "virtual_host_settings",
-     "moved_messages", "permissions"});
+     "moved_messages", "permissions", "cluster_control"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};
@@ -135,6 +135,24 @@ void Gate::Leave() {
 }
 void Gate::Close() { phase_.store(Phase::kClosed, std::memory_order_release); }
 
+absl::Status Gate::CheckCurrent() const {
+  const char* why = suspended_.load(std::memory_order_acquire);
+  return why == nullptr ? absl::OkStatus() : MakeErrorText(Reason::STARTING, why);
+}
+
+absl::Status Gate::CheckCurrentFor(const RequestContext& context, bool diagnosis) const {
+  absl::Status current = CheckCurrent();
+  if (current.ok() || context.identity.method == LoginMethod::kInternal ||
+      (diagnosis && Allows(context, Operation::kDescribe, kClusterResource)))
+    return absl::OkStatus();
+  return current;
+}
+
+absl::Status Gate::DoubtLogin(const absl::Status& login) const {
+  if (ReasonOf(login) == Reason::UNAUTHENTICATED) VARVE_RETURN_IF_ERROR(CheckCurrent());
+  return login;
+}
+
 absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
                                          const RequestScope& scope) {
   const RpcRow& row = RowOf(rpc);
@@ -145,6 +163,8 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
     return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
     return MakeError(Reason::BROKER_LEFT, "the broker was removed from the cluster");
+  VARVE_RETURN_IF_ERROR(
+      CheckCurrentFor(context, row.before_ready || rpc == Rpc::kDescribePartitions));
   VARVE_RETURN_IF_ERROR(CheckText({"the client id", context.client_id, limits::kMaxClientIdBytes}));
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,
@@ -153,10 +173,10 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
     return MakeError(Reason::DEADLINE_EXCEEDED, "the deadline had passed when the request arrived");
   if (scope.items > 0) VARVE_RETURN_IF_ERROR(CheckItemCount(scope.items));
   const Rights& rights = scope.rights != nullptr ? *scope.rights : row.rights;
-  VARVE_RETURN_IF_ERROR(Authorize(context, rights.cluster, kClusterResource));
+  VARVE_RETURN_IF_ERROR(CheckRight(context, rights.cluster, kClusterResource));
   for (const Resource& resource : scope.resources) {
     VARVE_RETURN_IF_ERROR(CheckResource(resource));
-    VARVE_RETURN_IF_ERROR(Authorize(context, rights.On(resource.kind), resource));
+    VARVE_RETURN_IF_ERROR(CheckRight(context, rights.On(resource.kind), resource));
   }
   for (const RequestScope::Text& text : scope.texts) VARVE_RETURN_IF_ERROR(CheckText(text));
   if (scope.bytes <= limits::kUncountedCallBytes) return MemoryPermit();
@@ -177,6 +197,13 @@ bool Gate::Allows(const RequestContext& context, Operation operation,
 
 absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
                              const Resource& resource) const {
+  VARVE_RETURN_IF_ERROR(CheckCurrentFor(
+      context, operation == Operation::kDescribe && resource.kind == Resource::Kind::kCluster));
+  return CheckRight(context, operation, resource);
+}
+
+absl::Status Gate::CheckRight(const RequestContext& context, Operation operation,
+                              const Resource& resource) const {
   if (security_ == nullptr) return absl::OkStatus();
   const uint64_t revision = security_->revision();
   const Resource placed = WithVirtualHost(context, resource);

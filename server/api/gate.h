@@ -196,9 +196,10 @@ class Gate {
   [[nodiscard]] BrokerMemory& memory() const { return *memory_; }
 
   // Refusals: STARTING before Open, SHUTTING_DOWN after Close, BROKER_LEFT after Leave,
-  // those of Authorize, DEADLINE_EXCEEDED for a deadline that has passed, INVALID_REQUEST for a
-  // context or text beyond the limits, those of CheckResource, REQUEST_TOO_LARGE for too many
-  // items, OVERLOADED as Reserve. The permit must live as long as the request's bytes.
+  // those of CheckCurrent and Authorize, DEADLINE_EXCEEDED for a deadline that has passed,
+  // INVALID_REQUEST for a context or text beyond the limits, those of CheckResource,
+  // REQUEST_TOO_LARGE for too many items, OVERLOADED as Reserve. The permit must live as long as
+  // the request's bytes.
   absl::StatusOr<MemoryPermit> Admit(const RequestContext& context, Rpc rpc,
                                      const RequestScope& scope);
   // The checks of Admit for a resource that an admitted stream names later.
@@ -208,7 +209,7 @@ class Gate {
   // Checks one right, for requests without an Rpc and for items that fail on their own. Returns
   // UNAUTHENTICATED as Security::CheckIdentity, or PERMISSION_DENIED, and audits both. With
   // Operation::kNone it checks only the identity. Create on the cluster implies Create on every
-  // topic. Takes no lock that a writer holds for long.
+  // topic. Takes no lock that a writer holds for long. It also fails as CheckCurrent.
   [[nodiscard]] absl::Status Authorize(const RequestContext& context, Operation operation,
                                        const Resource& resource) const;
   // The same decision without an audit event, for filtering a listing.
@@ -234,6 +235,14 @@ class Gate {
   void Close();
   // The broker is in its cluster no more; only what it says of itself is answered.
   void Leave();
+  // Suspends a broker whose metadata may be out of date. `why` must have static storage, and null
+  // ends the suspension.
+  void SetSuspended(const char* why) { suspended_.store(why, std::memory_order_release); }
+  // Returns STARTING with the reason while the broker is suspended. The broker's own requests are
+  // then still admitted, and so is a diagnosis by a user who may describe the cluster.
+  [[nodiscard]] absl::Status CheckCurrent() const;
+  // Turns a failed login into that refusal, because the broker may not know the user yet.
+  [[nodiscard]] absl::Status DoubtLogin(const absl::Status& login) const;
   [[nodiscard]] bool open() const { return phase_.load() == Phase::kOpen; }
   [[nodiscard]] bool closed() const { return phase_.load() == Phase::kClosed; }
   [[nodiscard]] size_t memory_used(MemoryUse use = MemoryUse::kRequests) const;
@@ -244,10 +253,17 @@ class Gate {
 
  private:
   enum class Phase : uint8_t { kStarting, kOpen, kLeft, kClosed };
+
+  [[nodiscard]] absl::Status CheckCurrentFor(const RequestContext& context, bool diagnosis) const;
+  // Authorize without CheckCurrent.
+  [[nodiscard]] absl::Status CheckRight(const RequestContext& context, Operation operation,
+                                        const Resource& resource) const;
+
   const Clock& clock_;
   Security* security_ = nullptr;
   std::array<size_t, kMemoryUseCount> budgets_{};
   std::atomic<Phase> phase_{Phase::kStarting};
+  std::atomic<const char*> suspended_{nullptr};
   const std::shared_ptr<BrokerMemory> memory_;
 };
 

@@ -12,6 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr size_t kMaxNoteAddressBytes = 300;
+constexpr size_t kReadinessReportBytes = sizeof(uint8_t) + sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(
@@ -49,6 +50,8 @@ void GetReports(ByteReader in, MarkNote* note) {
   if (in.ok()) note->lag = std::move(lag);
   const WallTime time{in.Get<int64_t>()};
   if (auto history = ClockHistory::Decode(&in)) note->clock = {time, *std::move(history)};
+  const ReadinessReport readiness{in.Get<uint8_t>() != 0, Index{in.Get<uint64_t>()}};
+  if (note->clock && in.ok()) note->readiness = readiness;
 }
 
 }  // namespace
@@ -76,8 +79,10 @@ std::string EncodeMarkNote(const MarkNote& note) {
   if (note.clock) {
     out.Put<int64_t>(note.clock->time.value());
     ClockHistory history = note.clock->history;
-    history.ShortenTo(raft::kMaxNoteBytes - bytes.size());
+    history.ShortenTo(raft::kMaxNoteBytes - bytes.size() - kReadinessReportBytes);
     history.Encode(&out);
+    out.Put(static_cast<uint8_t>(note.readiness.hears_receiver));
+    out.Put<uint64_t>(note.readiness.metadata.value());
   }
   return bytes;
 }

@@ -16,6 +16,13 @@
 
 namespace varve::server {
 
+// What the receiver needs to judge its own readiness. The defaults stand for an older release.
+struct ReadinessReport {
+  bool hears_receiver = true;
+  Index metadata;  // the sender's applied index; 0 while it knows no controller
+  bool operator==(const ReadinessReport&) const = default;
+};
+
 struct MarkNote {
   storage::NodeMarks said;                         // of the sender's directory
   storage::PeerMark remembered;                    // of the receiver's; incomplete: nothing
@@ -24,6 +31,7 @@ struct MarkNote {
   LagReport lag = {};                              // in the groups that the sender leads
   uint32_t disk_latency_ms = 0;                    // of the sender; 0 from an older one
   std::optional<ClockReport> clock = {};           // older releases send none
+  ReadinessReport readiness = {};                  // sent only with `clock`
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

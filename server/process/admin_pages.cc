@@ -40,6 +40,8 @@ HttpResponse Ready(AdminView& view) {
   if (view.draining.load(std::memory_order_acquire)) return Unavailable("draining");
   if (broker == nullptr || !broker->ready()) return Unavailable("starting");
   HttpResponse response = Health(view);
+  if (const absl::Status why = broker->gate().CheckCurrent(); !why.ok() && response.status == 200)
+    response = Unavailable(MessageOf(why));
   if (const std::string why = DescribeShortage(view); !why.empty() && response.status == 200)
     response = Unavailable(why);
   if (const std::string why = broker->partitions().clock_watch().Off(); !why.empty())

@@ -49,8 +49,8 @@ std::string DescribeShortage(const AdminView& view);
 // Adds the broker's readiness and its disk's free space.
 void DescribeProcess(const AdminView& view, BrokerSight* sight);
 
-// /metrics, /healthz (503 once the disk failed), /readyz (503 while starting and draining, and
-// during a shortage),
+// /metrics, /healthz (503 once the disk failed), /readyz (503 while the broker starts, drains or is
+// suspended, and during a shortage),
 // /admin/fold?group=N (position of a fold and hash of its content, JSON).
 std::map<std::string, HttpHandler> AdminPages(AdminView& view);
 

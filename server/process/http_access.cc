@@ -110,12 +110,17 @@ class HttpAccess {
     const bool anonymous = caller.headers.contains("authorization")
                                ? IsGuestLogin(caller.Header("authorization"))
                                : caller.certificate_user.empty();
-    if (login_off_ || (anonymous && !login_required_)) return Identified(context, caller);
     Broker* broker = view_.broker.load(std::memory_order_acquire);
+    // The pages that need the right Describe are those with which an operator finds the cause.
+    if (broker != nullptr && operation != Operation::kDescribe)
+      VARVE_RETURN_IF_ERROR(broker->gate().CheckCurrent());
+    if (login_off_ || (anonymous && !login_required_)) return Identified(context, caller);
     Security* security = broker != nullptr ? broker->gate().security() : nullptr;
     if (security == nullptr)
       return MakeError(Reason::STARTING, "the broker has not read its users yet");
-    VARVE_ASSIGN_OR_RETURN(context.identity, LogInOverHttp(*security, context, caller));
+    absl::StatusOr<Identity> identity = LogInOverHttp(*security, context, caller);
+    if (!identity.ok()) return broker->gate().DoubtLogin(identity.status());
+    context.identity = *std::move(identity);
     VARVE_RETURN_IF_ERROR(broker->gate().Authorize(context, operation, kClusterResource));
     return Identified(context, caller);
   }

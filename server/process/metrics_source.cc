@@ -198,7 +198,7 @@ MetricsInput MetricsSource::Collect() {
   input.amqp = view_.amqp.load(std::memory_order_acquire);
   if (auto space = view_.files.Space(view_.data_dir); space.ok()) input.disk = *space;
   if (Broker* broker = view_.broker.load(std::memory_order_acquire)) {
-    input.ready = broker->ready();
+    input.ready = broker->serving();
     input.security = &broker->gate().security()->metrics();
     input.broker = CollectBroker(*broker);
     input.queues = broker->services().queues;

@@ -43,7 +43,7 @@ NodeReport ReportResources(const AdminView& view, Broker& broker, const RequestC
 NodeReport ReportReadiness(const AdminView& view, Broker& broker, const RequestContext& caller) {
   VARVE_RETURN_IF_ERROR(broker.gate().Authorize(caller, Operation::kNone, kClusterResource));
   nlohmann::json report = {
-      {"serving", broker.ready() && !view.draining.load() && broker.directory().health().ok()},
+      {"serving", broker.serving() && !view.draining.load() && broker.directory().health().ok()},
       {"connections_full", false},
       {"listeners", nlohmann::json::array()}};
   for (const ListenerReport& listener : view.connections.clients->Report(/*count_open=*/false))

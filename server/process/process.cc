@@ -25,6 +25,7 @@
 #include "server/process/processors.h"
 #include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
+#include "server/process/suspension_watch.h"
 #include "server/process/time_slices.h"
 #include "storage/directory/set_aside.h"
 
@@ -420,17 +421,19 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
 
 absl::Status BrokerProcess::Run() {
   VARVE_RETURN_IF_ERROR(StartDoorsAndBroker());
-  SetServing(true);
+  const bool serving = broker_->serving();
+  SetServing(serving);
   broker_->NoteConditions();
   VARVE_RETURN_IF_ERROR(Announce());
   if (on_ready_) on_ready_();
-  WatchUntilStop();
+  WatchUntilStop(serving);
+  if (const std::lock_guard lock(mutex_); !started_->ok()) return *started_;
   return Drain();
 }
 
-void BrokerProcess::WatchUntilStop() {
+void BrokerProcess::WatchUntilStop(bool was_ready) {
+  SuspensionWatch suspension(broker_->gate(), *view_.connections.clients);
   bool sound = true;
-  bool was_ready = true;
   bool full = false;
   std::string paused;
   bool off = false;
@@ -462,8 +465,9 @@ void BrokerProcess::WatchUntilStop() {
     // It stays up: what is stored can still be read, and an operator decides about the disk.
     if (!health.ok() && std::exchange(sound, false))
       Log(LogLevel::kError, "storage", MessageOf(health));
-    const bool ready = sound && shortage.empty();
+    const bool ready = sound && shortage.empty() && broker_->serving();
     if (std::exchange(was_ready, ready) != ready) SetServing(ready);
+    suspension.Check();
   }
 }
 

@@ -83,7 +83,10 @@ class BrokerProcess {
   // process_cluster.cc. Prepares the ways to other brokers; for a new directory finds out its
   // cluster, blocking until that is known (true).
   absl::Status CheckCluster(ClusterId ours);
-  void GiveUpStarting(const std::string& why);
+  // Makes Run return `why`, while the broker starts or serves. Thread-safe.
+  void GiveUp(absl::Status why);
+  // Whether a peer's connection comes from a data directory that the cluster has replaced.
+  [[nodiscard]] bool IsRetiredPeer(NodeId node, const DirectoryId& directory) const;
   absl::StatusOr<bool> EnterCluster(BrokerOptions* options);
   // Puts the directory aside if others hold everything in it; else `damage` with the reason why it
   // stays.
@@ -99,7 +102,8 @@ class BrokerProcess {
   [[nodiscard]] std::string ClientAddress() const;
   absl::Status StartBroker();
   absl::Status Announce();
-  void WatchUntilStop();
+  // `was_ready`: what the gRPC health service reports at first.
+  void WatchUntilStop(bool was_ready);
   // Logs a change since `last`, which it updates.
   void WatchShortage(std::string* last) const;
   absl::Status Drain();

@@ -70,6 +70,12 @@ bool RelayTransport::IsRelayedFrom(NodeId node) const {
   return at != peers_.end() && at->second.inbound.hop != node;
 }
 
+std::optional<MonoTime> RelayTransport::LastRefusal(NodeId node) const {
+  const std::lock_guard lock(mutex_);
+  const auto at = peers_.find(node);
+  return at == peers_.end() ? std::nullopt : at->second.refused;
+}
+
 bool RelayTransport::IsConnected(NodeId node) const {
   const std::lock_guard lock(mutex_);
   return peers_.contains(node) && links_.IsConnected(node, Lane::kControl);
@@ -201,6 +207,7 @@ void RelayTransport::OnReady(NodeId hop, Lane lane) {
   const auto at = peers_.find(hop);
   if (at == peers_.end()) return;
   links_.NoteConnection(hop, lane, true);
+  at->second.refused.reset();
   at->second.outboxes[IndexOf(lane)].SetReady();
   Pump(hop, lane, std::move(lock));
 }
@@ -213,7 +220,10 @@ void RelayTransport::OnDown(NodeId hop, Lane lane, bool refused) {
     if (at == peers_.end()) return;
     std::swap(dropped, at->second.outboxes[IndexOf(lane)]);
     links_.NoteConnection(hop, lane, false);
-    if (refused) links_.NoteRefused(hop, clock_.Now());
+    if (refused) {
+      at->second.refused = clock_.Now();
+      links_.NoteRefused(hop, clock_.Now());
+    }
     ApplyRoutes();
     if (relays_.contains(hop)) return;
     at->second.supported = false;  // its next process may be an older release

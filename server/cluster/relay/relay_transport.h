@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "common/env/executor.h"
@@ -48,6 +49,8 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
   [[nodiscard]] bool IsRelayedFrom(NodeId node) const;
   // Whether this broker's own control connection to the node is up.
   [[nodiscard]] bool IsConnected(NodeId node) const;
+  // When the node's host last refused a connection, unless one has succeeded since.
+  [[nodiscard]] std::optional<MonoTime> LastRefusal(NodeId node) const;
 
  private:
   // A route by which a broker's traffic arrives.
@@ -65,6 +68,7 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
     uint32_t reported_generation = 0;  // applies to the bare packets on its control connection
     Inbound inbound;
     RelayedMessageReader messages;
+    std::optional<MonoTime> refused;
   };
 
   void OnPacket(NodeId hop, raft::Lane lane, SharedBytes bytes) override;

@@ -364,9 +364,11 @@ void Session::StartLogin() {
 void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
   // Clients take any close before connection.tune for a wrong password, and some then give up. So
   // if the password could not be checked, the refusal is the answer to connection.open.
-  const Reason reason = ReasonOf(identity.status());
+  absl::Status status = shared_.gate != nullptr ? shared_.gate->CheckCurrent() : absl::OkStatus();
+  status.Update(identity.status());
+  const Reason reason = ReasonOf(status);
   if (reason == Reason::STARTING || reason == Reason::OVERLOADED || reason == Reason::UNAVAILABLE) {
-    why_.Update(identity.status());
+    why_.Update(status);
     return handshake_.AcceptLogin();
   }
   if (!identity.ok()) {

@@ -67,7 +67,7 @@ class GrpcServerImpl final : public GrpcServer {
  private:
   absl::Status OpenPort(const GrpcServerOptions& options, grpc::ServerBuilder& builder);
   void Register(grpc::ServerBuilder& builder, RawService& service) {
-    if (logins_ != nullptr) RequireLogins(service, *logins_);
+    if (logins_ != nullptr) RequireLogins(service, *logins_, parts_.gate);
     builder.RegisterService(&service);
   }
 

@@ -56,8 +56,11 @@ void RefuseCall(const HandlerParameter& call, const absl::Status& why) {
 // A call lives until its `call_requester` has run, so its handler may run later and elsewhere.
 class LoginHandler final : public MethodHandler {
  public:
-  LoginHandler(CallLogins& logins, RawService::Method method)
-      : logins_(logins), method_(std::move(method)), rule_(LoginRuleOf(method_.path)) {}
+  LoginHandler(CallLogins& logins, const Gate& gate, RawService::Method method)
+      : logins_(logins),
+        gate_(gate),
+        method_(std::move(method)),
+        rule_(LoginRuleOf(method_.path)) {}
 
   void RunHandler(const HandlerParameter& begun) override {
     grpc::ServerContextBase& context = *begun.server_context;
@@ -67,7 +70,7 @@ class LoginHandler final : public MethodHandler {
                                   release();
                                 });
     logins_.Begin(context, rule_, [this, call](const absl::Status& login) {
-      if (!login.ok()) return RefuseCall(call, login);
+      if (!login.ok()) return RefuseCall(call, gate_.DoubtLogin(login));
       if (method_.unary) return LateUnaryRead::Begin(*method_.handler, call);
       method_.handler->RunHandler(call);
     });
@@ -75,15 +78,17 @@ class LoginHandler final : public MethodHandler {
 
  private:
   CallLogins& logins_;
+  const Gate& gate_;
   const RawService::Method method_;
   const LoginRule rule_;
 };
 
 }  // namespace
 
-void RequireLogins(RawService& service, CallLogins& logins) {
-  service.Intercept(
-      [&logins](RawService::Method method) { return new LoginHandler(logins, std::move(method)); });
+void RequireLogins(RawService& service, CallLogins& logins, const Gate& gate) {
+  service.Intercept([&logins, &gate](RawService::Method method) {
+    return new LoginHandler(logins, gate, std::move(method));
+  });
 }
 
 }  // namespace varve::server

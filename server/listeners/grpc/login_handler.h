@@ -2,14 +2,15 @@
 #ifndef VARVE_SERVER_LISTENERS_GRPC_LOGIN_HANDLER_H_
 #define VARVE_SERVER_LISTENERS_GRPC_LOGIN_HANDLER_H_
 
+#include "server/api/gate.h"
 #include "server/listeners/grpc/call_logins.h"
 #include "server/listeners/grpc/raw_service.h"
 
 namespace varve::server {
 
 // Call it before `service` is registered. A call whose login fails never reaches its method.
-// `logins` must outlive the server.
-void RequireLogins(RawService& service, CallLogins& logins);
+// `logins` and `gate` must outlive the server.
+void RequireLogins(RawService& service, CallLogins& logins, const Gate& gate);
 
 }  // namespace varve::server
 

@@ -158,6 +158,8 @@ void Session::AwaitProduceQuota(const RequestHeader& header, Nanos patience, Tas
 }
 
 absl::Status Session::Start(Waiting request) {
+  // A new connection thus ends before its SASL exchange, and the client tries another broker.
+  VARVE_RETURN_IF_ERROR(shared_->services.gate.CheckCurrent());
   const RequestHeader& header = request.header;
   const auto found = shared_->apis.rows().find(header.api_key);
   if (found == shared_->apis.rows().end())

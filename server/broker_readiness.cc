@@ -1,0 +1,75 @@
+#include "server/broker_readiness.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace varve::server {
+namespace {
+
+// A link tries to connect about once a second, so the host of a stopped broker keeps refusing.
+constexpr Nanos kRefusalLifetime = 3 * kSecond;
+// Restarting the machine of the only voter, as in a cluster of two, must not suspend the others.
+constexpr Nanos kSoleVoterRefusalLifetime = 300 * kSecond;
+
+}  // namespace
+
+ReadinessReport BrokerReadiness::ReportFor(NodeId node) const {
+  const bool has_controller = replica_ && replica_->leader != NodeId{};
+  return {parts_.view.IsLive(node), has_controller ? replica_->applied : Index{}};
+}
+
+void BrokerReadiness::Arm() {
+  parts_.home.RunAt(parts_.clock.Now() + Readiness::kInterval, [this, running = running_] {
+    if (!running->load()) return;
+    if (replica_) Decide(*replica_);
+    if (!std::exchange(reading_, true)) ReadReplica();
+    Arm();
+  });
+}
+
+void BrokerReadiness::ReadReplica() {
+  parts_.host.With(kMetadataGroup, [this, running = running_](const Partition* metadata) {
+    if (!running->load()) return;
+    std::optional<MetadataReplica> read;
+    if (metadata != nullptr)
+      read = MetadataReplica{metadata->core().log().configuration(), metadata->core().leader().node,
+                             metadata->self().node, metadata->commit_index(), parts_.applied()};
+    parts_.home.Post([this, running, read = std::move(read)]() mutable {
+      if (!running->load()) return;
+      reading_ = false;
+      if (read) replica_ = std::move(read);
+    });
+  });
+}
+
+PeerContact BrokerReadiness::ContactWith(NodeId node, const Configuration& members) const {
+  const auto report = reports_.find(node);
+  if (parts_.view.IsLive(node) && (report == reports_.end() || report->second.hears_receiver))
+    return PeerContact::kConnected;
+  const std::optional<MonoTime> refused = parts_.transport.LastRefusal(node);
+  const Nanos lifetime = members.voters.size() == 1 ? kSoleVoterRefusalLifetime : kRefusalLifetime;
+  return refused && parts_.clock.Now() - *refused < lifetime ? PeerContact::kStopped
+                                                             : PeerContact::kSilent;
+}
+
+void BrokerReadiness::Decide(const MetadataReplica& replica) {
+  Readiness::Observation seen;
+  seen.cut_off =
+      IsCutOff(replica.members, [&](NodeId node) { return ContactWith(node, replica.members); });
+  seen.applied = replica.applied;
+  // Older releases report no index. A controller that cannot apply its log is no controller.
+  if (replica.leader != NodeId{} && replica.leader != replica.self) seen.newest = replica.committed;
+  for (const auto& [node, report] : reports_)
+    if (parts_.view.IsLive(node)) seen.newest = std::max(seen.newest, report.metadata);
+  const Readiness::State state = readiness_.Update(seen);
+  parts_.gate.SetSuspended(SuspensionReason(state));
+  // Clients could not use a partition that is led here. A broker that is cut off has no better
+  // leader within its reach.
+  const bool avoid = state == Readiness::State::kBehind;
+  if (!std::exchange(avoids_leading_, avoid) && !avoid) return;
+  parts_.host.ForEach([avoid](Partition& partition) {
+    if (partition.draining() != avoid) partition.SetDraining(avoid);
+  });
+}
+
+}  // namespace varve::server
