@@ -60,9 +60,10 @@ const std::map<ReplicaId, Progress>& Core::followers() const {
 bool Core::quiet() const {
   if (!settled() || !outstanding_.empty() || commit_index() != log_.last_index()) return false;
   if (!leadership_) return true;
-  return std::all_of(
-      leadership_->followers.begin(), leadership_->followers.end(),
-      [this](const auto& follower) { return follower.second.known_commit == commit_index(); });
+  return std::all_of(leadership_->followers.begin(), leadership_->followers.end(),
+                     [this](const auto& at) {
+                       return at.second.known_commit == commit_index() || IsAbsent(at.second);
+                     });
 }
 
 bool Core::settled() const {
@@ -73,6 +74,7 @@ bool Core::settled() const {
   if (!leadership_ || leadership_->transfer_to) return false;
   if (!leadership_->reads.empty() || !leadership_->early_reads.empty()) return false;
   for (const auto& [id, follower] : leadership_->followers) {
+    if (IsAbsent(follower)) continue;
     if (follower.doubted || follower.owes_answer() || follower.sent_floor != floor_) return false;
   }
   return true;

@@ -117,9 +117,16 @@ class Core {
   // Whether a leader's followers may be told from beside the group (PeerAlive) that it leads: it
   // has followers, and none that answers waits in vain for entries.
   [[nodiscard]] bool vouchable() const;
-  // Nothing is under way: every follower has everything and knows that it is committed, or this
-  // follower has a leader and nothing to learn. While the owner would give PeerAlive with each
-  // tick, it may leave out both.
+  // Whether the follower has been silent for so long that only the compaction floor still depends
+  // on the length of its silence.
+  [[nodiscard]] bool IsAbsent(const Progress& follower) const;
+  // Ticks until the next absent follower stops holding back the compaction floor, if there is one.
+  [[nodiscard]] std::optional<uint64_t> TicksUntilFloorIsFreed() const;
+  // Whether this replica has lacked a leader for so long that a tick can only repeat its campaign.
+  [[nodiscard]] bool long_without_leader() const;
+  // Nothing is in flight: every follower that is not absent has everything and knows that it is
+  // committed, or this follower has a leader and nothing to learn. While the owner would give
+  // PeerAlive with each tick, it may leave out both.
   [[nodiscard]] bool quiet() const;
   // Like quiet, except that the followers may not have been sent the newest commit index, and that
   // a follower may have entries which it does not know to be durable or committed. While the owner
@@ -199,6 +206,7 @@ class Core {
 
   // timer.cc
   void On(const Tick& tick);
+  void CountSkippedTicks(uint64_t skipped);
   void TickLeader(uint64_t n);
   [[nodiscard]] bool LeadershipHasFailed(uint64_t n);
   void DrawElectionTimeout();

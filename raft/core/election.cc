@@ -23,6 +23,11 @@ bool Core::MayCampaign() const {
          !(disk_slow_ && others_may);
 }
 
+bool Core::long_without_leader() const {
+  return !leadership_ && pending_.empty() &&
+         ticks_without_leader_ >= kSlowDiskPatience * options_.election_ticks;
+}
+
 void Core::On(const Campaign& /*campaign*/) {
   if (!MayCampaign()) return;
   ticks_without_leader_ = std::max<uint64_t>(ticks_without_leader_, options_.election_ticks);

@@ -26,6 +26,8 @@ using ReadId = StrongInt<struct ReadIdTag, uint64_t>;
 // them is done once.
 struct Tick {
   uint64_t n = 1;
+  // Earlier ticks that the owner left out. They count only as silence of absent followers.
+  uint64_t skipped = 0;
 };
 
 // The election timeout elapses now. Nothing on a leader or a replica that may not campaign.

@@ -35,7 +35,10 @@ void Core::HearLeader() {
 void Core::On(const Tick& tick) {
   if (tick.n == 0) return;
   TickPendingAside(tick.n);
-  if (leadership_) return TickLeader(tick.n);
+  if (leadership_) {
+    CountSkippedTicks(tick.skipped);
+    return TickLeader(tick.n);
+  }
   const uint64_t before = election_elapsed_;
   // A candidate cannot win with a vote that is still on its way to the voter's disk.
   const bool is_voting = role_ == Role::kFollower && !vote().empty() && !HardStateIsDurable();
@@ -57,10 +60,34 @@ void Core::On(const Tick& tick) {
   if (pause > 0 && before / pause != election_elapsed_ / pause) AskAgain();
 }
 
+bool Core::IsAbsent(const Progress& follower) const {
+  return follower.ticks_silent >= uint64_t{4} * options_.election_ticks;
+}
+
+std::optional<uint64_t> Core::TicksUntilFloorIsFreed() const {
+  std::optional<uint64_t> first;
+  for (const auto& [id, follower] : followers()) {
+    if (!IsAbsent(follower) || follower.ticks_silent >= options_.floor_silence_ticks) continue;
+    const uint64_t left = options_.floor_silence_ticks - follower.ticks_silent;
+    first = std::min(first.value_or(left), left);
+  }
+  return first;
+}
+
+void Core::CountSkippedTicks(uint64_t skipped) {
+  if (skipped == 0) return;
+  for (auto& [id, follower] : leadership_->followers) {
+    if (!IsAbsent(follower)) continue;
+    follower.ticks_silent += skipped;
+    follower.ticks_no_news += skipped;
+  }
+}
+
 void Core::TickLeader(uint64_t n) {
   leadership_->commits_due = true;
   for (auto& [id, follower] : leadership_->followers) {
     follower.ticks_silent += n;
+    if (IsAbsent(follower)) RaiseFloor();  // A quiescent group may get no further tick.
     follower.ticks_no_news += n;
     follower.ticks_not_syncing =
         static_cast<uint32_t>(std::min<uint64_t>(follower.ticks_not_syncing + n, UINT32_MAX));

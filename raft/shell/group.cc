@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "raft/core/quorum.h"
 #include "raft/group_observer.h"
 #include "raft/shell/shell_defect.h"
 
@@ -72,25 +73,37 @@ void Group::Start() {
   ArmTickTimer();
 }
 
+// A quiescent leader ticks only once, when an absent follower stops holding back compaction.
+std::optional<MonoTime> Group::TimeOfNextTick() const {
+  const MonoTime now = clock_.Now();
+  if (asleep()) {
+    const std::optional<uint64_t> ticks = core_.TicksUntilFloorIsFreed();
+    if (!ticks) return std::nullopt;
+    return last_tick_.value_or(now) + static_cast<Nanos>(*ticks) * kTickLength;
+  }
+  const MonoTime from = pace_ == Pace::kDeferred ? std::max(now, traffic_.next_expected_by()) : now;
+  return last_tick_ ? NextTick(from, core_.self().node, group_) : now;
+}
+
 // Only while the core waits for time: an idle leader without followers, and a group that is vouched
 // for, cost no timer.
 void Group::ArmTickTimer() {
-  if (!started_ || stopped_ || asleep() || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
-  const MonoTime now = clock_.Now();
-  const MonoTime from = pace_ == Pace::kDeferred ? std::max(now, traffic_.next_expected_by()) : now;
-  const MonoTime when = ticked_ ? NextTick(from, core_.self().node, group_) : now;
-  tick_timer_ = shard_.RunAt(when, [self = std::weak_ptr<Group*>(self_)] {
+  if (!started_ || stopped_ || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
+  const std::optional<MonoTime> when = TimeOfNextTick();
+  if (!when) return;
+  tick_timer_ = shard_.RunAt(*when, [self = std::weak_ptr<Group*>(self_)] {
     if (const auto group = self.lock()) (*group)->OnTick();
   });
 }
 
 void Group::OnTick() {
   tick_timer_ = TimerId{};
-  ticked_ = true;
+  const MonoTime now = clock_.Now();
+  const Nanos ticks = (now - std::exchange(last_tick_, now).value_or(now)) / kTickLength;
   if (LeaderIsVouchedFor()) inputs_.emplace_back(PeerAlive{core_.leader(), core_.term()});
   for (const auto& [id, follower] : core_.followers())
     if (IsConfirmed(id.node)) inputs_.emplace_back(PeerAlive{id, core_.term()});
-  inputs_.emplace_back(Tick{});
+  inputs_.emplace_back(Tick{.skipped = static_cast<uint64_t>(std::max<Nanos>(ticks - 1, 0))});
   Flush();
 }
 
@@ -271,19 +284,41 @@ bool Group::IsConfirmed(NodeId node) const {
   return std::find(confirmed_.begin(), confirmed_.end(), node) != confirmed_.end();
 }
 
-// A group sleeps when all that a tick would bring is the word that the others live.
+bool Group::IsLive(NodeId node) const {
+  return peers_ == nullptr || node == core_.self().node || peers_->IsLive(node);
+}
+
+// No campaign can succeed before another node is live.
+bool Group::WaitsForMajority() const {
+  return core_.long_without_leader() && !LeaderIsVouchedFor() &&
+         !HasMajority(core_.log().configuration(),
+                      [this](ReplicaId voter) { return IsLive(voter.node); });
+}
+
+// Node heartbeats cover a majority, and the other followers are on nodes that are down. A leader
+// without that majority must tick, so that it steps down.
+bool Group::FollowersNeedNoTicks() const {
+  bool all_confirmed = true;
+  for (const auto& [id, follower] : core_.followers()) {
+    const bool absent = core_.IsAbsent(follower);
+    if (absent ? IsLive(id.node) : !IsConfirmed(id.node)) return false;
+    all_confirmed = all_confirmed && !absent;
+  }
+  if (all_confirmed) return !core_.followers().empty();
+  return HasMajority(core_.log().configuration(), [this](ReplicaId voter) {
+    return voter == core_.self() || (IsConfirmed(voter.node) && IsLive(voter.node));
+  });
+}
+
+// A group is quiescent when a tick would only find out what the node heartbeats already say.
 Group::Pace Group::NeededPace() const {
+  if (WaitsForMajority()) return Pace::kAsleep;
   if (!core_.settled()) return Pace::kTicking;
   if (core_.role() == Role::kFollower) {
     const bool hears_leader = LeaderIsVouchedFor() && core_.ticks_without_leader() <= 1;
     return hears_leader ? Pace::kAsleep : Pace::kTicking;
   }
-  const auto& followers = core_.followers();
-  const bool all_confirmed =
-      !followers.empty() && std::all_of(followers.begin(), followers.end(), [this](const auto& f) {
-        return IsConfirmed(f.first.node);
-      });
-  if (!all_confirmed) return Pace::kTicking;
+  if (!FollowersNeedNoTicks()) return Pace::kTicking;
   if (core_.quiet()) return Pace::kAsleep;
   return clock_.Now() < traffic_.next_expected_by() ? Pace::kDeferred : Pace::kTicking;
 }
@@ -324,6 +359,8 @@ void Group::Hear(const PeerNews& news) {
     case PeerNews::Kind::kLost:
       OnLost(news.node);
       break;
+    case PeerNews::Kind::kLive:
+      break;  // The group may have waited for this node.
     case PeerNews::Kind::kTookBytes:
       if (const ReplicaId peer = ReplicaOn(news.node); !peer.empty()) Give(PeerTookBytes{peer});
       break;

@@ -54,7 +54,8 @@ class GroupListener {
 // shard's queue.
 //
 // The heartbeats of the leader's node stand in for the group's, busy or not. So a group with
-// nothing under way is asleep: it needs no timer and sends nothing
+// nothing in flight is quiescent (asleep): it does not tick and sends nothing. The same holds for a
+// group that only waits for nodes that are down, since their heartbeats will announce their return
 // (docs/internals/peer_protocol.md, "Coalesced heartbeats").
 class Group {
  public:
@@ -90,7 +91,7 @@ class Group {
   void Stop();
 
   [[nodiscard]] const Core& core() const { return core_; }
-  // Whether it runs without a timer, because nothing happens.
+  // Whether it runs without ticks, because nothing happens.
   [[nodiscard]] bool asleep() const { return pace_ == Pace::kAsleep; }
 
  private:
@@ -110,12 +111,16 @@ class Group {
   void WriteToLog(DiskOperation operation);
   void OnWritten(DiskSequence sequence, Term term, const absl::Status& status);
   void Load(const LoadEntries& load);
+  [[nodiscard]] std::optional<MonoTime> TimeOfNextTick() const;
   void ArmTickTimer();
   void OnTick();
   void TellLeadership();
   [[nodiscard]] bool IsTold() const;
   [[nodiscard]] bool LeaderIsVouchedFor() const;
   [[nodiscard]] bool IsConfirmed(NodeId node) const;
+  [[nodiscard]] bool IsLive(NodeId node) const;
+  [[nodiscard]] bool WaitsForMajority() const;
+  [[nodiscard]] bool FollowersNeedNoTicks() const;
   [[nodiscard]] Pace NeededPace() const;
   void SleepOrWake();
   void OnUnvouched(const PeerNews& news);
@@ -139,7 +144,7 @@ class Group {
   bool delivering_ = false;
   bool started_ = false;
   bool stopped_ = false;
-  bool ticked_ = false;
+  std::optional<MonoTime> last_tick_;
   Pace pace_ = Pace::kTicking;
   SteadyTraffic traffic_;
   std::optional<Leadership> told_;  // what the node was told of this leadership

@@ -32,6 +32,8 @@ class GroupPeers {
   virtual void SetLeadership(GroupId group, std::optional<Leadership> leadership) = 0;
   // The group is new here: it is told again who vouches for it, if anybody does.
   virtual void Ask(GroupId group) = 0;
+  // Whether heartbeats of the node arrive. Each change to true is followed by kLive.
+  [[nodiscard]] virtual bool IsLive(NodeId node) const = 0;
 };
 
 // News for a group of this node.
@@ -42,6 +44,7 @@ struct PeerNews {
     kConfirmed,  // to a leader: `node` lives, and knows that the group is vouched for in `term`
     kSilent,     // to a leader: not any more; it does not answer, or was started anew
     kLost,       // the process of `node` is gone
+    kLive,       // heartbeats of `node` arrive, for the first time or again
     kTookBytes,  // `node` took bytes of entries that were under way for long
   };
   Kind kind = Kind::kUnvouched;
@@ -59,8 +62,8 @@ class GroupRouter {
   virtual void Deliver(std::vector<Message> messages) = 0;
   virtual void DeliverPieces(std::vector<PieceMessage> pieces) = 0;
   virtual void Tell(std::vector<PeerNews> news) = 0;
-  // The process of `node` is gone: kLost for every group here, whoever led it.
-  virtual void TellLost(NodeId node) = 0;
+  // Passes an event about `node`, kLost or kLive, to every group here.
+  virtual void TellAll(PeerNews::Kind kind, NodeId node) = 0;
 };
 
 }  // namespace varve::raft

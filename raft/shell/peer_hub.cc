@@ -105,7 +105,7 @@ NodeHeartbeat PeerHub::MakeHeartbeat(NodeId node, const Peer& peer) {
   table_.WriteChanges(peer.acked, &heartbeat);
   heartbeat.known = peer.view.known();
   heartbeat.note = listener_.NoteFor(node);
-  heartbeat.recovery_number = options_.recovery_number;
+  heartbeat.recovery_number = listener_.RecoveryNumber();
   return heartbeat;
 }
 
@@ -139,6 +139,7 @@ void PeerHub::OnPacket(NodeId from, Lane /*lane*/, SharedBytes bytes) {
     packets_refused_.fetch_add(1, std::memory_order_relaxed);
     return;
   }
+  if (!listener_.Admits(from, packet->heartbeat ? &*packet->heartbeat : nullptr)) return;
   if (packet->heartbeat) {
     Post([this, from, heartbeat = *std::move(packet->heartbeat)] { OnHeartbeat(from, heartbeat); });
   }

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -25,7 +26,6 @@ namespace varve::raft {
 struct PeerHubOptions {
   NodeId self;
   uint64_t process_epoch = 0;
-  uint64_t recovery_number = 0;
   Nanos heartbeat_interval = 100 * kMillisecond;
   // Without a heartbeat for so long, a node's groups count time for themselves again.
   Nanos silence = 350 * kMillisecond;
@@ -56,6 +56,11 @@ class PeerHubListener {
   virtual std::string NoteFor(NodeId node) = 0;
   // Once for each stall, when it is over.
   virtual void OnStall(const ExecutorStall& stall) = 0;
+  // Whether a packet of the node counts. `heartbeat` is null if the packet has none. Unlike the
+  // other methods, it runs on the transport's threads.
+  virtual bool Admits(NodeId /*from*/, const NodeHeartbeat* /*heartbeat*/) { return true; }
+  // For the next heartbeats.
+  [[nodiscard]] virtual uint64_t RecoveryNumber() const { return 0; }
 };
 
 struct PeerHubStats : PeerLanesStats {
@@ -96,6 +101,7 @@ class PeerHub final : public GroupPeers, private TransportListener {
   void SendPiece(PieceMessage piece) override;
   void SetLeadership(GroupId group, std::optional<Leadership> leadership) override;
   void Ask(GroupId group) override;
+  [[nodiscard]] bool IsLive(NodeId node) const override;
   // `use` runs on `home`.
   void Describe(absl::AnyInvocable<void(std::vector<PeerState>, PeerHubStats)> use);
 
@@ -159,6 +165,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
   PeerLanes& lanes_;  // of outbox_
 
   std::map<NodeId, Peer> peers_;
+  mutable std::mutex live_mutex_;
+  std::set<NodeId> live_;  // a copy of Peer::live for the shards
   LedTable table_;
   std::map<GroupId, OwnGroup> led_;
   struct ShardWatch {

@@ -94,6 +94,11 @@ void PeerHub::CheckSilence() {
 
 void PeerHub::SetLive(NodeId node, Peer& peer, bool live, Nanos unheard) {
   if (std::exchange(peer.live, live) == live) return;
+  {
+    const std::lock_guard lock(live_mutex_);
+    live_.erase(node);
+    if (live) live_.insert(node);
+  }
   if (live) {
     // What it vouched for before it fell silent holds again.
     std::vector<PeerNews> news;
@@ -105,6 +110,12 @@ void PeerHub::SetLive(NodeId node, Peer& peer, bool live, Nanos unheard) {
     WakeGroupsOf(node, peer, unheard);
   }
   listener_.OnLiveness(node, live);
+  if (live) router_.TellAll(PeerNews::Kind::kLive, node);
+}
+
+bool PeerHub::IsLive(NodeId node) const {
+  const std::lock_guard lock(live_mutex_);
+  return live_.contains(node);
 }
 
 // Once for each change of a node's state, not for each heartbeat.
@@ -125,7 +136,7 @@ void PeerHub::WakeGroupsOf(NodeId node, Peer& peer, Nanos unheard) {
 // after another. All groups are told: whom a node led last, its table may not have said yet.
 void PeerHub::OnProcessGone(NodeId node, Peer& peer) {
   SetLive(node, peer, false);
-  router_.TellLost(node);
+  router_.TellAll(PeerNews::Kind::kLost, node);
   ForgetProcess(node, peer);
 }
 

@@ -383,9 +383,9 @@ void PartitionHost::DeliverPieces(std::vector<raft::PieceMessage> pieces) {
   }
 }
 
-void PartitionHost::TellLost(NodeId node) {
-  ForEach([node](Partition& partition) {
-    partition.Hear({raft::PeerNews::Kind::kLost, partition.group(), node, Term{}});
+void PartitionHost::TellAll(raft::PeerNews::Kind kind, NodeId node) {
+  ForEach([kind, node](Partition& partition) {
+    partition.Hear({kind, partition.group(), node, Term{}});
   });
 }
 

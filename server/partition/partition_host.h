@@ -57,7 +57,7 @@ class PartitionHost final : public raft::GroupRouter {
   void Deliver(std::vector<raft::Message> messages) override;
   void DeliverPieces(std::vector<raft::PieceMessage> pieces) override;
   void Tell(std::vector<raft::PeerNews> news) override;
-  void TellLost(NodeId node) override;
+  void TellAll(raft::PeerNews::Kind kind, NodeId node) override;
   // Runs `use` for each partition, on its shard.
   void ForEach(std::function<void(Partition&)> use);
   // The same, then `done`, on the shard that is the last to finish.
@@ -123,6 +123,7 @@ class PartitionHost final : public raft::GroupRouter {
   [[nodiscard]] PartitionTotals Totals() const;
   // Makes up at once for what a pause of retention held back.
   void ReviewRetention();
+  [[nodiscard]] const ClusterView& view() const { return view_; }
   [[nodiscard]] uint64_t size() const { return size_.load(std::memory_order_relaxed); }
 
  private:

@@ -2,9 +2,7 @@
 #ifndef VARVE_SERVER_PARTITION_REPLICAS_LAG_SURVEY_H_
 #define VARVE_SERVER_PARTITION_REPLICAS_LAG_SURVEY_H_
 
-#include <map>
 #include <memory>
-#include <set>
 
 #include "common/env/clock.h"
 #include "server/cluster/replica_lag.h"
@@ -24,13 +22,11 @@ class LagSurvey : public std::enable_shared_from_this<LagSurvey> {
 
  private:
   void VisitPartitions();
-  void Publish();
 
   const NodeId self_;
   PartitionHost& host_;
   const Clock& clock_;
   ReplicaLag& lag_;
-  std::map<NodeId, std::set<GroupId>> found_;  // in the current round
 };
 
 }  // namespace varve::server

@@ -189,7 +189,7 @@ void ReplicaHealth::OnRoleChange() {
 void ReplicaHealth::ArmWatch() {
   if (replica_.stopped() || watch_timer_.armed() || replica_.core().followers().empty()) return;
   watch_timer_.Arm(ReplicaWatch::kInterval, [this] {
-    if (watch_.Look(replica_.core(), replica_.clock().Now())) ArmWatch();
+    if (watch_.Look(replica_.core(), replica_.view(), replica_.clock().Now())) ArmWatch();
   });
 }
 
@@ -258,6 +258,8 @@ ReplicaStatus ReplicaHealth::DescribeMember(ReplicaId member, Membership as) con
     out.stalled = static_cast<Nanos>(progress.ticks_no_news) * kTick;
   }
   if (const auto since = NotCurrentSince(member)) out.behind = replica_.clock().Now() - *since;
+  // A quiescent group counts no ticks while it waits for a broker.
+  if (!out.live && out.lag_entries > 0) out.stalled = std::max(out.stalled, out.behind);
   out.in_sync = as == Membership::kVoter && out.live && out.behind <= kBehindPatience;
   return out;
 }
@@ -304,7 +306,7 @@ PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
   out.last = core.end().last_index;
   out.damaged_ranges = static_cast<uint32_t>(replica_.log().damaged_ranges().size());
   if (out.role != PartitionRole::kLeader) return out;
-  if (watch_.Look(core, replica_.clock().Now())) ArmWatch();
+  if (watch_.Look(core, replica_.view(), replica_.clock().Now())) ArmWatch();
   out.replicas = DescribeMembers(placed);
   out.change = ChangeOf(core);
   const size_t wanted = placed.empty() ? core.log().configuration().voters.size() : placed.size();
@@ -383,7 +385,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
 }
 
 void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {
-  if (watch_.Look(replica_.core(), now)) ArmWatch();
+  if (watch_.Look(replica_.core(), replica_.view(), now)) ArmWatch();
   std::string missing;
   Nanos oldest = 0;
   size_t voters = 0, in_sync = 0;

@@ -2,6 +2,8 @@
 
 #include <iterator>
 
+#include "server/cluster/cluster_view.h"
+
 namespace varve::server {
 namespace {
 
@@ -13,7 +15,7 @@ constexpr Nanos kTargetLifetime = 2 * kSecond;
 
 }  // namespace
 
-bool ReplicaWatch::Look(const raft::Core& core, MonoTime now) {
+bool ReplicaWatch::Look(const raft::Core& core, const ClusterView& view, MonoTime now) {
   const auto& followers = core.followers();
   for (auto at = followers_.begin(); at != followers_.end();)
     at = followers.contains(at->first) ? std::next(at) : followers_.erase(at);
@@ -22,14 +24,16 @@ bool ReplicaWatch::Look(const raft::Core& core, MonoTime now) {
     Seen& seen = followers_.try_emplace(id, Seen{core.commit_index(), std::nullopt}).first->second;
     const bool current = progress.state == raft::ProgressState::kReplicate &&
                          progress.match >= seen.target && progress.ticks_silent < kSilentTicks;
+    const bool live = view.IsLive(id.node);
     if (current) {
       seen = {core.commit_index(), std::nullopt};
     } else if (!seen.behind_since) {
       seen.behind_since = now;
     } else if (now - *seen.behind_since > kTargetLifetime) {
       seen.target = core.commit_index();
+      if (!live) continue;
     }
-    behind = behind || !current || progress.match < core.commit_index();
+    behind = behind || !current || !live || progress.match < core.commit_index();
   }
   return behind;
 }

@@ -10,6 +10,8 @@
 
 namespace varve::server {
 
+class ClusterView;
+
 // Looks at a leader's followers from time to time. A follower is up to date when it has what was
 // committed at the look before, so that one that keeps up under load never counts as behind.
 // Confined to the partition's shard.
@@ -17,8 +19,9 @@ class ReplicaWatch {
  public:
   static constexpr Nanos kInterval = kSecond;
 
-  // False when every follower is up to date: nobody needs to look until something happens.
-  bool Look(const raft::Core& core, MonoTime now);
+  // Returns false if every follower is up to date, or is known to be behind on a broker that is
+  // down. No further look is needed then before the next commit or change of liveness.
+  bool Look(const raft::Core& core, const ClusterView& view, MonoTime now);
   // When it was last up to date, or first seen; none while it is.
   [[nodiscard]] std::optional<MonoTime> BehindSince(ReplicaId follower) const;
   void Clear() { followers_.clear(); }

@@ -94,11 +94,10 @@ void ShellNode::Tell(std::vector<PeerNews> news) {
   });
 }
 
-void ShellNode::TellLost(NodeId node) {
-  shard_->Post([this, node] {
+void ShellNode::TellAll(PeerNews::Kind kind, NodeId node) {
+  shard_->Post([this, kind, node] {
     for (size_t i = 0; i < replicas_.size(); ++i)
-      replicas_[i].group->Hear(
-          {PeerNews::Kind::kLost, GroupId{kFirstGroup.value() + i}, node, Term{}});
+      replicas_[i].group->Hear({kind, GroupId{kFirstGroup.value() + i}, node, Term{}});
   });
 }
 

@@ -119,6 +119,64 @@ TEST_P(VouchingTest, AFollowerThatRestartsIsToldWhoLeadsBeforeItCampaigns) {
   EXPECT_TRUE(cluster_.AllAsleep());
 }
 
+TEST_P(VouchingTest, GroupsAreQuiescentWhileANodeIsDownAndCatchItUpAfterwards) {
+  const size_t down = GetParam() % 3;
+  cluster_.Crash(down);
+  ASSERT_TRUE(cluster_.AwaitLeaders().has_value());
+  RunFor(5 * kSecond);
+  EXPECT_TRUE(cluster_.AllAsleep());
+  for (size_t g = 0; g < kGroups; ++g) ASSERT_TRUE(cluster_.Commit(g));
+  RunFor(kSecond);
+  EXPECT_TRUE(cluster_.AllAsleep());
+  cluster_.Restart(down);
+  RunFor(2 * kSecond);
+  for (size_t g = 0; g < kGroups; ++g)
+    EXPECT_EQ(cluster_.node(down).group(g).core().commit_index(),
+              cluster_.node(cluster_.LeaderOf(g).value()).log(g).end().last_index);
+  EXPECT_TRUE(cluster_.AllAsleep());
+}
+
+TEST_P(VouchingTest, WithoutAMajorityLeadersStepDownAndCampaignsWaitForANode) {
+  cluster_.Crash(0);
+  RunFor(6 * kSecond);
+  ASSERT_TRUE(cluster_.AllAsleep());
+  cluster_.Isolate(1);
+  RunFor(3 * kSecond);
+  for (size_t g = 0; g < kGroups; ++g) EXPECT_FALSE(cluster_.LeaderOf(g).has_value()) << g;
+  RunFor(7 * kSecond);
+  EXPECT_TRUE(cluster_.AllAsleep());
+  cluster_.network.Heal();
+  EXPECT_TRUE(cluster_.AwaitLeaders(4 * kSecond).has_value());
+}
+
+// The node's heartbeats arrive, but it receives nothing.
+TEST_P(VouchingTest, ANodeThatIsOnlyHeardMakesNoMajority) {
+  cluster_.Crash(0);
+  RunFor(6 * kSecond);
+  cluster_.network.Cut(cluster_.ids()[1], cluster_.ids()[2]);
+  RunFor(12 * kSecond);
+  for (size_t g = 0; g < kGroups; ++g) EXPECT_FALSE(cluster_.LeaderOf(g).has_value()) << g;
+  cluster_.Restart(0);
+  EXPECT_TRUE(cluster_.AwaitLeaders().has_value());
+}
+
+TEST_P(VouchingTest, AnAbsentFollowerHoldsBackTheFloorOfAQuiescentGroupForTenMinutes) {
+  const size_t leader = cluster_.LeaderOf(0).value();
+  const size_t follower = (leader + 1) % 3;
+  cluster_.Crash((leader + 2) % 3);
+  const Index folded = cluster_.node(leader).group(0).core().commit_index();
+  for (ShellNode* node : {&cluster_.node(leader), &cluster_.node(follower)})
+    node->shard().Post([node, folded] { node->group(0).Give(Folded{folded}); });
+  RunFor(300 * kSecond);
+  ASSERT_TRUE(cluster_.Commit(0));
+  RunFor(295 * kSecond);
+  EXPECT_TRUE(cluster_.AllAsleep());
+  EXPECT_LT(cluster_.node(leader).group(0).core().compaction_floor(), folded);
+  RunFor(10 * kSecond);
+  EXPECT_EQ(cluster_.node(follower).group(0).core().compaction_floor(), folded);
+  EXPECT_TRUE(cluster_.AllAsleep());
+}
+
 // No later append would show the gap.
 TEST_P(VouchingTest, TheLastAppendIsAskedAfterWhenItIsLost) {
   const size_t leader = cluster_.LeaderOf(0).value();
