@@ -163,6 +163,9 @@ class PartitionLog {
   virtual void SetTrimFloor(Index floor) = 0;
   // Age and place of the segments, oldest first, for the decision what to trim.
   [[nodiscard]] virtual std::vector<SegmentSpan> Segments() const = 0;
+  // The segment that begins with this entry, divided at the rows of its index. Empty if there is no
+  // such segment, or if it is damaged.
+  [[nodiscard]] virtual std::vector<SegmentSpan> PartsOfSegment(Index first_index) const = 0;
   // The append time of the first entry; 0 if there is none. Blocks; only for use at start-up.
   [[nodiscard]] virtual WallTime FirstAppendTime() const = 0;
   // The latest append time after which the log shows `age_ms` of appends, not counting any pause

@@ -89,6 +89,7 @@ class Appender {
   void WantSegment();
   // One is wanted, or under way.
   [[nodiscard]] bool segment_under_way() const { return segment_wanted_ || roll_; }
+  [[nodiscard]] bool disk_is_full() const { return !parts_.directory.AdmitData().ok(); }
   void SetSegmentBytes(uint64_t bytes) { segment_bytes_ = bytes; }
   // Empty batches fill the offsets below this one before a client's batch or a marker is appended.
   void SetFirstClientOffset(Offset offset) { first_client_offset_ = offset; }

@@ -140,6 +140,7 @@ void LogCleaner::ApplyTrims(Index committed) {
 
 // Ages are measured against the clock, not the end of the log: docs/internals/design-notes.md.
 void LogCleaner::ReviewRetention() {
+  trim_eraser_.NoteLogStart();
   if (!replica_.serving()) return;
   ages_count_ = clock_watch_.Check().empty();
   const WallTime now = clock_watch_.stamp_clock().Wall();
@@ -181,25 +182,33 @@ std::vector<storage::SegmentSpan> LogCleaner::SegmentsOfBothTiers() const {
   return both;
 }
 
-// Returns the base offset of the first segment that must stay.
+// Returns the base offset of the first segment that must stay. On a full disk the limits also apply
+// within that segment, because no further record would ever end it.
 Offset LogCleaner::RetainedFrom(WallTime now) const {
   const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
   const Offset start = replica_.log_start();
   uint64_t bytes = 0;
   for (const storage::SegmentSpan& segment : segments) bytes += segment.bytes;
   Offset from = start;
-  for (size_t i = 0; i + 1 < segments.size(); ++i) {
-    const bool gone = segments[i + 1].base_offset <= start;
-    const bool old = ages_count_ && policy_.retention_ms != kUnbounded &&
-                     now - segments[i].max_append_time >= policy_.retention_ms;
-    const bool surplus =
-        policy_.retention_bytes != kUnbounded &&
-        bytes - segments[i].bytes >= static_cast<uint64_t>(policy_.retention_bytes);
-    if (!gone && !old && !surplus) break;
-    if (segments[i + 1].first_index > replica_.commit_index()) break;
-    bytes -= segments[i].bytes;
-    from = std::max(from, segments[i + 1].base_offset);
-  }
+  // Moves `from` past the spans that may go, and returns the position of the first that stays.
+  const auto expire = [&](const std::vector<storage::SegmentSpan>& spans) {
+    size_t i = 0;
+    for (; i + 1 < spans.size(); ++i) {
+      const bool gone = spans[i + 1].base_offset <= start;
+      const bool old = ages_count_ && policy_.retention_ms != kUnbounded &&
+                       now - spans[i].max_append_time >= policy_.retention_ms;
+      const bool surplus = policy_.retention_bytes != kUnbounded &&
+                           bytes - spans[i].bytes >= static_cast<uint64_t>(policy_.retention_bytes);
+      if (!gone && !old && !surplus) break;
+      if (spans[i + 1].first_index > replica_.commit_index()) break;
+      bytes -= spans[i].bytes;
+      from = std::max(from, spans[i + 1].base_offset);
+    }
+    return i;
+  };
+  const size_t kept = expire(segments);
+  if (kept < segments.size() && replica_.archived() == nullptr && trim_eraser_.SpaceIsUrgent())
+    expire(replica_.log().PartsOfSegment(segments[kept].first_index));
   return from;
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 
 namespace varve::server {
@@ -14,6 +15,16 @@ constexpr Nanos kTrimErasureDelay = 30 * kSecond;
 constexpr Nanos kTrimErasureRetry = 2 * kSecond;
 // Frequent trims, as those of Kafka Streams, cause at most so many bytes of rewriting per second.
 constexpr uint64_t kTrimErasureBytesPerSecond = 1 << 20;
+
+// On a full disk, one rewrite at a time can borrow space, and the others fail. The delay doubles
+// with each failure and differs between partitions, so that they take turns.
+Nanos UrgentErasureDelay(GroupId group, uint32_t failures) {
+  constexpr uint32_t kMostDoublings = 6;
+  constexpr uint64_t kSlots = 1009, kStride = 624;  // a prime, and its golden section
+  const Nanos least = kSecond / 2 << std::min(failures, kMostDoublings);
+  const auto slot = static_cast<Nanos>(group.value() * kStride % kSlots);
+  return least + least * slot / static_cast<Nanos>(kSlots);
+}
 
 }  // namespace
 
@@ -30,9 +41,25 @@ void TrimEraser::Stop() {
   mender_.reset();
 }
 
+bool TrimEraser::SpaceIsUrgent() const {
+  return appender_.disk_is_full() ||
+         std::ranges::any_of(replica_.core().followers(), [this](const auto& at) {
+           return at.second.room != raft::Room::kFree && replica_.view().IsLive(at.first.node);
+         });
+}
+
 void TrimEraser::NoteLogStart() {
   const storage::PartitionLog& log = replica_.log();
-  if (log.start().offset <= erased_below_ || timer_.armed() || rewriting()) return;
+  if (log.start().offset <= erased_below_ || rewriting()) return;
+  const bool urgent = SpaceIsUrgent();
+  // After a further trim, a rewrite that has failed needs less space.
+  if (failures_ > 0 && log.start().offset > failed_below_) {
+    failures_ = 0;
+    hurried_ = false;
+  }
+  if (timer_.armed() && (hurried_ || !urgent)) return;
+  hurried_ = urgent;
+  if (urgent) return ReviewIn(UrgentErasureDelay(replica_.group(), failures_));
   const uint64_t bytes = log.consistent_from() > Index{}
                              ? log.size_bytes()
                              : std::min(log.size_bytes(), policy_.segment_bytes);
@@ -64,7 +91,8 @@ void TrimEraser::Review() {
   mender_ = std::make_unique<SegmentMender>(
       replica_, *range, options, [this, start](const absl::StatusOr<std::vector<Entry>>& done) {
         mender_.reset();
-        if (done.ok()) erased_below_ = start;
+        (done.ok() ? erased_below_ : failed_below_) = start;
+        failures_ = done.ok() ? 0 : failures_ + 1;
         NoteLogStart();
       });
 }

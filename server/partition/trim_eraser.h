@@ -16,15 +16,17 @@ class Appender;
 
 // A trim deletes only the files that lie wholly below the log start. Some time later, the leader
 // closes the segment that is left, and every replica writes it anew without the trimmed records.
-// Confined to the shard.
+// While a disk is full, that happens at once. Confined to the shard.
 class TrimEraser {
  public:
   // The references must outlive the eraser. `must_wait` tells that the files must stay as they are.
   TrimEraser(const LocalReplica& replica, Appender& appender, const LogPolicy& policy,
              std::function<bool()> must_wait);
 
-  // Call when the log start may have moved. Cheap.
+  // Call when the log start may have moved, or the disk may have filled up. Cheap.
   void NoteLogStart();
+  // Whether the disk of this replica is full, or that of a live follower.
+  [[nodiscard]] bool SpaceIsUrgent() const;
   [[nodiscard]] bool rewriting() const { return mender_ != nullptr; }
   void Stop();
 
@@ -37,6 +39,9 @@ class TrimEraser {
   const LogPolicy& policy_;
   const std::function<bool()> must_wait_;
   Offset erased_below_;
+  Offset failed_below_;
+  bool hurried_ = false;   // The timer was set for a full disk.
+  uint32_t failures_ = 0;  // in a row
   ShardTimer timer_;
   std::unique_ptr<SegmentMender> mender_;
 };

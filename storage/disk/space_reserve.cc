@@ -184,6 +184,12 @@ absl::Status SpaceReserve::Admit(SpaceClass wanted, uint64_t dirty_bytes) const 
                    " of ", stats_.reserve_target, " reserved bytes");
 }
 
+bool SpaceReserve::CanLend(uint64_t bytes, uint64_t dirty_bytes) const {
+  const std::lock_guard lock(mutex_);
+  const uint64_t taken = std::max(stats_.under_way, dirty_bytes);
+  return is_short() && stats_.reserve > taken + bytes + KeptFrom(SpaceClass::kSystem);
+}
+
 SpaceStats SpaceReserve::stats() const {
   const std::lock_guard lock(mutex_);
   SpaceStats stats = stats_;

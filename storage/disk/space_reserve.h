@@ -48,6 +48,9 @@ class SpaceReserve : public std::enable_shared_from_this<SpaceReserve> {
 
   // OK when at least one more byte of the disk may be free; NO_SPACE when nothing is left.
   absl::Status Draw(uint64_t bytes);
+  // Whether the disk is full, and the file can do without `bytes` for a while: the writes in flight
+  // and the class kSystem must still have their space.
+  [[nodiscard]] bool CanLend(uint64_t bytes, uint64_t dirty_bytes) const;
   // Bytes that a frame, given to the journal, will take in segments; until they are there.
   void Charge(uint64_t bytes);
   void Return(uint64_t bytes);

@@ -70,6 +70,7 @@ class SegmentLog final : public PartitionLog {
   void NoteMissedTrim(Offset log_start) override;
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
+  [[nodiscard]] std::vector<SegmentSpan> PartsOfSegment(Index first_index) const override;
   [[nodiscard]] WallTime FirstAppendTime() const override;
   [[nodiscard]] std::optional<WallTime> FindTimeOfAge(int64_t age_ms,
                                                       int64_t pause_ms) const override;

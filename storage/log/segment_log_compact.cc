@@ -46,7 +46,11 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
     });
   }
   LogCompaction::Host host;
-  host.stage = [this] { return Stage(); };
+  host.stage = [this] {
+    std::unique_ptr<StagedLog> staged = Stage();
+    staged->AllowBorrowing();
+    return staged;
+  };
   host.adopt = [this, copies](std::unique_ptr<StagedLog> staged,
                               const LogCompaction::Progress& progress, Done adopted) {
     AdoptCompacted(std::move(staged), progress, copies, std::move(adopted));

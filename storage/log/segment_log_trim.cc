@@ -104,6 +104,25 @@ std::vector<SegmentSpan> SegmentLog::Segments() const {
   return out;
 }
 
+std::vector<SegmentSpan> SegmentLog::PartsOfSegment(Index first_index) const {
+  std::lock_guard lock(files_->mutex);
+  std::vector<SegmentSpan> parts;
+  for (const PlacedSegment& placed : files_->segments) {
+    const Segment& segment = *placed.segment;
+    if (segment.first_index() != first_index || !placed.damage.ok()) continue;
+    const WallTime newest = segment.max_append_time();
+    parts.push_back({first_index, segment.base_offset(), placed.end, WallTime{}, newest});
+    for (const IndexRow& row : segment.Rows()) {
+      if (row.first_index == first_index || row.position >= placed.end) continue;
+      const uint64_t rest = placed.end - row.position;
+      parts.back().bytes -= rest;
+      parts.back().max_append_time = row.max_append_time;
+      parts.push_back({row.first_index, row.base_offset, rest, WallTime{}, newest});
+    }
+  }
+  return parts;
+}
+
 WallTime SegmentLog::FirstAppendTime() const {
   std::unique_lock lock(files_->mutex);
   if (files_->segments.empty()) return {};

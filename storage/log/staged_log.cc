@@ -128,12 +128,21 @@ absl::Status StagedLog::Carry(FileSystem& files, const std::string& directory,
     }
     if (piece.create) {
       VARVE_RETURN_IF_ERROR(files.CreateDirectory(directory));
-      VARVE_RETURN_IF_ERROR(piece.segment->Create());
+      VARVE_RETURN_IF_ERROR(SegmentWriter::CreateSegment(*piece.segment));
     }
     VARVE_RETURN_IF_ERROR(
         piece.segment->Write(piece.position, piece.entries, bytes >= kUncachedStagedBytes));
   }
   return absl::OkStatus();
+}
+
+uint64_t StagedLog::DiskBytesOf(const std::vector<Piece>& pieces) {
+  uint64_t bytes = 0;
+  for (const Piece& piece : pieces) {
+    bytes += kFileHeaderBytes;
+    for (const Entry& entry : piece.entries) bytes += entry.frame.size();
+  }
+  return bytes;
 }
 
 std::vector<StagedSegment> StagedLog::TakeClosed() {
@@ -171,13 +180,16 @@ void StagedLog::Append(std::vector<Entry> entries, Done done) {
       to(std::move(status));
     });
   };
-  writer_->RunInTurn([answer, &files = context_.files, dropped = dropped_,
+  writer_->RunInTurn([answer, &files = context_.files, dropped = dropped_, borrows = borrows_,
                       directory = files_->directory, pieces = std::move(pieces),
                       closed = TakeClosed(),
                       done = std::move(done)](SegmentWriter& writer) mutable {
     if (*dropped) return;
     absl::Status status = writer.health();
     if (status.ok()) status = Carry(files, directory, pieces);
+    while (borrows && ReasonOf(status) == Reason::NO_SPACE &&
+           writer.LendSpace(DiskBytesOf(pieces), dropped))
+      status = Carry(files, directory, pieces);
     if (!status.ok() || closed.empty()) return answer(std::move(done), std::move(status));
     // Each is an open file until it is synced.
     writer.RunOnSyncer(

@@ -52,6 +52,9 @@ class StagedLog {
   // not verify in full; NO_SPACE when the disk has room for those writes, but not for this;
   // DISK_FAILED when the directory has failed. After an error nothing more is taken.
   void Append(std::vector<Entry> entries, Done done);
+  // Declares that the staged files will replace larger ones. On a full disk, Append may then borrow
+  // space from the reserve.
+  void AllowBorrowing() { borrows_ = true; }
   // The derived state up to an entry of the staged ones, saved with them by Finish. DATA_LOSS when
   // it does not verify, or is of another group; Finish says so when its entry is not staged.
   absl::Status SetState(std::string state);
@@ -85,6 +88,7 @@ class StagedLog {
   absl::Status BeginSegment(const Entry& start, std::vector<Piece>* pieces);
   static absl::Status Carry(FileSystem& files, const std::string& directory,
                             const std::vector<Piece>& pieces);
+  [[nodiscard]] static uint64_t DiskBytesOf(const std::vector<Piece>& pieces);
   // Closes those files, too. On the sync executor; an error has failed the directory.
   static absl::Status Sync(SegmentWriter& writer, const std::vector<StagedSegment>& segments);
   // Segments that no more entries come to and that nobody has synced; from now on they count as
@@ -109,6 +113,7 @@ class StagedLog {
   LogEnd end_;
   std::vector<EpochStart> epochs_;
   absl::Status failure_;
+  bool borrows_ = false;
   bool busy_ = false;
   bool finished_ = false;
   std::shared_ptr<StagedLog*> self_;                                     // null once it is gone

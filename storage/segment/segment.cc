@@ -60,6 +60,11 @@ std::vector<WallTime> Segment::IndexedAppendTimes() const {
   return times;
 }
 
+std::vector<IndexRow> Segment::Rows() const {
+  std::lock_guard lock(mutex_);
+  return rows_;
+}
+
 WalkStart Segment::LastOf(const std::vector<IndexRow>& rows, size_t count) const {
   if (count == 0) return {kFileHeaderBytes, ref_.first_index};
   return {rows[count - 1].position, rows[count - 1].first_index};

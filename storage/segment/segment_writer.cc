@@ -161,6 +161,13 @@ absl::Status SegmentWriter::CarryWithReserve(FileWork& work) {
   }
 }
 
+bool SegmentWriter::LendSpace(uint64_t bytes, const std::shared_ptr<const void>& borrower) {
+  if (const auto other = borrower_.lock(); other != nullptr && other != borrower) return false;
+  if (!parts_.reserve->CanLend(bytes, parts_.budget->used())) return false;
+  borrower_ = borrower;
+  return parts_.reserve->Draw(bytes).ok();
+}
+
 // The journal has the frame, and every step of a work may be done again: nothing is lost by
 // waiting. Meanwhile the dirty budget fills up and admits no more.
 void SegmentWriter::WaitForSpace() {

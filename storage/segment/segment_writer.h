@@ -68,6 +68,12 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   // once detached: then it is dropped.
   void RunOnWriter(Task task);
   void RunOnSyncer(Task task);
+  // On the write executor: frees `bytes` of the reserve for a rewrite that will give them back.
+  // Rewrites that shared the reserve might all fail, so it serves one `borrower` until that
+  // expires.
+  [[nodiscard]] bool LendSpace(uint64_t bytes, const std::shared_ptr<const void>& borrower);
+  // Creates the file; an earlier attempt may have lacked the space for its header.
+  static absl::Status CreateSegment(Segment& segment);
   // Segments of a replica lose their place among those that wait for a sync.
   void ForgetUnsynced(ReplicaFiles* replica);
   // Calls `done` on the sync executor when everything enqueued before is written and synced; drops
@@ -100,7 +106,6 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   void FinishWork(FileWork& work);
   absl::Status CarryFiles(FileWork& work);
   static absl::Status CarryAppend(const FileWork& work, const FileWork::Append& append);
-  static absl::Status CreateSegment(Segment& segment);
   static void NoteWritten(ReplicaFiles& replica, const SyncPoint& end);
   void MarkDirty(const std::shared_ptr<ReplicaFiles>& replica);
   // Runs `step` on the sync executor, behind the writes that are queued now; never once detached.
@@ -118,6 +123,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   const Parts parts_;
   // Of the write executor: what is being carried out, or waits.
   std::deque<std::variant<FileWork, Turn>> held_;
+  std::weak_ptr<const void> borrower_;  // of the write executor
   std::atomic<bool> waits_for_space_ = false;
   std::atomic<bool> waits_for_sync_ = false;
   std::atomic<size_t> unwritten_ = 0;       // of held_

@@ -29,6 +29,7 @@ void RoomWatch::Look() {
     told_ = clock_.Now();
     host_.ForEach([](Partition& partition) { partition.ReviewRoom(); });
   }
+  if (changed && full) host_.ReviewRetention();
   Arm();
 }
 

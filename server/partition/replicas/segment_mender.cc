@@ -65,6 +65,7 @@ SegmentMender::SegmentMender(const LocalReplica& replica, ClosedSegments range, 
     if (segment.first_index < range.first) last_time_ = segment.max_append_time;
     if (segment.first_index == range.first) next_offset_ = segment.base_offset;
   }
+  if (options.erase_below) staged_->AllowBorrowing();
   options.accepts_loss ? ReadConfiguration() : ReadNext();
 }
 
