@@ -57,7 +57,7 @@ struct LocalServiceParts {
 // own classes. The thread-safety and reply rules are those of BrokerService.
 class LocalService final : public BrokerService {
  public:
-  explicit LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {}
+  explicit LocalService(LocalServiceParts parts);
 
   void Produce(RequestContext context, ProduceRequest request, Reply<ProduceReply> reply) override;
   void InitProducer(RequestContext context, InitProducerRequest request,

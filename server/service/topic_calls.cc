@@ -73,6 +73,14 @@ struct Description {
 
 }  // namespace
 
+// A topic's series follow the catalogue, so they go on every broker, however the topic was deleted.
+LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
+  for (const MetricsApi api : {MetricsApi::kVarve, MetricsApi::kKafka})
+    parts_.metrics.TopicsOf(api).KeepOnly([&catalogue = parts_.catalogue](const std::string& name) {
+      return catalogue.Find(name) != nullptr;
+    });
+}
+
 void LocalService::DescribeTopic(TopicRef topic, absl::AnyInvocable<void(TopicInfo)> done) {
   auto description = std::make_shared<Description>();
   description->info = Summarise(*topic);
@@ -143,14 +151,10 @@ void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest reques
                                Reply<DeleteTopicReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteTopic, request, std::move(reply));
   if (!pending) return;
-  std::string name = request.name;
-  AskController(context, std::move(request),
-                [this, pending, name = std::move(name)](const absl::StatusOr<TopicRef>& result) {
-                  if (!result.ok()) return pending->Answer(result.status());
-                  parts_.metrics.topics.Forget(name);
-                  parts_.metrics.kafka_topics.Forget(name);
-                  pending->Answer(DeleteTopicReply{});
-                });
+  AskController(context, std::move(request), [pending](const absl::StatusOr<TopicRef>& result) {
+    if (!result.ok()) return pending->Answer(result.status());
+    pending->Answer(DeleteTopicReply{});
+  });
 }
 
 void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest request,
@@ -250,6 +254,7 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     const uint32_t running = parts_.view.RunningLevel(node);
     broker.max_feature_level = running != 0 ? running : info.max_feature_level;
     broker.rack = info.rack;
+    broker.maintenance = parts_.view.InMaintenance(node);
     const auto leaving = parts_.view.LeavingFor(node);
     broker.leaving = leaving.has_value();
     broker.replacement = leaving.value_or(NodeId{});
