@@ -52,8 +52,7 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
           : Admin(*client).AlterTopic(options.name, *set, options.unset, options.dry_run);
   if (!altered.ok()) return altered.status();
   if (altered->replication_factor == 2) Note(global, TwoReplicasWarning(options.name));
-  return WriteOut(
-      RenderTopicDescriptions({*altered}, nullptr, global.output, UseColour(STDOUT_FILENO)));
+  return PrintChangedTopic(global, *client, *altered);
 }
 
 CommandEnd ConfirmClock(const GlobalOptions& global) {
@@ -82,6 +81,15 @@ CommandEnd Compact(const GlobalOptions& global, const std::string& name) {
 }
 
 }  // namespace
+
+// The change has succeeded, so a failed listing only leaves some figures unknown.
+CommandEnd PrintChangedTopic(const GlobalOptions& global, const Client& client,
+                             const TopicDescription& topic) {
+  const Result<PartitionSurvey> survey = Admin(client).DescribePartitions(topic.name);
+  const bool listed = survey.ok() && !topic.partitions.empty();  // A dry run has no partitions.
+  return WriteOut(RenderTopicDescriptions({topic}, listed ? &*survey : nullptr, global.output,
+                                          UseColour(STDOUT_FILENO)));
+}
 
 Result<std::vector<TopicSetting>> ParseTopicSettings(const std::vector<std::string>& texts) {
   std::vector<TopicSetting> out;

@@ -21,6 +21,11 @@ void AddLeadersView(const PartitionView& view, Json* json) {
     (*json)[more] = all[more];
 }
 
+// A broker without a replica reports zeros. No log has the size 0, since even its header counts.
+bool HasLogFigures(const PartitionDescription& partition) {
+  return partition.size_bytes > 0 || partition.high_watermark > 0;
+}
+
 Json PartitionJson(const PartitionDescription& partition) {
   Json json;
   json["partition"] = partition.partition;
@@ -31,6 +36,9 @@ Json PartitionJson(const PartitionDescription& partition) {
   json["log_start"] = partition.log_start;
   json["high_watermark"] = partition.high_watermark;
   json["size_bytes"] = partition.size_bytes;
+  if (!HasLogFigures(partition))
+    for (const char* unknown : {"log_start", "high_watermark", "size_bytes"})
+      json[unknown] = nullptr;
   return json;
 }
 
@@ -113,6 +121,18 @@ std::string RecordsText(const PartitionDescription& partition) {
   return offsets >= kLeastRestoreGap ? "unknown" : HumanCount(static_cast<double>(offsets));
 }
 
+// The result of a dry run lists no partitions.
+std::string TotalSizeText(const std::vector<PartitionRow>& rows) {
+  uint64_t bytes = 0;
+  bool complete = true;
+  for (const PartitionRow& row : rows) {
+    bytes += row.known.size_bytes;
+    complete = complete && HasLogFigures(row.known);
+  }
+  if (bytes == 0) return "unknown";
+  return (complete ? "" : "at least ") + HumanSize(bytes);
+}
+
 std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bool bold) {
   std::vector<Table::Column> columns = {{"PARTITION", Align::kRight}, {"LEADER", Align::kRight},
                                         {"EPOCH", Align::kRight},     {"START", Align::kRight},
@@ -126,12 +146,18 @@ std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bo
   Table table(std::move(columns));
   for (const PartitionRow& row : rows) {
     const PartitionDescription& p = row.known;
-    std::vector<std::string> cells = {std::to_string(p.partition),      NodeText(p.leader_node),
-                                      std::to_string(p.leader_epoch),   std::to_string(p.log_start),
-                                      std::to_string(p.high_watermark), RecordsText(p),
-                                      HumanSize(p.size_bytes),          row.replicas};
+    const auto figure = [&p](const std::string& text) { return HasLogFigures(p) ? text : "-"; };
+    std::vector<std::string> cells = {std::to_string(p.partition),
+                                      NodeText(p.leader_node),
+                                      std::to_string(p.leader_epoch),
+                                      figure(std::to_string(p.log_start)),
+                                      figure(std::to_string(p.high_watermark)),
+                                      figure(RecordsText(p)),
+                                      figure(HumanSize(p.size_bytes)),
+                                      row.replicas};
     if (tiered)
-      cells.insert(cells.end() - 1, {std::to_string(row.local_start), HumanSize(row.remote_bytes)});
+      cells.insert(cells.end() - 1,
+                   {figure(std::to_string(row.local_start)), figure(HumanSize(row.remote_bytes))});
     if (marks) cells.push_back(row.marks);
     table.AddRow(std::move(cells));
   }
@@ -160,8 +186,6 @@ std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
   for (const TopicDescription& topic : topics) {
     if (!text.empty()) text += "\n";
     const std::vector<PartitionRow> rows = RowsOf(topic, survey);
-    uint64_t bytes = 0;
-    for (const PartitionRow& row : rows) bytes += row.known.size_bytes;
     Table facts({{"TOPIC"}, {topic.name}});
     facts.AddRow({"id", topic.id});
     facts.AddRow({"state", topic.state});
@@ -179,7 +203,7 @@ std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
       else if (std::ranges::any_of(defaults, is_inherited))
         facts.AddRow({setting.name, setting.value + " (cluster default)"});
     }
-    facts.AddRow({"size", HumanSize(bytes)});
+    facts.AddRow({"size", TotalSizeText(rows)});
     text += facts.Render(bold) + "\n" + PartitionTable(rows, survey != nullptr, bold);
   }
   return text;

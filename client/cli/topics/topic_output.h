@@ -20,6 +20,9 @@ std::string RenderTopicList(const std::vector<TopicDescription>& topics, OutputF
 std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
                                     const PartitionSurvey* survey, OutputFormat format, bool bold,
                                     const std::vector<TopicSetting>& defaults = {});
+// Prints the result of a change as `topic describe` would, with the figures of the leaders.
+CommandEnd PrintChangedTopic(const GlobalOptions& global, const Client& client,
+                             const TopicDescription& topic);
 // For a topic that has, or is getting, two replicas.
 std::string TwoReplicasWarning(const std::string& topic);
 

@@ -169,6 +169,22 @@ TEST(TopicOutputTest, DescriptionsShowPartitions) {
   EXPECT_EQ(array[0]["partitions"][0]["high_watermark"], 15);
 }
 
+TEST(TopicOutputTest, APartitionThatNobodyDescribedIsNotShownAsEmpty) {
+  TopicDescription topic = SampleTopic();
+  topic.partitions.push_back({.partition = 1, .leader_node = 2, .replica_nodes = {2}});
+  const auto table = [&topic] {
+    return RenderTopicDescriptions({topic}, nullptr, OutputFormat::kTable, false);
+  };
+  EXPECT_THAT(table(), HasSubstr("        1       2      0      -    -        -         -  2"));
+  EXPECT_THAT(table(), HasSubstr("at least 4.00 KiB"));
+  const json array =
+      json::parse(RenderTopicDescriptions({topic}, nullptr, OutputFormat::kJson, false));
+  for (const char* key : {"log_start", "high_watermark", "size_bytes"})
+    EXPECT_TRUE(array[0]["partitions"][1].at(key).is_null()) << key;
+  topic.partitions.clear();  // as after a dry run
+  EXPECT_THAT(table(), HasSubstr("unknown"));
+}
+
 TEST(CliErrorTest, SaysWhatAndWhatToDo) {
   const Status status({.reason = "UNKNOWN_TOPIC",
                        .message = "topic \"x\" does not exist",
