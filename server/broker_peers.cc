@@ -1,45 +1,24 @@
 #include "server/broker_peers.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
-#include "common/base/limits.h"
 #include "raft/core/quorum.h"
+#include "server/broker_readiness.h"
 #include "server/cluster/mark_note.h"
 #include "server/cluster/relay/relay_transport.h"
+#include "server/controller/broker_registration.h"
 #include "server/controller/controller_client.h"
 #include "server/coordinator/group_links.h"
 
 namespace varve::server {
 namespace {
 
-constexpr Nanos kRegistrationInterval = 250 * kMillisecond;
 constexpr Nanos kHandOverInterval = kSecond;
-constexpr Nanos kJoinTimeout = 5 * kSecond;
 constexpr Nanos kTransferTimeout = 2 * kSecond;
-// How often it is looked whether anybody is heard.
-constexpr Nanos kSilenceInterval = 2 * kSecond;
 // How long one of a peer's possible addresses is tried.
 constexpr Nanos kAddressInterval = 1500 * kMillisecond;
-// Until a broker that was taken out of the cluster asks again.
-constexpr Nanos kLeftInterval = 5 * kSecond;
-
-// Every broker is one of the five voters of the metadata log, or one of its learners. Brokers of
-// earlier releases cannot read a configuration with more learners.
-constexpr size_t kMaxClusterBrokers = 5 + limits::kMaxReplicas;
-
-// Only the controller's view is recent enough for a refusal.
-absl::Status CheckRoomForBroker(const ClusterView& view, NodeId self, NodeId node) {
-  const auto leader = view.LeaderOf(kMetadataGroup);
-  if (!leader || leader->node != self || view.FindBroker(node) ||
-      view.brokers().size() < kMaxClusterBrokers)
-    return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, "node ", node, " cannot join, because the cluster has ",
-                   kMaxClusterBrokers, " brokers, which is the limit");
-}
 
 // The metadata shard is the last.
 std::vector<Executor*> AllShards(const PartitionHost& host) {
@@ -52,9 +31,9 @@ std::vector<Executor*> AllShards(const PartitionHost& host) {
 
 BrokerPeers::BrokerPeers(BrokerPeersParts parts)
     : parts_(std::move(parts)),
+      fence_(parts_.view, parts_.clock, parts_.directory.recovery_number()),
       hub_({.self = parts_.self.node,
             .process_epoch = parts_.directory.process_epoch(),
-            .recovery_number = parts_.directory.recovery_number(),
             .metadata_shard = true},
            parts_.transport, parts_.host, static_cast<raft::PeerHubListener&>(*this), parts_.home,
            parts_.clock, AllShards(parts_.host)),
@@ -73,7 +52,7 @@ void BrokerPeers::Start() {
   addresses_.SetIntroduced(parts_.known);
   UpdatePeers();
   ArmAddressReview();
-  ArmRegistration(0);
+  StartRegistration();
   lag_survey_ =
       std::make_shared<LagSurvey>(parts_.self.node, parts_.host, parts_.clock, replica_lag_);
   lag_survey_->Start();
@@ -84,11 +63,34 @@ void BrokerPeers::Stop(Task done) {
     BrokerPeers* me = std::exchange(*self, nullptr);
     me->stopped_ = true;
     me->caller_.reset();
+    me->registration_.reset();
     me->hub_.Stop(std::move(done));
   });
 }
 
+void BrokerPeers::StartRegistration() {
+  const auto on_confirmed = [this](const std::vector<BrokerInfo>& brokers) {
+    addresses_.SetIntroduced(brokers);
+    UpdatePeers();
+  };
+  const auto on_retired = [this](const absl::Status& why) {
+    retired_ = true;
+    caller_.reset();
+    hub_.SetPeers({});
+    parts_.on_retired(why);
+  };
+  registration_ = std::make_unique<BrokerRegistration>(BrokerRegistrationParts{
+      parts_.self, parts_.directory, parts_.host, parts_.view, addresses_, fence_, parts_.client,
+      parts_.clock, on_confirmed, parts_.on_left, on_retired});
+}
+
 void BrokerPeers::UpdatePeers() {
+  if (retired_) return;
+  PeerFence::Directories retired;
+  for (const auto& [node, record] : parts_.controller()->broker_records())
+    for (const DirectoryId& directory : record.retired_directories)
+      retired.emplace(node, directory);
+  fence_.SetRetired(std::move(retired));
   addresses_.SetMetadata(parts_.view.brokers());
   hub_.SetPeers(addresses_.Addresses());
   if (caller_ != nullptr) caller_->Review();
@@ -132,6 +134,13 @@ void BrokerPeers::ArmAddressReview() {
 // --- News of others
 // -------------------------------------------------------------------------------
 
+bool BrokerPeers::Admits(NodeId from, const raft::NodeHeartbeat* heartbeat) {
+  if (heartbeat == nullptr) return fence_.AdmitsPacket(from);
+  const auto note = DecodeMarkNote(heartbeat->note, from, parts_.self.node);
+  return fence_.AdmitsHeartbeat(from, note.ok() ? note->said.now.directory : DirectoryId{},
+                                heartbeat->recovery_number);
+}
+
 // Marks: what the node says of its directory, and what it remembers of this one.
 void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat) {
   const auto note = DecodeMarkNote(heartbeat.note, from, parts_.self.node);
@@ -146,12 +155,18 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   NoteAddress(from, note->peer_address);
   replica_lag_.Set(from, note->lag);
   directories_[from] = note->said.now.directory;
-  if (heartbeat.recovery_number > parts_.directory.recovery_number())
+  if (heartbeat.recovery_number > fence_.recovery_number())
     return StopForGood(
         StrCat("node ", from,
                " reports that the cluster recovered without this broker (recovery number ",
                heartbeat.recovery_number, ", here ", parts_.directory.recovery_number(), ")"),
         {});
+  if (heartbeat.recovery_number == parts_.directory.recovery_number())
+    parts_.readiness.NoteReport(from, note->readiness);
+  // A controller that does not acknowledge this directory may have replaced it.
+  if (const auto controller = parts_.view.LeaderOf(kMetadataGroup);
+      controller && controller->node == from && note->remembered.directory != parts_.self.directory)
+    OnMetadataShard([](BrokerPeers& me) { me.registration_->Doubt(); });
   if (note->remembered.complete()) JudgeSelf(from, note->remembered);
   const storage::MarkFinding finding = parts_.directory.NotePeer(note->said);
   if (!finding.suspect()) {
@@ -207,8 +222,10 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;
   note.clock = parts_.host.clock_watch().Record().report;
+  note.readiness = parts_.readiness.ReportFor(node);
   note.said = parts_.directory.own_marks();
-  if (const auto at = directories_.find(node); at != directories_.end())
+  if (const auto at = directories_.find(node);
+      at != directories_.end() && !fence_.IsRetired(node, at->second))
     note.remembered = parts_.directory.MarkOf(node, at->second);
   return EncodeMarkNote(note);
 }
@@ -225,7 +242,9 @@ void BrokerPeers::OnLiveness(NodeId node, bool live) {
   announced_.erase(node);
   disks_.ForgetPeer(node);
   CompareDisks();
-  OnMetadataShard([](BrokerPeers& me) { me.caller_->Review(); });
+  OnMetadataShard([](BrokerPeers& me) {
+    if (me.caller_ != nullptr) me.caller_->Review();
+  });
 }
 
 // --- Questions of others
@@ -240,6 +259,8 @@ void BrokerPeers::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   out.process_epoch = parts_.directory.process_epoch();
   if (const auto leader = parts_.view.LeaderOf(kMetadataGroup)) out.controller = leader->node;
   out.brokers = parts_.view.brokers();
+  out.checks_directories = true;
+  out.recovery_number = fence_.recovery_number();
   parts_.home.Post(
       [reply = std::move(reply), out = std::move(out)]() mutable { reply(std::move(out)); });
 }
@@ -257,33 +278,39 @@ void BrokerPeers::WithController(Reply<T> reply, Use use) {
       });
 }
 
+// Every broker can say this, so a retired directory learns it even without a controller. An older
+// release does not say whether its directory is new, but a new one has sent no heartbeats.
+bool BrokerPeers::IsFormerDirectory(const JoinRequest& request) const {
+  const BrokerInfo& broker = request.broker;
+  return fence_.IsListed(broker.node, broker.directory) ||
+         (!request.metadata && fence_.IsRetired(broker.node, broker.directory) &&
+          parts_.directory.MarkOf(broker.node, broker.directory).complete());
+}
+
 void BrokerPeers::Join(JoinRequest request, Reply<JoinReply> reply) {
   WithController(std::move(reply), [self = self_, request = std::move(request)](
                                        Controller& controller, Reply<JoinReply> answer) mutable {
     if (*self == nullptr) return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    const BrokerPeersParts& parts = (*self)->parts_;
-    const absl::Status room = CheckRoomForBroker(parts.view, parts.self.node, request.broker.node);
-    if (!room.ok()) return answer(room);
-    controller.Join(std::move(request.broker), [self, answer = std::move(answer)](
-                                                   absl::StatusOr<ReplicaEpoch> epoch) mutable {
-      if (!epoch.ok()) return answer(epoch.status());
-      if (*self == nullptr)
-        return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-      const storage::DataDirectory& directory = (*self)->parts_.directory;
-      answer(JoinReply{directory.identity().cluster, *epoch, (*self)->parts_.view.brokers(),
-                       directory.recovery_number()});
-    });
+    if ((*self)->IsFormerDirectory(request))
+      return answer(RetiredDirectoryError(request.broker.node));
+    controller.Join(std::move(request),
+                    [self, answer = std::move(answer)](absl::StatusOr<ReplicaEpoch> epoch) mutable {
+                      if (!epoch.ok()) return answer(epoch.status());
+                      if (*self == nullptr)
+                        return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+                      const BrokerPeersParts& parts = (*self)->parts_;
+                      const Partition* metadata = parts.host.Find(kMetadataGroup);
+                      answer(JoinReply{parts.directory.identity().cluster, *epoch,
+                                       parts.view.brokers(), parts.directory.recovery_number(),
+                                       metadata == nullptr ? Index{} : metadata->commit_index()});
+                    });
   });
 }
 
 void BrokerPeers::Report(ReportRequest request, Reply<ReportReply> reply) {
   WithController(std::move(reply),
                  [request = std::move(request)](Controller& controller, Reply<ReportReply> answer) {
-                   controller.TakeReports(
-                       request.reports, [answer = std::move(answer)](absl::Status status) mutable {
-                         if (!status.ok()) return answer(std::move(status));
-                         answer(ReportReply{});
-                       });
+                   controller.TakeReports(request, std::move(answer));
                  });
 }
 
@@ -368,85 +395,6 @@ void BrokerPeers::AskToLead(TransferRequest request, Reply<TransferReply> reply)
     return;
   }
   parts_.client.Transfer(broker->peer_address, request, kTransferTimeout, std::move(reply));
-}
-
-// --- The own place
-// --------------------------------------------------------------------------------
-
-void BrokerPeers::ArmRegistration(Nanos wait) {
-  Executor& home = parts_.host.ShardOf(kMetadataGroup);
-  home.RunAt(parts_.clock.Now() + wait, [self = self_] {
-    if (*self != nullptr) (*self)->Register();
-  });
-}
-
-// A controller registers itself; everybody else asks it, whenever its place may have changed. When
-// all others are silent it may be that they do not know this broker any more; and a controller that
-// entered while this one was away cannot be answered before its address is known.
-void BrokerPeers::Register() {
-  const bool lost = HearsNobody() || !KnowsController();
-  // Heartbeats prove no membership: a controller may still send them to a broker that was removed.
-  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
-  const bool leads = controller && controller->node == parts_.self.node;
-  membership_in_doubt_ = lost || (membership_in_doubt_ && !leads);
-  if (parts_.view.FindBroker(parts_.self.node) == parts_.self && !membership_in_doubt_)
-    return ArmRegistration(kSilenceInterval);
-  const std::string address = RegistrarAddress(lost);
-  if (address.empty()) return ArmRegistration(kRegistrationInterval);
-  parts_.client.Join(
-      address, JoinRequest{parts_.self}, kJoinTimeout,
-      [self = self_, &home = parts_.host.ShardOf(kMetadataGroup)](absl::StatusOr<JoinReply> reply) {
-        home.Post([self, reply = std::move(reply)] {
-          if (*self != nullptr) (*self)->OnRegistered(reply);
-        });
-      });
-}
-
-bool BrokerPeers::HearsNobody() const {
-  const std::vector<BrokerInfo> brokers = parts_.view.brokers();
-  return brokers.size() > 1 &&
-         std::none_of(brokers.begin(), brokers.end(), [&](const BrokerInfo& broker) {
-           return broker.node != parts_.self.node && parts_.view.IsLive(broker.node);
-         });
-}
-
-// Whether the broker that leads the metadata is named by it, and heard. It does not speak to who
-// has left, though others may go on for a while.
-bool BrokerPeers::KnowsController() const {
-  const auto leader = parts_.view.LeaderOf(kMetadataGroup);
-  return leader && parts_.view.IsLive(leader->node) &&
-         parts_.view.FindBroker(leader->node).has_value();
-}
-
-// The controller's; of one broker after the other while it is not known, and of whom they name.
-std::string BrokerPeers::RegistrarAddress(bool lost) {
-  if (!redirect_.empty()) return std::exchange(redirect_, {});
-  const std::map<NodeId, std::string> addresses = addresses_.Addresses();
-  auto at = addresses.end();
-  if (lost && !addresses.empty()) {
-    at = std::next(addresses.begin(), static_cast<ptrdiff_t>(asked_++ % addresses.size()));
-  } else if (const auto leader = parts_.view.LeaderOf(kMetadataGroup)) {
-    at = addresses.find(leader->node);
-  }
-  return at == addresses.end() || at->first == parts_.self.node ? std::string() : at->second;
-}
-
-// Those that the controller names are connected to until the metadata comes.
-void BrokerPeers::OnRegistered(const absl::StatusOr<JoinReply>& reply) {
-  const absl::Status& status = reply.status();
-  if (reply.ok()) {
-    membership_in_doubt_ = false;
-    addresses_.SetIntroduced(reply->brokers);
-    UpdatePeers();
-  }
-  const bool left = !status.ok() && ReasonOf(status) == Reason::BROKER_LEFT;
-  if (left && parts_.on_left) parts_.on_left();
-  if (!status.ok() && ReasonOf(status) == Reason::NOT_LEADER)
-    redirect_ = ErrorDetail("leader_address", status);
-  // An older controller drops the fields that it does not know, so the registration never matches.
-  const bool incomplete = reply.ok() && std::find(reply->brokers.begin(), reply->brokers.end(),
-                                                  parts_.self) == reply->brokers.end();
-  ArmRegistration(left ? kLeftInterval : incomplete ? kSilenceInterval : kRegistrationInterval);
 }
 
 }  // namespace varve::server

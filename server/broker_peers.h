@@ -17,6 +17,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/disk_comparison.h"
 #include "server/cluster/peer_address_book.h"
+#include "server/cluster/peer_fence.h"
 #include "server/controller/absent_broker_caller.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
@@ -27,6 +28,8 @@
 
 namespace varve::server {
 
+class BrokerReadiness;
+class BrokerRegistration;
 class RelayTransport;
 
 struct BrokerPeersParts {
@@ -36,6 +39,7 @@ struct BrokerPeersParts {
   RelayTransport& transport;
   PeerClient& client;
   TransactionLinks& transactions;
+  BrokerReadiness& readiness;
   Executor& home;  // of the hub
   const Clock& clock;
   // The controller, on the metadata partition's shard; null before the broker is ready.
@@ -50,6 +54,8 @@ struct BrokerPeersParts {
   std::function<void(const raft::ExecutorStall& stall)> report_stall;
   // This broker was taken out of the cluster. Called again and again.
   std::function<void()> on_left;
+  // The cluster refuses this data directory for good, and the broker has stopped talking to it.
+  std::function<void(const absl::Status& why)> on_retired;
 };
 
 // Thread-safe. Answers other brokers' questions, tells the hub who the others are, and asks the
@@ -73,6 +79,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   // Once. No traffic and no callbacks when `done` runs, on `home`.
   void Stop(Task done);
   [[nodiscard]] raft::PeerHub& hub() { return hub_; }
+  [[nodiscard]] const PeerFence& fence() const { return fence_; }
   // The metadata names other brokers than before.
   void UpdatePeers();
   [[nodiscard]] const ReplicaLag& replica_lag() const { return replica_lag_; }
@@ -99,6 +106,8 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   void AskToLead(TransferRequest request, Reply<TransferReply> reply);
 
  private:
+  bool Admits(NodeId from, const raft::NodeHeartbeat* heartbeat) override;
+  [[nodiscard]] uint64_t RecoveryNumber() const override { return fence_.recovery_number(); }
   void OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat) override;
   void OnLed(NodeId node, const raft::LedView::Changes& changes) override;
   void OnLiveness(NodeId node, bool live) override;
@@ -116,18 +125,15 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   void WithController(Reply<T> reply, Use use);
   // On the group's shard.
   void TakeLead(Partition& partition, const TransferRequest& request, Reply<TransferReply> reply);
-  void ArmRegistration(Nanos wait);
-  void Register();
+  void StartRegistration();
+  [[nodiscard]] bool IsFormerDirectory(const JoinRequest& request) const;
   void ArmAddressReview();
   void NoteAddress(NodeId node, const std::string& address);
   // Runs `use` on the metadata partition's shard, unless this has stopped by then.
   void OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use);
-  [[nodiscard]] bool HearsNobody() const;
-  [[nodiscard]] bool KnowsController() const;
-  [[nodiscard]] std::string RegistrarAddress(bool lost);
-  void OnRegistered(const absl::StatusOr<JoinReply>& reply);
 
   BrokerPeersParts parts_;
+  PeerFence fence_;
   raft::PeerHub hub_;
   BackupHandler backup_;
   MirrorHandler mirror_;
@@ -137,17 +143,15 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   MonoTime next_hand_over_;                    // while the clock is off; on `home`
   DiskComparison disks_;                       // on `home`
   bool suspect_ = false;
-  // On the metadata partition's shard: whom to ask for this broker's place.
-  size_t asked_ = 0;
-  bool membership_in_doubt_ = false;  // from a loss of contact until the controller has answered
-  std::string redirect_;
-  PeerAddressBook addresses_;
+  PeerAddressBook addresses_;  // on the metadata partition's shard
+  bool retired_ = false;       // likewise
   bool stopped_ = false;
   // Tasks of the metadata partition's shard hold it; null from Stop on.
   std::shared_ptr<BrokerPeers*> self_;
   ReplicaLag replica_lag_;
   std::shared_ptr<LagSurvey> lag_survey_;
-  std::unique_ptr<AbsentBrokerCaller> caller_;  // on that shard, from Start to Stop
+  std::unique_ptr<AbsentBrokerCaller> caller_;        // on that shard, from Start to Stop
+  std::unique_ptr<BrokerRegistration> registration_;  // likewise
 };
 
 }  // namespace varve::server

@@ -128,8 +128,11 @@ class DataDirectory {
   [[nodiscard]] virtual const DirectoryIdentity& identity() const = 0;
   [[nodiscard]] virtual const RecoveryReport& recovery() const = 0;
   [[nodiscard]] virtual uint64_t process_epoch() const = 0;
-  // How often an operator let the cluster go on without a majority, as this directory knows.
+  // The latest recovery from a lost majority that this directory is part of; 0: none. See
+  // storage/recovery_number.h.
   [[nodiscard]] virtual uint64_t recovery_number() const = 0;
+  // Takes effect at once, and becomes durable in the background.
+  virtual void RaiseRecoveryNumber(uint64_t number) = 0;
 
   // --- Marks: how a node that came back from a restored image is found out
   // (docs/internals/recovery.md, "Restored images"). Sent to every peer, with what is remembered of

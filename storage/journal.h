@@ -121,6 +121,8 @@ class Journal {
   // checkpoint, so that no single damaged commit undoes it. `done` runs on the journal's executor
   // when that is durable; on a full disk it waits for room.
   virtual void MarkAllSuspect(std::string why, uint64_t settled_epoch, Done done) = 0;
+  // Stores the number with a checkpoint, in the background.
+  virtual void SetRecoveryNumber(uint64_t number) = 0;
   virtual void SetNeedSegmentSync(NeedSegmentSync callback) = 0;
   // A number for a new segment file; never handed out twice, also not after a crash (a number
   // handed out becomes durable with the frame that names it; unnamed ones may be given again after

@@ -43,18 +43,32 @@ struct HelloReply {
   bool directory_empty = false;  // no file of varve's at all
   NodeId controller;             // 0: not known
   std::vector<BrokerInfo> brokers;
-  std::string restore = {};  // as given to Formation::AnnounceRestore
+  std::string restore = {};         // as given to Formation::AnnounceRestore
+  bool checks_directories = false;  // Join looks at JoinRequest::metadata; from release 0.4.0 on
+  uint64_t recovery_number = 0;     // only with checks_directories
+};
+
+// The metadata log of a data directory that is, or once was, part of the cluster.
+struct MetadataReplicaState {
+  uint64_t recovery_number = 0;
+  Index commit_index = {};
+  Term commit_term = {};
+  Index last_index = {};
+  Term last_term = {};
+  bool operator==(const MetadataReplicaState&) const = default;
 };
 
 // Asks the controller for a place in the cluster, or tells it the addresses of now. Idempotent.
 struct JoinRequest {
   BrokerInfo broker;
+  std::optional<MetadataReplicaState> metadata = {};  // absent: the directory is new
 };
 struct JoinReply {
   ClusterId cluster;
   ReplicaEpoch metadata_epoch;  // of this broker's replica of the metadata log
   std::vector<BrokerInfo> brokers;
   uint64_t recovery_number = 0;  // of the cluster; a new directory begins with it
+  Index metadata_commit = {};    // 0 from a controller that does not check directories
 };
 
 // What a broker tells the controller of its replicas. At least once, until it is taken.
@@ -70,10 +84,32 @@ struct ReplicaReport {
   std::vector<ReplicaId> replicas;
   bool operator==(const ReplicaReport&) const = default;
 };
+
+struct ReplicaLoad {
+  GroupId group;
+  uint64_t bytes = 0;          // on the broker's disk; 0: the replica is gone
+  uint64_t traffic_bytes = 0;  // that clients have written and read since the previous report
+};
+inline constexpr size_t kMaxReplicaLoads = 10'000;  // in one report
+// A broker's disk space, and its replicas that have changed since the previous report.
+struct LoadReport {
+  NodeId node;
+  DirectoryId directory;
+  uint64_t total_bytes = 0;
+  uint64_t free_bytes = 0;
+  bool first = false;  // no previous report counts
+  bool last = false;   // no change was left out for lack of room
+  std::vector<ReplicaLoad> replicas = {};
+};
+
+// Holds reports or a load, not both.
 struct ReportRequest {
   std::vector<ReplicaReport> reports;
+  std::optional<LoadReport> load = {};
 };
-struct ReportReply {};
+struct ReportReply {
+  bool wants_all_loads = false;  // the controller lacks the previous reports, and has ignored this
+};
 
 // Asks that `to` leads the group. The broker `to` asks the leader's, if it would lead; that one
 // hands over. Answered when the hand-over has begun.
@@ -189,7 +225,8 @@ class PeerService {
   virtual ~PeerService() = default;
   virtual void Hello(HelloRequest request, Reply<HelloReply> reply) = 0;
   // NOT_LEADER, with leader_address (the peer address), on any broker but the controller;
-  // FOREIGN_DIRECTORY for a node id that another directory has.
+  // FOREIGN_DIRECTORY for a node id that another directory has, a retired directory, or one that a
+  // recovery excludes.
   virtual void Join(JoinRequest request, Reply<JoinReply> reply) = 0;
   // Answered when what follows from the reports is decided. NOT_LEADER on any broker but the
   // controller.

@@ -12,7 +12,7 @@
 namespace varve::server {
 
 // A broker that starts with an empty directory knows only `bootstrap.nodes`, which may name no
-// other member, and could create a second cluster. So members repeat their own Join request to each
+// other member, and could create a second cluster. So members send a Join request to each
 // registered broker that sends no heartbeats. Formation learns their address from it, and any other
 // receiver changes nothing.
 //

@@ -6,6 +6,7 @@
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 #include "server/controller/lost_replicas.h"
+#include "storage/recovery_number.h"
 
 namespace varve::server {
 namespace {
@@ -17,44 +18,101 @@ bool IsLedByLiveBroker(const ClusterView& view, GroupId group) {
   return leader && view.IsLive(leader->node);
 }
 
-bool MayHaveLostReplicas(const MetadataFold& fold) {
-  return std::any_of(fold.brokers().begin(), fold.brokers().end(), [](const auto& broker) {
+bool MayHaveLostReplicas(const std::map<NodeId, BrokerRecord>& brokers) {
+  return std::any_of(brokers.begin(), brokers.end(), [](const auto& broker) {
     return broker.second.metadata_epoch > ReplicaEpoch(1) ||
            broker.second.duty == BrokerDuty::kLeaving;
   });
 }
 
-Condition LossCondition(const LostReplicas& lost, bool stuck) {
-  std::string nodes;
-  for (const NodeId node : lost.nodes) nodes += StrCat(nodes.empty() ? "" : ", ", node);
-  std::string cause = lost.nodes.size() == 1 ? StrCat("the replica on node ", nodes, " is lost")
-                                             : StrCat("the replicas on nodes ", nodes, " are lost");
-  if (!stuck) {
-    cause += " and not rebuilt yet";
-  } else if (lost.survivor) {
-    cause += StrCat("; the partition can continue with what node ", *lost.survivor, " holds");
-  } else {
-    cause += "; the partition can only start again empty";
-  }
-  return {stuck ? ConditionCode::kReplicasLost : ConditionCode::kUnderReplicated, 0,
-          std::move(cause), NodeId{}, GroupId{}};
+// Whether `log` has every entry that may have been committed in the other replica.
+bool HoldsCommitted(const raft::LogView& log, const MetadataReplicaState& other) {
+  const auto has = [&](Index index, Term term) {
+    return index < log.start().index || log.Has(index, term);
+  };
+  if (!has(other.commit_index, other.commit_term)) return false;
+  if (has(other.last_index, other.last_term)) return true;
+  // The commit index lags after a crash. But a leader that was elected later had all committed
+  // entries. A recovery is no election, and skips at least 1,000 terms.
+  constexpr uint64_t kMostElections = 100;
+  const auto later =
+      log.TermAt(log.LargestIndexWithTermAtMost(log.last_index(), other.last_term) + 1);
+  return later && later->value() - other.last_term.value() <= kMostElections;
+}
+
+// Whether the controller has chosen this replica to continue, and has not refilled the others yet.
+bool IsContinuingFrom(const PartitionPlacement& placement, const PlacedReplica& remaining) {
+  return placement.abandoned_through != ReplicaEpoch{} && !placement.leaving.empty() &&
+         placement.founders == std::vector{remaining.replica};
 }
 
 }  // namespace
 
+// A recovery leaves one member in the metadata group, and the others are added when they are live.
+bool Controller::IsMissing(NodeId node) const {
+  if (host_.recovery_number() == 0 || view_.IsLive(node)) return false;
+  const Configuration& members = metadata_.core().log().configuration();
+  for (const auto* list : {&members.voters, &members.outgoing, &members.learners})
+    if (std::ranges::count(*list, node, &ReplicaId::node) > 0) return false;
+  return true;
+}
+
+Brokers Controller::BrokersForRecovery() const {
+  Brokers brokers = mover_->LookAtBrokers();
+  for (auto& [node, record] : brokers.records)
+    if (record.duty == BrokerDuty::kActive && IsMissing(node)) record.duty = BrokerDuty::kLeaving;
+  // The lost brokers hold the level back, but only this release admits survivors.
+  if (storage::KindOfRecovery(host_.recovery_number()) != storage::RecoveryKind::kExclusive)
+    brokers.feature_level = std::max(brokers.feature_level, kFeatureLevel6);
+  return brokers;
+}
+
+// A survivor is refused if taking it in would overwrite something that it may have acknowledged.
+absl::Status Controller::CheckSurvivor(const JoinRequest& request) const {
+  const NodeId node = request.broker.node;
+  const auto refuse = [](const auto&... why) {
+    return MakeError(Reason::FOREIGN_DIRECTORY, "the cluster recovered without this broker, ",
+                     why...);
+  };
+  if (storage::KindOfRecovery(host_.recovery_number()) == storage::RecoveryKind::kExclusive)
+    return refuse("from the replicas of one survivor alone");
+  if (!HoldsCommitted(metadata_.core().log(), *request.metadata))
+    return refuse(
+        "which has metadata that the recovered cluster lacks. If 'varved recover' also ",
+        "ran on this directory, run it with --undo and start again. Otherwise it ran on "
+        "a survivor with older metadata: stop that broker, undo it there, and run it here");
+  if (!IsMissing(node)) return absl::OkStatus();
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    for (size_t i = 0; i < topic->partitions.size(); ++i) {
+      const PartitionPlacement& placement = topic->partitions[i];
+      if (placement.abandoned_through == ReplicaEpoch{}) continue;
+      std::vector<ReplicaId> former;
+      if (const auto at = fold_.removed_groups().find(placement.group);
+          at != fold_.removed_groups().end())
+        former = at->second;
+      for (const PlacedReplica& placed : placement.leaving) former.push_back(placed.replica);
+      for (const ReplicaId replica : former)
+        if (replica.node == node && placement.IsAbandoned(replica))
+          return refuse("and has given up its replica of ", topic->name, "/", i);
+    }
+  }
+  return absl::OkStatus();
+}
+
 std::vector<Condition> Controller::DescribeLostReplicas() const {
   std::vector<Condition> out;
-  if (!CheckDeciding().ok() || !MayHaveLostReplicas(fold_)) return out;
-  const Brokers brokers = mover_->LookAtBrokers();
+  if (!CheckDeciding().ok()) return out;
+  const Brokers brokers = BrokersForRecovery();
+  if (!MayHaveLostReplicas(brokers.records)) return out;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (const PartitionPlacement& placement : topic->partitions) {
       LostReplicas lost = FindLostReplicas(placement, brokers);
-      const bool stuck = lost.majority && !IsLedByLiveBroker(view_, placement.group);
+      lost.majority = lost.majority && !IsLedByLiveBroker(view_, placement.group);
       for (const PlacedReplica& placed : placement.leaving)
         if (placement.IsAbandoned(placed.replica)) lost.nodes.insert(placed.replica.node);
       if (lost.nodes.empty()) continue;
-      out.push_back(LossCondition(lost, stuck));
-      out.back().group = placement.group;
+      out.push_back({lost.majority ? ConditionCode::kReplicasLost : ConditionCode::kUnderReplicated,
+                     0, LossText(lost), NodeId{}, placement.group});
     }
   }
   return out;
@@ -73,7 +131,8 @@ absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, Par
     return refuse(
         "its replicas may still elect a leader; start, replace or decommission the brokers that "
         "are down");
-  VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition"));
+  if (brokers.feature_level < kFeatureLevel6)
+    VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition"));
   const NodeId preferred = placement.replicas.front().replica.node;
   const NodeId node =
       lost.survivor.value_or(brokers.live.contains(preferred) ? preferred : options_.self.node);
@@ -84,13 +143,14 @@ absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, Par
 }
 
 void Controller::AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done) {
-  const absl::StatusOr<EntityChange> change = RecoveryOf(topic, partition, mover_->LookAtBrokers());
+  const absl::StatusOr<EntityChange> change = RecoveryOf(topic, partition, BrokersForRecovery());
   if (!change.ok()) return done(change.status());
   ProposeOperatorsChoice(topic.id, {*change}, std::move(done));
 }
 
 void Controller::ElectUncleanLeaders() {
-  if (!MayHaveLostReplicas(fold_) || !unclean_election_.BeginReview(clock_.Now())) return;
+  if (!MayHaveLostReplicas(fold_.brokers()) || !unclean_election_.BeginReview(clock_.Now())) return;
+  // Missing brokers do not count as lost here, because a survivor may start late.
   const Brokers brokers = mover_->LookAtBrokers();
   std::vector<EntityChange> changes;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
@@ -109,10 +169,18 @@ void Controller::ElectUncleanLeaders() {
 // The command leaves this broker as the only member of the metadata group. The others are not added
 // again before this has finished, so a restart in between continues the work.
 bool Controller::RestartLostPartitions() {
-  if (host_.recovery_number() == 0 || !log_.alone() || view_.brokers().size() < 2 ||
+  using storage::RecoveryKind;
+  const RecoveryKind kind = storage::KindOfRecovery(host_.recovery_number());
+  const bool waits = kind == RecoveryKind::kOnlySurvivor;
+  if (host_.recovery_number() == 0 || kind == RecoveryKind::kLostBrokers ||
+      (waits && survivor_wait_.has_survivor()) || !log_.alone() || view_.brokers().size() < 2 ||
       !metadata_.core().log().configuration().learners.empty())
     return false;
-  const Brokers brokers = mover_->LookAtBrokers();
+  const Brokers brokers = BrokersForRecovery();
+  const auto is_missing = [this](const BrokerInfo& broker) { return IsMissing(broker.node); };
+  if (waits && !survivor_wait_.IsOver(clock_.Now()) &&
+      std::ranges::any_of(view_.brokers(), is_missing))
+    return true;
   const NodeId self = options_.self.node;
   bool unfinished = false;
   std::vector<EntityChange> changes;
@@ -120,7 +188,12 @@ bool Controller::RestartLostPartitions() {
     const bool busy = IsBusy(topic->id) || mover_->IsChanging(topic->id);
     for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
       const PartitionPlacement& placement = topic->partitions[i];
-      if (RemainingReplica(placement, self, brokers) != nullptr) continue;
+      const PlacedReplica* remaining = RemainingReplica(placement, self, brokers);
+      // After an exclusive recovery, the command has already forced the replicas here.
+      if (remaining != nullptr && (!waits || IsLedByLiveBroker(view_, placement.group) ||
+                                   IsContinuingFrom(placement, *remaining) ||
+                                   !FindLostReplicas(placement, brokers).majority))
+        continue;
       unfinished = true;
       if (busy || changes.size() == kMostRestartsAtOnce) break;
       changes.push_back(

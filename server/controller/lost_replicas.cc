@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/base/strings.h"
+
 namespace varve::server {
 
 const PlacedReplica* RemainingReplica(const PartitionPlacement& placement, NodeId node,
@@ -40,6 +42,18 @@ LostReplicas FindLostReplicas(const PartitionPlacement& placement, const Brokers
   return lost;
 }
 
+std::string LossText(const LostReplicas& lost) {
+  std::string nodes;
+  for (const NodeId node : lost.nodes) nodes += StrCat(nodes.empty() ? "" : ", ", node);
+  const std::string text = lost.nodes.size() == 1
+                               ? StrCat("the replica on node ", nodes, " is lost")
+                               : StrCat("the replicas on nodes ", nodes, " are lost");
+  if (!lost.majority) return text + " and not rebuilt yet";
+  if (lost.survivor)
+    return StrCat(text, "; the partition can continue with what node ", *lost.survivor, " holds");
+  return text + "; the partition can only start again empty, so keep any old data directory";
+}
+
 PartitionPlacement RecoveredPlacement(const PartitionPlacement& now, NodeId node,
                                       const Brokers& brokers) {
   PartitionPlacement next = now;
@@ -49,6 +63,7 @@ PartitionPlacement RecoveredPlacement(const PartitionPlacement& now, NodeId node
   const PlacedReplica first = remaining != nullptr ? *remaining : NewReplica(node, brokers, &next);
   next.founders = {first.replica};
   next.moved_from.clear();
+  next.move_reason = MoveReason::kOther;
   next.leaving.insert(next.leaving.end(), now.replicas.begin(), now.replicas.end());
   std::erase(next.leaving, first);
   next.replicas = {first};

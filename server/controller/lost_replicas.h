@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <set>
+#include <string>
 
 #include "server/controller/placement.h"
 
@@ -19,6 +20,8 @@ struct LostReplicas {
   std::optional<NodeId> survivor;
 };
 LostReplicas FindLostReplicas(const PartitionPlacement& placement, const Brokers& brokers);
+// Names the lost replicas and, if they are a majority, says what remains.
+std::string LossText(const LostReplicas& lost);
 
 // The replica in the node's present directory that the partition counts on; null if there is none.
 const PlacedReplica* RemainingReplica(const PartitionPlacement& placement, NodeId node,

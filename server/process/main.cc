@@ -17,6 +17,7 @@
 #include "common/base/text.h"
 #include "common/env/file_system.h"
 #include "server/api/version.h"
+#include "server/controller/loss_forecast.h"
 #include "server/process/backup_setup.h"
 #include "server/process/backup_tool.h"
 #include "server/process/command_line.h"
@@ -121,7 +122,8 @@ int Main(const std::vector<std::string>& arguments) {
       return storage::RunInspect(RealFileSystem(), command->arguments, std::cout, std::cerr,
                                  storage::InspectRocksDbFolds);
     case Action::kRecover:
-      return storage::RunRecover(RealFileSystem(), command->arguments, std::cout, std::cerr);
+      return storage::RunRecover(RealFileSystem(), command->arguments, std::cout, std::cerr,
+                                 {ForecastLoss, IsBookkeeping});
     default:
       break;
   }

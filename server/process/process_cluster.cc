@@ -1,4 +1,5 @@
 // BrokerProcess: other brokers: the door for them, and the way into a cluster.
+#include <functional>
 #include <future>
 #include <utility>
 
@@ -64,12 +65,21 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.tls = tls_.get();
   options.threads = peer_door_->threads();
   options.report = LogPeer;
+  options.directory = directory.identity().directory;
+  const IsRetiredDirectory is_retired = std::bind_front(&BrokerProcess::IsRetiredPeer, this);
+  options.is_retired = is_retired;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(directory.identity().cluster);
   queue_link_->Start(directory.identity().cluster, directory.identity().node,
                      directory.process_epoch(), peer_door_->threads());
+  queue_link_->CheckDirectories(directory.identity().directory, is_retired);
   peer_door_->SetInbound(transport->inbound());
   return transport;
+}
+
+bool BrokerProcess::IsRetiredPeer(NodeId node, const DirectoryId& directory) const {
+  Broker* broker = view_.broker.load(std::memory_order_acquire);
+  return broker != nullptr && broker->peers()->fence().IsRetired(node, directory);
 }
 
 // Before the directory is opened: in another cluster nothing of it is to be served.
@@ -83,11 +93,10 @@ absl::Status BrokerProcess::CheckCluster(ClusterId ours) {
   return promise.get_future().get();
 }
 
-// Without metadata that counts it would never be ready.
-void BrokerProcess::GiveUpStarting(const std::string& why) {
+void BrokerProcess::GiveUp(absl::Status why) {
   std::lock_guard lock(mutex_);
-  if (started_) return;
-  started_ = MakeErrorText(Reason::REPLICA_SUSPECT, why);
+  if (!started_ || started_->ok()) started_ = std::move(why);
+  stop_ = true;
   changed_.notify_all();
 }
 
@@ -106,13 +115,19 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
         "a data directory is older than other brokers remember: its replicas neither vote nor "
         "acknowledge",
         {{"node", node.value()}, {"because", why}});
-    if (NodeId(static_cast<uint32_t>(config_.Number("node_id"))) == node) GiveUpStarting(why);
+    if (NodeId(static_cast<uint32_t>(config_.Number("node_id"))) == node)
+      GiveUp(MakeErrorText(Reason::REPLICA_SUSPECT, why));
   };
   options->report_stall = [this](const raft::ExecutorStall& stall) { stall_log_.OnThread(stall); };
-  options->report_left = [] {
+  options->report_retired = [this](const absl::Status& why) { GiveUp(why); };
+  options->report_left = [this] {
     Log(LogLevel::kError, "cluster",
         "this broker was removed from the cluster: stop it, or start it with an empty directory",
         {});
+    // A broker that was serving stays up, to send its clients to the others.
+    std::lock_guard lock(mutex_);
+    if (!started_) started_ = MakeError(Reason::BROKER_LEFT, "this node was decommissioned");
+    changed_.notify_all();
   };
   absl::StatusOr<storage::DirectoryGlance> glance =
       storage::GlanceAtDirectory(*files_, view_.data_dir);

@@ -2,6 +2,7 @@
 #ifndef VARVE_STORAGE_DIRECTORY_LOCAL_DIRECTORY_H_
 #define VARVE_STORAGE_DIRECTORY_LOCAL_DIRECTORY_H_
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -30,7 +31,11 @@ class LocalDirectory final : public DataDirectory {
   [[nodiscard]] const DirectoryIdentity& identity() const override { return identity_; }
   [[nodiscard]] const RecoveryReport& recovery() const override { return report_; }
   [[nodiscard]] uint64_t process_epoch() const override { return journal_->process_epoch(); }
-  [[nodiscard]] uint64_t recovery_number() const override { return recovery_number_; }
+  [[nodiscard]] uint64_t recovery_number() const override { return recovery_number_.load(); }
+  void RaiseRecoveryNumber(uint64_t number) override {
+    recovery_number_.store(number);
+    journal_->SetRecoveryNumber(number);
+  }
   [[nodiscard]] NodeMarks own_marks() const override;
   MarkFinding NotePeer(const NodeMarks& said) override;
   [[nodiscard]] std::vector<KnownPeer> peer_marks() const override {
@@ -38,7 +43,6 @@ class LocalDirectory final : public DataDirectory {
   }
   void MarkAllSuspect(std::string why, const PeerMark& evidence, PartitionLog::Done done) override;
   [[nodiscard]] std::vector<GroupId> groups() const override;
-  uint64_t recovery_number_ = 0;  // set once, when the directory is opened
   [[nodiscard]] WallTime newest_append_time() const override { return newest_append_time_; }
   absl::StatusOr<std::unique_ptr<PartitionLog>> OpenLog(GroupId group, Executor& shard) override;
   void CreateLog(
@@ -114,6 +118,7 @@ class LocalDirectory final : public DataDirectory {
   DirectoryIdentity identity_;
   uint64_t required_features_ = 0;  // of the identity, as it was read
   RecoveryReport report_;
+  std::atomic<uint64_t> recovery_number_{0};
   WallTime newest_append_time_;
   PeerMark recovered_;        // what this start recovered from
   uint64_t incarnation_ = 0;  // of this start

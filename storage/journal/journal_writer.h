@@ -38,6 +38,7 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   void NotePeer(const PeerMark& mark);
   [[nodiscard]] std::vector<Journal::KnownPeer> peer_marks() const;
   void MarkAllSuspect(std::string why, uint64_t settled_epoch, Journal::Done done);
+  void SetRecoveryNumber(uint64_t number);
   void SetNeedSegmentSync(Journal::NeedSegmentSync callback);
   void Close(Journal::Settle settle, Journal::Done done);
   void Abandon();

@@ -214,6 +214,7 @@ class JournalHandle : public Journal {
   }
   void NotePeer(const PeerMark& mark) override { writer_->NotePeer(mark); }
   std::vector<KnownPeer> peer_marks() const override { return writer_->peer_marks(); }
+  void SetRecoveryNumber(uint64_t number) override { writer_->SetRecoveryNumber(number); }
   void MarkAllSuspect(std::string why, uint64_t settled_epoch, Done done) override {
     writer_->MarkAllSuspect(std::move(why), settled_epoch, std::move(done));
   }

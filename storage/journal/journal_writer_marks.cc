@@ -143,6 +143,15 @@ void JournalWriter::MarkAllSuspect(std::string why, uint64_t settled_epoch, Jour
   });
 }
 
+void JournalWriter::SetRecoveryNumber(uint64_t number) {
+  executor_.Post([self = shared_from_this(), number] {
+    if (const std::lock_guard lock(self->mutex_); self->closing_) return;
+    self->state_.recovery_number = number;
+    self->suspicions_.emplace_back([](const absl::Status&) {});
+    self->RollForSuspicion();
+  });
+}
+
 // Beyond the bound of live files, if it must be: nothing of a suspect directory is written that
 // would free one.
 void JournalWriter::RollForSuspicion() {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/limits.h"
 #include "common/log/meta_entry.h"
 #include "storage/format/file_header.h"
 #include "storage/journal/journal_files.h"
@@ -96,13 +97,27 @@ bool IsSoleVoter(const Configurations& configurations, NodeId node) {
          now.voters[0].node == node;
 }
 
-absl::StatusOr<ReplicaLoss> LossOf(const ReplicaFiles& files, NodeId node, LossScope scope) {
+// Two survivors that recover the same log must not give different entries the same term and index,
+// which Raft would take as proof of equal logs.
+Term TermAfterLoss(const ReplicaLoss& loss, NodeId node) {
+  constexpr uint32_t kDistinctNodes = 997;
+  const bool shared = loss.forced && loss.group == kMetadataGroup;
+  const uint64_t steps = 1 + (shared ? (node.value() - 1) % kDistinctNodes : 0);
+  return Term{loss.term.value() + steps * kTermsSkippedByLoss};
+}
+
+absl::StatusOr<ReplicaLoss> LossOf(const ReplicaFiles& files, NodeId node, bool force) {
   ReplicaLoss loss;
-  if (scope == LossScope::kOnlySurvivor) loss.lost_voters = OtherVoters(files.configurations, node);
+  if (force) {
+    loss.lost_voters = OtherVoters(files.configurations, node);
+    const bool has_learners = !files.configurations.committed.configuration.learners.empty();
+    loss.forced = !loss.lost_voters.empty() || (files.group == kMetadataGroup && has_learners);
+  }
   loss.group = files.group;
   if (!files.suspicion.ok()) loss.why = MessageOf(files.suspicion);
   loss.damaged = files.damaged;
   loss.term = files.scalars.hard_state.term;
+  loss.term_after = TermAfterLoss(loss, node);
   loss.commit_index = files.scalars.commit_index;
   loss.end = files.scalars.end;
   loss.sole_voter = IsSoleVoter(files.configurations, node);
@@ -111,8 +126,40 @@ absl::StatusOr<ReplicaLoss> LossOf(const ReplicaFiles& files, NodeId node, LossS
   return loss;
 }
 
+// The controller cannot continue a partition from a suspect replica, so the command must.
+RecoveryKind KindFor(LossScope scope, const Recovered& recovered, NodeId node) {
+  if (scope == LossScope::kSoleVoters) return RecoveryKind::kExclusive;
+  if (scope == LossScope::kLostMajority) return RecoveryKind::kLostBrokers;
+  for (const auto& [group, replica] : recovered.replicas)
+    if (group != kMetadataGroup && !replica->suspicion.ok() &&
+        !OtherVoters(replica->configurations, node).empty())
+      return RecoveryKind::kExclusive;
+  return recovered.replicas.contains(kMetadataGroup) ? RecoveryKind::kOnlySurvivor
+                                                     : RecoveryKind::kExclusive;
+}
+
+absl::StatusOr<std::vector<Entry>> ReadLog(const ReplicaFiles& files, Index through) {
+  std::vector<Entry> entries;
+  Index next = files.scalars.start.index;
+  for (size_t i = 0; i < files.segments.size(); ++i) {
+    const PlacedSegment& placed = files.segments[i];
+    const bool last = i + 1 == files.segments.size();
+    const Index end =
+        last ? through : std::min(through, files.segments[i + 1].segment->first_index() - 1);
+    while (next <= end) {
+      VARVE_ASSIGN_OR_RETURN(const std::vector<Entry> read,
+                             placed.segment->Read(placed.segment->Before(next), placed.end, next,
+                                                  end, std::nullopt, limits::kMiB));
+      if (read.empty()) return MakeError(Reason::DATA_LOSS, "entry ", next, " is missing");
+      entries.insert(entries.end(), read.begin(), read.end());
+      next = read.back().header.last_index + 1;
+    }
+  }
+  return entries;
+}
+
 // The record without what is lost. Segments that leave its set go to the trash at the next start.
-ReplicaRecord Without(ReplicaRecord record, const Rest& rest) {
+ReplicaRecord Without(ReplicaRecord record, const Rest& rest, Term term) {
   record.segments.resize(rest.segments);
   record.segments.back().end_position = 0;
   record.scalars.end = rest.end;
@@ -120,8 +167,7 @@ ReplicaRecord Without(ReplicaRecord record, const Rest& rest) {
   record.scalars.consistent_from = std::min(record.scalars.consistent_from, rest.end.last_index);
   record.scalars.compacted_through =
       std::min(record.scalars.compacted_through, rest.end.last_index);
-  HardState& hard_state = record.scalars.hard_state;
-  hard_state = {Term{hard_state.term.value() + kTermsSkippedByLoss}, ReplicaId{}};
+  record.scalars.hard_state = {term, ReplicaId{}};
   ConfigurationAt& committed = record.configurations.committed;
   committed.index = std::min(committed.index, rest.end.last_index);
   record.sync_point = {record.segments.back().file, rest.position, rest.end.last_index,
@@ -222,16 +268,108 @@ absl::Status WriteSuspicions(FileSystem& files, const OfflineDirectory& director
     record.suspect = true;
     checkpoint->replicas.Put(std::move(record));
   }
-  VARVE_RETURN_IF_ERROR(WriteCheckpoint(files, directory, journal_bytes, checkpoint));
-  // A higher number stops all other brokers, which the loss of a sole replica must not do.
-  const auto drops_others = [](const Acceptance& accepted) {
-    return accepted.loss->survives() || accepted.loss->group == kMetadataGroup;
-  };
-  if (std::any_of(plan.begin(), plan.end(), drops_others)) ++checkpoint->recovery_number;
-  return absl::OkStatus();
+  return WriteCheckpoint(files, directory, journal_bytes, checkpoint);
+}
+
+// A higher number concerns all other brokers, which the loss of a sole replica must not do.
+bool DropsOthers(const Acceptance& accepted) {
+  return accepted.loss->survives() || accepted.loss->group == kMetadataGroup;
+}
+
+// The metadata log as it was before the directory's latest recovery.
+struct BeforeRecovery {
+  LogEnd end;
+  Term term;
+  ConfigurationAt configuration;
+  uint64_t recovery_number = 0;
+};
+
+absl::StatusOr<BeforeRecovery> ReadBeforeRecovery(
+    const ReplicaFiles& metadata, uint64_t number,
+    const std::function<bool(const Entry&)>& dispensable) {
+  const Index end{number >> kRecoveryIndexShift};
+  VARVE_ASSIGN_OR_RETURN(const std::vector<Entry> entries,
+                         ReadLog(metadata, metadata.scalars.end.last_index));
+  BeforeRecovery before;
+  for (const Entry& entry : entries) {
+    const EntryHeader& header = entry.header;
+    // The recovery itself has appended two entries.
+    if (header.first_index > end + 2 && (header.kind == EntryKind::kConfig ||
+                                         (header.kind == EntryKind::kData && !dispensable(entry))))
+      return MakeError(Reason::INVALID_REQUEST, "the recovery cannot be undone, because other ",
+                       "brokers have joined it or the metadata has changed since");
+    const bool kept = header.last_index <= end;
+    if (kept)
+      before.end = {header.last_index, header.term, header.next_offset(), header.append_time};
+    if (kept && header.kind == EntryKind::kConfig) {
+      before.configuration.index = header.first_index;
+      VARVE_ASSIGN_OR_RETURN(before.configuration.configuration,
+                             DecodeConfiguration(entry.payload()));
+    }
+    if (header.kind != EntryKind::kMeta) continue;
+    VARVE_ASSIGN_OR_RETURN(const MetaBody body, DecodeMeta(entry.payload()));
+    if (const auto* start = std::get_if<SegmentStart>(&body); kept && start != nullptr)
+      before.configuration = {std::max(start->config_index, Index{1}), start->config};
+    if (const auto* loss = std::get_if<RecordedLoss>(&body)) {
+      if (kept) before.recovery_number = loss->recovery_number;
+      if (loss->recovery_number == number) before.term = loss->term;
+    }
+  }
+  if (before.term == Term{} || before.end.last_index != end)
+    return MakeError(Reason::INVALID_REQUEST, "this directory has no recovery that can be undone");
+  return before;
+}
+
+// The segment that holds the entry after `end`, and the position of that entry.
+absl::StatusOr<Rest> RestThrough(const ReplicaFiles& files, const LogEnd& end) {
+  Rest rest{files.segments.size(), 0, end};
+  while (files.segments[rest.segments - 1].segment->first_index() > end.last_index) --rest.segments;
+  const PlacedSegment& placed = files.segments[rest.segments - 1];
+  rest.position = placed.end;
+  VARVE_RETURN_IF_ERROR(placed.segment->Walk(placed.segment->Before(end.last_index), placed.end,
+                                             false, [&](const EntryHeader& header, uint64_t at) {
+                                               if (header.first_index <= end.last_index)
+                                                 return true;
+                                               rest.position = at;
+                                               return false;
+                                             }));
+  return rest;
 }
 
 }  // namespace
+
+absl::Status UndoRecovery(FileSystem& files, const std::string& path,
+                          const std::function<bool(const Entry&)>& dispensable,
+                          uint64_t journal_bytes) {
+  VARVE_ASSIGN_OR_RETURN(const OfflineDirectory directory, Take(files, path));
+  const SegmentContext context{files, std::make_shared<FilePool>(files, kOpenFiles),
+                               directory.identity};
+  VARVE_ASSIGN_OR_RETURN(Recovered recovered, Recover(context, directory.paths));
+  Checkpoint& checkpoint = recovered.checkpoint;
+  const auto at = recovered.replicas.find(kMetadataGroup);
+  if (KindOfRecovery(checkpoint.recovery_number) == RecoveryKind::kExclusive ||
+      at == recovered.replicas.end() || !at->second->suspicion.ok() ||
+      at->second->scalars.compacted_through.value() > checkpoint.recovery_number >>
+          kRecoveryIndexShift)
+    return MakeError(Reason::INVALID_REQUEST, "this directory has no recovery that can be undone");
+  const ReplicaFiles& metadata = *at->second;
+  VARVE_ASSIGN_OR_RETURN(const BeforeRecovery before,
+                         ReadBeforeRecovery(metadata, checkpoint.recovery_number, dispensable));
+  VARVE_ASSIGN_OR_RETURN(const Rest rest, RestThrough(metadata, before.end));
+  const ReplicaLoss cut{.group = kMetadataGroup, .forced = true};
+  VARVE_RETURN_IF_ERROR(
+      WriteSuspicions(files, directory, {{&cut, &metadata, rest}}, journal_bytes, &checkpoint));
+  Segment& last = *metadata.segments[rest.segments - 1].segment;
+  VARVE_RETURN_IF_ERROR(last.Truncate(rest.position));
+  VARVE_RETURN_IF_ERROR(last.SyncData());
+  // The vote of the former term is forgotten, so that term is over.
+  ReplicaRecord record = Without(*checkpoint.replicas.Find(kMetadataGroup), rest, before.term + 1);
+  record.configurations = {before.configuration, std::nullopt};
+  checkpoint.replicas.Put(std::move(record));
+  checkpoint.recovery_number = before.recovery_number;
+  VARVE_RETURN_IF_ERROR(RemoveFold(files, JoinPath(path, "fold")));
+  return WriteCheckpoint(files, directory, journal_bytes, &checkpoint);
+}
 
 bool LossReport::any_suspect() const {
   return std::any_of(losses.begin(), losses.end(),
@@ -248,8 +386,17 @@ absl::StatusOr<LossReport> ExamineLoss(FileSystem& files, const std::string& pat
   LossReport report;
   report.replicas = recovered.replicas.size();
   report.notes = recovered.report.notes;
+  report.node = directory.identity.node;
+  report.kind = KindFor(scope, recovered, report.node);
   for (const auto& [group, replica] : recovered.replicas) {
-    VARVE_ASSIGN_OR_RETURN(ReplicaLoss loss, LossOf(*replica, directory.identity.node, scope));
+    const bool force = scope != LossScope::kSoleVoters &&
+                       (group == kMetadataGroup || report.kind == RecoveryKind::kExclusive);
+    VARVE_ASSIGN_OR_RETURN(ReplicaLoss loss, LossOf(*replica, report.node, force));
+    if (force && group == kMetadataGroup) {
+      report.metadata_end = loss.end_after.value_or(LogEnd{});
+      report.metadata_consistent_from = replica->scalars.consistent_from;
+      report.metadata_entries = ReadLog(*replica, report.metadata_end.last_index);
+    }
     if (replica->suspicion.ok() && replica->damaged.empty() && !loss.survives()) continue;
     report.losses.push_back(std::move(loss));
   }
@@ -265,10 +412,15 @@ absl::Status AcceptLoss(FileSystem& files, const std::string& path, const LossRe
   VARVE_ASSIGN_OR_RETURN(const std::vector<Acceptance> plan, Plan(report, recovered));
   VARVE_RETURN_IF_ERROR(
       WriteSuspicions(files, directory, plan, journal_bytes, &recovered.checkpoint));
+  if (std::any_of(plan.begin(), plan.end(), DropsOthers)) {
+    uint64_t& number = recovered.checkpoint.recovery_number;
+    number = NextRecoveryNumber(number, report.kind, report.metadata_end.last_index, report.node);
+  }
   bool fold_is_ahead = false;
   for (const auto& [loss, replica, rest] : plan) {
     Segment& last = *replica->segments[rest.segments - 1].segment;
-    ReplicaRecord after = Without(*recovered.checkpoint.replicas.Find(loss->group), rest);
+    ReplicaRecord after =
+        Without(*recovered.checkpoint.replicas.Find(loss->group), rest, loss->term_after);
     VARVE_RETURN_IF_ERROR(last.Truncate(rest.position));
     if (loss->survives())
       VARVE_RETURN_IF_ERROR(AddSurvivor(last, directory.identity.node,

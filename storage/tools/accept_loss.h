@@ -3,6 +3,7 @@
 #ifndef VARVE_STORAGE_TOOLS_ACCEPT_LOSS_H_
 #define VARVE_STORAGE_TOOLS_ACCEPT_LOSS_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/file_system.h"
 #include "storage/partition_log.h"
+#include "storage/recovery_number.h"
 
 namespace varve::storage {
 
@@ -20,7 +22,10 @@ inline constexpr uint64_t kTermsSkippedByLoss = 1000;
 // Which replicas an operator decides about.
 enum class LossScope {
   kSoleVoters,    // those that are suspect and decide alone
-  kOnlySurvivor,  // besides, those of which all other voters are lost for good
+  kLostMajority,  // besides, the metadata, which goes on without its other members
+  // The same, and the controller gives up all other brokers unless one of them calls. If a replica
+  // with other voters is suspect, every replica goes on alone instead.
+  kOnlySurvivor,
 };
 
 // One replica that is damaged or suspect, or is to go on without its other voters.
@@ -32,7 +37,9 @@ struct ReplicaLoss {
   Index commit_index;
   LogEnd end;  // that the journal knows
   bool sole_voter = false;
-  std::vector<ReplicaId> lost_voters;  // with kOnlySurvivor: the others
+  bool forced = false;                 // it is to become the only member of its group
+  std::vector<ReplicaId> lost_voters;  // of a forced one
+  Term term_after;                     // if the loss were accepted
   // Where the log would end if the loss were accepted; nullopt when nothing of it is left.
   std::optional<LogEnd> end_after;
   [[nodiscard]] bool suspect() const { return !why.empty(); }
@@ -41,13 +48,19 @@ struct ReplicaLoss {
     return (survives() || (suspect() && sole_voter)) && end_after.has_value();
   }
   [[nodiscard]] bool damaged_only() const { return !suspect() && !damaged.empty(); }
-  [[nodiscard]] bool survives() const { return !lost_voters.empty(); }
+  [[nodiscard]] bool survives() const { return forced; }
 };
 
 struct LossReport {
   size_t replicas = 0;
   std::vector<ReplicaLoss> losses;  // by group
   std::vector<std::string> notes;   // what a start would do besides
+  NodeId node;
+  RecoveryKind kind = RecoveryKind::kExclusive;  // if a replica is forced
+  // The metadata log, in every scope but kSoleVoters.
+  LogEnd metadata_end;
+  Index metadata_consistent_from;
+  absl::StatusOr<std::vector<Entry>> metadata_entries = absl::NotFoundError("it has no metadata");
   [[nodiscard]] bool any_suspect() const;
 };
 
@@ -61,9 +74,17 @@ absl::StatusOr<LossReport> ExamineLoss(FileSystem& files, const std::string& pat
 // the suspicion is gone. Durable when it returns; a crash before leaves the replicas suspect. A
 // replica that survives its other voters becomes the sole one: its log ends with a Config entry
 // that says so and a Meta entry that records the loss, both in the raised term, and the recovery
-// number of the directory grows by one. `journal_bytes`: size of a new journal file.
+// number of the directory grows. `journal_bytes`: size of a new journal file.
 absl::Status AcceptLoss(FileSystem& files, const std::string& path, const LossReport& report,
                         uint64_t journal_bytes = 64ull << 20);
+
+// Takes back a recovery of the metadata, so that the directory can join another survivor's. Refuses
+// with INVALID_REQUEST if another broker has joined this one, or the metadata has since got an
+// entry that is not `dispensable`. Durable when it returns; a crash before leaves the metadata
+// suspect.
+absl::Status UndoRecovery(FileSystem& files, const std::string& path,
+                          const std::function<bool(const Entry&)>& dispensable,
+                          uint64_t journal_bytes = 64ull << 20);
 
 }  // namespace varve::storage
 

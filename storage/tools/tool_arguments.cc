@@ -10,15 +10,22 @@ ToolArguments ParseToolArguments(std::span<const std::string> arguments,
                                  std::initializer_list<ToolSwitch> switches) {
   ToolArguments parsed;
   bool switches_ended = false;
-  for (const std::string& argument : arguments) {
-    const auto* known = std::find_if(switches.begin(), switches.end(),
-                                     [&](const ToolSwitch& one) { return one.name == argument; });
+  for (size_t i = 0; i < arguments.size(); ++i) {
+    const std::string& argument = arguments[i];
+    const size_t equals = argument.find('=');
+    const auto* known = std::find_if(switches.begin(), switches.end(), [&](const ToolSwitch& one) {
+      return one.name == (one.value == nullptr ? argument : argument.substr(0, equals));
+    });
     if (switches_ended || !argument.starts_with('-')) {
       if (!parsed.directory.empty())
         parsed.error = StrCat("one directory at a time, not ", parsed.directory, " and ", argument);
       parsed.directory = argument;
     } else if (known != switches.end()) {
       *known->given = true;
+      if (equals != std::string::npos)
+        *known->value = argument.substr(equals + 1);
+      else if (known->value != nullptr && i + 1 < arguments.size())
+        *known->value = arguments[++i];
     } else if (argument == "--help" || argument == "-h") {
       parsed.help = true;
     } else if (argument == "--") {

@@ -14,6 +14,8 @@ namespace varve::storage {
 struct ToolSwitch {
   std::string_view name;  // "--json"
   bool* given;            // set to true if the switch is among the arguments
+  std::string* value =
+      nullptr;  // if not null, the switch takes one: "--name=VALUE" or "--name VALUE"
 };
 
 struct ToolArguments {

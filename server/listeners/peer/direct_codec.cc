@@ -29,6 +29,7 @@ std::vector<SharedBytes> EncodeOpening(LinkFrameType type, const PeerHandshake& 
   out.Put(handshake.from.value());
   out.Put(handshake.to.value());
   out.Put(handshake.process_epoch);
+  for (const uint8_t byte : handshake.directory.bytes) out.Put(byte);
   return EncodeLinkFrame(type, payload);
 }
 
@@ -78,6 +79,8 @@ absl::StatusOr<PeerHandshake> DecodePacketOpening(const LinkFrame& frame) {
   out.from = NodeId(in.Get<uint32_t>());
   out.to = NodeId(in.Get<uint32_t>());
   out.process_epoch = in.Get<uint64_t>();
+  if (in.remaining() >= out.directory.bytes.size())
+    for (uint8_t& byte : out.directory.bytes) byte = in.Get<uint8_t>();
   out.lane = frame.type == LinkFrameType::kOpenControl ? raft::Lane::kControl : raft::Lane::kBulk;
   if (!in.ok() || out.cluster.empty() || out.from == NodeId() || out.to == NodeId())
     return MalformedFrame("opening");

@@ -29,8 +29,14 @@ absl::Status InboundStreams::Judge(const PeerHandshake& handshake) const {
   if (!peers_.contains(handshake.from))
     return MakeError(Reason::PEER_REFUSED, "node ", self_, " does not know node ", handshake.from,
                      " as part of its cluster");
+  VARVE_RETURN_IF_ERROR(CheckCallerDirectory(handshake, is_retired_));
   const auto at = current_.find(KeyOf(handshake));
-  if (at != current_.end() && handshake.process_epoch < at->second.process_epoch)
+  if (at == current_.end()) return absl::OkStatus();
+  // Each directory counts its own processes. A caller that names none cannot be checked, so it
+  // displaces no connection that was.
+  if (handshake.directory == at->second.directory
+          ? handshake.process_epoch < at->second.process_epoch
+          : handshake.directory.empty())
     return MakeError(Reason::PEER_REFUSED, "a process of node ", handshake.from, " with epoch ",
                      at->second.process_epoch, " is connected; this one has ",
                      handshake.process_epoch);
@@ -39,7 +45,7 @@ absl::Status InboundStreams::Judge(const PeerHandshake& handshake) const {
 
 absl::Status InboundStreams::Insert(const PeerHandshake& handshake,
                                     std::shared_ptr<InboundStream> stream) {
-  Current before{std::move(stream), handshake.process_epoch};
+  Current before{std::move(stream), handshake.process_epoch, handshake.directory};
   {
     std::lock_guard lock(mutex_);
     VARVE_RETURN_IF_ERROR(Judge(handshake));

@@ -27,14 +27,18 @@ class InboundStream {
 // either may go first. Thread-safe.
 class InboundStreams {
  public:
-  InboundStreams(ClusterId cluster, NodeId self, std::shared_ptr<ListenerCalls> calls)
-      : cluster_(cluster), self_(self), calls_(std::move(calls)) {}
+  InboundStreams(ClusterId cluster, NodeId self, std::shared_ptr<ListenerCalls> calls,
+                 IsRetiredDirectory is_retired = nullptr)
+      : cluster_(cluster),
+        self_(self),
+        calls_(std::move(calls)),
+        is_retired_(std::move(is_retired)) {}
   [[nodiscard]] ClusterId cluster() const { return cluster_; }
 
   [[nodiscard]] NodeId self() const { return self_; }
   // Makes `stream` the one of its node and lane; the one before is closed. Refuses with
   // FOREIGN_CLUSTER, PEER_REFUSED (not a peer now, an address that leads to another node, an older
-  // process than the one connected), STARTING, SHUTTING_DOWN.
+  // process than the one connected, a retired directory), STARTING, SHUTTING_DOWN.
   absl::Status Insert(const PeerHandshake& handshake, std::shared_ptr<InboundStream> stream);
   // Nothing happens when another stream took its place.
   void Remove(const PeerHandshake& handshake, const InboundStream* stream);
@@ -52,12 +56,14 @@ class InboundStreams {
   struct Current {
     std::shared_ptr<InboundStream> stream;
     uint64_t process_epoch = 0;
+    DirectoryId directory;
   };
   [[nodiscard]] absl::Status Judge(const PeerHandshake& handshake) const;
 
   const ClusterId cluster_;
   const NodeId self_;
   const std::shared_ptr<ListenerCalls> calls_;
+  const IsRetiredDirectory is_retired_;
   std::mutex mutex_;  // guards the rest; not held while a stream is closed
   bool closed_ = false;
   std::set<NodeId> peers_;

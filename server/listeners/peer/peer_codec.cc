@@ -44,6 +44,33 @@ absl::Status ReadAddress(const std::string& text, std::string_view field, std::s
   return absl::OkStatus();
 }
 
+void WriteLoadReport(const LoadReport& in, pb::LoadReport* out) {
+  out->set_node(in.node.value());
+  out->set_directory_id(BytesOf(in.directory));
+  out->set_total_bytes(in.total_bytes);
+  out->set_free_bytes(in.free_bytes);
+  out->set_first(in.first);
+  out->set_last(in.last);
+  for (const ReplicaLoad& replica : in.replicas) {
+    out->add_group_ids(replica.group.value());
+    out->add_bytes(replica.bytes);
+    out->add_traffic_bytes(replica.traffic_bytes);
+  }
+}
+
+absl::StatusOr<LoadReport> ReadLoadReport(const pb::LoadReport& in) {
+  const int count = in.group_ids_size();
+  if (count > static_cast<int>(kMaxReplicaLoads) || in.bytes_size() != count ||
+      in.traffic_bytes_size() != count)
+    return MakeError(Reason::INVALID_REQUEST, "the lists of a load report must have the same ",
+                     "length, which is at most ", kMaxReplicaLoads);
+  LoadReport out{NodeId(in.node()), {}, in.total_bytes(), in.free_bytes(), in.first(), in.last()};
+  VARVE_RETURN_IF_ERROR(ReadId(in.directory_id(), "load.directory_id", &out.directory));
+  for (int i = 0; i < count; ++i)
+    out.replicas.push_back({GroupId(in.group_ids(i)), in.bytes(i), in.traffic_bytes(i)});
+  return out;
+}
+
 void ToProto(const BrokerInfo& in, pb::Broker* out) {
   out->set_node(in.node.value());
   out->set_directory_id(BytesOf(in.directory));
@@ -126,6 +153,8 @@ void ToProto(const HelloReply& in, pb::HelloReply* out) {
   out->set_process_epoch(in.process_epoch);
   out->set_directory_empty(in.directory_empty);
   out->set_restore(in.restore);
+  out->set_checks_directories(in.checks_directories);
+  out->set_recovery_number(in.recovery_number);
   out->set_controller_node(in.controller.value());
   for (const BrokerInfo& broker : in.brokers) ToProto(broker, out->add_brokers());
 }
@@ -138,6 +167,8 @@ absl::StatusOr<HelloReply> FromProto(const pb::HelloReply& in) {
   out.process_epoch = in.process_epoch();
   out.directory_empty = in.directory_empty();
   out.restore = in.restore();
+  out.checks_directories = in.checks_directories();
+  out.recovery_number = in.recovery_number();
   out.controller = NodeId(in.controller_node());
   VARVE_RETURN_IF_ERROR(ReadBrokers(in.brokers(), &out.brokers));
   return out;
@@ -145,17 +176,30 @@ absl::StatusOr<HelloReply> FromProto(const pb::HelloReply& in) {
 
 void ToProto(const JoinRequest& in, pb::JoinRequest* out) {
   ToProto(in.broker, out->mutable_broker());
+  if (!in.metadata) return;
+  pb::MetadataReplicaState* state = out->mutable_metadata();
+  state->set_recovery_number(in.metadata->recovery_number);
+  state->set_commit_index(in.metadata->commit_index.value());
+  state->set_commit_term(in.metadata->commit_term.value());
+  state->set_last_index(in.metadata->last_index.value());
+  state->set_last_term(in.metadata->last_term.value());
 }
 
 absl::StatusOr<JoinRequest> FromProto(const pb::JoinRequest& in) {
   JoinRequest out;
   VARVE_ASSIGN_OR_RETURN(out.broker, ReadBroker(in.broker()));
+  if (in.has_metadata()) {
+    const pb::MetadataReplicaState& state = in.metadata();
+    out.metadata = {state.recovery_number(), Index(state.commit_index()), Term(state.commit_term()),
+                    Index(state.last_index()), Term(state.last_term())};
+  }
   return out;
 }
 
 void ToProto(const JoinReply& in, pb::JoinReply* out) {
   out->set_cluster_id(BytesOf(in.cluster));
   out->set_metadata_epoch(in.metadata_epoch.value());
+  out->set_metadata_commit(in.metadata_commit.value());
   out->set_recovery_number(in.recovery_number);
   for (const BrokerInfo& broker : in.brokers) ToProto(broker, out->add_brokers());
 }
@@ -164,6 +208,7 @@ absl::StatusOr<JoinReply> FromProto(const pb::JoinReply& in) {
   JoinReply out;
   VARVE_RETURN_IF_ERROR(ReadId(in.cluster_id(), "cluster_id", &out.cluster));
   out.metadata_epoch = ReplicaEpoch(in.metadata_epoch());
+  out.metadata_commit = Index(in.metadata_commit());
   out.recovery_number = in.recovery_number();
   VARVE_RETURN_IF_ERROR(ReadBrokers(in.brokers(), &out.brokers));
   return out;
@@ -180,6 +225,7 @@ void ToProto(const ReportRequest& in, pb::ReportRequest* out) {
       written->set_epoch(replica.epoch.value());
     }
   }
+  if (in.load) WriteLoadReport(*in.load, out->mutable_load());
 }
 
 absl::StatusOr<ReportRequest> FromProto(const pb::ReportRequest& in) {
@@ -208,11 +254,18 @@ absl::StatusOr<ReportRequest> FromProto(const pb::ReportRequest& in) {
       read.replicas.push_back({NodeId(replica.node()), ReplicaEpoch(replica.epoch())});
     }
   }
+  if (in.has_load()) {
+    VARVE_ASSIGN_OR_RETURN(out.load, ReadLoadReport(in.load()));
+  }
   return out;
 }
 
-void ToProto(const ReportReply& /*in*/, pb::ReportReply* /*out*/) {}
-absl::StatusOr<ReportReply> FromProto(const pb::ReportReply& /*in*/) { return ReportReply{}; }
+void ToProto(const ReportReply& in, pb::ReportReply* out) {
+  out->set_wants_all_loads(in.wants_all_loads);
+}
+absl::StatusOr<ReportReply> FromProto(const pb::ReportReply& in) {
+  return ReportReply{in.wants_all_loads()};
+}
 
 void ToProto(const TransferRequest& in, pb::TransferRequest* out) {
   out->set_group_id(in.group.value());

@@ -15,6 +15,7 @@ constexpr char kFromKey[] = "varve-from";
 constexpr char kToKey[] = "varve-to";
 constexpr char kEpochKey[] = "varve-process-epoch";
 constexpr char kLaneKey[] = "varve-lane";
+constexpr char kDirectoryKey[] = "varve-directory";
 constexpr char kAcceptedKey[] = "varve-accepted-by";
 
 using Metadata = std::multimap<grpc::string_ref, grpc::string_ref>;
@@ -52,6 +53,8 @@ void WriteHandshake(const PeerHandshake& handshake, grpc::ClientContext* context
   context->AddMetadata(kToKey, std::to_string(handshake.to.value()));
   context->AddMetadata(kEpochKey, std::to_string(handshake.process_epoch));
   context->AddMetadata(kLaneKey, std::string(NameOf(handshake.lane)));
+  if (!handshake.directory.empty())
+    context->AddMetadata(kDirectoryKey, handshake.directory.ToString());
 }
 
 absl::StatusOr<PeerHandshake> ReadHandshake(const Metadata& metadata) {
@@ -75,7 +78,17 @@ absl::StatusOr<PeerHandshake> ReadHandshake(const Metadata& metadata) {
   out.lane = lane == NameOf(raft::Lane::kBulk) ? raft::Lane::kBulk : raft::Lane::kControl;
   out.from = NodeId(from);
   out.to = NodeId(to);
+  if (metadata.count(kDirectoryKey) > 0 &&
+      !DirectoryId::Parse(Find(metadata, kDirectoryKey).value_or(""), &out.directory))
+    return Missing(kDirectoryKey);
   return out;
+}
+
+absl::Status CheckCallerDirectory(const PeerHandshake& handshake,
+                                  const IsRetiredDirectory& is_retired) {
+  if (!is_retired || !is_retired(handshake.from, handshake.directory)) return absl::OkStatus();
+  return MakeError(Reason::PEER_REFUSED, "node ", handshake.to, " knows node ", handshake.from,
+                   " with another data directory");
 }
 
 void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context) {

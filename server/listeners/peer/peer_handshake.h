@@ -5,6 +5,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string_view>
 
@@ -27,7 +28,14 @@ struct PeerHandshake {
   NodeId to;
   uint64_t process_epoch = 0;  // of `from`
   raft::Lane lane = raft::Lane::kControl;
+  DirectoryId directory = {};  // of `from`; releases up to 0.3.0 name none
 };
+
+// Whether the cluster has replaced that directory of the node. Thread-safe.
+using IsRetiredDirectory = std::function<bool(NodeId, const DirectoryId&)>;
+// PEER_REFUSED if the connection comes from a retired directory. `is_retired` may be empty.
+absl::Status CheckCallerDirectory(const PeerHandshake& handshake,
+                                  const IsRetiredDirectory& is_retired);
 
 void WriteHandshake(const PeerHandshake& handshake, grpc::ClientContext* context);
 // From metadata that may be anything. UNSUPPORTED_FEATURE for another version, INVALID_REQUEST.

@@ -29,6 +29,11 @@ class StreamQueueLink final : public PeerQueueLink {
     handshake_ = {cluster, node, NodeId(), process_epoch, raft::Lane::kBulk};
     threads_ = std::move(threads);
   }
+  void CheckDirectories(DirectoryId own, IsRetiredDirectory is_retired) override {
+    inbox_->RefuseRetired(std::move(is_retired));
+    std::lock_guard lock(mutex_);
+    handshake_.directory = own;
+  }
   [[nodiscard]] std::shared_ptr<QueueInbox> inbox() const override { return inbox_; }
   void SetReceiver(Receiver receiver) override { inbox_->SetReceiver(std::move(receiver)); }
 

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_LISTENERS_PEER_PEER_QUEUE_LINK_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 
 #include "common/env/executor.h"
@@ -19,6 +20,9 @@ class PeerQueueLink : public QueueLink {
   // Must be called before the first Send.
   virtual void Start(ClusterId cluster, NodeId node, uint64_t process_epoch,
                      std::shared_ptr<LinkThreads> threads) = 0;
+  // Names this broker's directory to the others, and refuses their retired ones. After Start.
+  virtual void CheckDirectories(DirectoryId own,
+                                std::function<bool(NodeId, const DirectoryId&)> is_retired) = 0;
   // For the peer port.
   [[nodiscard]] virtual std::shared_ptr<QueueInbox> inbox() const = 0;
 };

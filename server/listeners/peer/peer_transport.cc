@@ -10,7 +10,8 @@ PeerTransport::PeerTransport(PeerTransportOptions options, const Clock& clock, E
                  .from = options.node,
                  .to = {},
                  .process_epoch = options.process_epoch,
-                 .lane = {}},
+                 .lane = {},
+                 .directory = options.directory},
       threads_(options.threads != nullptr ? options.threads : std::make_shared<LinkThreads>()),
       parts_{.keepalive = options.keepalive,
              .clock = clock,
@@ -21,7 +22,8 @@ PeerTransport::PeerTransport(PeerTransportOptions options, const Clock& clock, E
              .report = std::make_shared<LinkReport>(std::move(options.report)),
              .tls = options.tls,
              .threads = threads_.get()},
-      inbound_(std::make_shared<InboundStreams>(options.cluster, options.node, parts_.calls)) {}
+      inbound_(std::make_shared<InboundStreams>(options.cluster, options.node, parts_.calls,
+                                                std::move(options.is_retired))) {}
 
 PeerTransport::~PeerTransport() {
   SetListener(nullptr);

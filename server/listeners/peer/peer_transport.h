@@ -25,6 +25,8 @@ struct PeerTransportOptions {
   const CertificateStore* tls = nullptr;  // null: plaintext
   std::shared_ptr<LinkThreads> threads;   // null: threads of its own
   LinkReport report;                      // for the log; called on `loop`
+  DirectoryId directory = {};
+  IsRetiredDirectory is_retired = nullptr;
 };
 
 // Connects to each peer once for each lane; what the others send arrives at the door to which

@@ -69,6 +69,11 @@ void QueueInbox::SetIdentity(ClusterId cluster, NodeId node) {
   node_ = node;
 }
 
+void QueueInbox::RefuseRetired(IsRetiredDirectory is_retired) {
+  std::lock_guard lock(mutex_);
+  is_retired_ = std::move(is_retired);
+}
+
 void QueueInbox::SetReceiver(QueueLink::Receiver receiver) {
   std::lock_guard lock(mutex_);
   receiver_ = std::move(receiver);
@@ -83,6 +88,7 @@ absl::StatusOr<uint64_t> QueueInbox::Admit(const PeerHandshake& handshake) {
   if (handshake.to != node_ || handshake.from == node_)
     return MakeError(Reason::PEER_REFUSED, "this is node ", node_,
                      ", and the stream goes from node ", handshake.from, " to node ", handshake.to);
+  VARVE_RETURN_IF_ERROR(CheckCallerDirectory(handshake, is_retired_));
   return ++newest_streams_[handshake.from];
 }
 

@@ -46,6 +46,7 @@ class QueueInbox {
                                               grpc::CallbackServerContext* context);
 
   void SetIdentity(ClusterId cluster, NodeId node);
+  void RefuseRetired(IsRetiredDirectory is_retired);
   void SetReceiver(QueueLink::Receiver receiver);
 
  private:
@@ -58,6 +59,7 @@ class QueueInbox {
   std::mutex mutex_;  // held while the receiver runs
   ClusterId cluster_;
   NodeId node_;
+  IsRetiredDirectory is_retired_;
   QueueLink::Receiver receiver_;
   std::map<NodeId, uint64_t> newest_streams_;
 };
