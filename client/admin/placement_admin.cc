@@ -12,6 +12,9 @@ namespace varve {
 inline namespace v0 {
 namespace {
 
+// An older broker would ignore the fields of this feature, and do something else.
+constexpr char kClusterControl[] = "cluster_control";
+
 template <class T, class Reply, class Request>
 Result<T> AskClusterService(client::ClientCore& core, client::CallKind kind, const char* method,
                             const Request& request, T (*read)(const Reply&)) {
@@ -21,11 +24,14 @@ Result<T> AskClusterService(client::ClientCore& core, client::CallKind kind, con
   });
 }
 
-std::vector<BrokerRegistration> RegistrationsOf(const client::wire::GetClusterReply& reply) {
-  std::vector<BrokerRegistration> out;
+std::vector<ClusterMember> ClusterMembersOf(const client::wire::GetClusterReply& reply) {
+  std::vector<ClusterMember> out;
   out.reserve(static_cast<size_t>(reply.brokers_size()));
-  for (const auto& broker : reply.brokers())
-    out.push_back({broker.node(), broker.rack(), std::max(broker.max_feature_level(), 1u)});
+  for (const auto& broker : reply.brokers()) {
+    out.push_back({{broker.node(), broker.rack(), std::max(broker.max_feature_level(), 1u)},
+                   broker.leaving(),
+                   broker.maintenance()});
+  }
   return out;
 }
 
@@ -52,6 +58,44 @@ RebalanceStatus RebalanceStatusOf(const client::wire::RebalanceReply& reply) {
   return out;
 }
 
+RebalanceProgress RebalanceProgressOf(const client::wire::RebalanceReply& reply) {
+  RebalanceProgress out;
+  out.plan = RebalanceStatusOf(reply);
+  for (const auto& move : reply.moves())
+    out.move_sizes.push_back({move.bytes(), move.copied_bytes()});
+  for (const auto& broker : reply.brokers()) {
+    out.usages.push_back({broker.disk_total_bytes(), broker.disk_used_bytes(),
+                          broker.planned_disk_used_bytes(), broker.leader_bytes_per_second()});
+  }
+  out.paused = reply.paused();
+  out.rate = reply.rate();
+  out.max_disk_use = reply.max_disk_use();
+  out.remaining_bytes = reply.remaining_bytes();
+  out.copied_bytes = reply.copied_bytes();
+  if (reply.has_remaining_seconds()) out.remaining_seconds = reply.remaining_seconds();
+  out.waiting_repairs = reply.waiting_repairs();
+  return out;
+}
+
+client::wire::RebalanceAction WireActionOf(RebalanceOrder::Action action) {
+  switch (action) {
+    case RebalanceOrder::Action::kPause:
+      return client::wire::REBALANCE_ACTION_PAUSE;
+    case RebalanceOrder::Action::kResume:
+      return client::wire::REBALANCE_ACTION_RESUME;
+    case RebalanceOrder::Action::kCancel:
+      return client::wire::REBALANCE_ACTION_CANCEL;
+    case RebalanceOrder::Action::kStart:
+      break;
+  }
+  return client::wire::REBALANCE_ACTION_START;
+}
+
+Result<RebalanceStatus> PlanOnly(Result<RebalanceProgress> progress) {
+  if (!progress.ok()) return progress.status();
+  return std::move(progress->plan);
+}
+
 uint32_t ChangedPinsOf(const client::wire::PinPartitionsReply& reply) { return reply.changed(); }
 
 Result<uint32_t> SetPins(client::ClientCore& core, std::string_view topic,
@@ -69,20 +113,48 @@ PlacementAdmin::PlacementAdmin(const Client& client)
     : core_(client::ClientAccess::CoreOf(client)) {}
 
 Result<std::vector<BrokerRegistration>> PlacementAdmin::ListBrokers() {
+  const Result<std::vector<ClusterMember>> members = ListMembers();
+  if (!members.ok()) return members.status();
+  return std::vector<BrokerRegistration>(members->begin(), members->end());
+}
+
+Result<std::vector<ClusterMember>> PlacementAdmin::ListMembers() {
   return AskClusterService(*core_, client::CallKind::kRead, "GetCluster",
-                           client::wire::GetClusterRequest(), RegistrationsOf);
+                           client::wire::GetClusterRequest(), ClusterMembersOf);
+}
+
+Status PlacementAdmin::SetMaintenance(uint32_t node, bool on) {
+  client::wire::SetBrokerDutyRequest request;
+  request.set_node(node);
+  request.set_maintenance(on);
+  request.add_required_features(kClusterControl);
+  return AskClusterService(
+             *core_, client::CallKind::kWrite, "SetBrokerDuty", request,
+             +[](const client::wire::SetBrokerDutyReply&) { return true; })
+      .status();
 }
 
 Result<RebalanceStatus> PlacementAdmin::DescribeRebalance() {
+  return PlanOnly(DescribeRebalanceProgress());
+}
+
+Result<RebalanceStatus> PlacementAdmin::StartRebalance() { return PlanOnly(ControlRebalance({})); }
+
+Result<RebalanceProgress> PlacementAdmin::DescribeRebalanceProgress() {
   client::wire::RebalanceRequest request;
   request.set_dry_run(true);
   return AskClusterService(*core_, client::CallKind::kRead, "Rebalance", request,
-                           RebalanceStatusOf);
+                           RebalanceProgressOf);
 }
 
-Result<RebalanceStatus> PlacementAdmin::StartRebalance() {
-  return AskClusterService(*core_, client::CallKind::kWrite, "Rebalance",
-                           client::wire::RebalanceRequest(), RebalanceStatusOf);
+Result<RebalanceProgress> PlacementAdmin::ControlRebalance(const RebalanceOrder& order) {
+  client::wire::RebalanceRequest request;
+  request.set_action(WireActionOf(order.action));
+  if (order.rate) request.set_rate(*order.rate);
+  if (order.max_disk_use) request.set_max_disk_use(*order.max_disk_use);
+  if (!order.only_starts()) request.add_required_features(kClusterControl);
+  return AskClusterService(*core_, client::CallKind::kWrite, "Rebalance", request,
+                           RebalanceProgressOf);
 }
 
 Result<uint32_t> PlacementAdmin::PinPartitions(std::string_view topic,

@@ -9,7 +9,9 @@
 #include "client/cli/cluster/doctor_output.h"
 #include "client/cli/cluster/kafka_probe.h"
 #include "client/cli/cluster/rebalance_commands.h"
+#include "client/cli/cluster/replication_notes.h"
 #include "client/cli/cluster/security_notes.h"
+#include "client/cli/cluster/stop_commands.h"
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
@@ -56,10 +58,10 @@ CommandEnd DescribeCluster(const GlobalOptions& global) {
   if (!topics.ok()) return topics.status();
   const Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
-  const Result<std::vector<BrokerRegistration>> registered = PlacementAdmin(*client).ListBrokers();
-  if (!registered.ok()) return registered.status();
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  if (!members.ok()) return members.status();
   return WriteOut(RenderCluster(*cluster, *metadata, JoinPartitions(*topics, *survey),
-                                global.output, UseColour(STDOUT_FILENO), *registered));
+                                global.output, UseColour(STDOUT_FILENO), *members));
 }
 
 CommandEnd ListBrokers(const GlobalOptions& global) {
@@ -67,7 +69,9 @@ CommandEnd ListBrokers(const GlobalOptions& global) {
   if (!client.ok()) return client.status();
   const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
-  return WriteOut(RenderBrokerList(*cluster, global.output, UseColour(STDOUT_FILENO)));
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  if (!members.ok()) return members.status();
+  return WriteOut(RenderBrokerList(*cluster, global.output, UseColour(STDOUT_FILENO), *members));
 }
 
 CommandEnd DescribeBroker(const GlobalOptions& global, uint32_t node) {
@@ -75,9 +79,12 @@ CommandEnd DescribeBroker(const GlobalOptions& global, uint32_t node) {
   if (!client.ok()) return client.status();
   const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  if (!members.ok()) return members.status();
   for (const BrokerStatus& broker : cluster->brokers) {
     if (broker.node != node) continue;
-    return WriteOut(RenderBroker(*cluster, broker, global.output, UseColour(STDOUT_FILENO)));
+    return WriteOut(
+        RenderBroker(*cluster, broker, global.output, UseColour(STDOUT_FILENO), *members));
   }
   return UsageError("the cluster has no node " + std::to_string(node),
                     "Choose one of 'varve broker list'.");
@@ -138,6 +145,12 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanose
     std::cerr << "note: " << note << "\n";
   for (const std::string& note : SecurityNotes(*cluster, global))
     std::cerr << "note: " << note << "\n";
+  // Without a controller, the listing might wait for its whole timeout.
+  if (cluster->controller_node != 0) {
+    if (const auto topics = Admin(*client).ListTopics(); topics.ok())
+      for (const std::string& note : ReplicationNotes(*cluster, *topics))
+        std::cerr << "note: " << note << "\n";
+  }
   CheckQueues(global, queue_wait, *cluster);
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
@@ -191,6 +204,8 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
   describe->callback([&context, node] {
     context.action = [&context, node] { return DescribeBroker(context.options, *node); };
   });
+  AddBrokerCanStop(broker, context);
+  AddBrokerMaintenance(broker, context);
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {

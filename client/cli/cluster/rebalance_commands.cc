@@ -5,15 +5,17 @@
 
 #include <chrono>
 #include <memory>
-#include <thread>
 
 #include "client/cli/cluster/rebalance_output.h"
+#include "client/cli/cluster/wait_loop.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 namespace {
 
 struct ClusterRebalanceOptions {
+  RebalanceOrder order;
   bool dry_run = false;
   bool wait = false;
   std::chrono::nanoseconds patience = std::chrono::hours(1);
@@ -25,40 +27,85 @@ struct PinOptions {
   std::vector<uint32_t> partitions;
 };
 
-// Outlasts the election of another controller, and repeats the request to that one.
-Result<RebalanceStatus> AwaitRebalanced(const GlobalOptions& global, PlacementAdmin& admin,
-                                        Result<RebalanceStatus> status,
-                                        std::chrono::nanoseconds patience) {
-  const auto begin = std::chrono::steady_clock::now();
-  std::string shown;
-  while (!status.ok() || status->active_moves + status->planned_moves > 0) {
-    if (status.ok() && RebalanceProgressText(*status) != shown) {
-      shown = RebalanceProgressText(*status);
-      Note(global, shown);
+bool RebalanceStalled(const RebalanceProgress& progress) {
+  return progress.paused || (progress.waiting_repairs > 0 && progress.plan.active_moves == 0);
+}
+
+// Returns when all moves are complete or have stalled. It outlasts the election of another
+// controller, and repeats the request to that one.
+Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
+                                          Result<RebalanceProgress> progress) {
+  // After an order, the controller may need a moment to plan again.
+  constexpr int kStalledPolls = 4;
+  int stalled = 0;
+  while (progress.ok() || progress.status().retryable()) {
+    bool forgotten = false;
+    if (progress.ok()) {
+      const RebalanceStatus& plan = progress->plan;
+      stalled = RebalanceStalled(*progress) ? stalled + 1 : 0;
+      if (stalled > kStalledPolls || (stalled == 0 && plan.active_moves + plan.planned_moves == 0))
+        break;
+      loop.Show(RebalanceProgressText(*progress));
+      forgotten = !plan.running && !progress->paused && plan.planned_moves > 0;
     }
-    if (!status.ok() && !status.status().retryable()) return status;
-    if (std::chrono::steady_clock::now() - begin >= patience) {
-      if (!status.ok()) return status;
+    if (!loop.Next()) {
+      if (!progress.ok() || stalled > 0) break;
       return LocalError("the moves are not complete yet; the rebalancing continues", 0,
                         "Look for the cause with 'varve doctor', and wait again.");
     }
-    std::this_thread::sleep_for(std::chrono::milliseconds(500));
-    const bool forgotten = status.ok() && !status->running && status->planned_moves > 0;
-    status = forgotten ? admin.StartRebalance() : admin.DescribeRebalance();
+    progress = forgotten ? admin.ControlRebalance({}) : admin.DescribeRebalanceProgress();
   }
-  return status;
+  return progress;
 }
 
 CommandEnd RebalanceCluster(const GlobalOptions& global, const ClusterRebalanceOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   PlacementAdmin admin(*client);
-  Result<RebalanceStatus> status =
-      options.dry_run ? admin.DescribeRebalance() : admin.StartRebalance();
-  if (status.ok() && options.wait)
-    status = AwaitRebalanced(global, admin, std::move(status), options.patience);
-  if (!status.ok()) return status.status();
-  return WriteOut(RenderRebalance(*status, options.shown, global.output, UseColour(STDOUT_FILENO)));
+  Result<RebalanceProgress> progress =
+      options.dry_run ? admin.DescribeRebalanceProgress() : admin.ControlRebalance(options.order);
+  if (!options.order.only_starts() && progress.status().reason() == "UNSUPPORTED_FEATURE")
+    return InContext("these options need version 0.4.0 on every broker", progress.status());
+  if (progress.ok() && options.wait)
+    progress = AwaitRebalanced(WaitLoop(global, options.patience), admin, std::move(progress));
+  if (!progress.ok()) return progress.status();
+  const Status written =
+      WriteOut(RenderRebalance(*progress, options.shown, global.output, UseColour(STDOUT_FILENO)));
+  const bool wants_moves = options.wait || (!options.dry_run && options.order.only_starts());
+  return written.ok() && wants_moves ? RebalanceObstacle(*progress) : written;
+}
+
+// None of these options goes with `dry_run`, and those that pause do not go with `wait`.
+void AddRebalanceOrder(CLI::App& command, RebalanceOrder& order, CLI::Option* dry_run,
+                       CLI::Option* wait) {
+  using Action = RebalanceOrder::Action;
+  const auto add = [&](const char* name, Action action, const char* description) {
+    const auto choose = [&order, action] { order.action = action; };
+    return command.add_flag_callback(name, choose, description)->excludes(dry_run);
+  };
+  CLI::Option* pause = add("--pause", Action::kPause, "Start no move, and halt those in progress");
+  CLI::Option* resume = add("--resume", Action::kResume, "End a pause");
+  CLI::Option* cancel = add("--cancel", Action::kCancel, "Pause, and undo the moves in progress");
+  pause->excludes(resume, cancel, wait);
+  cancel->excludes(resume, wait);
+  const auto set_rate = [&order](const std::string& text) {
+    const Result<uint64_t> rate = ParseSize(text == "off" ? "0" : text);
+    if (!rate.ok()) throw CLI::ValidationError("--rate", std::string(rate.status().message()));
+    order.rate = *rate;
+  };
+  command
+      .add_option_function<std::string>(
+          "--rate", set_rate,
+          "Bytes per second that a broker receives for moves; 0 or off: no limit")
+      ->type_name("SIZE")
+      ->excludes(dry_run);
+  command
+      .add_option_function<uint32_t>(
+          "--max-disk-use", [&order](uint32_t percent) { order.max_disk_use = percent; },
+          "No move or repair fills a disk beyond this; 0 restores the default")
+      ->type_name("PERCENT")
+      ->check(CLI::Range(0, 99).description(""))
+      ->excludes(dry_run);
 }
 
 CommandEnd ChangePins(const GlobalOptions& global, const PinOptions& options, bool release) {
@@ -92,14 +139,16 @@ void AddPinArguments(CLI::App& command, CommandContext& context, bool release) {
 void AddClusterRebalance(CLI::App& cluster, CommandContext& context) {
   auto options = std::make_shared<ClusterRebalanceOptions>();
   CLI::App* command =
-      AddCommand(cluster, "rebalance", "Spread replicas evenly over brokers and racks",
-                 {"varve cluster rebalance --dry-run", "varve cluster rebalance --wait"});
+      AddCommand(cluster, "rebalance", "Spread replicas evenly over brokers, disks and racks",
+                 {"varve cluster rebalance --dry-run", "varve cluster rebalance --wait",
+                  "varve cluster rebalance --rate 50MiB", "varve cluster rebalance --pause"});
   CLI::Option* dry_run = command->add_flag(
       "--dry-run", options->dry_run, "Show the plan and the moves in progress; start nothing");
   CLI::Option* wait =
       command->add_flag("--wait", options->wait, "Show the progress until every move is complete");
   wait->excludes(dry_run);
   AddDuration(*command, "--for", options->patience, "Time limit for --wait")->needs(wait);
+  AddRebalanceOrder(*command, options->order, dry_run, wait);
   command->add_option("--limit", options->shown, "Maximum number of moves in the table")
       ->type_name("N")
       ->capture_default_str();

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <vector>
 
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
+#include "common/base/strings.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
@@ -15,47 +17,80 @@ std::string NodeListText(const std::vector<uint32_t>& nodes) {
   return text;
 }
 
-Json RebalanceJson(const RebalanceStatus& status) {
-  Json json = {{"automatic", status.automatic},
-               {"running", status.running},
-               {"active_moves", status.active_moves},
-               {"planned_moves", status.planned_moves},
-               {"pinned_partitions", status.pinned_partitions},
+Json BrokerShareJson(const BrokerShare& broker, const BrokerUsage& usage) {
+  return {{"node", broker.node},
+          {"rack", broker.rack.empty() ? Json(nullptr) : Json(broker.rack)},
+          {"state", broker.state},
+          {"replicas", broker.replicas},
+          {"planned_replicas", broker.planned_replicas},
+          {"leaders", broker.leaders},
+          {"disk_total_bytes", usage.disk_total_bytes},
+          {"disk_used_bytes", usage.disk_used_bytes},
+          {"planned_disk_used_bytes", usage.planned_disk_used_bytes},
+          {"leader_bytes_per_second", usage.leader_bytes_per_second}};
+}
+
+Json PartitionMoveJson(const PartitionMove& move, const MoveSize& size) {
+  return {{"topic", move.partition.topic}, {"partition", move.partition.partition},
+          {"from_nodes", move.from_nodes}, {"to_nodes", move.to_nodes},
+          {"reason", move.reason},         {"active", move.active},
+          {"bytes", size.bytes},           {"copied_bytes", size.copied_bytes}};
+}
+
+Json RebalanceJson(const RebalanceProgress& progress) {
+  const RebalanceStatus& plan = progress.plan;
+  const std::optional<uint64_t>& seconds = progress.remaining_seconds;
+  Json json = {{"automatic", plan.automatic},
+               {"running", plan.running},
+               {"paused", progress.paused},
+               {"rate", progress.rate},
+               {"max_disk_use", progress.max_disk_use},
+               {"active_moves", plan.active_moves},
+               {"planned_moves", plan.planned_moves},
+               {"waiting_repairs", progress.waiting_repairs},
+               {"copied_bytes", progress.copied_bytes},
+               {"remaining_bytes", progress.remaining_bytes},
+               {"remaining_seconds", seconds ? Json(*seconds) : Json(nullptr)},
+               {"pinned_partitions", plan.pinned_partitions},
                {"brokers", Json::array()},
                {"moves", Json::array()},
                {"pinned", Json::array()}};
-  for (const BrokerShare& broker : status.brokers) {
-    json["brokers"].push_back({{"node", broker.node},
-                               {"rack", broker.rack.empty() ? Json(nullptr) : Json(broker.rack)},
-                               {"state", broker.state},
-                               {"replicas", broker.replicas},
-                               {"planned_replicas", broker.planned_replicas},
-                               {"leaders", broker.leaders}});
-  }
-  for (const PartitionMove& move : status.moves) {
-    json["moves"].push_back({{"topic", move.partition.topic},
-                             {"partition", move.partition.partition},
-                             {"from_nodes", move.from_nodes},
-                             {"to_nodes", move.to_nodes},
-                             {"reason", move.reason},
-                             {"active", move.active}});
-  }
-  for (const TopicPartition& pinned : status.pinned)
+  for (size_t i = 0; i < plan.brokers.size(); ++i)
+    json["brokers"].push_back(BrokerShareJson(plan.brokers[i], progress.usages[i]));
+  for (size_t i = 0; i < plan.moves.size(); ++i)
+    json["moves"].push_back(PartitionMoveJson(plan.moves[i], progress.move_sizes[i]));
+  for (const TopicPartition& pinned : plan.pinned)
     json["pinned"].push_back({{"topic", pinned.topic}, {"partition", pinned.partition}});
   return json;
 }
 
-std::string ShareTable(const RebalanceStatus& status, bool bold) {
+std::string DiskUseText(uint64_t used, uint64_t total) {
+  if (total == 0) return "-";
+  return Fixed(100 * static_cast<double>(used) / static_cast<double>(total), 0) + " %";
+}
+
+std::string ShareTable(const RebalanceProgress& progress, bool bold) {
   Table table({{"NODE", Align::kRight},
                {"RACK"},
                {"STATE"},
                {"LEADERS", Align::kRight},
                {"REPLICAS", Align::kRight},
-               {"PLANNED", Align::kRight}});
-  for (const BrokerShare& broker : status.brokers)
+               {"PLANNED", Align::kRight},
+               {"DISK", Align::kRight},
+               {"USED", Align::kRight},
+               {"PLANNED USE", Align::kRight},
+               {"LEADER TRAFFIC", Align::kRight}});
+  for (size_t i = 0; i < progress.plan.brokers.size(); ++i) {
+    const BrokerShare& broker = progress.plan.brokers[i];
+    const BrokerUsage& usage = progress.usages[i];
+    const uint64_t total = usage.disk_total_bytes;
     table.AddRow({std::to_string(broker.node), broker.rack.empty() ? "-" : broker.rack,
                   broker.state, std::to_string(broker.leaders), std::to_string(broker.replicas),
-                  std::to_string(broker.planned_replicas)});
+                  std::to_string(broker.planned_replicas), total == 0 ? "-" : HumanSize(total),
+                  DiskUseText(usage.disk_used_bytes, total),
+                  DiskUseText(usage.planned_disk_used_bytes, total),
+                  total == 0 ? "-" : HumanSize(usage.leader_bytes_per_second) + "/s"});
+  }
   return table.Render(bold);
 }
 
@@ -63,17 +98,27 @@ std::string MoreText(uint64_t all, size_t listed) {
   return all > listed ? "and " + std::to_string(all - listed) + " more\n" : "";
 }
 
-std::string MoveTable(const RebalanceStatus& status, size_t shown, bool bold) {
-  const size_t listed = std::min(shown, status.moves.size());
+std::string MoveTable(const RebalanceProgress& progress, size_t shown, bool bold) {
+  const RebalanceStatus& plan = progress.plan;
+  const size_t listed = std::min(shown, plan.moves.size());
   if (listed == 0) return "";
-  Table table({{"TOPIC"}, {"PARTITION", Align::kRight}, {"FROM"}, {"TO"}, {"REASON"}, {"STATE"}});
+  Table table({{"TOPIC"},
+               {"PARTITION", Align::kRight},
+               {"FROM"},
+               {"TO"},
+               {"REASON"},
+               {"STATE"},
+               {"SIZE", Align::kRight},
+               {"COPIED", Align::kRight}});
   for (size_t i = 0; i < listed; ++i) {
-    const PartitionMove& move = status.moves[i];
+    const PartitionMove& move = plan.moves[i];
+    const MoveSize& size = progress.move_sizes[i];
     table.AddRow({move.partition.topic, std::to_string(move.partition.partition),
                   NodeListText(move.from_nodes), NodeListText(move.to_nodes), move.reason,
-                  move.active ? "moving" : "planned"});
+                  move.active ? "moving" : "planned", HumanSize(size.bytes),
+                  move.active ? HumanSize(size.copied_bytes) : "-"});
   }
-  return "\n" + table.Render(bold) + MoreText(status.active_moves + status.planned_moves, listed);
+  return "\n" + table.Render(bold) + MoreText(plan.active_moves + plan.planned_moves, listed);
 }
 
 std::string PinTable(const RebalanceStatus& status, size_t shown, bool bold) {
@@ -85,27 +130,66 @@ std::string PinTable(const RebalanceStatus& status, size_t shown, bool bold) {
   return "\n" + table.Render(bold) + MoreText(status.pinned_partitions, listed);
 }
 
-}  // namespace
-
-std::string RebalanceProgressText(const RebalanceStatus& status) {
-  if (status.active_moves + status.planned_moves == 0) return "no partition needs to move";
-  return std::to_string(status.active_moves) +
-         (status.active_moves == 1 ? " partition is" : " partitions are") + " moving, and " +
-         std::to_string(status.planned_moves) + (status.planned_moves == 1 ? " is" : " are") +
-         " waiting";
+std::string WaitingRepairsText(uint64_t partitions) {
+  return StrCat("the repair of ", partitions, partitions == 1 ? " partition" : " partitions",
+                " waits for disk space");
 }
 
-std::string RenderRebalance(const RebalanceStatus& status, size_t shown, OutputFormat format,
-                            bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(status), 2);
-  std::string text = ShareTable(status, bold) + MoveTable(status, shown, bold) +
-                     PinTable(status, shown, bold) + "\n" + RebalanceProgressText(status) + "\n";
-  if (!status.running && status.planned_moves > 0)
+std::string RebalanceRemarks(const RebalanceProgress& progress) {
+  const RebalanceStatus& plan = progress.plan;
+  std::string text;
+  if (progress.paused) {
+    text += "rebalancing is paused; 'varve cluster rebalance --resume' continues it\n";
+  } else if (!plan.running && plan.planned_moves > 0) {
     text += "rebalance.auto is off; 'varve cluster rebalance' starts these moves\n";
-  if (std::any_of(status.brokers.begin(), status.brokers.end(),
-                  [](const BrokerShare& broker) { return broker.state == "leaving"; }))
+  }
+  if (progress.waiting_repairs > 0) text += WaitingRepairsText(progress.waiting_repairs) + "\n";
+  if (progress.rate != 0)
+    text += "a broker receives at most " + HumanSize(progress.rate) + "/s for moves\n";
+  if (progress.max_disk_use != 0)
+    text += StrCat("no move fills a disk beyond ", progress.max_disk_use, " %\n");
+  if (std::ranges::count(plan.brokers, "leaving", &BrokerShare::state) > 0)
     text += "a broker is leaving; the replicas are evened out once it has left\n";
   return text;
+}
+
+}  // namespace
+
+std::string RebalanceBytesText(const RebalanceProgress& progress) {
+  if (progress.remaining_bytes == 0) return "";
+  std::string text = HumanSize(progress.copied_bytes) + " of " +
+                     HumanSize(progress.copied_bytes + progress.remaining_bytes) + " copied";
+  if (progress.remaining_seconds && !progress.paused)
+    text +=
+        ", about " + AgeText(1000 * std::max<uint64_t>(*progress.remaining_seconds, 1)) + " left";
+  return text;
+}
+
+std::string RebalanceProgressText(const RebalanceProgress& progress) {
+  const RebalanceStatus& plan = progress.plan;
+  if (plan.active_moves + plan.planned_moves == 0)
+    return progress.waiting_repairs > 0 ? "no partition can move" : "no partition needs to move";
+  const std::string bytes = RebalanceBytesText(progress);
+  return StrCat(plan.active_moves, plan.active_moves == 1 ? " partition is" : " partitions are",
+                " moving, and ", plan.planned_moves, plan.planned_moves == 1 ? " is" : " are",
+                " waiting", bytes.empty() ? "" : "; ", bytes);
+}
+
+Status RebalanceObstacle(const RebalanceProgress& progress) {
+  if (progress.paused)
+    return LocalError("rebalancing is paused", 0, "Run 'varve cluster rebalance --resume'.");
+  if (progress.waiting_repairs == 0) return Status();
+  return LocalError(WaitingRepairsText(progress.waiting_repairs), 0,
+                    "Add a broker, grow a disk, delete records, or raise the limit with 'varve "
+                    "cluster rebalance --max-disk-use'.");
+}
+
+std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
+                            bool bold) {
+  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(progress), 2);
+  return ShareTable(progress, bold) + MoveTable(progress, shown, bold) +
+         PinTable(progress.plan, shown, bold) + "\n" + RebalanceProgressText(progress) + "\n" +
+         RebalanceRemarks(progress);
 }
 
 }  // namespace varve::cli

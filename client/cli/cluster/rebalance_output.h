@@ -10,10 +10,14 @@
 
 namespace varve::cli {
 
-// "4 partitions are moving, and 17 are waiting".
-std::string RebalanceProgressText(const RebalanceStatus& status);
+// "1.0 GiB of 4.0 GiB copied, about 3 min left"; empty if the controller knows of no bytes to copy.
+std::string RebalanceBytesText(const RebalanceProgress& progress);
+// "4 partitions are moving, and 17 are waiting", followed by the bytes.
+std::string RebalanceProgressText(const RebalanceProgress& progress);
+// An error if the moves cannot finish without the operator: because of a pause or a lack of space.
+Status RebalanceObstacle(const RebalanceProgress& progress);
 // A table lists at most `shown` moves, and as many pinned partitions.
-std::string RenderRebalance(const RebalanceStatus& status, size_t shown, OutputFormat format,
+std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
                             bool bold);
 
 }  // namespace varve::cli

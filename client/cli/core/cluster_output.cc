@@ -76,21 +76,28 @@ std::string ConditionsText(const std::vector<Condition>& conditions) {
   return text + "; see varve doctor";
 }
 
-const BrokerRegistration* FindRegistration(const std::vector<BrokerRegistration>& registered,
-                                           uint32_t node) {
-  const auto at =
-      std::find_if(registered.begin(), registered.end(),
-                   [node](const BrokerRegistration& each) { return each.node == node; });
-  return at == registered.end() ? nullptr : &*at;
+// A broker that joined between two requests has the defaults.
+ClusterMember MemberOf(const std::vector<ClusterMember>& members, uint32_t node) {
+  const auto at = std::ranges::find(members, node, &ClusterMember::node);
+  return at == members.end() ? ClusterMember() : *at;
 }
 
-std::vector<std::string> BrokerRow(const BrokerStatus& broker, bool controller) {
+// What follows a broker's state.
+std::string MemberText(const ClusterMember& member) {
+  return std::string(member.leaving ? ", leaving" : "") +
+         (member.maintenance ? ", maintenance" : "");
+}
+
+std::vector<std::string> BrokerRow(const BrokerStatus& broker, const ClusterMember& member,
+                                   bool controller) {
   const std::string node = std::to_string(broker.node);
   if (!broker.status.ok())
-    return {node, broker.address, "does not answer", "-", "-", "-", "-", "-", "-", "-"};
+    return {
+        node, broker.address, "does not answer" + MemberText(member), "-", "-", "-", "-", "-", "-",
+        "-"};
   return {node,
           broker.address,
-          broker.state + (controller ? ", controller" : ""),
+          broker.state + (controller ? ", controller" : "") + MemberText(member),
           std::to_string(broker.leaders),
           std::to_string(broker.replicas),
           HumanSize(broker.data_bytes),
@@ -100,8 +107,8 @@ std::vector<std::string> BrokerRow(const BrokerStatus& broker, bool controller) 
           std::to_string(broker.conditions_total)};
 }
 
-Table BrokerTable(const ClusterStatus& cluster,
-                  const std::vector<BrokerRegistration>& registered = {}) {
+Table BrokerTable(const ClusterStatus& cluster, const std::vector<ClusterMember>& members,
+                  bool with_registration) {
   std::vector<Table::Column> columns = {{"NODE", Align::kRight},
                                         {"ADDRESS"},
                                         {"STATE"},
@@ -112,16 +119,18 @@ Table BrokerTable(const ClusterStatus& cluster,
                                         {"UP", Align::kRight},
                                         {"VERSION"},
                                         {"CONDITIONS", Align::kRight}};
-  if (!registered.empty()) {
+  if (with_registration) {
     columns.push_back({"MAX LEVEL", Align::kRight});
     columns.push_back({"RACK"});
   }
   Table table(columns);
   for (const BrokerStatus& broker : cluster.brokers) {
-    std::vector<std::string> row = BrokerRow(broker, broker.node == cluster.controller_node);
-    if (const BrokerRegistration* known = FindRegistration(registered, broker.node)) {
-      row.push_back(std::to_string(known->max_feature_level));
-      if (!known->rack.empty()) row.push_back(known->rack);
+    const ClusterMember member = MemberOf(members, broker.node);
+    std::vector<std::string> row =
+        BrokerRow(broker, member, broker.node == cluster.controller_node);
+    if (with_registration && member.node != 0) {
+      row.push_back(std::to_string(member.max_feature_level));
+      if (!member.rack.empty()) row.push_back(member.rack);
     }
     row.resize(columns.size(), "-");
     table.AddRow(std::move(row));
@@ -129,12 +138,14 @@ Table BrokerTable(const ClusterStatus& cluster,
   return table;
 }
 
-Json RegisteredBrokerJson(const BrokerStatus& broker,
-                          const std::vector<BrokerRegistration>& registered) {
-  Json json = BrokerJson(broker, false);
-  if (const BrokerRegistration* known = FindRegistration(registered, broker.node)) {
-    json["max_feature_level"] = known->max_feature_level;
-    json["rack"] = known->rack.empty() ? Json(nullptr) : Json(known->rack);
+Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<ClusterMember>& members,
+                       bool with_peers) {
+  Json json = BrokerJson(broker, with_peers);
+  if (const ClusterMember member = MemberOf(members, broker.node); member.node != 0) {
+    json["max_feature_level"] = member.max_feature_level;
+    json["rack"] = member.rack.empty() ? Json(nullptr) : Json(member.rack);
+    json["leaving"] = member.leaving;
+    json["maintenance"] = member.maintenance;
   }
   return json;
 }
@@ -254,7 +265,7 @@ std::string RenderClusterList(const std::vector<ReachedCluster>& reached, Output
 
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold, const std::vector<BrokerRegistration>& registered) {
+                          bool bold, const std::vector<ClusterMember>& members) {
   const size_t leaderless = Count(partitions, &PartitionView::leaderless);
   const size_t under = Count(partitions, &PartitionView::under_replicated);
   if (format != OutputFormat::kTable) {
@@ -264,7 +275,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
     json["feature_level"] = cluster.feature_level;
     json["brokers"] = Json::array();
     for (const BrokerStatus& broker : cluster.brokers)
-      json["brokers"].push_back(RegisteredBrokerJson(broker, registered));
+      json["brokers"].push_back(ClusterMemberJson(broker, members, false));
     json["partitions"] = {
         {"total", partitions.size()}, {"leaderless", leaderless}, {"under_replicated", under}};
     PartitionView view;
@@ -287,25 +298,30 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
   facts.AddRow({"leaderless", std::to_string(leaderless)});
   facts.AddRow({"under-replicated", std::to_string(under)});
   facts.AddRow({"conditions", ConditionsText(cluster.conditions)});
-  std::string text = facts.Render(bold) + "\n" + BrokerTable(cluster, registered).Render(bold);
+  std::string text =
+      facts.Render(bold) + "\n" + BrokerTable(cluster, members, !members.empty()).Render(bold);
   if (const PartitionStatus* leader = metadata.leader(); leader != nullptr)
     text += "\nmetadata group, term " + std::to_string(leader->term) + "\n" +
             ReplicaTable(*leader, bold);
   return text;
 }
 
-std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold) {
-  if (format == OutputFormat::kTable) return BrokerTable(cluster).Render(bold);
+std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
+                             const std::vector<ClusterMember>& members) {
+  if (format == OutputFormat::kTable) return BrokerTable(cluster, members, false).Render(bold);
   std::vector<Json> brokers;
   brokers.reserve(cluster.brokers.size());
-  for (const BrokerStatus& broker : cluster.brokers) brokers.push_back(BrokerJson(broker, false));
+  for (const BrokerStatus& broker : cluster.brokers)
+    brokers.push_back(ClusterMemberJson(broker, members, false));
   return DumpJson(brokers, format);
 }
 
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
-                         OutputFormat format, bool bold) {
+                         OutputFormat format, bool bold,
+                         const std::vector<ClusterMember>& members) {
   if (format != OutputFormat::kTable)
-    return DumpJson(BrokerJson(broker, true), format == OutputFormat::kJson ? 2 : -1);
+    return DumpJson(ClusterMemberJson(broker, members, true),
+                    format == OutputFormat::kJson ? 2 : -1);
   Table facts({{"BROKER"}, {std::to_string(broker.node)}});
   facts.AddRow({"address", broker.address});
   if (!broker.status.ok()) {
@@ -313,7 +329,7 @@ std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broke
     return facts.Render(bold);
   }
   facts.AddRow({"peer address", broker.peer_address.empty() ? "-" : broker.peer_address});
-  facts.AddRow({"state", broker.state});
+  facts.AddRow({"state", broker.state + MemberText(MemberOf(members, broker.node))});
   facts.AddRow({"controller", broker.node == cluster.controller_node ? "yes" : "no"});
   facts.AddRow({"version", broker.version});
   facts.AddRow({"up", AgeText(broker.uptime_ms)});

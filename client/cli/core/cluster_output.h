@@ -44,13 +44,16 @@ struct ReachedCluster {
 // A row for each address.
 std::string RenderClusterList(const std::vector<ReachedCluster>& reached, OutputFormat format,
                               bool bold);
-// `registered` adds each broker's rack and the highest feature level that it supports.
+// `members` says who is leaving or in maintenance. RenderCluster also shows each broker's rack and
+// the highest feature level that it supports.
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold, const std::vector<BrokerRegistration>& registered = {});
-std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold);
+                          bool bold, const std::vector<ClusterMember>& members = {});
+std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
+                             const std::vector<ClusterMember>& members = {});
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
-                         OutputFormat format, bool bold);
+                         OutputFormat format, bool bold,
+                         const std::vector<ClusterMember>& members = {});
 std::string RenderPartitionList(const std::vector<PartitionView>& partitions, OutputFormat format,
                                 bool bold);
 std::string RenderPartition(const PartitionView& partition, OutputFormat format, bool bold);

@@ -1,0 +1,224 @@
+#include "client/cli/cluster/stop_check.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "client/cli/cluster/replication_notes.h"
+#include "client/cli/core/cluster_output.h"
+#include "common/base/condition.h"
+#include "common/base/strings.h"
+
+namespace varve::cli {
+namespace {
+
+// A new leader calls every follower in sync for its first two seconds, however much it lacks.
+constexpr uint64_t kMostLagBytes = uint64_t{64} << 20;
+
+bool IsUserTopic(const std::string& name) { return !name.empty() && !name.starts_with('@'); }
+
+const PartitionStatus* ReplicaOn(const PartitionReport& report, uint32_t node) {
+  const auto at = std::ranges::find(report.replicas, node, &PartitionStatus::node);
+  return at == report.replicas.end() ? nullptr : &*at;
+}
+
+bool VotesOn(const PartitionStatus& leader, uint32_t node) {
+  return std::ranges::any_of(leader.replicas, [node](const ReplicaStatus& replica) {
+    return replica.node == node &&
+           (replica.membership == "voter" || replica.membership == "leaving");
+  });
+}
+
+// Answers questions about the brokers of a snapshot, which must outlive it.
+class SnapshotBrokers {
+ public:
+  explicit SnapshotBrokers(const ClusterSnapshot& snapshot) : cluster_(snapshot.cluster) {
+    for (const BrokerStatus& broker : cluster_.brokers)
+      if (broker.status.ok()) answered_[broker.node] = &broker;
+    for (const BrokerStatus& broker : snapshot.survey.unanswered) answered_.erase(broker.node);
+  }
+
+  // Null unless the broker has answered every question.
+  [[nodiscard]] const BrokerStatus* Answered(uint32_t node) const {
+    const auto at = answered_.find(node);
+    return at == answered_.end() ? nullptr : at->second;
+  }
+
+  // Why a broker that does not serve this client may still serve others; empty if it is down.
+  [[nodiscard]] std::string WhyNotDown(uint32_t node) const {
+    for (const auto& [observer, broker] : answered_)
+      for (const PeerStatus& peer : broker->peers)
+        if (peer.node == node && peer.live)
+          return StrCat("it does not describe its replicas, but node ", observer,
+                        " still gets its heartbeats");
+    const size_t observers = answered_.size() - answered_.count(node);
+    if (2 * observers >= cluster_.brokers.size()) return "";
+    return StrCat("it does not describe its replicas, and with only ", observers, " of ",
+                  cluster_.brokers.size(),
+                  " brokers answering, it may be cut off rather than down");
+  }
+
+  // Why the partition cannot rely on this voter; empty if it can. The leader's opinion may be
+  // seconds old, so the voter's broker must confirm it.
+  [[nodiscard]] std::string FlawOf(const PartitionReport& report,
+                                   const ReplicaStatus& voter) const {
+    const BrokerStatus* broker = Answered(voter.node);
+    if (broker == nullptr) return "does not answer";
+    if (broker->state != "serving") return "is " + broker->state;
+    if (broker->directory_state == "full" || broker->directory_state == "failed")
+      return "has a " + broker->directory_state + " disk";
+    const PartitionStatus* own = ReplicaOn(report, voter.node);
+    if (own == nullptr || own->epoch != voter.epoch || own->role == "suspect")
+      return "has no working replica";
+    const bool current = voter.in_sync && (voter.state == "leader" || voter.state == "replicate") &&
+                         voter.lag_bytes <= kMostLagBytes && own->term == report.leader()->term;
+    return current ? "" : "is not in sync";
+  }
+
+ private:
+  const ClusterStatus& cluster_;
+  std::map<uint32_t, const BrokerStatus*> answered_;
+};
+
+struct StopDemand {
+  std::string subject;
+  size_t replicas = 0;  // that the partition has, or is about to get
+  size_t min_insync = 1;
+};
+
+void CheckQuorumWithout(uint32_t node, const SnapshotBrokers& brokers,
+                        const PartitionReport& report, const StopDemand& demand,
+                        StopVerdict& verdict) {
+  size_t voters = 0, left = 0;
+  std::string flaws;
+  for (const ReplicaStatus& replica : report.leader()->replicas) {
+    if (replica.membership != "voter") continue;
+    ++voters;
+    if (replica.node == node) continue;
+    const std::string flaw = brokers.FlawOf(report, replica);
+    left += flaw.empty() ? 1 : 0;
+    if (!flaw.empty()) flaws += StrCat("; node ", replica.node, " ", flaw);
+  }
+  if (voters < demand.replicas) flaws += "; more replicas are being added";
+  const auto add = [&](std::vector<StopFinding>& list, const char* code, std::string cause) {
+    list.push_back({code, demand.subject, std::move(cause)});
+  };
+  const std::string remaining = StrCat(left, " of ", voters, " voters would be in sync, ");
+  const bool majority = 2 * left > voters;
+  if (!majority && demand.replicas < kTolerantReplicas) {
+    add(verdict.notes, "few_replicas",
+        StrCat("with ", demand.replicas == 1 ? "one replica" : "two replicas",
+               ", it is unavailable while the broker is down"));
+  } else if (!majority) {
+    add(verdict.obstacles, "no_majority", remaining + "which is no majority" + flaws);
+  } else if (left < demand.min_insync && demand.min_insync >= demand.replicas) {
+    add(verdict.notes, "all_replicas_required",
+        "min.insync.replicas requires every replica, so writes fail while the broker is down");
+  } else if (left < demand.min_insync) {
+    add(verdict.obstacles, "below_min_insync",
+        StrCat(remaining, "and min.insync.replicas is ", demand.min_insync, flaws));
+  }
+}
+
+void CheckPartitionWithout(uint32_t node, const SnapshotBrokers& brokers,
+                           const PartitionReport& report, const StopDemand& demand,
+                           StopVerdict& verdict) {
+  const PartitionStatus* leader = report.leader();
+  if (leader == nullptr || !leader->serving) {
+    verdict.obstacles.push_back({"leaderless", demand.subject, "no leader that answers serves it"});
+  } else if (leader->configuration_change == "joint" ||
+             leader->configuration_change == "uncommitted") {
+    verdict.obstacles.push_back({"changing_voters", demand.subject, "its voters are changing"});
+  } else if (VotesOn(*leader, node)) {
+    CheckQuorumWithout(node, brokers, report, demand, verdict);
+  }
+}
+
+bool Involves(const PartitionView& partition, uint32_t node) {
+  return std::ranges::count(partition.placed.replica_nodes, node) > 0 ||
+         ReplicaOn(partition.report, node) != nullptr ||
+         (partition.leader() != nullptr && VotesOn(*partition.leader(), node));
+}
+
+// Returns how many replicas of users' topics the broker has described.
+uint64_t CheckTopicsWithout(uint32_t node, const SnapshotBrokers& brokers,
+                            const ClusterSnapshot& snapshot, size_t usual_replicas,
+                            StopVerdict& verdict) {
+  std::set<std::string> growing;
+  for (const Condition& condition : snapshot.cluster.conditions)
+    if (condition.code == InfoOf(ConditionCode::kBelowDefaultReplication).name)
+      growing.insert(condition.topic);
+  std::map<std::string, size_t> min_insync;
+  for (const TopicDescription& topic : snapshot.topics) min_insync[topic.name] = MinInsyncOf(topic);
+  uint64_t described = 0;
+  for (const PartitionView& partition : JoinPartitions(snapshot.topics, snapshot.survey)) {
+    if (!Involves(partition, node)) continue;
+    const bool of_user = IsUserTopic(partition.topic);
+    if (of_user && ReplicaOn(partition.report, node) != nullptr) ++described;
+    StopDemand demand{StrCat(partition.topic, "/", partition.placed.partition),
+                      partition.placed.replica_nodes.size(), min_insync[partition.topic]};
+    if (!of_user || growing.contains(partition.topic))
+      demand.replicas = std::max(demand.replicas, usual_replicas);
+    CheckPartitionWithout(node, brokers, partition.report, demand, verdict);
+  }
+  return described;
+}
+
+}  // namespace
+
+StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
+  const SnapshotBrokers brokers(snapshot);
+  const std::string subject = StrCat("node ", node);
+  const BrokerStatus* broker = brokers.Answered(node);
+  if (broker == nullptr || broker->state != "serving") {
+    std::string doubt = brokers.WhyNotDown(node);
+    if (doubt.empty()) return {.down = true};
+    if (broker == nullptr) return {.obstacles = {{"no_answer", subject, std::move(doubt)}}};
+  }
+  StopVerdict verdict;
+  // The controller gives the metadata and the internal topics this many replicas by itself.
+  const size_t usual_replicas = std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
+  CheckPartitionWithout(node, brokers, snapshot.metadata, {"metadata", usual_replicas}, verdict);
+  const uint64_t described = CheckTopicsWithout(node, brokers, snapshot, usual_replicas, verdict);
+  if (described < broker->replicas) {
+    verdict.obstacles.push_back(
+        {"hidden_replicas", subject,
+         StrCat("it holds ", broker->replicas, " replicas but described ", described,
+                "; you may not describe the others, or they are being created or deleted")});
+  }
+  for (const std::string& topic : snapshot.denied_topics)
+    verdict.obstacles.push_back({"hidden_replicas", topic, "you may not describe this topic"});
+  return verdict;
+}
+
+MaintenanceWork CheckMaintenance(const ClusterSnapshot& snapshot, uint32_t node,
+                                 const std::vector<uint32_t>& resting) {
+  const SnapshotBrokers brokers(snapshot);
+  const BrokerStatus* broker = brokers.Answered(node);
+  MaintenanceWork work{.known = broker != nullptr || brokers.WhyNotDown(node).empty()};
+  uint64_t described = 0;
+  const auto count = [&](const PartitionReport& report) {
+    const PartitionStatus* leader = report.leader();
+    if (leader == nullptr) return;
+    bool successor = false;
+    for (const ReplicaStatus& replica : leader->replicas) {
+      if (replica.membership != "voter") continue;
+      if (replica.node == node) {
+        work.unsynced += brokers.FlawOf(report, replica).empty() ? 0 : 1;
+      } else if (replica.live && std::ranges::count(resting, replica.node) == 0) {
+        successor = true;
+      }
+    }
+    if (leader->node != node) return;
+    ++(successor ? work.movable : work.staying);
+    described += IsUserTopic(report.topic) ? 1 : 0;
+  };
+  count(snapshot.metadata);
+  std::ranges::for_each(snapshot.survey.partitions, count);
+  // The broker also counts the partitions that the caller may not describe.
+  if (broker != nullptr && broker->leaders > described) work.movable += broker->leaders - described;
+  return work;
+}
+
+}  // namespace varve::cli

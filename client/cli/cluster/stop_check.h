@@ -1,0 +1,51 @@
+// Whether a broker may stop now, judged from what brokers of any release say about themselves.
+#ifndef VARVE_CLIENT_CLI_CLUSTER_STOP_CHECK_H_
+#define VARVE_CLIENT_CLI_CLUSTER_STOP_CHECK_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "varve/admin.h"
+
+namespace varve::cli {
+
+// The answers of the brokers at about one moment.
+struct ClusterSnapshot {
+  ClusterStatus cluster;
+  PartitionReport metadata;
+  PartitionSurvey survey;                  // of all topics
+  std::vector<TopicDescription> topics;    // with their partitions, including the internal ones
+  std::vector<std::string> denied_topics;  // internal topics that the caller may not describe
+};
+
+struct StopFinding {
+  std::string code;     // docs/reference/cli.md lists them
+  std::string subject;  // "orders/0", "metadata" or "node 2"
+  std::string cause;
+};
+
+struct StopVerdict {
+  bool down = false;                   // the broker is down already
+  std::vector<StopFinding> obstacles;  // it may stop if there are none
+  std::vector<StopFinding> notes;      // partitions that cannot outlast its stop at any time
+};
+
+// Whether every partition with a replica on `node` keeps a majority of in-sync voters and its
+// min.insync.replicas without that broker. Whatever the snapshot leaves open is an obstacle.
+StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node);
+
+// What remains to do after maintenance was turned on or off.
+struct MaintenanceWork {
+  bool known = false;     // false: the broker does not answer, but may be running
+  uint64_t movable = 0;   // leaderships that another live voter can take
+  uint64_t staying = 0;   // leaderships that none can take
+  uint64_t unsynced = 0;  // the broker's voters that are not in sync
+};
+// The brokers in `resting` take no leadership.
+MaintenanceWork CheckMaintenance(const ClusterSnapshot& snapshot, uint32_t node,
+                                 const std::vector<uint32_t>& resting);
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_CLUSTER_STOP_CHECK_H_

@@ -1,0 +1,108 @@
+"""varve broker can-stop and maintenance, with the commands of the manual's rolling restart."""
+import re
+
+from varve_harness import SOURCE, wait_for
+
+
+def verdict(cluster, node, code):
+    answer = cluster.cli.json("broker", "can-stop", node, code=code)
+    assert answer["can_stop"] == (code == 0)
+    return answer
+
+
+def subjects(findings):
+    return {(each["code"], each["subject"]) for each in findings}
+
+
+def await_can_stop(cluster, node):
+    cluster.cli.await_success("broker", "can-stop", node)
+
+
+def listed(cluster, node):
+    return cluster.cli.json("broker", "list")[node - 1]
+
+
+def test_the_manuals_rolling_restart_ends_despite_a_warning(make_cluster):
+    page = (SOURCE / "docs/operations/restart-and-upgrade.md").read_text()
+    command = re.search(r"```sh\nuntil varve (.*?); do", page)[1]
+    cluster = make_cluster(3)
+    cluster.create_topic("orders", 3, settings={"min.insync.replicas": 2})
+    cluster.create_topic("pair", 3, replicas=2)
+    cluster.create_topic("single", 1, replicas=1)
+    cluster.await_conditions("two_replicas")
+    assert 'note: topic "single" has one replica' in cluster.cli.attempt("doctor").stderr
+    for broker in cluster:
+        cluster.cli.await_success(*command.replace("NODE", str(broker.node)).split())
+        broker.stop()
+        for partition in range(3):
+            cluster.varve("produce", "orders", "--partition", partition, broker.node)
+        broker.start()
+    assert [value for _, value in cluster.api.read("orders", 2)] == ["1", "2", "3"]
+
+
+def test_no_second_broker_may_stop_until_the_first_is_back(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("orders")
+    cluster.varve("queue", "create", "jobs")
+    await_can_stop(cluster, 1)
+    cluster[3].kill()
+    assert {"metadata", "orders/0", "@queues/0"} <= {each["subject"] for each in verdict(cluster, 1, 9)["obstacles"]}
+    await_can_stop(cluster, 3)
+    assert verdict(cluster, 3, 0)["down"]
+    cluster[3].start()
+    await_can_stop(cluster, 1)
+    cluster.varve("broker", "can-stop", 7, code=3)
+
+
+def test_a_single_broker_can_stop_with_notes(cluster):
+    cluster.create_topic("orders")
+    await_can_stop(cluster, 1)
+    assert {("few_replicas", "metadata"), ("few_replicas", "orders/0")} <= subjects(verdict(cluster, 1, 0)["notes"])
+    cluster.varve("broker", "maintenance", 1, "on", "--wait")
+    cluster.varve("produce", "orders", "still served")
+
+
+def test_a_user_who_cannot_see_every_topic_gets_no_yes(make_cluster):
+    cluster = make_cluster(login=True)
+    cluster.create_topic("secret")
+    cluster.api.call("CreateUser", user="viewer", password="the viewer's password")
+    cluster.varve("acl", "allow", "viewer", "--describe", "--cluster")
+    await_can_stop(cluster, 1)
+    viewer = cluster.command_line(("viewer", "the viewer's password"))
+    obstacles = subjects(viewer.json("broker", "can-stop", 1, code=9)["obstacles"])
+    assert {("hidden_replicas", "node 1"), ("hidden_replicas", "@queues")} <= obstacles
+    viewer.run("broker", "maintenance", 1, "on", code=5)
+    cluster.varve("acl", "allow", "viewer", "--describe", "--topic", "*")
+    viewer.await_success("broker", "can-stop", 1)
+
+
+def test_maintenance_moves_leaders_and_suspends_the_rebuild(make_cluster):
+    cluster = make_cluster(4, {"rebalance.dead_after": "2s"})
+    cluster.create_topic("orders", 8)
+    cluster.create_topic("single", 4, replicas=1)
+    cluster.await_healthy()
+    node = cluster.cli.json("cluster", "describe")["controller_node"]
+
+    def partitions(key):
+        return [(each["topic"], each[key]) for each in cluster.cli.json("partition", "list")]
+
+    cluster.varve("broker", "maintenance", node, "on", "--wait", "--for", "60s")
+    assert {topic for topic, leader in partitions("leader_node") if leader == node} == {"single"}
+    assert listed(cluster, node)["maintenance"] and "maintenance" in cluster.varve("broker", "list")
+    cluster.await_conditions("in_maintenance")
+    await_can_stop(cluster, node)
+    before = partitions("replica_nodes")
+    cluster[node].stop()
+
+    def silent_for_twice_the_limit():
+        peers = cluster.cli.json("broker", "describe", node % 4 + 1)["peers"]
+        return next(peer for peer in peers if peer["node"] == node)["silent_ms"] > 4000
+
+    wait_for(silent_for_twice_the_limit, "rebalance.dead_after to pass", pause=0.5)
+    assert partitions("replica_nodes") == before
+    assert cluster.cli.json("cluster", "rebalance", "--dry-run")["moves"] == []
+    cluster[node].start()
+    assert listed(cluster, node)["maintenance"]
+    cluster.varve("broker", "maintenance", node, "off", "--wait", "--for", "60s")
+    wait_for(lambda: ("orders", node) in partitions("leader_node"), "leaderships to return", pause=0.5)
+    cluster.await_healthy()
