@@ -79,34 +79,62 @@ def serve(address, answer, pair=None):
             server.shutdown()
 
 
-@pytest.mark.parametrize(("scheme", "tls"), [("HTTPS", True), ("HTTP", True), ("HTTPS", False)])
-def test_a_pod_is_replaced_once_its_replicas_are_in_sync(tmp_path, scheme, tls):
+@contextlib.contextmanager
+def rollout(directory, broker, scheme="HTTP", tls=False):
+    """Yields the list of evictions. The command line is a mock that runs the file named after its verb."""
     # The port is fixed, so the broker gets a loopback address of its own.
     address = f"127.{random.randrange(1, 255)}.{os.getpid() % 256}.{random.randrange(1, 255)}"
-    statuses, hosts, evictions = [503], set(), []
-
-    def broker(request):
-        hosts.add(request.headers["Host"])
-        return statuses[-1], "a replica lags"
+    evictions = []
 
     def api(request):
         if request.path.endswith("/eviction"):
             evictions.append(request.path)
         return 200, (STATEFUL_SET if "statefulsets" in request.path else POD).format(scheme=scheme, address=address)
 
-    (tmp_path / "token").write_text("token")
-    log, pair = tmp_path / "log", Authority(tmp_path, "ca").broker() if tls else None
-    with serve((address, 9644), broker, pair), serve(("127.0.0.1", 0), api) as port, log.open("w") as output:
+    (directory / "token").write_text("token")
+    (directory / "varve").write_text(f'#!/bin/sh\n. "{directory}/$2"\nexit 6\n')
+    (directory / "varve").chmod(0o755)
+    output, pair = directory / "log", Authority(directory, "ca").broker() if tls else None
+    with serve((address, 9644), broker, pair), serve(("127.0.0.1", 0), api) as port, output.open("w") as log:
         script = subprocess.Popen(
-            ["bash", SOURCE / "deploy/helm/varve/files/rollout.sh"], stdout=output, env=clean_environment() | {
-                "API_SERVER": f"http://127.0.0.1:{port}", "ACCOUNT": str(tmp_path), "NAMESPACE": "shop",
-                "STATEFUL_SET": "varve", "CHECKSUM": "sum", "DONE_FILE": str(tmp_path / "done"), "INTERVAL": "0.1"})
+            ["bash", SOURCE / "deploy/helm/varve/files/rollout.sh"], stdout=log, env=clean_environment() | {
+                "API_SERVER": f"http://127.0.0.1:{port}", "ACCOUNT": str(directory), "NAMESPACE": "shop",
+                "STATEFUL_SET": "varve", "CHECKSUM": "sum", "DONE_FILE": str(directory / "done"), "INTERVAL": "0.1",
+                "PATH": f"{directory}:{os.environ['PATH']}"})
         try:
-            wait_for(lambda: "a replica lags" in log.read_text(), "the script to wait")
-            assert not evictions
-            statuses.append(200)
-            wait_for(lambda: evictions, "the eviction")
+            yield evictions
         finally:
             script.terminate()
             script.wait()
+
+
+def test_a_pod_is_replaced_once_it_can_stop(tmp_path):
+    (tmp_path / "list").write_text("""echo '{"answered":true}'; exit 0""")
+    (tmp_path / "can-stop").write_text("printf 'OBSTACLE  WHAT\\nno_majority  orders/0\\n'; exit 9")
+    probes = []
+    with rollout(tmp_path, lambda request: probes.append(request) or (200, "")) as evictions:
+        wait_for(lambda: "no_majority orders/0" in (tmp_path / "log").read_text(), "the script to wait")
+        assert not evictions and not probes
+        (tmp_path / "yes").write_text('[ "$3" = 1 ] && exit 0')
+        (tmp_path / "yes").replace(tmp_path / "can-stop")
+        wait_for(lambda: evictions, "the eviction")
+    assert not probes
+
+
+@pytest.mark.parametrize(("scheme", "tls", "listing"), [
+    ("HTTPS", True, "exit 5"), ("HTTP", True, "exit 6"), ("HTTPS", False, """echo '{"answered":false}'; exit 0""")])
+def test_the_probes_decide_if_the_command_line_cannot_ask(tmp_path, scheme, tls, listing):
+    statuses, hosts = [503], set()
+
+    def broker(request):
+        hosts.add(request.headers["Host"])
+        return statuses[-1], "a replica lags"
+
+    (tmp_path / "list").write_text(listing)
+    (tmp_path / "can-stop").write_text("exit 9")
+    with rollout(tmp_path, broker, scheme, tls) as evictions:
+        wait_for(lambda: "a replica lags" in (tmp_path / "log").read_text(), "the script to wait")
+        assert not evictions
+        statuses.append(200)
+        wait_for(lambda: evictions, "the eviction")
     assert hosts == {"varve-1.varve-brokers.shop.svc:9644"}

@@ -93,6 +93,21 @@ replicas_are_in_sync() {
   done
 }
 
+# The command line may be unable to ask, for example because the update changes TLS or admin has a new password.
+# The brokers' probes then decide, which need no login.
+can_stop() {
+  local answer
+  if answer=$(varve broker list --output jsonl 2>&1) && [[ $answer != *'"answered":false'* ]]; then
+    answer=$(varve broker can-stop "$1" --limit 1 2>&1)
+    case $? in
+      0) return ;;
+      9) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 1 ;;
+    esac
+  fi
+  echo "'varve broker can-stop' cannot ask every broker, so all replicas must be in sync;"
+  replicas_are_in_sync
+}
+
 replace() {
   local name=$STATEFUL_SET-$1 options="{\"preconditions\": {\"uid\": \"${outdated[$1]}\"}}"
   if [ -n "${unready[$1]:-}" ]; then
@@ -100,7 +115,7 @@ replace() {
     api "$pods/$name" --request DELETE --data "$options"
   else
     # An eviction shares the disruption budget with node drains.
-    replicas_are_in_sync && api "$pods/$name/eviction" --data "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
+    can_stop "$1" && api "$pods/$name/eviction" --data "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
       \"metadata\": {\"name\": \"$name\"}, \"deleteOptions\": $options}"
   fi && echo "replacing $name"
 }

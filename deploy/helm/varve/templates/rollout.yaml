@@ -2,8 +2,10 @@
 {{- $brokers := include "varve.name" . -}}
 {{- $name := printf "%s-rollout" $brokers -}}
 {{- $pods := list -}}
+{{- $servers := list -}}
 {{- range until (int .Values.replicas) -}}
 {{- $pods = append $pods (printf "%s-%d" $brokers (add1 .)) -}}
+{{- $servers = append $servers (printf "%s:9640" (include "varve.podHost" (list $ (add1 .)))) -}}
 {{- end -}}
 # This pod replaces outdated brokers one at a time. Its rights cover only this release's brokers.
 apiVersion: apps/v1
@@ -35,7 +37,7 @@ spec:
           {{- include "varve.container" . | nindent 10 }}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
-            limits: {cpu: 500m, memory: 128Mi}
+            limits: {cpu: 500m, memory: 512Mi}
           command: [bash, /chart/rollout.sh]
           env:
             - {name: API_SERVER, value: "https://kubernetes.default.svc"}
@@ -45,6 +47,15 @@ spec:
             - {name: CHECKSUM, value: {{ include "varve.releaseChecksum" . | quote }}}
             - {name: DONE_FILE, value: /tmp/done}
             - {name: INTERVAL, value: "5"}
+            # 'varve broker can-stop' reads the rest.
+            - {name: VARVE_SERVER, value: {{ join "," $servers | quote }}}
+            {{- if .Values.tls.secretName }}
+            - {name: VARVE_TLS_CA, value: /etc/varve/tls/ca.crt}
+            {{- end }}
+            {{- if .Values.auth.adminPasswordSecret }}
+            - {name: VARVE_USER, value: admin}
+            - {name: VARVE_PASSWORD_FILE, value: /etc/varve/admin/password}
+            {{- end }}
           readinessProbe:
             exec:
               command: [test, -e, /tmp/done]
@@ -54,11 +65,25 @@ spec:
           volumeMounts:
             - {name: chart, mountPath: /chart, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- if .Values.tls.secretName }}
+            - {name: tls, mountPath: /etc/varve/tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.auth.adminPasswordSecret }}
+            - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
+            {{- end }}
       volumes:
         - name: chart
           configMap: {name: {{ $name }}}
         - name: tmp
           emptyDir: {}
+        {{- with .Values.tls.secretName }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
+        {{- with .Values.auth.adminPasswordSecret }}
+        - name: admin
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap
