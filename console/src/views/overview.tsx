@@ -8,6 +8,7 @@ import { LiveChart } from '../ui/chart';
 import { Icon } from '../ui/icon';
 import { Badge, Card, Empty, Loaded, Notice, Page, Tone } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
+import { RebalanceCard } from './rebalance';
 
 const SHOWN_CAUSES = 3;
 
@@ -99,6 +100,7 @@ function BrokerTable({ health }: { health: Health }) {
         <Badge tone={now === 'serving' ? 'good' : now === 'unreachable' ? 'critical' : 'warning'}>{now}</Badge>
         {directoryState !== 'ok' && <Badge tone="critical">disk {directoryState}</Badge>}
         {broker.leaving && <Badge tone="warning">leaving</Badge>}
+        {broker.maintenance && <Badge tone="warning">maintenance</Badge>}
         {broker.node === cluster.controllerNode && <Badge>controller</Badge>}
         {broker.node === cluster.answeringNode && <Badge>this console</Badge>}
       </span>
@@ -147,6 +149,7 @@ export function OverviewPage({ health }: { health: Polled<Health> }) {
         {(data) => (
           <>
             <HealthCard polled={health} health={data} />
+            <RebalanceCard />
             <div className="columns">
               <LiveChart title="Records per second" lines={[['In', 'recordsIn'], ['Out', 'recordsOut']]} show={compact} top={10} />
               <LiveChart title="Throughput" lines={[['In', 'bytesIn'], ['Out', 'bytesOut']]} show={(rate) => `${size(rate)}/s`} top={1024} bytes />
