@@ -1,5 +1,7 @@
 # Whole brokers and their clients in one thread.
-varve_library(varve_cluster_sim FOLDERS . DEPS varve_sim_cluster varve_raft_sim_world PkgConfig::JEMALLOC)
+varve_library(varve_cluster_sim
+  FOLDERS . operator
+  DEPS varve_sim_cluster varve_raft_sim_world varve_inspect PkgConfig::JEMALLOC)
 add_executable(varve-sim main.cc)
 varve_cold_target(varve-sim)
 target_link_libraries(varve-sim PRIVATE varve_cluster_sim)

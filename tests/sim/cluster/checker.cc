@@ -55,6 +55,11 @@ void Checker::Finish() {
     Tell(group, [](RaftChecks& of_group) { of_group.AtEnd(); });
 }
 
+void Checker::Excuse(GroupId group) {
+  excused_.insert(group);
+  gone_.insert(group);
+}
+
 uint64_t Checker::raft_steps() const {
   uint64_t sum = 0;
   for (const auto& [group, checks] : raft_) sum += checks.steps();
@@ -76,7 +81,8 @@ void Checker::Look() {
     server::SimNode& node = world_.cluster.node(i);
     if (!node.ready() || node.frozen()) continue;
     LookAtBroker(i);
-    LookAtPlacements(i);
+    // An operator changes replication factors, which the partitions then follow one by one.
+    if (world_.options.steps.empty()) LookAtPlacements(i);
     node.broker().partitions().ForEach(
         [this, i](server::Partition& partition) { LookAt(i, partition); });
   }
@@ -89,6 +95,7 @@ void Checker::LookAtBroker(size_t i) {
   if (*cluster_ != cluster)
     world_.oracle.Violate("broker ", i + 1, " is of cluster ", cluster.ToString(), ", not ",
                           cluster_->ToString());
+  if (excused_.contains(kMetadataGroup)) return;
   const auto fold = broker.state_store().FindFold(kMetadataGroup);
   const auto hash =
       broker.state_store().HashFold(kMetadataGroup, storage::StateStore::Hashed::kContent);
@@ -112,6 +119,7 @@ void Checker::LookAtPlacements(size_t i) {
 }
 
 void Checker::LookAt(size_t i, const server::Partition& partition) {
+  if (excused_.contains(partition.group())) return;
   ++looks_;
   const raft::Core& core = partition.core();
   const NodeId node = world_.cluster.node(i).id();

@@ -36,6 +36,8 @@ class Checker final : private raft::GroupObserver {
   void Look();
   // When the run is over.
   void Finish();
+  // The group may lose committed entries, so only its final logs are compared from now on.
+  void Excuse(GroupId group);
   // An entry of a replica's log, committed there.
   void Compare(size_t node, const EntryHeader& header, uint32_t payload_crc);
   // The highest term of each group so far.
@@ -74,8 +76,9 @@ class Checker final : private raft::GroupObserver {
   World& world_;
   std::map<GroupId, Group> groups_;
   std::map<GroupId, RaftChecks> raft_;
-  std::set<GroupId> gone_;  // of deleted topics
-  bool damaged_ = false;    // at any time
+  std::set<GroupId> gone_;  // of deleted topics, or excused
+  std::set<GroupId> excused_;
+  bool damaged_ = false;  // at any time
   std::map<Index, uint64_t> folds_;
   std::map<std::tuple<GroupId, NodeId, ReplicaEpoch>, DirectoryId> directories_;
   std::optional<ClusterId> cluster_;

@@ -22,7 +22,7 @@ void World::Write(uint32_t /*writer*/) {
   if (producing_[*place] < 3) Produce(*place);
 }
 
-void World::Produce(const Place& place) {
+void World::Produce(const Place& place, uint32_t padding) {
   const std::string route = RouteOf(place);
   const size_t node = Route(route);
   if (!Serves(node)) return;
@@ -32,8 +32,8 @@ void World::Produce(const Place& place) {
   request.topic = place.topic;
   std::vector<server::PlainRecord> plain(records);
   for (uint32_t i = 0; i < records; ++i)
-    plain[i].value =
-        Oracle::Value(number, i, static_cast<uint32_t>(random->Below(options.max_value_bytes)));
+    plain[i].value = Oracle::Value(
+        number, i, padding + static_cast<uint32_t>(random->Below(options.max_value_bytes)));
   request.items.push_back({place.partition, std::move(plain)});
   ++producing_[place];
   Note("produce", number);
@@ -95,6 +95,7 @@ void World::Read(Reader& reader) {
 
 void World::TakeRead(Reader& reader, const Place& place, size_t node,
                      const server::FetchResult& result) {
+  if (oracle.IsExcused(place)) return;
   auto& [next, leader_epoch] = reader.next[place];
   if (!result.status.ok()) {
     if (ReasonOf(result.status) == Reason::LOG_DIVERGED)
@@ -136,7 +137,8 @@ void World::TendTopics() {
     server::CreateTopicRequest request;
     request.name = name;
     request.partitions = todo->second.partitions;
-    request.replication_factor = options.replicas;
+    request.replication_factor =
+        todo->second.replicas > 0 ? todo->second.replicas : options.replicas;
     request.config.segment_bytes = options.segment_bytes;
     Note("create", node);
     return Call<server::TopicInfo>(

@@ -167,6 +167,21 @@ TEST(ClusterSim, RebalancingLosesNothingAndComesToRest) {
   EXPECT_GE(sum.rebalanced, wanted);
 }
 
+// Consecutive seeds begin with different steps, so the default run has each step at least once.
+TEST(ClusterSim, AClusterSurvivesItsOperatorAndMishaps) {
+  const uint64_t wanted = Slow() ? 300 : kOperatorSteps;
+  const RunResult sum = RunSeeds(OperatorOptions, "--operator ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  for (const std::string_view step : kOperatorStepNames)
+    EXPECT_GT(sum.operated.Of(step), 0u) << step;
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kStopsWhileHealthy), wanted);
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kRetiredProcesses), 0u);
+  EXPECT_GT(sum.found, wanted * 50);
+  if (!Slow()) return;
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kMovesTakenBack), 0u);
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kRepairsThatWaited), 0u);
+}
+
 // A delayed request or marker of a transaction has no effect on a later one.
 TEST(ClusterSim, TransactionsStayWholeWhateverComesLate) {
   const uint64_t wanted = Slow() ? 200'000 : 10'000;

@@ -12,9 +12,13 @@
 
 namespace varve::clustersim {
 
+const server::Broker& Judge::AnyBroker() {
+  return world_.cluster.node(world_.Members().front()).broker();
+}
+
 Judge::Replicas Judge::Gather() {
   Replicas out;
-  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+  for (const size_t i : world_.Members()) {
     if (!world_.Serves(i)) continue;
     world_.cluster.node(i).broker().partitions().ForEach([&out, i](server::Partition& partition) {
       const storage::PartitionLog& log = partition.log();
@@ -36,8 +40,8 @@ Judge::Replicas Judge::Gather() {
 
 std::map<GroupId, std::vector<size_t>> Judge::Expected() {
   std::map<GroupId, std::vector<size_t>> out;
-  for (size_t i = 0; i < world_.cluster.size(); ++i) out[kMetadataGroup].push_back(i);
-  for (const server::TopicRef& topic : world_.cluster.node(0).broker().catalogue().List("", 1000))
+  for (const size_t i : world_.Members()) out[kMetadataGroup].push_back(i);
+  for (const server::TopicRef& topic : AnyBroker().catalogue().List("", 1000))
     for (const server::PartitionPlacement& placement : topic->partitions)
       for (const server::PlacedReplica& placed : placement.replicas)
         out[placement.group].push_back(placed.replica.node.value() - 1);
@@ -71,7 +75,7 @@ std::string Judge::UnsettledGroup(GroupId group, const std::vector<size_t>& expe
                     replica.commit, " and may fold ", replica.foldable, "; broker ",
                     found[0].node + 1, " has committed ", found[0].commit);
   }
-  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+  for (const size_t i : world_.Members()) {
     const auto known = world_.cluster.node(i).broker().cluster_view().LeaderOf(group);
     if (!known || known->node != leader)
       return StrCat(told, "broker ", i + 1, " does not know that ", leader, " leads, but takes ",
@@ -82,9 +86,9 @@ std::string Judge::UnsettledGroup(GroupId group, const std::vector<size_t>& expe
 
 // Empty when the leaders of each topic are spread evenly and no replica is about to move.
 std::string Judge::Unbalanced() {
-  const server::Broker& broker = world_.cluster.node(0).broker();
+  const server::Broker& broker = AnyBroker();
   std::set<NodeId> live;
-  for (size_t i = 0; i < world_.cluster.size(); ++i) live.insert(world_.cluster.node(i).id());
+  for (const size_t i : world_.Members()) live.insert(world_.cluster.node(i).id());
   for (const server::TopicRef& topic : broker.catalogue().List("", 1000)) {
     std::vector<server::LedPartition> led;
     for (const server::PartitionPlacement& placement : topic->partitions) {
@@ -104,13 +108,13 @@ std::string Judge::Unbalanced() {
 std::string Judge::Unsettled() {
   if (world_.under_way() > 0) return StrCat(world_.under_way(), " requests are under way");
   if (std::string outstanding = world_.Outstanding(); !outstanding.empty()) return outstanding;
-  for (size_t i = 0; i < world_.cluster.size(); ++i)
+  for (const size_t i : world_.Members())
     if (!world_.Serves(i))
       return StrCat("broker ", i + 1,
                     " does not serve: ", MessageOf(world_.cluster.node(i).failure()),
                     "; it waits for ", world_.cluster.node(i).waits_for());
   // Until then leaders may be handed over.
-  for (size_t i = 0; i < world_.cluster.size(); ++i)
+  for (const size_t i : world_.Members())
     if (!world_.cluster.node(i).broker().partitions().clock_watch().AdmitData().ok())
       return StrCat("broker ", i + 1, " doubts its clock");
   std::set<std::string> wanted;
@@ -119,7 +123,7 @@ std::string Judge::Unsettled() {
     if (topic.state == KnownTopic::State::kWanted || topic.state == KnownTopic::State::kUnwanted)
       return StrCat("topic ", name, " is neither made nor gone");
   }
-  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+  for (const size_t i : world_.Members()) {
     std::set<std::string> known;
     for (const auto& topic : world_.cluster.node(i).broker().catalogue().List("", 1000))
       if (!server::IsInternalTopic(topic->name)) known.insert(topic->name);
@@ -134,13 +138,13 @@ std::string Judge::Unsettled() {
   for (const auto& [group, replicas] : found)
     if (!expected.contains(group) && !replicas.empty())
       return StrCat("group ", group, " is not of any topic, and on broker ", replicas[0].node + 1);
-  return Unbalanced();
+  return world_.options.steps.empty() ? Unbalanced() : "";
 }
 
 // What operators are shown.
 std::string Judge::Conditions() {
   std::string out;
-  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+  for (const size_t i : world_.Members()) {
     if (!world_.cluster.node(i).ready()) continue;
     world_.cluster.node(i).broker().partitions().ForEach([&out, i](server::Partition& partition) {
       std::vector<server::Condition> said;
@@ -180,7 +184,7 @@ void Judge::CheckCalm() {
   const Replicas after = Gather();
   CheckSilence(before, after, messages);
   // Longer than any sync interval: whatever was reserved lies in segments, or was given back.
-  for (size_t i = 0; i < world_.cluster.size(); ++i)
+  for (const size_t i : world_.Members())
     if (const size_t dirty = world_.cluster.node(i).broker().directory().dirty_bytes(); dirty > 0)
       world_.oracle.Violate("broker ", i + 1, " counts ", dirty, " dirty bytes while it rests");
   for (const auto& [group, replicas] : before) {
@@ -242,7 +246,7 @@ void Judge::CheckFullDisks() {
   const std::vector<Place> places = world_.Places();
   if (places.empty()) return;
   const Place& place = places.front();
-  const server::Broker& any = world_.cluster.node(0).broker();
+  const server::Broker& any = AnyBroker();
   const auto group = any.catalogue().FindGroup(place.topic, place.partition);
   const auto leader = group.ok() ? any.cluster_view().LeaderOf(*group) : std::nullopt;
   if (!leader) return;
@@ -376,7 +380,7 @@ bool Judge::IsJudgedByOffset(const std::string& topic) const {
 }
 
 void Judge::CheckGroup() {
-  if (world_.options.group_members > 0 && !world_.group.IsThrough(world_.Places()))
+  if (world_.has_group() && !world_.group.IsThrough(world_.Places()))
     world_.oracle.Violate("there are records that no member of the group was given");
 }
 
@@ -397,7 +401,7 @@ void Judge::CheckTransactions() {
 
 // Also of the internal and transactional logs, whose records the oracle does not have.
 void Judge::CheckLogStarts() {
-  for (size_t i = 0; i < world_.cluster.size(); ++i) {
+  for (const size_t i : world_.Members()) {
     server::Broker& broker = world_.cluster.node(i).broker();
     for (const server::TopicRef& topic : broker.catalogue().List("", 1000)) {
       for (uint32_t p = 0; p < topic->partitions.size(); ++p) {
@@ -416,7 +420,7 @@ void Judge::CheckLogStarts() {
 void Judge::CompareLogs() {
   CheckLogStarts();
   std::map<GroupId, Place> places;
-  for (const server::TopicRef& topic : world_.cluster.node(0).broker().catalogue().List("", 1000))
+  for (const server::TopicRef& topic : AnyBroker().catalogue().List("", 1000))
     for (size_t p = 0; p < topic->partitions.size() && IsJudgedByOffset(topic->name); ++p)
       places[topic->partitions[p].group] = {topic->name, PartitionId(static_cast<uint32_t>(p))};
   for (const auto& [group, nodes] : Expected()) {

@@ -46,6 +46,7 @@ class Judge {
     uint64_t under_way = 0;  // by the counters of its core: bytes, messages and proposals
   };
   using Replicas = std::map<GroupId, std::vector<Replica>>;
+  const server::Broker& AnyBroker();
   Replicas Gather();
   void CheckSilence(const Replicas& before, const Replicas& after,
                     const std::map<GroupId, uint64_t>& messages_before);

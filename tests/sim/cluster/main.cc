@@ -2,6 +2,7 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,7 +16,7 @@ namespace {
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
     "[--transactions | --group | --classic-group | --share-group | --queues | --damage | --lasting "
-    "| --speed] "
+    "| --rebalance | --operator | --speed] "
     "[--defect NAME]\n"
     "  --report COUNT  run COUNT seeds from N on and print what they reached\n"
     "  --hash          print the hash of the run and no more\n"
@@ -27,9 +28,23 @@ constexpr const char* kUsage =
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
+    "  --operator      an operator changes a cluster of one to seven brokers, with mishaps\n"
     "  --lasting       slow disks or a cut link stay, and all clients must make progress\n"
     "  --speed         a run without faults, three brokers and eight partitions\n"
     "  --defect NAME   of brokers that are wrong in this way; `--defect list` names the ways\n";
+
+const std::map<std::string_view, ClusterOptions (*)(uint64_t)> kKinds = {
+    {"--speed", SpeedOptions},
+    {"--transactions", TransactionOptions},
+    {"--lasting", LastingOptions},
+    {"--damage", DamageOptions},
+    {"--rebalance", RebalanceOptions},
+    {"--operator", OperatorOptions},
+    {"--queues", QueueOptions},
+    {"--group", GroupOptions},
+    {"--classic-group", ClassicGroupOptions},
+    {"--share-group", ShareGroupOptions},
+};
 
 void Tell(uint64_t seed, const RunResult& result) {
   for (const std::string& violation : result.violations)
@@ -54,24 +69,8 @@ int Main(int argc, char** argv) {
     const std::string_view flag = argv[i];
     if (flag == "--hash") {
       hash = true;
-    } else if (flag == "--speed") {
-      options = SpeedOptions;
-    } else if (flag == "--transactions") {
-      options = TransactionOptions;
-    } else if (flag == "--lasting") {
-      options = LastingOptions;
-    } else if (flag == "--damage") {
-      options = DamageOptions;
-    } else if (flag == "--rebalance") {
-      options = RebalanceOptions;
-    } else if (flag == "--queues") {
-      options = QueueOptions;
-    } else if (flag == "--group") {
-      options = GroupOptions;
-    } else if (flag == "--classic-group") {
-      options = ClassicGroupOptions;
-    } else if (flag == "--share-group") {
-      options = ShareGroupOptions;
+    } else if (kKinds.contains(flag)) {
+      options = kKinds.at(flag);
     } else if (flag == "--defect" && i + 1 < argc) {
       defect = DefectNamed(argv[++i]);
       if (defect == nullptr) return ListDefects(argv[i]);

@@ -143,6 +143,35 @@ ClusterOptions LastingOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions OperatorOptions(uint64_t seed) {
+  const auto random = SeededRandom(seed ^ 0x09e7a702);
+  ClusterOptions out;
+  out.seed = seed;
+  out.brokers = OneOf<uint32_t>(*random, {1, 1, 2, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7});
+  // Consecutive seeds begin with every kind of step in turn.
+  out.steps = {static_cast<OperatorStep>(seed % kOperatorSteps),
+               static_cast<OperatorStep>(random->Below(kOperatorSteps))};
+  out.fault_gap = 0;
+  out.topics = out.writers = out.readers = 1;
+  out.partitions = 3;
+  out.replicas = 0;
+  out.think = 150 * kMillisecond;
+  out.max_batch_records = 2;
+  // Each internal topic has 16 partitions, which cost more than all others.
+  const bool topics_stay = std::ranges::count(out.steps, OperatorStep::kChangeTopics) == 0;
+  out.group_members = topics_stay && random->OneIn(5) ? 1 : 0;
+  out.queues = random->OneIn(5);
+  out.node.shards = 1;
+  out.node.rebalance = {.dead_after = 5 * kSecond};
+  storage::DataDirectoryOptions& directory = out.node.directory;
+  directory.journal.file_bytes = 128 << 10;
+  directory.journal.max_live_files = 3;
+  directory.dirty_budget_bytes = 128 << 10;
+  directory.reserve_bytes = 512 << 10;
+  directory.trash_delay = 100 * kMillisecond;
+  return out;
+}
+
 ClusterOptions SpeedOptions(uint64_t seed) {
   ClusterOptions out;
   out.seed = seed;

@@ -4,9 +4,11 @@
 
 #include <array>
 #include <cstdint>
+#include <vector>
 
 #include "common/env/clock.h"
 #include "tests/sim/cluster/fault_kind.h"
+#include "tests/sim/cluster/operator/step.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::clustersim {
@@ -42,6 +44,7 @@ struct ClusterOptions {
   bool compacts = false;             // varve's own logs, again and again
   bool fills_disks = false;          // those of a majority, when the faults are over
   bool lasting_fault = false;        // one follows the passing faults
+  std::vector<OperatorStep> steps;   // if there are any, they take the place of the faults
   sim::SimNetworkOptions links;
   server::SimNodeOptions node;
 };
@@ -66,6 +69,8 @@ ClusterOptions QueueOptions(uint64_t seed);
 ClusterOptions RebalanceOptions(uint64_t seed);
 // No passing faults, but one that stays while writers, transactions and queue clients must go on.
 ClusterOptions LastingOptions(uint64_t seed);
+// No passing faults. An operator changes a cluster of one to seven brokers and meets with mishaps.
+ClusterOptions OperatorOptions(uint64_t seed);
 // Three brokers, eight partitions, 100 operations per second, no faults: what speed is told of.
 ClusterOptions SpeedOptions(uint64_t seed);
 

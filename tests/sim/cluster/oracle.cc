@@ -45,7 +45,7 @@ void Oracle::Acknowledged(BatchNumber number, Offset base) {
   if (batch.state != State::kUnderWay) return Violate("batch ", number, " was answered twice");
   batch.state = State::kAcknowledged;
   ++acknowledged_;
-  if (base < batch.floor)
+  if (base < batch.floor && !IsExcused(batch.place))
     Violate("batch ", number, " of ", batch.place.topic, "/", batch.place.partition,
             " is acknowledged at offset ", base, ", and was sent when ", batch.floor,
             " was the end of what had been acknowledged");
@@ -75,6 +75,7 @@ void Oracle::GaveUp(BatchNumber number) {
 }
 
 void Oracle::Put(const Place& place, Offset offset, BatchNumber number, uint32_t index) {
+  if (IsExcused(place)) return;
   if (offset.value() < 0 || offset.value() >= kMostOffsets)
     return Violate("batch ", number, " of ", place.topic, "/", place.partition, " is at offset ",
                    offset);
@@ -139,7 +140,7 @@ void Oracle::CheckStart(const Place& place, Offset start) {
 
 void Oracle::CheckComplete(const Place& place, Offset start, Offset end) {
   CheckStart(place, start);
-  if (KnownEnd(place) > end)
+  if (KnownEnd(place) > end && !IsExcused(place))
     Violate(place.topic, "/", place.partition, " ends at offset ", end,
             ", and what was acknowledged or read at ", KnownEnd(place));
 }

@@ -54,6 +54,9 @@ class Oracle {
   void NewProducer(int64_t id);
   // Delete-records was asked for, or the topic's deletion: below lies nothing that must be there.
   void TrimAsked(const Place& place, Offset before);
+  // The partition may lose any of its records, so its offsets are not checked any more.
+  void Excuse(const Place& place) { excused_.insert(place); }
+  [[nodiscard]] bool IsExcused(const Place& place) const { return excused_.contains(place); }
   // Highest log start that anybody asked for.
   [[nodiscard]] Offset TrimmedTo(const Place& place) const;
   // Exclusive bound of the offsets that were acknowledged or read.
@@ -92,6 +95,7 @@ class Oracle {
 
   std::vector<Batch> batches_;
   std::map<Place, Log> logs_;
+  std::set<Place> excused_;
   std::set<int64_t> producers_;
   uint64_t acknowledged_ = 0, refused_ = 0, unknown_ = 0, found_ = 0;
   std::vector<std::string> violations_;

@@ -13,9 +13,6 @@ namespace {
 
 using server::Settlement;
 
-// The exchange "both" leads to the first two. Rejected messages of "jobs" wait in "retry".
-const std::vector<std::string> kWorkQueues = {"jobs", "audit", "mail"};
-
 server::DeclareQueueRequest WorkQueue(const std::string& name) {
   server::DeclareQueueRequest request;
   request.definition.set_name(name);
@@ -124,11 +121,14 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
       using Kind = server::PublishOutcome::Kind;
       if (outcome.kind == Kind::kUnroutable)
         world_.oracle.Violate("a message was unroutable after its declaration and binding");
-      if (outcome.kind == Kind::kStored)
-        for (const QueueBook::Message& copy : unconfirmed_.front()) world_.queues.OnConfirmed(copy);
-      broken_ = broken_ || outcome.kind == Kind::kFailed;
-      if (outcome.kind == Kind::kStored)
+      if (outcome.kind == Kind::kStored) {
+        for (const QueueBook::Message& copy : unconfirmed_.front()) {
+          world_.queues.OnConfirmed(copy);
+          world_.confirmed_at[copy.first] = world_.Now();
+        }
         world_.progress_at[StrCat("the publisher on broker ", node_ + 1)] = world_.Now();
+      }
+      broken_ = broken_ || outcome.kind == Kind::kFailed;
       unconfirmed_.pop_front();
     }
   }

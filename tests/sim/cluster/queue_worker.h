@@ -5,12 +5,16 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/env/clock.h"
 
 namespace varve::clustersim {
 
 class World;
+
+// The exchange "both" leads to the first two. Rejected messages of "jobs" wait in "retry".
+inline const std::vector<std::string> kWorkQueues = {"jobs", "audit", "mail"};
 
 // It publishes through the default exchange and a fanout exchange, and consumes with both kinds of
 // prefetch. It acknowledges, requeues, rejects into a retry queue, and now and then drops its
@@ -23,10 +27,10 @@ class QueueWorker {
   void Act(bool working);
   // Empty when the queues that its broker leads are empty.
   [[nodiscard]] std::string Outstanding() const;
+  void Disconnect();
 
  private:
   class Client;
-  void Disconnect();
 
   World& world_;
   const size_t node_;

@@ -29,8 +29,8 @@ std::string PendingRebalance(const server::Broker& broker) {
     }
   }
   const auto moves = server::PlanRebalance(topics, brokers, {}, [&](GroupId group) {
-    return std::optional(view.LeaderOf(group)->node);
-  });
+                       return std::optional(view.LeaderOf(group)->node);
+                     }).moves;
   if (!moves.empty()) return StrCat("group ", moves.front().group, " is still to move");
   server::BalanceAcrossTopics(&led, brokers.live);
   for (const std::vector<server::LedPartition>& topic : led)

@@ -2,6 +2,7 @@
 
 #include "tests/sim/cluster/judge.h"
 #include "tests/sim/cluster/lasting_fault.h"
+#include "tests/sim/cluster/operator/operator.h"
 
 namespace varve::clustersim {
 namespace {
@@ -20,6 +21,7 @@ class Simulation final {
   RunResult Go();
 
  private:
+  void Operate();
   void Weather();
   void Finish();
   void CheckTransport();
@@ -29,7 +31,17 @@ class Simulation final {
   Checker checker_;
   Storm storm_;
   Judge judge_;
+  OperatorCounts operated_;
 };
+
+void Simulation::Operate() {
+  operated_ = RunOperator(world_, checker_);
+  world_.Rest();
+  if (world_.oracle.broken() || !judge_.AwaitSettled(kPatience)) return;
+  judge_.CompareLogs();
+  judge_.CheckGroup();
+  checker_.Finish();
+}
 
 void Simulation::Weather() {
   const MonoTime end = world_.Now() + world_.options.storm;
@@ -87,8 +99,12 @@ void Simulation::Finish() {
 
 RunResult Simulation::Go() {
   world_.Work();
-  Weather();
-  if (!world_.oracle.broken()) Finish();
+  if (world_.options.steps.empty()) {
+    Weather();
+    if (!world_.oracle.broken()) Finish();
+  } else {
+    Operate();
+  }
   return Result();
 }
 
@@ -124,6 +140,7 @@ RunResult Simulation::Result() {
   out.redelivered = world_.queues.redelivered();
   out.sessions_lost = world_.queues.sessions_lost;
   out.faults = storm_.counts();
+  out.operated = operated_;
   out.simulated = scheduler.Now() - MonoTime{kSecond};
   out.violations = world_.oracle.violations();
   return out;
@@ -157,6 +174,7 @@ void RunResult::Add(const RunResult& other) {
   redelivered += other.redelivered;
   sessions_lost += other.sessions_lost;
   for (size_t i = 0; i < kFaultKinds; ++i) faults[i] += other.faults[i];
+  operated.Add(other.operated);
   simulated += other.simulated;
 }
 
@@ -173,7 +191,7 @@ std::string RunResult::Summary() const {
       " redelivered, ", sessions_lost, " sessions lost; faults:");
   for (size_t i = 0; i < kFaultKinds; ++i)
     if (faults[i] > 0) out += StrCat(" ", kFaultNames[i], " ", faults[i], ",");
-  return out;
+  return out + operated.Summary();
 }
 
 RunResult RunCluster(const ClusterOptions& options) { return Simulation(options).Go(); }

@@ -23,6 +23,7 @@ struct RunResult {
   uint64_t delivered = 0, delivered_again = 0;                 // records, to members of the group
   uint64_t confirmed = 0, redelivered = 0, sessions_lost = 0;  // of queues
   std::array<uint64_t, kFaultKinds> faults{};
+  OperatorCounts operated;
   Nanos simulated = 0;
   std::vector<std::string> violations;  // the first ones
 

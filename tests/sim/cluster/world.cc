@@ -60,6 +60,26 @@ void World::Crash(size_t node, bool power_loss) {
   for (const uint64_t id : lost) executor->Post([this, id] { Lose(id); });
 }
 
+std::vector<size_t> World::Members() const {
+  std::vector<size_t> out;
+  for (size_t i = 0; i < cluster.size(); ++i)
+    if (!removed.contains(i)) out.push_back(i);
+  return out;
+}
+
+size_t World::AddBroker() {
+  const size_t node = cluster.AddNode();
+  if (!has_queues()) return node;
+  queue_workers_.push_back(std::make_unique<QueueWorker>(*this, node));
+  if (armed_) ArmQueueWorker(queue_workers_.back().get());
+  return node;
+}
+
+void World::DismissGroupAndQueues() {
+  dismissed_ = true;
+  for (const auto& worker : queue_workers_) worker->Disconnect();
+}
+
 void World::Lose(uint64_t id) {
   auto request = requests_.extract(id);
   if (!request.empty()) request.mapped().lose(MakeError(Reason::OUTCOME_UNKNOWN, "no answer came"));
@@ -108,6 +128,12 @@ void World::Arm(bool tends, std::function<void()> act) {
                   });
 }
 
+void World::ArmQueueWorker(QueueWorker* worker) {
+  Arm(true, [this, worker] {
+    if (!dismissed_) worker->Act(working_);
+  });
+}
+
 void World::Work() {
   working_ = true;
   if (std::exchange(armed_, true)) return;
@@ -121,7 +147,7 @@ void World::Work() {
     Arm(true, [this, writer = writer.get()] { writer->Act(working_); });
   for (const auto& member : group_members_)
     Arm(true, [this, member = member.get()] {
-      if (working_ || !group.IsThrough(Places())) member->Act();
+      if (!dismissed_ && (working_ || !group.IsThrough(Places()))) member->Act();
     });
   for (const auto& member : classic_members_)
     Arm(true, [this, member = member.get()] {
@@ -131,8 +157,7 @@ void World::Work() {
     Arm(true, [this, worker = worker.get()] {
       if (working_ || !group.IsThrough(Places())) worker->Act();
     });
-  for (const auto& worker : queue_workers_)
-    Arm(true, [this, worker = worker.get()] { worker->Act(working_); });
+  for (const auto& worker : queue_workers_) ArmQueueWorker(worker.get());
   if (committed_reader_) Arm(false, [this] { committed_reader_->Act(); });
   Arm(true, [this] { TendTopics(); });
   if (options.compacts) Arm(true, [this] { CompactOwnLogs(); });
@@ -143,6 +168,7 @@ std::string World::Outstanding() const {
     if (std::string batch = writer->Outstanding(); !batch.empty()) return batch;
   for (const auto& writer : transactional_writers_)
     if (!writer->done()) return "a transaction has not ended";
+  if (dismissed_) return "";
   for (const auto& worker : queue_workers_)
     if (std::string left = worker->Outstanding(); !left.empty()) return left;
   if (std::string left = queues.Outstanding(); !left.empty()) return left;

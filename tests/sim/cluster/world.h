@@ -33,6 +33,7 @@ struct KnownTopic {
   State state = State::kWanted;
   uint32_t partitions = 0;
   bool transactional = false;  // only transactions write to it
+  uint32_t replicas = 0;       // by an explicit choice; 0: as the options say
 };
 
 // Driven from outside events. Brokers crash through Crash only, so that clients notice.
@@ -53,9 +54,11 @@ class World {
   std::map<Place, MonoTime> acknowledged_at;  // the last write
   // When each transactional writer last ended a transaction, and each queue client got a confirm.
   std::map<std::string, MonoTime> progress_at;
+  std::map<std::string, MonoTime> confirmed_at;  // the last message of each queue
   // Whose files were damaged; it is judged when all has healed.
   std::optional<size_t> damaged;
   std::set<size_t> failing;  // whose disks fail, until they are replaced
+  std::set<size_t> removed;  // from the cluster, by the operator
   // Several brokers vote on metadata: before, the disk of the only one must not be lost.
   bool formed = false;
   std::set<GroupId> growing;  // likewise, until three vote in these and are there
@@ -67,6 +70,10 @@ class World {
   [[nodiscard]] MonoTime Now() const { return cluster.scheduler.Now(); }
   [[nodiscard]] bool Serves(size_t node) { return cluster.node(node).ready(); }
   void Crash(size_t node, bool power_loss);
+  // The brokers that were not removed.
+  [[nodiscard]] std::vector<size_t> Members() const;
+  // Starts one more broker, and returns its position.
+  size_t AddBroker();
 
   // A place of a topic that exists and is not for transactions; nullopt when there is none.
   std::optional<Place> AnyPlace();
@@ -125,8 +132,13 @@ class World {
   // what is wanted of them.
   void Work();
   void Rest() { working_ = false; }
-  // One batch, to whom the clients take for the leader; also while they rest.
-  void Produce(const Place& place);
+  // Ends the consumer group and the queue clients, whose books would not survive a loss of data.
+  void DismissGroupAndQueues();
+  [[nodiscard]] bool has_group() const { return options.group_members > 0 && !dismissed_; }
+  [[nodiscard]] bool has_queues() const { return options.queues && !dismissed_; }
+  // One batch, to whom the clients take for the leader; also while they rest. Each value has
+  // `padding` bytes more than usual.
+  void Produce(const Place& place, uint32_t padding = 0);
   // Within one event of the broker that answered: what it let somebody read must be committed.
   void CheckCommitted(size_t node, const Place& place, Offset end);
 
@@ -142,6 +154,7 @@ class World {
   };
   void Lose(uint64_t id);
   void Arm(bool tends, std::function<void()> act);
+  void ArmQueueWorker(QueueWorker* worker);
   // clients.cc
   void Write(uint32_t writer);
   void Trim(const Place& place);
@@ -172,6 +185,7 @@ class World {
   bool tending_ = false;
   bool working_ = false;
   bool armed_ = false;
+  bool dismissed_ = false;
 };
 
 }  // namespace varve::clustersim

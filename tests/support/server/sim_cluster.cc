@@ -7,118 +7,6 @@
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {
-namespace {
-
-constexpr Nanos kCallDelay = 200 * kMicrosecond;
-constexpr uint64_t kLatest = 6 * kSecond;
-
-}  // namespace
-
-class SimPeerCalls::Client final : public PeerClient {
- public:
-  Client(SimPeerCalls& calls, NodeId node) : calls_(calls), node_(node) {}
-  // Whose process died hears nothing any more.
-  ~Client() override { *lives_ = false; }
-  void Hello(const std::string& address, HelloRequest request, Nanos timeout,
-             Reply<HelloReply> reply) override {
-    Call(address, &PeerService::Hello, std::move(request), timeout, std::move(reply));
-  }
-  void Join(const std::string& address, JoinRequest request, Nanos timeout,
-            Reply<JoinReply> reply) override {
-    Call(address, &PeerService::Join, std::move(request), timeout, std::move(reply));
-  }
-  void Report(const std::string& address, ReportRequest request, Nanos timeout,
-              Reply<ReportReply> reply) override {
-    Call(address, &PeerService::Report, std::move(request), timeout, std::move(reply));
-  }
-  void Transfer(const std::string& address, TransferRequest request, Nanos timeout,
-                Reply<TransferReply> reply) override {
-    Call(address, &PeerService::Transfer, std::move(request), timeout, std::move(reply));
-  }
-  void TakeProducerIds(const std::string& address, ProducerIdsRequest request, Nanos timeout,
-                       Reply<ProducerIdBlock> reply) override {
-    Call(address, &PeerService::TakeProducerIds, request, timeout, std::move(reply));
-  }
-  void LookUp(const std::string& address, LookUpRequest request, Nanos timeout,
-              Reply<LookUpReply> reply) override {
-    Call(address, &PeerService::LookUp, std::move(request), timeout, std::move(reply));
-  }
-  void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
-              Reply<EnlistReply> reply) override {
-    Again(address, &PeerService::Enlist, request);
-    Call(address, &PeerService::Enlist, std::move(request), timeout, std::move(reply));
-  }
-  void Mark(const std::string& address, MarkRequest request, Nanos timeout,
-            Reply<MarkReply> reply) override {
-    Again(address, &PeerService::Mark, request);
-    Call(address, &PeerService::Mark, request, timeout, std::move(reply));
-  }
-  void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
-                 Reply<CheckLossReply> reply) override {
-    Call(address, &PeerService::CheckLoss, request, timeout, std::move(reply));
-  }
-  void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
-               Reply<ForwardReply> reply) override {
-    const auto* backup = std::get_if<BackupPeerRequest>(&request);
-    const Nanos delay =
-        backup != nullptr && calls_.backup_delay_ ? calls_.backup_delay_(*backup) : 0;
-    Call(address, &PeerService::Forward, std::move(request), timeout, std::move(reply), delay);
-  }
-
- private:
-  template <class Request, class Answer>
-  void Call(const std::string& address, void (PeerService::*method)(Request, Reply<Answer>),
-            Request request, Nanos timeout, Reply<Answer> reply, Nanos delay = 0) {
-    Executor& executor = *calls_.executor_;
-    // Answered by whoever is first: the other side or the timeout.
-    auto once = std::make_shared<Reply<Answer>>(std::move(reply));
-    const auto answer = [once, lives = lives_](absl::StatusOr<Answer> got) {
-      if (*lives && *once) std::exchange(*once, nullptr)(std::move(got));
-    };
-    executor.RunAt(calls_.scheduler_.Now() + timeout,
-                   [answer] { answer(MakeError(Reason::DEADLINE_EXCEEDED, "no answer in time")); });
-    if (IsCut(address)) return;
-    executor.RunAt(calls_.scheduler_.Now() + kCallDelay + delay, [&calls = calls_, &executor,
-                                                                  address, method,
-                                                                  request = std::move(request),
-                                                                  answer]() mutable {
-      const auto at = calls.services_.find(address);
-      if (at == calls.services_.end())
-        return answer(MakeError(Reason::UNAVAILABLE, "connection refused"));
-      (at->second->*method)(std::move(request), [&executor, answer](absl::StatusOr<Answer> got) {
-        executor.Post([answer, got = std::move(got)]() mutable { answer(std::move(got)); });
-      });
-    });
-  }
-  // By whoever is there then, and without an answer.
-  template <class Request, class Answer>
-  void Again(const std::string& address, void (PeerService::*method)(Request, Reply<Answer>),
-             const Request& request) {
-    Random& random = calls_.scheduler_.random();
-    if (calls_.again_one_in_ == 0 || !random.OneIn(calls_.again_one_in_)) return;
-    if (IsCut(address)) return;
-    ++calls_.delivered_again_;
-    calls_.executor_->RunAt(calls_.scheduler_.Now() + static_cast<Nanos>(random.Below(kLatest)),
-                            [&calls = calls_, address, method, request] {
-                              const auto at = calls.services_.find(address);
-                              if (at == calls.services_.end()) return;
-                              (at->second->*method)(request, [](const absl::StatusOr<Answer>&) {});
-                            });
-  }
-  [[nodiscard]] bool IsCut(const std::string& address) const {
-    if (calls_.network_ == nullptr) return false;
-    const NodeId to(
-        static_cast<uint32_t>(std::stoul(address.substr(address.find_first_of("123456789")))));
-    return calls_.network_->IsCut(node_, to) || calls_.network_->IsCut(to, node_);
-  }
-  SimPeerCalls& calls_;
-  const NodeId node_;
-  const std::shared_ptr<bool> lives_ = std::make_shared<bool>(true);
-};
-
-std::unique_ptr<PeerClient> SimPeerCalls::NewClient(NodeId node) {
-  return std::make_unique<Client>(*this, node);
-}
 
 std::string SimNode::PeerAddress(NodeId id) { return StrCat("node", id, ":9641"); }
 std::string SimNode::ClientAddress(NodeId id) { return StrCat("node", id, ":9640"); }
@@ -145,6 +33,13 @@ void SimNode::Wipe() {
   state_disk_ = storage::NewMemoryStateDisk();
 }
 
+SimVolume SimNode::SwapVolume(SimVolume other) {
+  SimVolume former{std::exchange(disk_, std::move(other.files)),
+                   std::exchange(state_disk_, std::move(other.state))};
+  if (disk_ == nullptr) Wipe();
+  return former;
+}
+
 DiskImage SimNode::TakeImage() {
   DiskImage image;
   varve::TakeImage(*disk_, "data", &image);
@@ -164,7 +59,7 @@ Executor* SimNode::Make(const std::string& name) {
 void SimNode::Start() {
   running_ = true;
   ready_ = false;
-  failure_ = absl::OkStatus();
+  failure_ = exit_cause_ = absl::OkStatus();
   waits_for_.clear();
   home_ = Make("home");
   client_ = calls_.NewClient(id_);
@@ -200,7 +95,7 @@ void SimNode::Form(ClusterId wanted, std::function<void(const Formed&)> then) {
   });
 }
 
-void SimNode::OpenBroker(const Formed* formed) {
+BrokerExecutors SimNode::MakeExecutors() {
   BrokerExecutors executors;
   for (uint32_t i = 0; i < options_.shards; ++i) executors.shards.push_back(Make("shard"));
   executors.storage.journal = journal_ = Make("journal");
@@ -213,6 +108,21 @@ void SimNode::OpenBroker(const Formed* formed) {
   executors.requests = Make("requests");
   executors.peers = Make("peers");
   executors.queues = Make("queues");
+  return executors;
+}
+
+void SimNode::RecordExits(BrokerOptions* options) {
+  options->report_image = [this](NodeId node, const std::string& why) {
+    if (node == id_) exit_cause_.Update(MakeError(Reason::REPLICA_SUSPECT, why));
+  };
+  options->report_retired = [this](const absl::Status& why) { exit_cause_.Update(why); };
+  options->report_left = [this] {
+    if (!ready_) exit_cause_.Update(MakeError(Reason::BROKER_LEFT, "node ", id_, " was removed"));
+  };
+}
+
+void SimNode::OpenBroker(const Formed* formed) {
+  BrokerExecutors executors = MakeExecutors();
   BrokerOptions options;
   if (options_.connect_store) {
     executors.backup = Make("backup");
@@ -242,6 +152,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.peer_client = client_.get();
   options.call_codec = &calls_.codec();
   options.queue_link = queue_link_.get();
+  RecordExits(&options);
   options.entry.known = BrokersOf(options_.seeds);
   storage::RecoveryTrace trace;
   options.directory.recovery_trace = &trace;
@@ -390,6 +301,13 @@ size_t SimCluster::AddNode() {
   nodes_.push_back(std::make_unique<SimNode>(scheduler, network, calls_, id, options_));
   nodes_.back()->Start();
   return nodes_.size() - 1;
+}
+
+void SimCluster::SetSeeds(const std::vector<size_t>& positions) {
+  options_.seeds.clear();
+  for (const size_t i : positions)
+    options_.seeds.push_back({nodes_[i]->id(), SimNode::PeerAddress(nodes_[i]->id())});
+  for (const auto& node : nodes_) node->SetSeeds(options_.seeds);
 }
 
 bool SimCluster::AwaitReady(Nanos limit) {

@@ -98,6 +98,12 @@ struct SimNodeOptions {
   std::shared_ptr<RestoreOptions> restore = {};  // likewise; null: the cluster begins empty
 };
 
+// A disk that is in no machine. A default one is empty.
+struct SimVolume {
+  std::unique_ptr<SimFileSystem> files;
+  std::shared_ptr<storage::MemoryStateDisk> state;
+};
+
 // One node: its disk outlives its processes.
 class SimNode {
  public:
@@ -116,6 +122,10 @@ class SimNode {
   void AtExit(std::function<void()> task) { at_exit_.push_back(std::move(task)); }
   // Another, empty disk.
   void Wipe();
+  // While no process runs: puts `other` in, and returns the disk that the node had.
+  SimVolume SwapVolume(SimVolume other = {});
+  // Changes bootstrap.nodes; takes effect at the next start.
+  void SetSeeds(std::vector<SeedNode> seeds) { options_.seeds = std::move(seeds); }
   // While no process runs: its folds, a cache, are deleted.
   void LoseFolds() { state_disk_ = storage::NewMemoryStateDisk(); }
   // While no process runs: what the disk holds, and back to it.
@@ -136,6 +146,9 @@ class SimNode {
   [[nodiscard]] bool ready() const { return ready_; }
   [[nodiscard]] bool frozen() const { return frozen_; }
   [[nodiscard]] const absl::Status& failure() const { return failure_; }
+  // Why varved would have exited by now although it had started, or OK. The simulated process runs
+  // on until the test ends it.
+  [[nodiscard]] const absl::Status& exit_cause() const { return exit_cause_; }
   // What it waits for until it is ready.
   [[nodiscard]] const std::string& waits_for() const { return waits_for_; }
   [[nodiscard]] NodeId id() const { return id_; }
@@ -149,6 +162,8 @@ class SimNode {
  private:
   // Asks the others for the way into the cluster.
   void Form(ClusterId wanted, std::function<void(const Formed&)> then);
+  BrokerExecutors MakeExecutors();
+  void RecordExits(BrokerOptions* options);
   void OpenBroker(const Formed* formed);
   void GiveUpDirectory();
   // `formed` is null unless this process has looked for a cluster.
@@ -160,7 +175,7 @@ class SimNode {
   sim::SimNetwork& network_;
   SimPeerCalls& calls_;
   const NodeId id_;
-  const SimNodeOptions options_;
+  SimNodeOptions options_;
   std::unique_ptr<Random> random_;
   SkewedClock clock_;
   uint32_t max_feature_level_;
@@ -184,6 +199,7 @@ class SimNode {
   bool ran_before_ = false;
   int boots_ = 0;
   absl::Status failure_;
+  absl::Status exit_cause_;
   std::string waits_for_;
 };
 
@@ -196,6 +212,8 @@ class SimCluster {
   SimNode& node(size_t i) { return *nodes_[i]; }
   // One more node, which joins through the first ones; its position.
   size_t AddNode();
+  // Changes bootstrap.nodes to the nodes at these positions, for all nodes, also for later ones.
+  void SetSeeds(const std::vector<size_t>& positions);
   [[nodiscard]] size_t size() const { return nodes_.size(); }
   // All running nodes are ready.
   bool AwaitReady(Nanos limit = 30 * kSecond);
