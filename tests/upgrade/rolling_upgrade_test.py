@@ -23,12 +23,13 @@ class Release(NamedTuple):
 
 
 RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
-            Release("0.2.0", "0e427675", 8, True)]
+            Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True)]
 PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
                 ("topic", "create", "checked", "--set", "value.format=json")]
 LEVEL_9_FEATURE = ("group", "settings", "workers", "--set", "share.delivery.count.limit=3")
+LEVEL_10_FEATURE = ("cluster", "rebalance", "--rate", "50MiB")
 
 
 def build_of(release):
@@ -171,14 +172,16 @@ class Upgrade:
         for setting in settings:
             done = self.cluster.command_line(node=node).attempt("topic", "alter", "plain", "--set", setting)
             assert done.returncode != 0 and setting.split("=")[0] in done.stderr, done.stderr
-        done = self.cluster.command_line(node=node).attempt(*LEVEL_9_FEATURE)
-        assert done.returncode != 0 and "feature level" in done.stderr, done.stderr
+        if self.release.feature_level < 9:
+            done = self.cluster.command_line(node=node).attempt(*LEVEL_9_FEATURE)
+            assert done.returncode != 0 and "feature level" in done.stderr, done.stderr
+        assert self.cluster.command_line(node=node).attempt(*LEVEL_10_FEATURE).returncode != 0
 
     def check_features_are_on(self):
         highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
         wait_for(lambda: all(self.describe(node)["feature_level"] == highest for node in self.cluster.brokers),
                  "the feature level to rise")
-        for command in (*NEW_FEATURES, LEVEL_9_FEATURE):
+        for command in (*NEW_FEATURES, LEVEL_9_FEATURE, LEVEL_10_FEATURE):
             self.cluster.varve(*command, "--timeout", "50s")  # The first queue creates two internal topics.
         self.cluster.varve("queue", "send", "jobs", "work")
         assert self.cluster.varve("queue", "receive", "jobs") == "work\n"
