@@ -9,6 +9,7 @@
 
 #include "common/record/record_batch_builder.h"
 #include "server/api/kafka_group_service.h"
+#include "server/cluster/readiness.h"
 #include "tests/server/security/security_fixture.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -347,6 +348,29 @@ TEST_F(SecuredClusterTest, CallsThatShareAQuotaWaitInOrderAsFarAsTheirDeadlinesA
                                                           {4, Reason::OK}}));
   EXPECT_NEAR(static_cast<double>(cluster_->scheduler.Now() - began) / kSecond, 44, 2);
   EXPECT_EQ(fetched, 3);
+}
+
+TEST_F(SecuredClusterTest, ABrokerThatCannotFollowTheMetadataAdmitsNoDeletedUser) {
+  Start(3);
+  const size_t controller = *cluster_->Controller();
+  const size_t stale = (controller + 1) % 3;
+  at_ = controller;
+  admin_ = LogIn("admin", "admin-secret").value();
+  ASSERT_TRUE(Ask(admin_, &SecurityService::CreateUser, {"ann", "ann-secret"}).ok());
+  ann_ = LogIn("ann", "ann-secret").value();
+  cluster_->scheduler.RunFor(kSecond);
+  cluster_->OnReplica(stale, kMetadataGroup, [](Partition* metadata) { metadata->MakeSuspect(); });
+  ASSERT_TRUE(Ask(admin_, &SecurityService::DeleteUser, {"ann"}).ok());
+
+  at_ = stale;
+  ASSERT_TRUE(Ask(ann_, &BrokerService::ListTopics, {}).ok());
+  cluster_->scheduler.RunFor(Readiness::kPatience + 2 * kSecond);
+  EXPECT_EQ(ReasonOf(Ask(ann_, &BrokerService::ListTopics, {}).status()), Reason::STARTING);
+  EXPECT_EQ(ReasonOf(Ask(ann_, &BrokerService::GetCluster, {}).status()), Reason::STARTING);
+  EXPECT_EQ(ReasonOf(services().gate.Authorize(As(ann_), Operation::kNone, kClusterResource)),
+            Reason::STARTING);
+  EXPECT_EQ(ReasonOf(Ask(admin_, &BrokerService::ListTopics, {}).status()), Reason::STARTING);
+  EXPECT_TRUE(Ask(admin_, &BrokerService::DescribeBroker, {}).ok());
 }
 
 }  // namespace
