@@ -160,6 +160,8 @@ def test_a_page_of_another_site_cannot_use_it(api, name):
     visit = api.send("GET", "queues", None, BROWSER | {"Accept": "text/html"})
     assert visit.status == 200 and visit.headers["Cross-Origin-Resource-Policy"] == "same-origin"
     assert api.send("GET", "queues", None, {"Host": "rabbitmq.default.svc"}).status == 200
+    assert api.send("GET", "queues", None, {"User-Agent": "Deno/2.8.0", "Accept-Language": "*"}).status == 200
+    assert api.send("GET", "queues", None, {"Accept-Language": "*", "Host": "rebound.example.com"}).status == 403
 
 
 def test_it_is_off_with_the_console(make_cluster):

@@ -16,9 +16,28 @@
 
 namespace varve::server {
 
+// Ends a call with `status`, and reads none of its messages. It deletes itself.
+template <class Reply>
+class RefusedStreamOf final : public grpc::ServerBidiReactor<grpc::ByteBuffer, Reply> {
+ public:
+  explicit RefusedStreamOf(grpc::Status status, std::function<void()> on_done = {})
+      : on_done_(std::move(on_done)) {
+    this->Finish(std::move(status));
+  }
+  void OnDone() override {
+    if (on_done_) on_done_();
+    delete this;
+  }
+
+ private:
+  const std::function<void()> on_done_;
+};
+using RefusedStream = RefusedStreamOf<grpc::ByteBuffer>;
+
 // It registers handlers the way that generated services do, which would parse a request before any
 // code of ours could look at it. A method is named like "varve.v1.LogService/Produce". Add all
-// methods before the service is registered; it must outlive the server.
+// methods before the service is registered; it must outlive the server. No handler sees a call
+// that a web page has caused.
 class RawService : public grpc::Service {
  public:
   using UnaryHandler = std::function<grpc::ServerUnaryReactor*(
@@ -33,15 +52,27 @@ class RawService : public grpc::Service {
   };
 
   void AddUnary(std::string_view method, UnaryHandler handler) {
-    Add(method, /*unary=*/true, [handler = std::move(handler)] {
-      return new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(handler);
+    UnaryHandler guarded = [handler = std::move(handler)](grpc::CallbackServerContext* call,
+                                                          const auto* request, auto* reply) {
+      const grpc::Status allowed = CheckNotFromPage(*call);
+      if (allowed.ok()) return handler(call, request, reply);
+      grpc::ServerUnaryReactor* refused = call->DefaultReactor();
+      refused->Finish(allowed);
+      return refused;
+    };
+    Add(method, /*unary=*/true, [guarded = std::move(guarded)] {
+      return new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(guarded);
     });
   }
   template <class Reply>
   void AddStream(std::string_view method,
                  std::function<Stream<Reply>*(grpc::CallbackServerContext*)> handler) {
-    Add(method, /*unary=*/false, [handler = std::move(handler)] {
-      return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(handler);
+    auto guarded = [handler = std::move(handler)](grpc::CallbackServerContext* call) {
+      const grpc::Status allowed = CheckNotFromPage(*call);
+      return allowed.ok() ? handler(call) : new RefusedStreamOf<Reply>(allowed);
+    };
+    Add(method, /*unary=*/false, [guarded = std::move(guarded)] {
+      return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(guarded);
     });
   }
 
@@ -64,6 +95,7 @@ class RawService : public grpc::Service {
     grpc::internal::RpcServiceMethod* method = nullptr;  // the base class owns it
   };
 
+  static grpc::Status CheckNotFromPage(const grpc::CallbackServerContext& call);
   void Add(std::string_view method, bool unary, HandlerFactory make) {
     using grpc::internal::RpcMethod;
     Entry& entry = entries_.emplace_back(Entry{"/" + std::string(method), unary, std::move(make)});
@@ -74,22 +106,6 @@ class RawService : public grpc::Service {
   }
 
   std::deque<Entry> entries_;  // the library keeps pointers to their paths
-};
-
-// Ends a call with `status`, and reads none of its messages. It deletes itself.
-class RefusedStream final : public RawService::Stream<grpc::ByteBuffer> {
- public:
-  explicit RefusedStream(grpc::Status status, std::function<void()> on_done = {})
-      : on_done_(std::move(on_done)) {
-    Finish(std::move(status));
-  }
-  void OnDone() override {
-    if (on_done_) on_done_();
-    delete this;
-  }
-
- private:
-  const std::function<void()> on_done_;
 };
 
 inline grpc::ByteBuffer EncodeReply(const google::protobuf::MessageLite& message) {

@@ -6,6 +6,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/net/web_page.h"
 
 namespace varve::server {
 namespace {
@@ -26,12 +27,15 @@ bool IsIpAddress(const std::string& host) {
          ::inet_pton(AF_INET6, host.c_str(), &parsed) == 1;
 }
 
+bool NamesBrowserEngine(const HttpCaller& caller) {
+  return caller.Header("user-agent").find("Gecko") != std::string_view::npos;
+}
+
 // Node.js sends Accept-Language too, but with Sec-Fetch-Mode. A browser sends that header only over
 // TLS or to localhost, and a script cannot add it.
 bool IsBrowserWithoutFetchHeaders(const HttpCaller& caller) {
   return !caller.headers.contains("sec-fetch-mode") &&
-         (caller.headers.contains("accept-language") ||
-          caller.Header("user-agent").find("Gecko") != std::string_view::npos);
+         (caller.headers.contains("accept-language") || NamesBrowserEngine(caller));
 }
 
 }  // namespace
@@ -57,14 +61,15 @@ absl::Status BrowserPolicy::CheckHostOfBrowser(const HttpCaller& caller) const {
 }
 
 absl::Status BrowserPolicy::CheckNotFromPage(const HttpCaller& caller, bool changes) const {
-  // Over TLS and to localhost, a browser says whether a page has caused the request. Elsewhere it
-  // sends Origin with every change, and Accept tells an image or a script from a visit.
-  const std::string_view site = caller.Header("sec-fetch-site");
+  if (IsCausedByWebPage(caller.Header("origin"), caller.Header("sec-fetch-site")))
+    return WebPageError();
+  // What remains are a page's images and scripts without TLS, and the forms of old browsers. Those
+  // cannot hide the browser's name, and Accept tells them from a visit.
   const bool visit = !changes && caller.Header("accept").starts_with("text/html");
-  if (caller.headers.contains("origin") || (!site.empty() && site != "none") ||
-      (IsBrowserWithoutFetchHeaders(caller) && !visit))
-    return MakeError(Reason::PERMISSION_DENIED,
-                     "this API is for programs, and refuses requests that a web page has caused");
+  if (IsBrowserWithoutFetchHeaders(caller) && NamesBrowserEngine(caller) && !visit)
+    return WebPageError();
+  // A script that hides the name sends Origin with a change, but not with a read of its own site.
+  if (changes) return absl::OkStatus();
   return CheckHostOfBrowser(caller);
 }
 
