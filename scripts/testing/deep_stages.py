@@ -130,6 +130,11 @@ def differential(run: Run) -> None:
         run.ctest("ci", ["differential"], jobs=1)
 
 
+def large(run: Run) -> None:
+    if run.build("ci", PROGRAMS):
+        run.ctest("ci", ["large"], jobs=1)
+
+
 def benchmarks(run: Run) -> None:
     """A tiny form of every row shows that the benchmarks still work. Their figures are ignored."""
     if run.build("ci", ["varved", "varve", "kafka_load", "varve-scale-sim"]) and run.wants("benchmarks"):

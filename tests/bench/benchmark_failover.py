@@ -1,6 +1,7 @@
-"""The row cluster-failover of scripts/benchmark: how long writes wait when their leader is lost."""
+"""Rows of scripts/benchmark: how long writes wait when their leader is lost, and how soon leaders return."""
 
 import statistics
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from benchmark_broker import SPREAD, Bench, Figures, Row, perf
@@ -43,6 +44,29 @@ def failover(bench: Bench) -> Figures:
             "cut off max s": cut_off, "many partitions, killed, s": many}
 
 
+def leaders_return(bench: Bench) -> Figures:
+    """The time counts from the launch of the new process until that broker leads 99 % of its former number again."""
+    partitions = bench.size("PARTITIONS", 5000, 30)
+    with bench.cluster() as cluster:
+        def leaders() -> list[int]:
+            return [broker["leaders"] for broker in cluster.cli.json("broker", "list")]
+
+        for first in range(0, partitions, 1000):
+            cluster.varve("topic", "create", f"t{first}", "-p", min(1000, partitions - first), "--timeout", "120s")
+        wait_for(lambda: min(leaders()) >= 0.99 * (partitions // 3), "even leaders", 600, pause=0.5)
+        cluster.cli.await_success("broker", "can-stop", 3, seconds=120)
+        before = leaders()[2]
+        cluster[3].stop()
+        launched = time.monotonic()
+        cluster[3].launch()
+        cluster[3].await_ready(300)
+        ready = time.monotonic()
+        wait_for(lambda: leaders()[2] >= 0.99 * before, "the leaders to return", 600, pause=0.5)
+        return {"leaders back s": time.monotonic() - launched, "ready s": ready - launched, "leaders": before}
+
+
 ROWS = [Row("cluster-failover",
             "the next write within 1 s of a kill, and 3 s of a freeze, a cut or with many partitions",
-            failover, lambda figures: figures["killed max s"] <= 1 and max(figures.values()) <= 3)]
+            failover, lambda figures: figures["killed max s"] <= 1 and max(figures.values()) <= 3),
+        Row("leaders-return", "a restarted broker has its leaders back within 30 s",
+            leaders_return, lambda figures: figures["leaders back s"] <= 30)]

@@ -2,5 +2,9 @@
 file(GLOB files CONFIGURE_DEPENDS *_test.py)
 foreach(file IN LISTS files)
   get_filename_component(name ${file} NAME_WE)
-  varve_pytest(process.${name} ${file} LABELS process TIMEOUT 600)
+  set(label process)
+  if(name STREQUAL large_cluster_test)  # It needs the machine to itself.
+    set(label large)
+  endif()
+  varve_pytest(process.${name} ${file} LABELS ${label} TIMEOUT 600)
 endforeach()
