@@ -42,7 +42,10 @@ void ServiceShard::Tick() {
   // A broker that was removed from the cluster no longer learns of leaders or rights.
   if (!parts_.gate.open() && !parts_.gate.closed())
     registry_.LoseAll(MakeError(Reason::BROKER_LEFT, "this broker was removed from the cluster"));
-  if (const Security* security = parts_.gate.security()) {
+  // A suspension must not look like a lost right: clients reconnect, but take a cancel as final.
+  if (const absl::Status current = parts_.gate.CheckCurrent(); !current.ok()) {
+    registry_.LoseAll(current);
+  } else if (const Security* security = parts_.gate.security()) {
     const uint64_t revision = security->revision();
     if (std::exchange(security_revision_, revision) != revision) registry_.Reauthorize();
   }

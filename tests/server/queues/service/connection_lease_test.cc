@@ -57,6 +57,15 @@ TEST_F(QueueServiceTest, AConsumerWithNothingInHandOutlastsTheLease) {
   EXPECT_EQ(client.seen->error, absl::OkStatus());
 }
 
+TEST_F(QueueServiceTest, ASuspendedBrokerEndsTheConnectionOfAnIdleConsumer) {
+  const size_t victim = (DeclareAndLocate("q") + 1) % 3;
+  SimQueueClient client(cluster_, victim);
+  client.Consume("q");
+  cluster_.Isolate(victim);
+  ASSERT_TRUE(client.Await([&] { return !client.seen->error.ok(); }));
+  EXPECT_EQ(ReasonOf(client.seen->error), Reason::STARTING);
+}
+
 TEST_F(QueueServiceTest, ABrokerThatWakesTooLateRefusesItsConsumerEverything) {
   const size_t leader = DeclareAndLocate("q");
   SimQueueClient sleeper(cluster_, (leader + 1) % 3);
