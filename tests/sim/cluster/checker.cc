@@ -43,6 +43,7 @@ void Checker::OnStart(GroupId group, const raft::Core& core) {
 }
 
 void Checker::OnInput(GroupId group, const raft::Core& core, const raft::Input& input) {
+  if (std::holds_alternative<raft::Transfer>(input)) transferred_at_[group] = world_.Now();
   Tell(group, [&](RaftChecks& checks) { checks.OnInput(core, input); });
 }
 
@@ -58,6 +59,11 @@ void Checker::Finish() {
 void Checker::Excuse(GroupId group) {
   excused_.insert(group);
   gone_.insert(group);
+}
+
+bool Checker::TransferredSince(GroupId group, MonoTime since) const {
+  const auto at = transferred_at_.find(group);
+  return at != transferred_at_.end() && at->second >= since;
 }
 
 uint64_t Checker::raft_steps() const {

@@ -42,6 +42,8 @@ class Checker final : private raft::GroupObserver {
   void Compare(size_t node, const EntryHeader& header, uint32_t payload_crc);
   // The highest term of each group so far.
   [[nodiscard]] std::map<GroupId, Term> Terms() const;
+  // Whether a leader of the group was asked to transfer its leadership at or after that time.
+  [[nodiscard]] bool TransferredSince(GroupId group, MonoTime since) const;
   [[nodiscard]] uint64_t looks() const { return looks_; }
   [[nodiscard]] uint64_t compared() const { return compared_; }
   [[nodiscard]] uint64_t elections() const;
@@ -78,6 +80,7 @@ class Checker final : private raft::GroupObserver {
   std::map<GroupId, RaftChecks> raft_;
   std::set<GroupId> gone_;  // of deleted topics, or excused
   std::set<GroupId> excused_;
+  std::map<GroupId, MonoTime> transferred_at_;
   bool damaged_ = false;  // at any time
   std::map<Index, uint64_t> folds_;
   std::map<std::tuple<GroupId, NodeId, ReplicaEpoch>, DirectoryId> directories_;

@@ -84,8 +84,18 @@ std::string Judge::UnsettledGroup(GroupId group, const std::vector<size_t>& expe
   return "";
 }
 
+std::optional<server::RebalanceReply> Judge::AskForPlan() {
+  const auto controller = world_.cluster.Controller();
+  if (!controller) return std::nullopt;
+  auto plan = world_.cluster.Ask(*controller, &server::BrokerService::Rebalance,
+                                 server::RebalanceRequest{.dry_run = true});
+  return plan.ok() ? std::optional(*std::move(plan)) : std::nullopt;
+}
+
 // Empty when the leaders of each topic are spread evenly and no replica is about to move.
 std::string Judge::Unbalanced() {
+  const auto plan = AskForPlan();
+  if (!plan) return "the controller shows no plan";
   const server::Broker& broker = AnyBroker();
   std::set<NodeId> live;
   for (const size_t i : world_.Members()) live.insert(world_.cluster.node(i).id());
@@ -99,10 +109,10 @@ std::string Judge::Unbalanced() {
       for (const server::PlacedReplica& placed : placement.replicas)
         led.back().nodes.push_back(placed.replica.node);
     }
-    if (!server::BalanceTopic(led, live).empty())
+    if (!HasBusyLeaders(*plan) && !server::BalanceTopic(led, live).empty())
       return StrCat("the leaders of topic ", topic->name, " are spread unevenly");
   }
-  return world_.options.node.rebalance.automatic ? PendingRebalance(broker) : "";
+  return world_.options.node.rebalance.automatic ? PendingRebalance(broker, *plan) : "";
 }
 
 std::string Judge::Unsettled() {
@@ -178,10 +188,16 @@ bool Judge::AwaitSettled(Nanos limit) {
 }
 
 void Judge::CheckCalm() {
-  const Replicas before = Gather();
+  const auto plan = AskForPlan();
+  Replicas before = Gather();
   const std::map<GroupId, uint64_t> messages = checker_.Messages();
+  const MonoTime began = world_.Now();
   world_.cluster.scheduler.RunFor(8 * kSecond);
   const Replicas after = Gather();
+  if (plan && HasBusyLeaders(*plan))
+    std::erase_if(before, [&](const auto& item) {
+      return checker_.TransferredSince(item.first, began - kSecond);
+    });
   CheckSilence(before, after, messages);
   // Longer than any sync interval: whatever was reserved lies in segments, or was given back.
   for (const size_t i : world_.Members())

@@ -56,7 +56,7 @@ TEST_F(OperatorChecksTest, MovesThatFillADisk) {
   ASSERT_TRUE(op.SetReplication(kBulkTopic, 1));
   ASSERT_TRUE(op.AwaitMoves());
   ASSERT_TRUE(op.FillBulkTopic());
-  for (const size_t node : world.Members()) op.monitor.ShrinkDisk(node, 80);
+  for (const size_t node : world.Members()) op.monitor.ShrinkDisk(node, 70);
   // The controller believes in larger disks than the monitor.
   for (const size_t node : world.Members()) world.cluster.node(node).disk().SetCapacity(1 << 30);
   op.admin.Wait(2 * kSecond);

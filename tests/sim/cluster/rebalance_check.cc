@@ -1,5 +1,6 @@
 #include "tests/sim/cluster/rebalance_check.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "common/base/error.h"
@@ -8,7 +9,14 @@
 
 namespace varve::clustersim {
 
-std::string PendingRebalance(const server::Broker& broker) {
+bool HasBusyLeaders(const server::RebalanceReply& plan) {
+  constexpr uint64_t kLeastBusyRate = 8 << 10;  // at which a busy partition remains so
+  return std::ranges::any_of(plan.brokers, [](const server::BrokerBalance& broker) {
+    return broker.leader_bytes_per_second >= kLeastBusyRate;
+  });
+}
+
+std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan) {
   const server::ClusterView& view = broker.cluster_view();
   server::Brokers brokers;
   for (const server::BrokerInfo& info : view.brokers()) {
@@ -28,10 +36,9 @@ std::string PendingRebalance(const server::Broker& broker) {
                               placement.nodes(), placement.pinned == true});
     }
   }
-  const auto moves = server::PlanRebalance(topics, brokers, {}, [&](GroupId group) {
-                       return std::optional(view.LeaderOf(group)->node);
-                     }).moves;
-  if (!moves.empty()) return StrCat("group ", moves.front().group, " is still to move");
+  if (!plan.moves.empty())
+    return StrCat(plan.moves[0].topic, "/", plan.moves[0].partition, " is still to move");
+  if (HasBusyLeaders(plan)) return "";
   server::BalanceAcrossTopics(&led, brokers.live);
   for (const std::vector<server::LedPartition>& topic : led)
     for (const server::LedPartition& partition : topic)

@@ -4,13 +4,18 @@
 
 #include <string>
 
+#include "server/api/rebalance_messages.h"
 #include "server/broker.h"
 
 namespace varve::clustersim {
 
-// What is still to move in the metadata of `broker`; empty if nothing is. Every broker must be
-// live, and every partition must have a leader.
-std::string PendingRebalance(const server::Broker& broker);
+// Whether the controller may place some leaders by their traffic. They then follow its average,
+// also after the clients have stopped, and their counts need not be even.
+bool HasBusyLeaders(const server::RebalanceReply& plan);
+
+// What is still to move by the controller's plan and the metadata of `broker`; empty if nothing is.
+// Every broker must be live, and every partition must have a leader.
+std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan);
 
 }  // namespace varve::clustersim
 

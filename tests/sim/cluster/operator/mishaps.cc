@@ -38,10 +38,9 @@ bool RunRetired(Operator& op, size_t node) {
   op.machines.AllowExit(node, [&op] { op.counts.Count(OperatorCounts::kRetiredProcesses); });
   op.machines.Start(node);
   const auto runs = [&] {
-    if (IsTakenForLive(op, node))
-      op.world.oracle.Violate("the retired directory of ",
-                              op.world.removed.contains(node) ? "removed" : "replaced", " broker ",
-                              node + 1, " is taken for live");
+    // The others still exchange heartbeats with a removed broker that bootstrap.nodes names.
+    if (!op.world.removed.contains(node) && IsTakenForLive(op, node))
+      op.world.oracle.Violate("the retired directory of broker ", node + 1, " is taken for live");
     return op.world.cluster.node(node).running() ? "it runs" : "";
   };
   return op.admin.Await(StrCat("the retired directory of broker ", node + 1, " exits"), runs,
@@ -214,7 +213,7 @@ void LoseBrokerOfSmallDisks(Operator& op) {
   if (!op.GrowTo(4) || !op.FillBulkTopic() || !op.AwaitMoves()) return;
   const size_t node = MemberWithMostBulk(op);
   for (const size_t member : op.world.Members())
-    op.monitor.ShrinkDisk(member, 65 + op.world.random->Below(18));
+    op.monitor.ShrinkDisk(member, 55 + op.world.random->Below(17));
   op.machines.Kill(node);
   const auto unexplained = [&]() -> std::string {
     std::string left = UnrepairedOn(op, node);

@@ -62,18 +62,17 @@ void Monitor::GrowAllDisks() {
     world_.cluster.node(node).disk().SetCapacity(Storm::kRoomyDisk);
 }
 
-// On disks as small as these, the limit is 85 %. Clients and the journal also take space, so the
-// replicas that came and went must explain the excess by themselves.
+// On disks as small as these, a quarter must stay free for the queues. Clients and the journal also
+// take space, so the replicas that came and went must explain the excess by themselves.
 void Monitor::CheckDisk(size_t node, const SmallDisk& before) {
-  const uint64_t limit = before.capacity * 85 / 100;
+  const uint64_t limit = before.capacity * 3 / 4;
   const uint64_t used = world_.cluster.node(node).disk().used_bytes();
   if (used <= limit || before.used > limit) return;
   const std::map<GroupId, uint64_t> now = LogBytes(node);
   uint64_t by_moves = before.used;
   for (const auto& [group, bytes] : now) by_moves += before.log_bytes.contains(group) ? 0 : bytes;
   for (const auto& [group, bytes] : before.log_bytes) by_moves -= now.contains(group) ? 0 : bytes;
-  // The new replicas have grown since the controller planned their moves.
-  if (by_moves > limit + before.capacity / 100)
+  if (by_moves > limit)
     world_.oracle.Violate("moves took the disk of broker ", node + 1, " from ", before.used, " to ",
                           by_moves, " of ", before.capacity, " bytes");
 }

@@ -128,7 +128,11 @@ bool Operator::ProveHealthy() {
                      StrCat("without broker ", node + 1, ", which failed in a healthy cluster")))
     return false;
   if (!world.removed.contains(node)) machines.Start(node);
-  return AwaitHealthy();
+  // While a leaving broker is down, doctor reports its single replicas as lost.
+  const auto starting = [&] {
+    return world.removed.contains(node) || world.Serves(node) ? "" : "it has not started";
+  };
+  return admin.Await(StrCat("broker ", node + 1, " is back"), starting) && AwaitHealthy();
 }
 
 bool Operator::AwaitMoves() {
