@@ -200,6 +200,15 @@ TEST_F(HostedConsumerTest, AnIsolatedBrokerEndsTheCallAndDoesNotClaimACommit) {
   waiting->ReportAll();
   waiting->HalfClose();
   EXPECT_EQ(EndOf(waiting), Reason::OUTCOME_UNKNOWN);
+  EXPECT_EQ(EndOf(idle), Reason::STARTING);
+}
+
+TEST_F(HostedConsumerTest, ABrokerWithoutACoordinatorEndsTheCall) {
+  Start(1);
+  const Call idle = Open(0);
+  ASSERT_TRUE(Until([&] { return idle->joined; }));
+  cluster().node(1).Crash();
+  cluster().node(2).Crash();
   EXPECT_EQ(EndOf(idle), Reason::UNAVAILABLE);
 }
 
@@ -338,7 +347,7 @@ TEST_F(HostedConsumerTest, ABufferThatWaitsForCreditIsDroppedWhenMemoryIsShort) 
 }
 
 TEST(ReplyWindowTest, RepliesGrowOnlyAsFarAsTheClientHasShownToBeQuick) {
-  ReplyWindow window({256, 1 << 20});
+  ReplyWindow window({256, 1 << 20}, /*random=*/7);
   const auto partition = std::make_shared<HeldPartition>();
   MonoTime now;
   const auto process = [&](int64_t records, Nanos time) {
