@@ -14,8 +14,6 @@ constexpr Nanos kRegistrationRetry = 250 * kMillisecond;
 constexpr Nanos kRegistrationReview = 2 * kSecond;
 constexpr Nanos kRegistrationHelloTimeout = 2 * kSecond;
 constexpr Nanos kRegistrationJoinTimeout = 5 * kSecond;
-// Until a broker that was decommissioned asks again.
-constexpr Nanos kRegistrationAfterLeaving = 5 * kSecond;
 // A controller that was just elected, or just deposed, may not have applied the latest join.
 constexpr Nanos kNotListedPatience = kSecond;
 
@@ -131,8 +129,7 @@ void BrokerRegistration::OnNotListed(const HelloReply& hello) {
   if (now - *not_listed_since_ < kNotListedPatience) return ReviewAfter(kRegistrationRetry);
   if (FindListed(hello.brokers, parts_.self.node) != nullptr)
     return Retire(RetiredDirectoryError(parts_.self.node));
-  parts_.on_left();
-  ReviewAfter(kRegistrationAfterLeaving);
+  ReportLeft();
 }
 
 JoinRequest BrokerRegistration::Request() const {
@@ -152,9 +149,7 @@ void BrokerRegistration::OnJoined(NodeId controller, const absl::StatusOr<JoinRe
     const Reason reason = ReasonOf(reply.status());
     if (reason == Reason::FOREIGN_DIRECTORY) return Retire(reply.status());
     if (reason == Reason::NOT_LEADER) redirect_ = ErrorDetail("leader_address", reply.status());
-    if (reason != Reason::BROKER_LEFT) return ReviewAfter(kRegistrationRetry);
-    parts_.on_left();
-    return ReviewAfter(kRegistrationAfterLeaving);
+    return reason == Reason::BROKER_LEFT ? ReportLeft() : ReviewAfter(kRegistrationRetry);
   }
   in_doubt_ = false;
   EnterRecovery(controller, *reply);
@@ -187,10 +182,18 @@ void BrokerRegistration::FinishRecoveryIfCaughtUp() {
   parts_.fence.EnterRecovery(number, std::nullopt);
 }
 
+// The removal is final. The report is repeated, because the broker may finish its start meanwhile.
+void BrokerRegistration::ReportLeft() {
+  parts_.on_left();
+  home_.RunAt(parts_.clock.Now() + kRegistrationRetry, [self = self_] {
+    if (*self != nullptr) (*self)->ReportLeft();
+  });
+}
+
 void BrokerRegistration::Retire(absl::Status why) {
   SetErrorDetail(
       "advice",
-      "Nothing in the directory was changed. Keep it until 'varve doctor' reports a healthy "
+      "The records in it are untouched. Keep it until 'varve doctor' reports a healthy "
       "cluster, because it may hold the only copy of some records; "
       "docs/operations/disaster-recovery.md shows how to read them. If this node's present "
       "directory still exists, start the broker on that one. Otherwise move this one away and "

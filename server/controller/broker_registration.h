@@ -59,6 +59,7 @@ class BrokerRegistration {
   void OnJoined(NodeId controller, const absl::StatusOr<JoinReply>& reply);
   void EnterRecovery(NodeId controller, const JoinReply& reply);
   void FinishRecoveryIfCaughtUp();
+  void ReportLeft();
   void Retire(absl::Status why);
 
   const BrokerRegistrationParts parts_;

@@ -1,6 +1,8 @@
 """The recovery procedures of docs/operations, with real brokers and the real commands."""
 import itertools
 import os
+import re
+import shutil
 
 import pytest
 from varve_harness import Refused, run, wait_for
@@ -80,6 +82,69 @@ def test_the_only_survivor_works_alone_and_removes_the_lost_brokers(make_cluster
     assert "first" in cli.run("queue", "receive", "jobs")
 
 
+def test_two_survivors_of_four_keep_every_partition(make_cluster):
+    cluster = make_cluster(4)
+    cluster.create_topic("orders", partitions=4, replicas=3)
+    for partition in range(4):
+        cluster.api.produce("orders", ["kept"], partition)
+    cluster.await_healthy()
+    for broker in cluster:
+        broker.kill()
+
+    def recover(broker, *options, code=0):
+        return run([broker.program, "recover", broker.data_dir, "--lost-brokers", "1,2", *options], code=code)
+
+    reports = {broker: recover(broker, code=10) for broker in (cluster[3], cluster[4])}
+    assert all(report.count("partition orders/") == 2 for report in reports.values())
+    assert all(re.search(r"ends at term \d+, entry \d+", report) for report in reports.values())
+    # The operator accepts on both survivors by mistake.
+    for broker in reports:
+        recover(broker, "--accept-loss")
+        broker.launch()
+    refused = wait_for(lambda: next((each for each in reports if not each.alive()), None), "one of them to exit")
+    assert refused.await_exit() == 11 and "--undo" in refused.log()
+    run([refused.program, "recover", refused.data_dir, "--undo"])
+    refused.launch()
+    for broker in reports:
+        broker.await_ready()
+    cli = cluster.command_line(node=refused.node)
+    wait_for(lambda: cli.run("partition", "recover").count("orders/") == 2, "the second survivor to rejoin")
+    cli.run("partition", "recover", "--accept-loss")
+    assert [cluster.api.read("orders", partition) for partition in range(4)] == [[(0, "kept")]] * 4
+
+
+def test_a_retired_directory_exits_and_its_only_copy_can_be_read(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("logs", partitions=3, replicas=1)
+    wait_for(lambda: has_three_metadata_voters(cluster), "three voters of the metadata")
+    broker = cluster[3]
+    partition = next(number for number in range(3) if cluster.api.leader("logs", number) is broker)
+    cluster.api.produce("logs", ["only here"], partition)
+
+    # The old machine returns while its replacement runs: first the same process, and then a new one.
+    broker.freeze()
+    replacement = cluster.add_broker()
+    replacement.settings["node_id"] = 3
+    replacement.start()
+    broker.thaw()
+    assert broker.await_exit() == 11
+    broker.launch()
+    assert broker.await_exit() == 11
+    assert broker.log().count("has retired this data directory") == 2 and "Keep it" in broker.log()
+    assert "another stream" not in replacement.log()
+
+    rescue = make_cluster(1, start=False)
+    rescue.configure({"node_id": 3, "peer.address": None, "bootstrap.nodes": None})
+    shutil.copytree(broker.data_dir, rescue[1].data_dir, dirs_exist_ok=True)
+    run([broker.program, "recover", rescue[1].data_dir, "--only-survivor", "--accept-loss"])
+    rescue.start()
+    records = rescue.varve("consume", "logs", "--partition", partition, "--exit", "-o", "jsonl")
+    wait_for(lambda: f"logs/{partition}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
+    cluster.varve("partition", "recover", "--accept-loss")
+    cluster.varve("produce", "logs", "--partition", partition, "--records", "jsonl", stdin=records)
+    assert cluster.api.read("logs", partition) == [(0, "only here")]
+
+
 @pytest.mark.parametrize("running", [False, True])
 def test_a_damaged_cache_is_rebuilt(make_cluster, running):
     import pika
@@ -123,6 +188,7 @@ def test_the_removed_first_broker_learns_of_its_removal(make_cluster):
     cluster.command_line(node=2).run("broker", "decommission", 1, "--wait")
     cluster[1].launch()
     cluster[1].await_log("this broker was removed from the cluster", seconds=30)
+    assert cluster[1].await_exit() == 78
 
 
 def test_a_decommissioning_can_be_awaited_through_the_broker_that_leaves(make_cluster):

@@ -1,86 +1,279 @@
-// Two of three brokers are lost: an operator lets the third go on alone
-// (docs/internals/recovery.md, "varved recover"), and the lost ones are let in again only with
-// empty directories.
+// The metadata loses its majority, and an operator recovers the cluster from its survivors
+// (docs/operations/disaster-recovery.md, "A lost majority").
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/controller/loss_forecast.h"
+#include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"
+#include "storage/tools/recover_command.h"
 #include "tests/support/server/sim_cluster.h"
 
-namespace varve::server {
+namespace varve::server::majority_lost {
 namespace {
+
+using storage::LossScope;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::Not;
 
 constexpr uint64_t kJournalBytes = 1 << 20;
 
+// Nodes 1 and 2 of five survive. The partitions of "t" are placed so that a majority, a minority
+// on either survivor, or nothing remains.
 class MajorityLostTest : public ::testing::Test {
  protected:
-  void SetUp() override {
-    ASSERT_TRUE(cluster.AwaitReady());
-    cluster.scheduler.RunFor(3 * kSecond);
-    ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
-    ASSERT_TRUE(cluster.Append("t", 0, "before").ok());
-    cluster.scheduler.RunFor(kSecond);
-    for (size_t i = 0; i < 3; ++i) cluster.node(i).Crash();
+  enum : uint32_t { kMajority, kOnFirst, kOnSecond, kNowhere, kPartitions };
+
+  void Build(uint32_t level = kMaxFeatureLevel) {
+    cluster = std::make_unique<SimCluster>(31, 5, SimNodeOptions{.max_feature_level = level});
+    Settle(3);
+    CreateTopicRequest request;
+    request.name = "t";
+    for (const auto& nodes : {Nodes(3, 1, 2), Nodes(3, 4, 1), Nodes(3, 4, 2), Nodes(3, 4, 5)})
+      request.assignments.push_back(nodes);
+    ASSERT_EQ(AskController(&BrokerService::CreateTopic, request).status(), absl::OkStatus());
+    for (uint32_t i = 0; i < kPartitions; ++i) ASSERT_TRUE(cluster->Append("t", i, "old").ok());
+    Settle(1);
   }
-  // What the command does, on the disk of the first node.
-  void GoOnAlone() {
-    SimFileSystem& disk = cluster.node(0).disk();
-    const auto report = storage::ExamineLoss(disk, "data", storage::LossScope::kOnlySurvivor);
-    ASSERT_TRUE(report.ok()) << report.status();
-    EXPECT_EQ(report->losses.size(), 2u) << "the metadata and the topic";
-    const absl::Status accepted = storage::AcceptLoss(disk, "data", *report, kJournalBytes);
-    ASSERT_TRUE(accepted.ok()) << accepted;
-    cluster.node(0).Start();
-    ASSERT_TRUE(cluster.AwaitReady());
+  static std::vector<NodeId> Nodes(uint32_t a, uint32_t b, uint32_t c) {
+    return {NodeId(a), NodeId(b), NodeId(c)};
+  }
+  SimNode& node(uint32_t id) { return cluster->node(id - 1); }
+  void Settle(int seconds) {
+    ASSERT_TRUE(cluster->AwaitReady());
+    cluster->scheduler.RunFor(seconds * kSecond);
+  }
+  template <class Answer, class Request>
+  absl::StatusOr<Answer> AskController(void (BrokerService::*method)(RequestContext, Request,
+                                                                     Reply<Answer>),
+                                       Request request) {
+    return cluster->Ask(cluster->Controller().value(), method, std::move(request));
+  }
+  void Crash(std::initializer_list<uint32_t> ids) {
+    for (const uint32_t id : ids) node(id).Crash();
+  }
+  void Recover(uint32_t id, LossScope scope = LossScope::kLostMajority) {
+    const auto report = storage::ExamineLoss(node(id).disk(), "data", scope);
+    ASSERT_EQ(storage::AcceptLoss(node(id).disk(), "data", report.value(), kJournalBytes),
+              absl::OkStatus());
+    node(id).LoseFolds();
+    node(id).Start();
+  }
+  absl::Status Undo(uint32_t id) {
+    node(id).Crash();
+    node(id).LoseFolds();
+    return storage::UndoRecovery(node(id).disk(), "data", IsBookkeeping, kJournalBytes);
+  }
+  // Returns the partitions that `varve partition recover` lists.
+  std::vector<uint32_t> Stopped() {
+    std::vector<uint32_t> stopped;
+    const auto reply = AskController(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+    for (const Condition& condition : reply.value().conditions)
+      if (condition.code == ConditionCode::kReplicasLost)
+        stopped.push_back(condition.partition.value());
+    return stopped;
+  }
+  void AcceptPartitionLosses() {
+    for (const uint32_t partition : Stopped()) {
+      MovePartitionRequest request{"t", PartitionId(partition), {}, {}};
+      request.accept_loss = true;
+      EXPECT_EQ(AskController(&BrokerService::MovePartition, request).status(), absl::OkStatus());
+    }
+    Settle(2);
+  }
+  std::vector<std::string> AppendAndRead(uint32_t partition) {
+    EXPECT_EQ(cluster->Append("t", partition, "new").status(), absl::OkStatus()) << partition;
+    return cluster->ReadAll("t", partition).value_or(std::vector<std::string>{});
+  }
+  void ExpectAllSurvivingRecords() {
+    EXPECT_THAT(Stopped(), ElementsAre(kOnFirst, kOnSecond, kNowhere));
+    EXPECT_THAT(AppendAndRead(kMajority), ElementsAre("old", "new"));
+    AcceptPartitionLosses();
+    EXPECT_THAT(AppendAndRead(kOnFirst), ElementsAre("old", "new"));
+    EXPECT_THAT(AppendAndRead(kOnSecond), ElementsAre("old", "new"));
+    EXPECT_THAT(AppendAndRead(kNowhere), ElementsAre("new"));
+    for (const uint32_t id : {1u, 2u}) EXPECT_EQ(node(id).exit_cause(), absl::OkStatus());
+  }
+  void ExpectRefused(uint32_t id, const std::string& cause) {
+    cluster->scheduler.RunUntil([&] { return !node(id).exit_cause().ok(); }, 10 * kSecond);
+    EXPECT_EQ(ReasonOf(node(id).exit_cause()), Reason::FOREIGN_DIRECTORY);
+    EXPECT_THAT(std::string(MessageOf(node(id).exit_cause())), HasSubstr(cause));
+    node(id).Crash();
   }
 
-  SimCluster cluster{31, 3};
+  std::unique_ptr<SimCluster> cluster;
 };
 
-TEST_F(MajorityLostTest, WithoutTheCommandTheSurvivorWritesNothing) {
-  cluster.node(0).Start();
-  cluster.scheduler.RunFor(5 * kSecond);
-  EXPECT_FALSE(cluster.Append("t", 0, "x", 5 * kSecond).ok());
+TEST_F(MajorityLostTest, TheDryRunNamesThePartitionsThatLoseAnything) {
+  Build();
+  node(1).Crash();
+  std::ostringstream out, err;
+  const auto run = [&](const std::vector<std::string>& arguments) {
+    return storage::RunRecover(node(1).disk(), arguments, out, err, {ForecastLoss});
+  };
+  EXPECT_EQ(run({"data", "--lost-brokers", "3,4,5"}), 10) << err.str();
+  EXPECT_THAT(out.str(), Not(HasSubstr("t/0")));
+  EXPECT_THAT(out.str(), HasSubstr("t/2: the replicas on nodes 3, 4 are lost; the partition can "
+                                   "continue with what node 2 holds"));
+  EXPECT_THAT(out.str(), HasSubstr("t/3: the replicas on nodes 3, 4, 5 are lost; the partition "
+                                   "can only start again empty"));
+  EXPECT_THAT(out.str(), HasSubstr("nothing was changed"));
+  for (const char* wrong : {"--lost-brokers=1,3", "--lost-brokers=3,x", "--lost-brokers"})
+    EXPECT_EQ(run({"data", wrong, "--accept-loss"}), 2) << wrong;
 }
 
-TEST_F(MajorityLostTest, TheSurvivorGoesOnAloneAndTheLostAreStopped) {
-  ASSERT_NO_FATAL_FAILURE(GoOnAlone());
-  const auto after = cluster.Append("t", 0, "after");
-  ASSERT_TRUE(after.ok()) << after.status();
-  EXPECT_EQ(*cluster.ReadAll("t", 0), (std::vector<std::string>{"before", "after"}));
-  // Both come back as they were: together they would be a majority of what they know.
-  cluster.node(1).Start();
-  cluster.node(2).Start();
-  cluster.scheduler.RunFor(5 * kSecond);
-  for (size_t i = 1; i < 3; ++i) {
-    ASSERT_TRUE(cluster.node(i).has_broker());
-    absl::Status suspicion;
-    cluster.OnReplica(i, kMetadataGroup, [&](Partition* partition) {
-      ASSERT_NE(partition, nullptr);
-      suspicion = partition->suspicion();
-    });
-    EXPECT_EQ(ReasonOf(suspicion), Reason::REPLICA_SUSPECT) << "node " << i << ": " << suspicion;
+TEST_F(MajorityLostTest, ASurvivorThatStartsLateKeepsItsReplicas) {
+  Build();
+  Crash({1, 2, 3, 4, 5});
+  Recover(1);
+  Settle(40);
+  node(2).Start();
+  Settle(3);
+  // The survivor has stored that it is part of the recovery.
+  const uint64_t number = node(1).broker().directory().recovery_number();
+  node(2).Crash(/*power_loss=*/true);
+  node(2).Start();
+  EXPECT_EQ(node(2).broker().directory().recovery_number(), number);
+  Settle(3);
+  ExpectAllSurvivingRecords();
+}
+
+TEST_F(MajorityLostTest, ASurvivorThatKeepsRunningRefutesOnlySurvivor) {
+  Build();
+  Crash({1, 3, 4, 5});
+  Recover(1, LossScope::kOnlySurvivor);
+  Settle(2 * kSurvivorPatience / kSecond);
+  ExpectAllSurvivingRecords();
+}
+
+TEST_F(MajorityLostTest, AClusterBelowLevelSixKeepsItsSurvivorsToo) {
+  Build(5);
+  Crash({1, 3, 4, 5});
+  Recover(1);
+  Settle(3);
+  ExpectAllSurvivingRecords();
+}
+
+TEST_F(MajorityLostTest, AMajorityKeepsWhatOnlyTheSecondSurvivorHolds) {
+  Build();
+  node(1).Crash();
+  ASSERT_TRUE(cluster->Append("t", kMajority, "missed").ok());
+  Crash({2, 3, 4, 5});
+  const auto end = [&](uint32_t id) {
+    const auto report = storage::ExamineLoss(node(id).disk(), "data", LossScope::kLostMajority);
+    return std::pair(report.value().metadata_end.last_term, report->metadata_end.last_index);
+  };
+  const uint32_t newest = end(1) >= end(2) ? 1 : 2;
+  Recover(newest);
+  node(3 - newest).Start();
+  Settle(3);
+  EXPECT_THAT(AppendAndRead(kMajority), ElementsAre("old", "missed", "new"));
+}
+
+TEST_F(MajorityLostTest, TheOnlySurvivorGoesOnAloneAndTheLostAreRefused) {
+  Build();
+  Crash({1, 2, 3, 4, 5});
+  Recover(1, LossScope::kOnlySurvivor);
+  Settle(kSurvivorPatience / kSecond);
+  EXPECT_THAT(AppendAndRead(kOnFirst), ElementsAre("old", "new"));
+  EXPECT_THAT(AppendAndRead(kNowhere), ElementsAre("new"));
+  // Together they are a majority of the metadata that they know.
+  for (const uint32_t id : {3u, 4u, 5u}) node(id).Start();
+  for (const uint32_t id : {3u, 4u, 5u}) ExpectRefused(id, "recovered without this broker");
+  node(3).Wipe();
+  node(3).Start();
+  Settle(3);
+  EXPECT_EQ(node(3).broker().directory().recovery_number(),
+            node(1).broker().directory().recovery_number());
+  EXPECT_THAT(AppendAndRead(kOnFirst), ElementsAre("old", "new", "new"));
+}
+
+TEST_F(MajorityLostTest, ALostBrokerIsAdmittedUntilAReplicaOfItsIsGivenUp) {
+  Build();
+  Crash({1, 3, 4, 5});
+  Recover(1);
+  Settle(3);
+  node(3).Start();
+  Settle(3);
+  EXPECT_THAT(Stopped(), ElementsAre(kNowhere));
+  AcceptPartitionLosses();
+  EXPECT_THAT(AppendAndRead(kNowhere), ElementsAre("old", "new"));
+  node(4).Start();
+  ExpectRefused(4, "has given up its replica of t/3");
+}
+
+TEST_F(MajorityLostTest, BrokersThatWereOnlyCutOffStopAndKeepWhatTheyAcknowledged) {
+  Build();
+  Crash({1, 2});
+  Settle(3);
+  ASSERT_TRUE(cluster->CreateTopic("theirs", 1, 3).ok());
+  Settle(1);
+  Recover(1);
+  for (const uint32_t id : {3u, 4u, 5u})
+    ExpectRefused(id, "metadata that the recovered cluster lacks");
+  // The mistake can be taken back.
+  ASSERT_EQ(Undo(1), absl::OkStatus());
+  for (uint32_t id = 1; id <= 5; ++id) node(id).Start();
+  Settle(3);
+  EXPECT_NE(node(1).broker().catalogue().Find("theirs"), nullptr);
+  for (uint32_t i = 0; i < kPartitions; ++i)
+    EXPECT_THAT(AppendAndRead(i), ElementsAre("old", "new"));
+}
+
+TEST_F(MajorityLostTest, ARecoveryOnOlderMetadataCanBeMovedToTheNewerSurvivor) {
+  Build();
+  node(1).Crash();
+  Settle(3);
+  ASSERT_TRUE(cluster->CreateTopic("later", 1, 4).ok());
+  Settle(1);
+  Crash({2, 3, 4, 5});
+  Recover(1);
+  Settle(1);
+  node(2).Start();
+  ExpectRefused(2, "metadata that the recovered cluster lacks");
+  ASSERT_EQ(Undo(1), absl::OkStatus());
+  Recover(2);
+  node(1).Start();
+  Settle(3);
+  EXPECT_NE(node(1).broker().catalogue().Find("later"), nullptr);
+  EXPECT_THAT(AppendAndRead(kMajority), ElementsAre("old", "new"));
+}
+
+TEST_F(MajorityLostTest, OfTwoRecoveriesOnePrevailsAndTheOtherCanBeUndone) {
+  Build();
+  Crash({1, 2, 3, 4, 5});
+  Recover(1);
+  Recover(2);
+  ExpectRefused(1, "--undo");
+  ASSERT_EQ(Undo(1), absl::OkStatus());
+  EXPECT_EQ(ReasonOf(Undo(1)), Reason::INVALID_REQUEST);
+  node(1).Start();
+  Settle(3);
+  ExpectAllSurvivingRecords();
+  EXPECT_EQ(ReasonOf(Undo(2)), Reason::INVALID_REQUEST) << "node 1 has joined it";
+}
+
+TEST_F(MajorityLostTest, ARecoveryThatHasCreatedATopicCannotBeUndone) {
+  Build();
+  Crash({1, 2, 3, 4, 5});
+  Recover(1);
+  Settle(1);
+  ASSERT_TRUE(cluster->CreateTopic("later", 1, 1).ok());
+  EXPECT_EQ(ReasonOf(Undo(1)), Reason::INVALID_REQUEST);
+}
+
+TEST_F(MajorityLostTest, TheCommandMayBeRepeated) {
+  Build();
+  Crash({1, 3, 4, 5});
+  for (int i = 0; i < 3; ++i) {
+    node(1).Crash();
+    Recover(1);
+    Settle(i * 3);
   }
-  const auto later = cluster.Append("t", 0, "later");
-  ASSERT_TRUE(later.ok()) << later.status();
-  EXPECT_EQ(*cluster.ReadAll("t", 0), (std::vector<std::string>{"before", "after", "later"}));
-}
-
-TEST_F(MajorityLostTest, AnEmptyDirectoryIsLetInAndKnowsOfTheLoss) {
-  ASSERT_NO_FATAL_FAILURE(GoOnAlone());
-  cluster.node(1).Wipe();
-  cluster.node(1).Start();
-  ASSERT_TRUE(cluster.AwaitReady());
-  cluster.scheduler.RunFor(5 * kSecond);
-  EXPECT_EQ(cluster.node(1).broker().directory().recovery_number(), 1u);
-  EXPECT_TRUE(cluster.node(0).broker().cluster_view().IsLive(cluster.node(1).id()));
-  cluster.OnReplica(1, kMetadataGroup, [](Partition* partition) {
-    ASSERT_NE(partition, nullptr);
-    EXPECT_TRUE(partition->suspicion().ok()) << partition->suspicion();
-    EXPECT_EQ(partition->self().epoch, ReplicaEpoch{2});
-  });
-  EXPECT_TRUE(cluster.Append("t", 0, "after").ok());
+  ExpectAllSurvivingRecords();
 }
 
 }  // namespace
-}  // namespace varve::server
+}  // namespace varve::server::majority_lost

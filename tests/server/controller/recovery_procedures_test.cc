@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/controller/survivor_wait.h"
 #include "storage/format/segment_names.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/server/queues/service/queue_client.h"
@@ -155,7 +156,7 @@ class RecoveryTest : public TransactionClusterTest {
     for (size_t i = 0; i < last; ++i) LoseDisk(i);
     cluster_->node(last).Crash();
     RunRecoverTool(last, storage::LossScope::kOnlySurvivor);
-    Settle(1);
+    Settle(kSurvivorPatience / kSecond);
   }
 
   std::vector<TopicRef> before_;

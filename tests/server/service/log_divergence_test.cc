@@ -8,6 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -63,6 +64,7 @@ class LogDivergenceTest : public ::testing::Test {
     ASSERT_TRUE(accepted.ok()) << accepted;
     survivor.Start();
     ASSERT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(kSurvivorPatience);
   }
 
   SimCluster cluster{37, 3};

@@ -22,6 +22,9 @@
 
 namespace varve::server {
 
+// Every PeerNode refuses this directory.
+inline constexpr DirectoryId kRetiredDirectory{{9}};
+
 inline ClusterId ClusterOf(uint8_t n) {
   ClusterId id;
   id.bytes.fill(n);
@@ -110,13 +113,16 @@ class RecordingListener final : public raft::TransportListener {
 // What a broker would have of these parts. The door can go and come back on its port.
 class PeerNode {
  public:
-  PeerNode(uint32_t node, ClusterId cluster, uint64_t epoch = 1, PeerKeepalive keepalive = {})
+  PeerNode(uint32_t node, ClusterId cluster, uint64_t epoch = 1, PeerKeepalive keepalive = {},
+           DirectoryId directory = {})
       : loop_(ThreadExecutor("links")), keepalive_(keepalive) {
     PeerTransportOptions options;
     options.cluster = cluster;
     options.node = NodeId(node);
     options.process_epoch = epoch;
     options.keepalive = keepalive;
+    options.directory = directory;
+    options.is_retired = [](NodeId, const DirectoryId& id) { return id == kRetiredDirectory; };
     options.report = [this](NodeId to, raft::Lane lane, const absl::Status& status, bool direct) {
       std::lock_guard lock(mutex_);
       if (status.ok()) direct_[{to, lane}] = direct;

@@ -203,6 +203,20 @@ TEST_F(PeerTransportTest, ANewerStreamReplacesTheOlder) {
   ASSERT_TRUE(one_.listener.Wait({kTwo, Lane::kBulk}, IsUp));
 }
 
+TEST_F(PeerTransportTest, ARetiredDirectoryDisplacesNoConnection) {
+  Connect();
+  PeerNode present(1, ClusterOf(7), 1, {}, DirectoryId{{1}});
+  present.transport->SetPeers({{kTwo, two_.address()}});
+  ASSERT_TRUE(present.listener.Wait({kTwo, Lane::kBulk}, IsUp));
+  // An older release names no directory.
+  for (const DirectoryId& directory : {kRetiredDirectory, DirectoryId{}}) {
+    PeerNode former(1, ClusterOf(7), 50, {}, directory);
+    former.transport->SetPeers({{kTwo, two_.address()}});
+    ASSERT_TRUE(former.WaitForReport(kTwo, Lane::kBulk, Reason::PEER_REFUSED));
+  }
+  EXPECT_EQ(present.listener.Of({kTwo, Lane::kBulk}).down, 0);
+}
+
 TEST_F(PeerTransportTest, AForeignClusterIsRefused) {
   PeerNode foreign(1, ClusterOf(9));
   two_.transport->SetPeers({{kOne, one_.address()}});
