@@ -148,6 +148,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   JudgeClock();
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level);
+  hub_.SetExpectsStretch(from, note->max_feature_level >= kFeatureLevel10);
   parts_.transport.SetSupported(
       from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
   disks_.NotePeer(from, note->disk_latency_ms);

@@ -27,7 +27,8 @@ struct PeerHubOptions {
   NodeId self;
   uint64_t process_epoch = 0;
   Nanos heartbeat_interval = 100 * kMillisecond;
-  // Without a heartbeat for so long, a node's groups count time for themselves again.
+  // Without a heartbeat for so long, a node's groups count time for themselves again. A large
+  // cluster multiplies this and the interval by its HeartbeatStretch.
   Nanos silence = 350 * kMillisecond;
   // A shard that does not run a task for so long is not vouched for.
   Nanos shard_silence = 500 * kMillisecond;
@@ -97,6 +98,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
   // No traffic from here on; `done` runs on `home`.
   void Stop(Task done);
   void SetPeers(std::map<NodeId, std::string> addresses);
+  // Whether the node's release expects stretched heartbeats. Call it on `home`.
+  void SetExpectsStretch(NodeId node, bool expects);
   void Send(std::vector<Message> messages) override;
   void SendPiece(PieceMessage piece) override;
   void SetLeadership(GroupId group, std::optional<Leadership> leadership) override;
@@ -113,6 +116,7 @@ class PeerHub final : public GroupPeers, private TransportListener {
     uint64_t acked = 0;             // generation of our table that it knows
     std::set<GroupId> unconfirmed;  // that we vouch for to it, and that were not told that it knows
     int64_t clock_ahead_ms = 0;
+    bool expects_stretch = false;
   };
   // Tasks of the shards hold it weakly.
   struct Outbox {
@@ -180,6 +184,7 @@ class PeerHub final : public GroupPeers, private TransportListener {
   std::atomic<uint64_t> packets_in_{0}, bytes_in_{0}, packets_refused_{0};
   TimerId timer_;
   MonoTime last_beat_;
+  int64_t beats_ = 0;
   bool stopped_ = false;
   // Tasks of `home` hold it; null from Stop on, so that what is still posted then reaches nothing.
   std::shared_ptr<PeerHub*> self_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/heartbeat_pace.h"
 #include "raft/shell/peer_hub.h"
 #include "raft/shell/shell_defect.h"
 
@@ -20,8 +21,14 @@ void PeerHub::Beat() {
   if (before != MonoTime{}) NoteSilence(std::nullopt, now - before);
   WatchShards();
   CheckSilence();
-  for (const auto& [node, peer] : peers_) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
+  const bool due = ++beats_ % HeartbeatStretch(peers_.size()) == 0;
+  for (const auto& [node, peer] : peers_)
+    if (due || !peer.expects_stretch) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
   ArmHeartbeat();
+}
+
+void PeerHub::SetExpectsStretch(NodeId node, bool expects) {
+  if (const auto at = peers_.find(node); at != peers_.end()) at->second.expects_stretch = expects;
 }
 
 void PeerHub::OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat) {
@@ -86,8 +93,9 @@ bool PeerHub::Knows(const Peer& peer, GroupId group) const {
 // The silence counts for the followers' timers, but no more of it than it takes to be noticed: more
 // may be this process's own.
 void PeerHub::CheckSilence() {
+  const Nanos silence = options_.silence * HeartbeatStretch(peers_.size());
   for (auto& [node, peer] : peers_) {
-    if (peer.live && clock_.Now() - *peer.last_heard > options_.silence)
+    if (peer.live && clock_.Now() - *peer.last_heard > silence)
       SetLive(node, peer, false, options_.silence);
   }
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/heartbeat_pace.h"
+
 namespace varve::server {
 
 void LinkTable::Add(NodeId node) {
@@ -37,7 +39,8 @@ bool LinkTable::IsConnected(NodeId node, raft::Lane lane) const {
 
 bool LinkTable::Sees(NodeId node, MonoTime now) const {
   const Link& link = links_.at(node);
-  return link.up[0] && link.up[1] && link.heard && now - *link.heard <= kSilence;
+  return link.up[0] && link.up[1] && link.heard &&
+         now - *link.heard <= kSilence * raft::HeartbeatStretch(links_.size());
 }
 
 bool LinkTable::Works(NodeId node, MonoTime now) const {
@@ -66,7 +69,8 @@ void LinkTable::Review(MonoTime now) {
     const bool is_new = std::exchange(link.best_hop, best) != best;
     link.best_for = is_new || best == link.hop ? 0 : link.best_for + kReviewInterval;
     if (best == link.hop) continue;
-    Nanos wait = kRerouteAfter;
+    // Reports travel with heartbeats, so they take longer in a large cluster.
+    Nanos wait = kRerouteAfter + kSilence * (raft::HeartbeatStretch(links_.size()) - 1);
     if (Works(node, now)) wait = CanRelay(link.hop, node, now) ? kReturnAfter : 0;
     if (link.best_for >= wait) link.hop = best;
   }

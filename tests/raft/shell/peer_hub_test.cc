@@ -55,6 +55,27 @@ TEST(PeerHubTest, IdleGroupsFallSilent) {
 }
 
 // Groups that woke at different moments have commits to tell at the next tick.
+TEST(PeerHubTest, ALargeClusterStretchesHeartbeatsToNodesThatExpectIt) {
+  constexpr size_t kNodes = 24;
+  ShellCluster cluster(2, kNodes, 0);
+  const auto heartbeats_in_three_seconds = [&] {
+    cluster.scheduler.RunFor(kSecond);
+    const uint64_t packets = cluster.network.stats().packets;
+    cluster.scheduler.RunFor(3 * kSecond);
+    return (cluster.network.stats().packets - packets) / (kNodes * (kNodes - 1));
+  };
+  EXPECT_NEAR(heartbeats_in_three_seconds(), 30, 1);
+  for (size_t i = 0; i < kNodes; ++i)
+    for (const NodeId node : cluster.ids()) cluster.node(i).hub().SetExpectsStretch(node, true);
+  EXPECT_NEAR(heartbeats_in_three_seconds(), 10, 1);
+  const NodeId last = cluster.ids().back();
+  cluster.Isolate(kNodes - 1);
+  cluster.scheduler.RunFor(700 * kMillisecond);
+  EXPECT_TRUE(cluster.node(0).hub().IsLive(last));
+  cluster.scheduler.RunFor(600 * kMillisecond);
+  EXPECT_FALSE(cluster.node(0).hub().IsLive(last));
+}
+
 TEST(PeerHubTest, GroupsThatAreAwakeShareTheirPackets) {
   constexpr size_t kGroups = 60;
   ShellCluster cluster(4, 3, kGroups);
