@@ -56,8 +56,7 @@ void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, bool knows_choic
   };
   const size_t fewest = count(*std::ranges::min_element(topic.partitions, {}, count));
   const bool internal = IsInternalTopic(topic.name);
-  const size_t wanted = internal ? kMaxDefaultReplicas : topic.final_replication_factor();
-  const size_t due = std::max<size_t>(topic.promised_replication_factor, std::min(wanted, brokers));
+  const size_t due = DueReplicas(topic, brokers);
   const auto pairs = std::ranges::count(topic.partitions, 2u, count);
   if ((internal ? fewest : topic.replication_factor) < due) {
     const int64_t age_ms = topic.promised_replication_factor != 0 ? now - topic.created : 0;
@@ -76,6 +75,14 @@ void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, bool knows_choic
 }
 
 }  // namespace
+
+// A user's topic waits for a third broker, because with two replicas either broker could stop it.
+size_t DueReplicas(const TopicEntry& topic, size_t brokers) {
+  if (IsInternalTopic(topic.name)) return std::min(kMaxDefaultReplicas, brokers);
+  const size_t regained =
+      brokers < 3 ? 1 : std::min<size_t>(topic.final_replication_factor(), brokers);
+  return std::max<size_t>(topic.promised_replication_factor, regained);
+}
 
 void AddPlacementConditions(const Catalogue& catalogue, const ClusterView& view, WallTime now,
                             std::vector<Condition>* out) {

@@ -11,6 +11,10 @@
 
 namespace varve::server {
 
+// How many replicas the topic should have in a cluster of so many brokers. It can exceed `brokers`
+// while some of the bootstrap nodes have not joined.
+size_t DueReplicas(const TopicEntry& topic, size_t brokers);
+
 // Appends `below_default_replication`, `two_replicas` or `single_replica` for each topic with too
 // few replicas, `shared_rack` for each partition that could be spread over more racks, and
 // `in_maintenance` for each such broker. Brokers that are down count; those that are leaving do

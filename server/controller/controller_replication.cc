@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/placement_conditions.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
+#include "server/controller/replica_growth.h"
 
 namespace varve::server {
 namespace {
@@ -49,8 +51,7 @@ void Controller::ReviewReplication() {
   next_replication_review_ = clock_.Now() + kReplicationReviewInterval;
   replication_pending_ = false;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
-    const uint32_t wanted =
-        std::min(topic->final_replication_factor(), static_cast<uint32_t>(active));
+    const auto wanted = static_cast<uint32_t>(std::min(DueReplicas(*topic, active), active));
     if (wanted <= topic->replication_factor) continue;
     replication_pending_ = true;
     SetReplication(topic, wanted);
@@ -86,16 +87,12 @@ absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
     for (const NodeId node : placement.nodes())
       if (nodes.size() > replicas && !brokers.live.contains(node)) std::erase(nodes, node);
     nodes = KeptNodes(std::move(nodes), replicas, brokers.racks);
-    while (nodes.size() < replicas) {
-      const int64_t bytes = brokers.size_of(placement.group);
-      const auto node = brokers.LeastLoaded(nodes, bytes);
-      if (!node && brokers.HasSpare(nodes)) return NoSpaceFor(*topic, i, bytes, "any other disk");
-      if (!node)
-        return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
-                         " needs as many live brokers");
-      brokers.Count(*node, 1, bytes);
-      nodes.push_back(*node);
-    }
+    const Growth growth = GrowReplicas(placement.group, replicas, &nodes, &brokers);
+    if (growth == Growth::kLacksSpace)
+      return NoSpaceFor(*topic, i, brokers.size_of(placement.group), "any other disk");
+    if (growth == Growth::kLacksBrokers)
+      return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
+                       " needs as many live brokers");
     placement = WithReplicasOn(placement, nodes, brokers);
     changes->push_back(
         PartitionChange(topic->id, PartitionId(static_cast<uint32_t>(i)), placement));

@@ -2,12 +2,18 @@
 
 #include <algorithm>
 
+#include "server/cluster/queue_headroom.h"
+
 namespace varve::server {
 
 int64_t DiskLimit(int64_t total_bytes, int64_t capacity, std::optional<uint32_t> max_disk_use) {
   const int64_t percent = max_disk_use.value_or(kDefaultMaxDiskUse);
   const int64_t limit = capacity - total_bytes * (100 - percent) / 100;
   if (max_disk_use) return limit;
+  // On a disk of less than 2 GiB, the queues' headroom is the larger part to keep free.
+  const auto headroom = static_cast<int64_t>(QueueHeadroom(static_cast<uint64_t>(total_bytes)));
+  const int64_t beside_queues = capacity - headroom - total_bytes / 50;
+  if (beside_queues < limit) return beside_queues;
   // A large disk that mostly holds other files, such as a developer's, still takes small replicas.
   constexpr int64_t kAmpleFreeBytes = int64_t{10} << 30;
   return std::max(limit, std::min(capacity - kAmpleFreeBytes, capacity / 2));

@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "server/controller/placement.h"
 #include "server/controller/traffic_balance.h"
 
 namespace varve::server {
@@ -393,15 +394,16 @@ std::vector<LeaderMove> LeaderBalancer::FindTrafficMoves() const {
 }
 
 // Each round asks another replica, because one may lag or refuse.
-void LeaderBalancer::Evacuate(const TopicEntry& topic, const std::vector<NodeId>& leaders,
-                              std::deque<LeaderMove>* moves) {
-  for (size_t i = 0; i < leaders.size() && !in_maintenance_.empty(); ++i) {
-    if (!in_maintenance_.contains(leaders[i])) continue;
-    std::vector<NodeId> takers = topic.partitions[i].nodes();
+void LeaderBalancer::Evacuate(const TopicEntry& topic, std::deque<LeaderMove>* moves) {
+  if (in_maintenance_.empty()) return;
+  for (const PartitionPlacement& placement : topic.partitions) {
+    const auto leader = view_.LeaderOf(placement.group);
+    if (!leader || !in_maintenance_.contains(leader->node)) continue;
+    // A replica that is still being copied cannot lead.
+    std::vector<NodeId> takers = NodesBeforeMove(placement);
     std::erase_if(takers, [this](NodeId node) { return !live_.contains(node); });
     if (takers.empty()) continue;
-    moves->push_back(
-        {topic.partitions[i].group, takers[(rounds_ + moves->size()) % takers.size()]});
+    moves->push_back({placement.group, takers[(rounds_ + moves->size()) % takers.size()]});
   }
 }
 
@@ -413,7 +415,7 @@ std::deque<LeaderMove> LeaderBalancer::FindMoves() {
   std::deque<LeaderMove> moves, by_count;
   for (TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     std::vector<NodeId> leaders = CountableLeaders(*topic, view_);
-    Evacuate(*topic, leaders, &moves);
+    Evacuate(*topic, &moves);
     EvenTopic& even = even_[topic->id];
     if (even.topic.lock() != topic || even.leaders != leaders) {
       const std::vector<LeaderMove> found =

@@ -70,8 +70,7 @@ class LeaderBalancer {
   [[nodiscard]] bool IsRoundDue(MonoTime now) const;
   std::deque<LeaderMove> FindMoves();
   // Appends the hand-overs of the brokers in maintenance.
-  void Evacuate(const TopicEntry& topic, const std::vector<NodeId>& leaders,
-                std::deque<LeaderMove>* moves);
+  void Evacuate(const TopicEntry& topic, std::deque<LeaderMove>* moves);
   [[nodiscard]] std::vector<LeaderMove> FindTrafficMoves() const;
 
   const Catalogue& catalogue_;

@@ -42,6 +42,24 @@ void SetMoveReason(MoveReason reason, const Brokers& brokers, PartitionPlacement
   placement->move_reason = brokers.feature_level >= kFeatureLevel10 ? reason : MoveReason::kOther;
 }
 
+// If the replica is moving off a broker whose removal was cancelled, returns the nodes to go back
+// to.
+std::optional<std::vector<NodeId>> NodesAfterCancelledRemoval(const PartitionPlacement& now,
+                                                              const Brokers& brokers) {
+  if (now.move_reason != MoveReason::kLeaving || now.leaving.empty()) return std::nullopt;
+  const PlacedReplica& former = now.leaving.back();
+  const NodeId node = former.replica.node;
+  const auto newest = std::ranges::max_element(
+      now.replicas, {}, [](const PlacedReplica& placed) { return placed.replica.epoch; });
+  if (!brokers.IsActive(node) || !brokers.live.contains(node) || now.OnNode(node) != nullptr ||
+      IsOfFormerDirectory(former, brokers) || now.IsAbandoned(former.replica) ||
+      newest->replica.epoch < former.replica.epoch)
+    return std::nullopt;
+  std::vector<NodeId> nodes = now.nodes();
+  std::ranges::replace(nodes, newest->replica.node, node);
+  return nodes;
+}
+
 }  // namespace
 
 PlacedReplica NewReplica(NodeId node, const Brokers& brokers, PartitionPlacement* placement) {
@@ -246,6 +264,7 @@ PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<N
 
 bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& suspects,
                   const Brokers& brokers) {
+  if (NodesAfterCancelledRemoval(placement, brokers)) return true;
   return std::any_of(placement.replicas.begin(), placement.replicas.end(),
                      [&](const PlacedReplica& placed) {
                        const auto at = brokers.records.find(placed.replica.node);
@@ -260,6 +279,11 @@ Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& s
                          const std::function<bool(ReplicaId)>& can_lose, Brokers* brokers) {
   const int64_t bytes = brokers->size_of(now.group);
   Renewal out;
+  if (const auto back = NodesAfterCancelledRemoval(now, *brokers)) {
+    out.next = now.moved_from.empty() ? WithReplicasOn(now, *back, *brokers)
+                                      : Reassigned(now, *back, *brokers);
+    return out;
+  }
   std::vector<NodeId> nodes = now.nodes(), anew;
   MoveReason reason = MoveReason::kLeaving;
   for (size_t i = 0; i < nodes.size(); ++i) {
@@ -272,6 +296,8 @@ Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& s
     const bool wiped = IsOfFormerDirectory(placed, *brokers);
     if ((!wiped && !suspects.contains({now.group, placed.replica})) || !can_lose(placed.replica))
       continue;
+    // The size of a new disk is known only while its broker is live.
+    if (wiped && bytes > 0 && !brokers->live.contains(nodes[i])) continue;
     if (!wiped || brokers->disks.Fits(nodes[i], bytes)) {
       anew.push_back(nodes[i]);
       if (wiped) brokers->disks.Assign(nodes[i], bytes, bytes);

@@ -1,11 +1,13 @@
 #include "server/controller/rebalancer.h"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <tuple>
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
+#include "server/controller/replica_growth.h"
 
 namespace varve::server {
 namespace {
@@ -134,10 +136,12 @@ void Rebalancer::Replan(const Brokers& brokers) {
     lacked_leaders_ = true;
     return std::nullopt;
   };
-  RebalancePlan plan = PlanRebalance(catalogue_.List("", SIZE_MAX), brokers, dead_, leader_of);
+  const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
+  RebalancePlan plan = PlanRebalance(topics, brokers, dead_, leader_of);
   planned_at_ = clock_.Now();
   lacking_space_ = std::move(plan.lacking_space);
-  limited_by_space_ = plan.limited_by_space;
+  std::ranges::copy(GrowthLackingSpace(topics, brokers), std::back_inserter(lacking_space_));
+  limited_by_space_ = plan.limited_by_space || !lacking_space_.empty();
   for (PlannedMove& move : plan.moves) {
     // Lower node ids get free slots first. In the queue of a higher one, a move with two receivers
     // would block that queue until the lower one had received everything else.
@@ -327,7 +331,8 @@ void Rebalancer::AddConditions(std::vector<Condition>* out) const {
     out->push_back({ConditionCode::kRepairWaiting, 0,
                     StrCat("replicas of ", groups.size(), " partitions need ", (bytes >> 20) + 1,
                            " MiB, and no other disk can take one and stay below ",
-                           mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse), " %"),
+                           mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse), " %",
+                           mover_.control().max_disk_use ? "" : " with room for queues"),
                     NodeId{}, *groups.begin()});
   if (!mover_.control().paused) return;
   for (const auto& [receiver, moves] : waiting_)

@@ -111,6 +111,17 @@ void AddMissingVoters(const LocalServiceParts& parts, const Partition& partition
                   NodeId{}, partition.group()});
 }
 
+// The leader sees only that the new replica makes no progress.
+void ExplainPausedMove(const LocalServiceParts& parts, GroupId group, std::vector<Condition>* out) {
+  if (out->empty() || !parts.host.throttle().settings().rebalance_control().paused) return;
+  const auto at = parts.catalogue.FindPlacement(group);
+  if (!at || !at->placement().rebalancing()) return;
+  for (Condition& condition : *out)
+    if (condition.code == ConditionCode::kCatchingUp &&
+        std::ranges::count(at->placement().moved_from, condition.node) == 0)
+      condition.cause += "; its move is paused until 'varve cluster rebalance --resume'";
+}
+
 // A refused read marks no replica as damaged, and nothing repairs it.
 void AddReadErrors(const LocalServiceParts& parts, std::vector<Condition>* out) {
   const uint64_t errors = parts.directory.scrub_stats().errors;
@@ -277,6 +288,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
           std::vector<Condition> conditions;
           partition.AddConditions(&conditions);
           AddMissingVoters(parts_, partition, &conditions);
+          ExplainPausedMove(parts_, partition.group(), &conditions);
           std::lock_guard lock(out->mutex);
           out->open.push_back(partition.group());
           auto& all = out->reply.conditions;

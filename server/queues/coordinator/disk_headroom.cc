@@ -1,23 +1,20 @@
 #include "server/queues/coordinator/disk_headroom.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/queue_headroom.h"
 
 namespace varve::server {
 namespace {
 
 constexpr Nanos kHeadroomInterval = 100 * kMillisecond;
-// On a small disk, a quarter of it.
-constexpr uint64_t kHeadroomBytes = 256 * limits::kMiB;
 
 // A disk that cannot be asked fails the next write too, which reports it.
 absl::Status HeadroomOf(const absl::StatusOr<SpaceInfo>& space) {
   if (!space.ok()) return absl::OkStatus();
-  const uint64_t needed = std::min(kHeadroomBytes, space->total_bytes / 4);
-  if (space->free_bytes >= needed) return absl::OkStatus();
+  if (space->free_bytes >= QueueHeadroom(space->total_bytes)) return absl::OkStatus();
   return MakeError(Reason::NO_SPACE, "the disk is nearly full");
 }
 

@@ -113,8 +113,9 @@ TEST_F(LeaderBalancerTest, ABrokerInMaintenanceGivesUpAllLeadersAndGetsThemBack)
   view.SetMaintenance(kOld, true);
   EXPECT_EQ(MovesWithin(10 * kSecond), 10u);
   view.SetMaintenance(kOld, false);
-  PutTopic(false, Index{9});
-  EXPECT_EQ(MovesWithin(10 * kSecond), 6u);
+  catalogue.EndChange(Index{6});
+  EXPECT_EQ(MovesWithin(kSecond), 5u);
+  EXPECT_THAT(moves, testing::Each(testing::Field(&LeaderMove::to, kOld)));
 }
 
 TEST_F(LeaderBalancerTest, BusyPartitionsFollowTheirTrafficOnceItIsReliable) {

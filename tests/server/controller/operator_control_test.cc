@@ -70,10 +70,10 @@ class OperatorControlTest : public testing::Test {
       ASSERT_TRUE(cluster_->Append("t", i % partitions, value).ok());
     Run(3);
   }
-  // Leaves the broker so many bytes below the default limit.
+  // Leaves the broker so many bytes below the default limit, which is 73 % of a small disk.
   void LeaveRoom(size_t i, uint64_t bytes) {
     SimFileSystem& disk = cluster_->node(i).disk();
-    disk.SetCapacity((disk.used_bytes() + bytes) * 100 / 85);
+    disk.SetCapacity((disk.used_bytes() + bytes) * 100 / 73);
   }
   std::vector<std::vector<NodeId>> Assignment() {
     std::vector<std::vector<NodeId>> nodes;
@@ -148,6 +148,11 @@ TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUn
   Run(8);
   EXPECT_LE(paused.remaining_bytes, Rebalance().remaining_bytes + kPartitionBytes / 5);
 
+  const size_t leader = cluster_->LeaderOf("t", paused.moves.at(0).partition.value()).value();
+  EXPECT_THAT(
+      cluster_->Ask(leader, &BrokerService::DescribeBroker, DescribeBrokerRequest{})->conditions,
+      Contains(Field(&Condition::cause, testing::HasSubstr("its move is paused"))));
+
   Rebalance({.action = RebalanceAction::kCancel});
   Run(10);
   EXPECT_EQ(Assignment(), before);
@@ -197,6 +202,53 @@ TEST_F(OperatorControlTest, ABrokerInMaintenanceLeadsNothingAndIsNotRebuilt) {
   EXPECT_THAT(Conditions(), IsEmpty());
 }
 
+TEST_F(OperatorControlTest, MaintenanceTakesTheLeadersOfPartitionsThatAreMovingAway) {
+  Start(4);
+  Fill(4, 3);
+  Rebalance({.action = RebalanceAction::kResume, .rate = 1024});
+  const size_t chosen = (cluster_->Controller().value() + 1) % 4;
+  const NodeId node = cluster_->node(chosen).id();
+  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
+  Run(3);
+  ASSERT_EQ(Leader().cluster_view().LeaderCounts()[node], 1u);
+  ASSERT_TRUE(SetMaintenance(chosen, true).ok());
+  Run(10);
+  EXPECT_THAT(Leader().catalogue().MovingGroups(), Not(IsEmpty()));
+  EXPECT_EQ(Leader().cluster_view().LeaderCounts()[node], 0u);
+}
+
+TEST_F(OperatorControlTest, ACancelledRemovalTakesItsMovesBack) {
+  Start(4);
+  Fill(4, 3);
+  Rebalance({.action = RebalanceAction::kPause, .rate = 1024});
+  const auto before = Assignment();
+  const NodeId node = cluster_->node((cluster_->Controller().value() + 1) % 4).id();
+  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
+  Run(3);
+  ASSERT_NE(Assignment(), before);
+  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, false}).ok());
+  Run(10);
+  EXPECT_EQ(Assignment(), before);
+  EXPECT_THAT(Leader().catalogue().MovingGroups(), IsEmpty());
+}
+
+TEST_F(OperatorControlTest, ASmallerReplacementDiskIsNotOverfilled) {
+  Start(3);
+  Fill(8, 3);
+  const size_t chosen = (cluster_->Controller().value() + 1) % 3;
+  SimFileSystem* disk = &cluster_->node(chosen).disk();
+  const uint64_t capacity = disk->used_bytes() - kPartitionBytes;
+  cluster_->node(chosen).Crash();
+  Run(2);
+  cluster_->node(chosen).Wipe();
+  disk = &cluster_->node(chosen).disk();
+  disk->SetCapacity(capacity);
+  cluster_->node(chosen).Start();
+  Run(20);
+  EXPECT_LE(disk->used_bytes(), capacity - 5 * kPartitionBytes);
+  EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
+}
+
 TEST_F(OperatorControlTest, ADefaultTopicRegainsItsReplicasAndAChosenOneDoesNot) {
   Start(1);
   ASSERT_TRUE(cluster_->CreateTopic("t", 3, 0).ok());
@@ -213,6 +265,24 @@ TEST_F(OperatorControlTest, ADefaultTopicRegainsItsReplicasAndAChosenOneDoesNot)
   }
   EXPECT_THAT(Assignment(), Each(testing::SizeIs(3)));
   EXPECT_EQ(Leader().catalogue().Find("chosen")->replication_factor, 1u);
+}
+
+TEST_F(OperatorControlTest, ADefaultTopicWaitsForAThirdBrokerThatHasSpace) {
+  Start(1);
+  Fill(2, 0);
+  cluster_->AddNode();
+  Run(15);
+  EXPECT_THAT(Assignment(), Each(testing::SizeIs(1)));
+  EXPECT_THAT(Conditions(), Not(Contains(ConditionCode::kBelowDefaultReplication)));
+  LeaveRoom(1, kPartitionBytes / 2);
+  Run(3);
+  cluster_->AddNode();
+  Run(15);
+  EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
+  LeaveRoom(1, 3 * kPartitionBytes);
+  Run(15);
+  EXPECT_THAT(Assignment(), Each(testing::SizeIs(3)));
+  EXPECT_THAT(Conditions(), Not(Contains(ConditionCode::kRepairWaiting)));
 }
 
 TEST_F(OperatorControlTest, ASingleReplicaOfAnEarlierReleaseIsAWarningUntilSomebodyChoosesIt) {

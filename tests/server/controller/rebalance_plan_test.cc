@@ -73,10 +73,10 @@ class RebalancePlanTest : public testing::Test {
     brokers.disks = {};
     const std::vector<int64_t> bytes = Bytes();
     for (uint32_t i = 0; i < capacities.size(); ++i)
-      brokers.disks.Put(
-          NodeId(i + 1),
-          {capacities[i], DiskLimit(capacities[i], capacities[i], {}), bytes[i], bytes[i]},
-          brokers.live.contains(NodeId(i + 1)));
+      brokers.disks.Put(NodeId(i + 1),
+                        {capacities[i], DiskLimit(capacities[i], capacities[i], kDefaultMaxDiskUse),
+                         bytes[i], bytes[i]},
+                        brokers.live.contains(NodeId(i + 1)));
   }
   std::vector<PlannedMove> Plan() { return WholePlan().moves; }
   RebalancePlan WholePlan() {
@@ -351,6 +351,11 @@ TEST_F(RebalancePlanTest, EveryChoiceOfABrokerAvoidsAFullDisk) {
   brokers.records[NodeId(3)].duty = BrokerDuty::kLeaving;
   EXPECT_TRUE(renewed().lacks_space);
   EXPECT_FALSE(renewed().next.has_value());
+}
+
+TEST(DiskLimitTest, ASmallDiskKeepsTheHeadroomOfQueuesUnlessAnOperatorSaysOtherwise) {
+  EXPECT_EQ(DiskLimit(100'000'000, 100'000'000, {}), 73'000'000);
+  EXPECT_EQ(DiskLimit(100'000'000, 100'000'000, 90), 90'000'000);
 }
 
 TEST(DiskLimitTest, ALargeDiskWithOtherFilesTakesReplicasUnlessAnOperatorSaysOtherwise) {
