@@ -69,6 +69,7 @@ class GrpcServerImpl final : public GrpcServer {
   void Register(grpc::ServerBuilder& builder, RawService& service) {
     if (logins_ != nullptr) RequireLogins(service, *logins_, parts_.gate);
     builder.RegisterService(&service);
+    standard_.Publish(service);
   }
 
   OpenStreams streams_;
@@ -158,7 +159,8 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   // Clients may ping (the library's default punishes that).
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
-  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 60'000);
+  // A vanished client is noticed within the 45 s of a group member's default session timeout.
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 20'000);
   if (options.faults != nullptr) {
     std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> creators;

@@ -10,6 +10,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -74,6 +75,14 @@ class RawService : public grpc::Service {
     Add(method, /*unary=*/false, [guarded = std::move(guarded)] {
       return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(guarded);
     });
+  }
+
+  // Such as "varve.v1.LogService".
+  [[nodiscard]] std::set<std::string> ServiceNames() const {
+    std::set<std::string> names;
+    for (const Entry& entry : entries_)
+      names.insert(entry.path.substr(1, entry.path.rfind('/') - 1));
+    return names;
   }
 
   // Replaces the handler of each method by the one that `wrap` makes of it. gRPC runs the new one

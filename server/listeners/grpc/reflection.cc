@@ -10,21 +10,12 @@
 
 #include "common/base/check.h"
 #include "varve/internal/v1/health.pb.h"
-#include "varve/v1/backup.pb.h"
-#include "varve/v1/cluster.pb.h"
 #include "varve/v1/error.pb.h"
-#include "varve/v1/group.pb.h"
-#include "varve/v1/log.pb.h"
-#include "varve/v1/mirror.pb.h"
-#include "varve/v1/queue.pb.h"
-#include "varve/v1/queue_admin.pb.h"
-#include "varve/v1/security.pb.h"
-#include "varve/v1/topic.pb.h"
-#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
 
+using google::protobuf::DescriptorPool;
 using google::protobuf::DescriptorProto;
 using google::protobuf::FileDescriptor;
 using google::protobuf::FileDescriptorProto;
@@ -61,50 +52,6 @@ class PackageRenamer {
   const std::string to_;
 };
 
-// A pool of its own: the process's pool also holds the messages between brokers and on disk.
-// Constant after construction.
-class PublishedFiles {
- public:
-  PublishedFiles() {
-    for (const auto* type :
-         {v1::ProduceRequest::descriptor(), v1::CreateTopicRequest::descriptor(),
-          v1::GetFeaturesRequest::descriptor(), v1::HeartbeatRequest::descriptor(),
-          v1::EndTransactionRequest::descriptor(), v1::WhoAmIRequest::descriptor(),
-          v1::Queue::descriptor(), v1::Exchange::descriptor(), v1::RestorePoint::descriptor()})
-      Add(*type->file());
-    AddAs(*v1::ErrorInfo::descriptor()->file(), "google.rpc", "google/rpc/error_details.proto");
-    AddAs(*internal::health::HealthCheckRequest::descriptor()->file(), "grpc.health.v1",
-          "grpc/health/v1/health.proto");
-    const FileDescriptor& reflection = *ServerReflectionRequest::descriptor()->file();
-    AddAs(reflection, "grpc.reflection.v1", "grpc/reflection/v1/reflection.proto");
-    AddAs(reflection, "grpc.reflection.v1alpha", "grpc/reflection/v1alpha/reflection.proto");
-  }
-
-  [[nodiscard]] const google::protobuf::DescriptorPool& pool() const { return pool_; }
-  [[nodiscard]] const std::set<std::string>& services() const { return services_; }
-
- private:
-  void Add(const FileDescriptor& file) {
-    if (pool_.FindFileByName(file.name()) == nullptr)
-      AddAs(file, std::string(file.package()), std::string(file.name()));
-  }
-  void AddAs(const FileDescriptor& file, const std::string& package, const std::string& name) {
-    for (int i = 0; i < file.dependency_count(); ++i) Add(*file.dependency(i));
-    FileDescriptorProto copy;
-    file.CopyTo(&copy);
-    copy.set_name(name);
-    copy.set_package(package);
-    PackageRenamer(std::string(file.package()), package).Rename(&copy);
-    const FileDescriptor* built = pool_.BuildFile(copy);
-    VARVE_CHECK(built != nullptr, "the descriptor of ", name, " does not build");
-    for (int i = 0; i < built->service_count(); ++i)
-      services_.emplace(built->service(i)->full_name());
-  }
-
-  google::protobuf::DescriptorPool pool_;
-  std::set<std::string> services_;
-};
-
 void SetReflectionError(grpc::StatusCode code, const char* message, ServerReflectionResponse* out) {
   out->mutable_error_response()->set_error_code(code);
   out->mutable_error_response()->set_error_message(message);
@@ -128,10 +75,55 @@ void SetReflectedFile(const FileDescriptor* file, ServerReflectionResponse* out)
 
 }  // namespace
 
-ServerReflectionResponse AnswerReflection(const ServerReflectionRequest& request) {
-  // Never destroyed: gRPC's threads may still answer while the process exits.
-  static const PublishedFiles& published = *new PublishedFiles();
-  const google::protobuf::DescriptorPool& pool = published.pool();
+// A pool of its own: the process's pool also holds the messages between brokers and on disk.
+// Constant after construction.
+class PublishedFiles {
+ public:
+  explicit PublishedFiles(const std::set<std::string>& services) {
+    // The standard services are declared under other names, and are added below.
+    for (const std::string& name : services)
+      if (const auto* service = DescriptorPool::generated_pool()->FindServiceByName(name))
+        Add(*service->file());
+    AddAs(*v1::ErrorInfo::descriptor()->file(), "google.rpc", "google/rpc/error_details.proto");
+    AddAs(*internal::health::HealthCheckRequest::descriptor()->file(), "grpc.health.v1",
+          "grpc/health/v1/health.proto");
+    const FileDescriptor& reflection = *ServerReflectionRequest::descriptor()->file();
+    AddAs(reflection, "grpc.reflection.v1", "grpc/reflection/v1/reflection.proto");
+    AddAs(reflection, "grpc.reflection.v1alpha", "grpc/reflection/v1alpha/reflection.proto");
+  }
+
+  [[nodiscard]] const DescriptorPool& pool() const { return pool_; }
+  [[nodiscard]] const std::set<std::string>& services() const { return services_; }
+
+ private:
+  void Add(const FileDescriptor& file) {
+    if (pool_.FindFileByName(file.name()) == nullptr)
+      AddAs(file, std::string(file.package()), std::string(file.name()));
+  }
+  void AddAs(const FileDescriptor& file, const std::string& package, const std::string& name) {
+    for (int i = 0; i < file.dependency_count(); ++i) Add(*file.dependency(i));
+    FileDescriptorProto copy;
+    file.CopyTo(&copy);
+    copy.set_name(name);
+    copy.set_package(package);
+    PackageRenamer(std::string(file.package()), package).Rename(&copy);
+    const FileDescriptor* built = pool_.BuildFile(copy);
+    VARVE_CHECK(built != nullptr, "the descriptor of ", name, " does not build");
+    for (int i = 0; i < built->service_count(); ++i)
+      services_.emplace(built->service(i)->full_name());
+  }
+
+  DescriptorPool pool_;
+  std::set<std::string> services_;
+};
+
+ServiceReflection::ServiceReflection() = default;
+ServiceReflection::~ServiceReflection() = default;
+
+ServerReflectionResponse ServiceReflection::Answer(const ServerReflectionRequest& request) {
+  std::call_once(built_, [this] { files_ = std::make_unique<PublishedFiles>(names_); });
+  const PublishedFiles& published = *files_;
+  const DescriptorPool& pool = published.pool();
   ServerReflectionResponse out;
   out.set_valid_host(request.host());
   *out.mutable_original_request() = request;

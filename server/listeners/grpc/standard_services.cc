@@ -7,7 +7,6 @@
 #include "common/base/limits.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
-#include "server/listeners/grpc/reflection.h"
 #include "varve/internal/v1/health.pb.h"
 
 namespace varve::server {
@@ -81,13 +80,16 @@ class StandardCall : public RawService::Stream<grpc::ByteBuffer>, public Movable
 
 class ReflectionCall final : public StandardCall<internal::reflection::ServerReflectionRequest> {
  public:
-  using StandardCall::StandardCall;
+  ReflectionCall(const DoorParts& parts, const ClientRef& client, ServiceReflection& reflection)
+      : StandardCall(parts, client), reflection_(reflection) {}
 
  private:
   void Handle(const internal::reflection::ServerReflectionRequest& request) override {
-    outgoing().Send(EncodeReply(AnswerReflection(request)));
+    outgoing().Send(EncodeReply(reflection_.Answer(request)));
     outgoing().ReadNext();
   }
+
+  ServiceReflection& reflection_;
 };
 
 // Check answers once. Watch answers at once and then at every change.
@@ -142,7 +144,8 @@ StandardServices::StandardServices(const DoorParts& parts) : parts_(parts) {
         row.method,
         [this, kind = row.kind](grpc::CallbackServerContext* call) -> Stream<grpc::ByteBuffer>* {
           const ClientRef client = parts_.clients.Of(call->peer());
-          if (kind == Kind::kReflection) return (new ReflectionCall(parts_, client))->Start();
+          if (kind == Kind::kReflection)
+            return (new ReflectionCall(parts_, client, reflection_))->Start();
           return (new HealthCall(*this, client, kind == Kind::kWatch))->Start();
         });
   }

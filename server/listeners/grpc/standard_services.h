@@ -9,6 +9,7 @@
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/call_logins.h"
 #include "server/listeners/grpc/raw_service.h"
+#include "server/listeners/grpc/reflection.h"
 
 namespace varve::server {
 
@@ -20,11 +21,14 @@ class StandardServices final : public RawService {
 
   // The health of "varve.v1.LogService" and "ready", at first false. The service "" always serves.
   void SetServing(bool serving);
+  // Makes reflection describe the service. Call it before the server starts.
+  void Publish(const RawService& service) { reflection_.AddServices(service.ServiceNames()); }
 
  private:
   class HealthCall;
 
   const DoorParts& parts_;
+  ServiceReflection reflection_;
   std::mutex mutex_;  // guards the rest; held while watchers are notified
   bool serving_ = false;
   std::set<HealthCall*> watchers_;
