@@ -11,11 +11,15 @@ constexpr int64_t kRepliesPerCredit = 4;
 constexpr int64_t kFirstRepliesPerCredit = 256;
 constexpr Nanos kQuickReport = 500 * kMillisecond;
 constexpr Nanos kLongestHold = 10 * kMillisecond;
+// Ids start above this, and stay below 2^53, so that JavaScript's numbers hold them exactly.
+constexpr uint64_t kLeastIdBase = uint64_t{1} << 32;
+constexpr uint64_t kIdBases = uint64_t{1} << 52;
 
 }  // namespace
 
-ReplyWindow::ReplyWindow(ReplySize credit)
+ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random)
     : credit_(credit),
+      id_base_(kLeastIdBase + random % kIdBases),
       free_(credit),
       reply_records_(std::max<int64_t>(credit.records / kFirstRepliesPerCredit, 1)) {}
 
@@ -37,9 +41,9 @@ uint64_t ReplyWindow::Open(MonoTime now, const HeldRef& partition, ReplySize siz
   size.records = std::max<int64_t>(size.records, 1);
   free_.records -= size.records;
   free_.bytes -= size.bytes;
-  open_.emplace(++last_id_, OpenReply{partition, size, next, std::move(memory)});
-  partition->open_replies.push_back(last_id_);
-  return last_id_;
+  open_.emplace(++last_number_, OpenReply{partition, size, next, std::move(memory)});
+  partition->open_replies.push_back(last_number_);
+  return id_base_ + last_number_;
 }
 
 void ReplyWindow::Skip(HeldPartition& partition, LogPosition next) {
@@ -59,10 +63,12 @@ void ReplyWindow::AdaptReplySize(MonoTime now, int64_t reported_records) {
 }
 
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
-  if (id > last_id_)
+  // Up to 0.3.0 the id was the number, and a client may still count the replies itself.
+  const uint64_t number = id > id_base_ ? id - id_base_ : id;
+  if (number > last_number_ && number < kLeastIdBase)
     return MakeError(Reason::INVALID_REQUEST, "processed names the reply ", id,
-                     ", but the last id of this call is ", last_id_);
-  const auto reported = open_.find(id);
+                     ", but the last id of this call is ", id_base_ + last_number_);
+  const auto reported = open_.find(number);
   if (reported == open_.end()) return false;
   reported->second.reported = true;
   last_report_ = now;

@@ -22,7 +22,8 @@ class ReplyWindow {
  public:
   static constexpr int64_t kMaxReplyBytes = 1 << 20;
 
-  explicit ReplyWindow(ReplySize credit);
+  // `random` gives the call its own range of ids.
+  ReplyWindow(ReplySize credit, uint64_t random);
 
   [[nodiscard]] bool empty() const { return open_.empty(); }
   [[nodiscard]] bool HasCredit() const { return free_.records > 0 && free_.bytes > 0; }
@@ -40,8 +41,8 @@ class ReplyWindow {
                 MemoryPermit memory);
   // The partition has no record for the client between its last reply and `next`.
   void Skip(HeldPartition& partition, LogPosition next);
-  // Returns whether a revoked partition has no open reply left. INVALID_REQUEST for an id that has
-  // not been given out.
+  // Returns whether a revoked partition has no open reply left. It ignores an id of another call.
+  // INVALID_REQUEST for an id of this call that has not been given out yet.
   absl::StatusOr<bool> Report(MonoTime now, uint64_t id);
 
  private:
@@ -56,9 +57,10 @@ class ReplyWindow {
   void AdaptReplySize(MonoTime now, int64_t reported_records);
 
   const ReplySize credit_;
+  const uint64_t id_base_;  // A reply's id is this plus its number, which counts from 1.
   ReplySize free_;
-  std::map<uint64_t, OpenReply> open_;
-  uint64_t last_id_ = 0;
+  std::map<uint64_t, OpenReply> open_;  // by number
+  uint64_t last_number_ = 0;
   // It starts small and grows only for a quick client, so that a slow one commits often.
   int64_t reply_records_;
   MonoTime oldest_since_;

@@ -121,6 +121,33 @@ def test_the_protos_keep_the_names_of_generated_code():
         assert "java_multiple_files" not in text, proto
 
 
+def test_reflection_lists_every_service(brokers):
+    reflect = brokers[1].channel.stream_stream("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")
+    list_services = b"\x3a\x01*"
+    listed = next(reflect(iter([list_services]), metadata=list(brokers[1].authorization().items())))
+    declared = [line.split()[1] for proto in SOURCE.glob("proto/varve/v1/*.proto")
+                for line in proto.read_text().splitlines() if line.startswith("service ")]
+    assert declared and [name for name in declared if f"varve.v1.{name}".encode() not in listed] == []
+
+
+def test_the_id_of_an_earlier_call_commits_nothing(brokers, topic):
+    brokers.api.produce(topic, ["a"])
+
+    def call():
+        consumer = Consumer(brokers[1], topic, reports=False)
+        consumer.await_values(1)
+        return consumer, max(reply.id for reply in consumer.replies)
+
+    first, late = call()
+    assert first.close() == "OK"
+    second, _ = call()
+    second.send(processed=[late])
+    assert (second.close(), committed(brokers, topic)) == ("OK", 0)
+    third, own = call()
+    third.send(processed=[own])
+    assert (third.close(), committed(brokers, topic)) == ("OK", 1)
+
+
 def test_closing_and_cancelling_commit_what_was_reported_and_leave(brokers, topic):
     brokers.api.produce(topic, list("abc"))
     for done, finish in enumerate((Consumer.close, Consumer.cancel), start=1):

@@ -1,8 +1,9 @@
-"""Runs two group consumers of one language while each broker is killed, and counts every record."""
+"""Runs the group consumer of one language through failures, and counts every record."""
 import subprocess
 import threading
 
 from varve_harness import wait_for
+from varve_harness.dark_relay import DarkRelay
 from varve_harness.load_balancer import start_nginx
 
 PARTITIONS = 4
@@ -42,3 +43,21 @@ def consume_through_kills(cluster, command):
     assert len(stored) == 7 * PARTITIONS * RECORDS_PER_BATCH
     assert sum(" first-" in line for line in printed) == PARTITIONS * RECORDS_PER_BATCH, "a commit was lost"
     print(len(stored), "records,", len(printed) - len(stored), "delivered again")
+
+
+def consume_through_a_silent_cut(cluster, command):
+    """The consumer must call again, and the broker must drop the member of the former call."""
+    cluster.create_topic("orders", partitions=2)
+    relay, printed = DarkRelay(cluster[1].grpc), []
+    consumer = cluster.spawn([*command, relay.address, "orders", "billing"], stdout=subprocess.PIPE, text=True)
+    threading.Thread(target=lambda: [printed.append(line) for line in consumer.stdout], daemon=True).start()
+
+    def deliver(value):
+        for partition in range(2):
+            cluster.api.produce("orders", [value], partition)
+        wait_for(lambda: len({line for line in printed if value in line}) == 2, f"the records {value}", seconds=120)
+
+    deliver("before")
+    relay.cut_open_connections()
+    deliver("after")
+    assert len(cluster.api.call("DescribeGroup", group="billing").members) == 1

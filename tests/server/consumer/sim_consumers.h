@@ -137,9 +137,11 @@ class SimConsumerCall final : public ConsumerSink {
     }));
   }
 
+  // Takes a reply's id, or its number in this call.
   void Report(uint64_t id) {
     if (end) return;
-    if (const auto open = unreported.extract(id); !open.empty())
+    if (const auto open = unreported.extract(id - 1 < ids_.size() ? ids_[id - 1] : id);
+        !open.empty())
       for (const v1::PlainRecord& record : open.mapped().records())
         ++world_.reported[open.mapped().partition()][record.offset()];
     google::protobuf::RepeatedField<uint64_t> ids;
@@ -176,7 +178,7 @@ class SimConsumerCall final : public ConsumerSink {
       values.push_back(record.value());
     }
     next_[reply.partition()] = reply.next_offset();
-    const uint64_t id = reply.id();
+    const uint64_t id = ids_.emplace_back(reply.id());
     unreported[id] = std::move(reply);
     if (!report_within) return;
     const auto delay = world_.random->Below(static_cast<uint64_t>(*report_within) + 1);
@@ -202,6 +204,7 @@ class SimConsumerCall final : public ConsumerSink {
   SimClusterCalls calls_;
   std::unique_ptr<HostedConsumer> consumer_;
   std::map<uint32_t, int64_t> next_;
+  std::vector<uint64_t> ids_;
   Lifetime lifetime_;
 };
 

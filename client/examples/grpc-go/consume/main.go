@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 	"log"
 	"os"
@@ -36,7 +37,8 @@ func consume(client pb.GroupServiceClient) error {
 }
 
 func main() {
-	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	pings := grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second}) // The broker's host can vanish.
+	conn, err := grpc.NewClient(os.Args[1], pings, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	for ; conn != nil; time.Sleep(time.Second / 2) { // The broker behind the address may fail.
 		err = consume(pb.NewGroupServiceClient(conn))
 		if c := status.Code(err); c != codes.Unavailable && c != codes.Internal && c != codes.Aborted {
