@@ -44,7 +44,7 @@ std::vector<Finding> MergeFindings(const std::vector<BrokerAnswer>& brokers) {
           merged.try_emplace(Key{finding.code, finding.node, finding.group_id}, finding);
       if (fresh) continue;
       std::vector<uint32_t> stated_by = std::move(at->second.stated_by);
-      stated_by.push_back(broker.node);
+      if (stated_by.empty() || stated_by.back() != broker.node) stated_by.push_back(broker.node);
       if (finding.age_ms > at->second.age_ms) at->second = finding;
       at->second.stated_by = std::move(stated_by);
     }

@@ -29,8 +29,12 @@ def test_the_manuals_rolling_restart_ends_despite_a_warning(make_cluster):
     cluster.create_topic("orders", 3, settings={"min.insync.replicas": 2})
     cluster.create_topic("pair", 3, replicas=2)
     cluster.create_topic("single", 1, replicas=1)
+    cluster.create_topic("strict", settings={"min.insync.replicas": 3})
     cluster.await_conditions("two_replicas")
-    assert 'note: topic "single" has one replica' in cluster.cli.attempt("doctor").stderr
+    notes = cluster.cli.attempt("doctor").stderr
+    assert 'topic "single" has one replica' in notes and 'topic "strict" has a min.insync.replicas' in notes
+    await_can_stop(cluster, 1)
+    assert ("all_replicas_required", "strict/0") in subjects(verdict(cluster, 1, 0)["notes"])
     for broker in cluster:
         cluster.cli.await_success(*command.replace("NODE", str(broker.node)).split())
         broker.stop()
@@ -54,6 +58,16 @@ def test_no_second_broker_may_stop_until_the_first_is_back(make_cluster):
     cluster.varve("broker", "can-stop", 7, code=3)
 
 
+def test_the_relay_of_a_cut_link_may_not_stop(make_cluster):
+    cluster = make_cluster(3, cuttable=True)
+    cluster.create_topic("orders", 3)
+    await_can_stop(cluster, 3)
+    cluster.cut(1, 2)
+    cluster.await_conditions("link_relayed")
+    assert ("only_relay", "node 3") in subjects(verdict(cluster, 3, 9)["obstacles"])
+    await_can_stop(cluster, 1)
+
+
 def test_a_single_broker_can_stop_with_notes(cluster):
     cluster.create_topic("orders")
     await_can_stop(cluster, 1)
@@ -70,7 +84,7 @@ def test_a_user_who_cannot_see_every_topic_gets_no_yes(make_cluster):
     await_can_stop(cluster, 1)
     viewer = cluster.command_line(("viewer", "the viewer's password"))
     obstacles = subjects(viewer.json("broker", "can-stop", 1, code=9)["obstacles"])
-    assert {("hidden_replicas", "node 1"), ("hidden_replicas", "@queues")} <= obstacles
+    assert obstacles == {("hidden_replicas", "node 1")}
     viewer.run("broker", "maintenance", 1, "on", code=5)
     cluster.varve("acl", "allow", "viewer", "--describe", "--topic", "*")
     viewer.await_success("broker", "can-stop", 1)

@@ -146,8 +146,9 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanose
   for (const std::string& note : SecurityNotes(*cluster, global))
     std::cerr << "note: " << note << "\n";
   // Without a controller, the listing might wait for its whole timeout.
-  if (cluster->controller_node != 0) {
-    if (const auto topics = Admin(*client).ListTopics(); topics.ok())
+  if (cluster->controller_node != 0 && cluster->brokers.size() >= kTolerantReplicas) {
+    // Only a listing with partitions has the settings.
+    if (const auto topics = Admin(*client).ListTopics(true); topics.ok())
       for (const std::string& note : ReplicationNotes(*cluster, *topics))
         std::cerr << "note: " << note << "\n";
   }

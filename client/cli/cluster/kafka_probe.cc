@@ -54,7 +54,7 @@ std::vector<std::string> ProbeKafkaAddresses(ClusterStatus& cluster,
   std::vector<std::pair<const BrokerStatus*, std::future<std::string>>> probes;
   for (const BrokerStatus& broker : cluster.brokers) {
     const auto kafka = ParseHostPort(broker.kafka_address);
-    if (!broker.status.ok() || !kafka.ok()) continue;
+    if (!broker.status.ok() || broker.state != "serving" || !kafka.ok()) continue;
     const auto grpc = ParseHostPort(broker.address);
     if (IsLoopback(kafka->host) && grpc.ok() && !IsLoopback(grpc->host)) {
       notes.push_back(StrCat("node ", broker.node,

@@ -81,6 +81,45 @@ class SnapshotBrokers {
   std::map<uint32_t, const BrokerStatus*> answered_;
 };
 
+// The links between serving brokers that work in both directions without a relay.
+class DirectLinks {
+ public:
+  explicit DirectLinks(const ClusterStatus& cluster) {
+    for (const BrokerStatus& broker : cluster.brokers) {
+      if (!broker.status.ok() || broker.state != "serving") continue;
+      nodes_.push_back(broker.node);
+      std::set<uint32_t>& reached = reached_[broker.node];
+      for (const PeerStatus& peer : broker.peers)
+        if (peer.live) reached.insert(peer.node);
+      for (const Condition& condition : broker.conditions)
+        if (ConditionNamed(condition.code) == ConditionCode::kLinkRelayed)
+          reached.erase(condition.node);
+    }
+  }
+
+  // The pairs of brokers that have no link, and no other possible relay than `node`.
+  [[nodiscard]] std::vector<std::pair<uint32_t, uint32_t>> BridgedOnlyBy(uint32_t node) const {
+    std::vector<std::pair<uint32_t, uint32_t>> pairs;
+    for (const uint32_t a : nodes_) {
+      for (const uint32_t b : nodes_) {
+        const auto bridges = [&](uint32_t relay) { return Works(a, relay) && Works(relay, b); };
+        if (a < b && !Works(a, b) && bridges(node) && std::ranges::count_if(nodes_, bridges) == 1)
+          pairs.emplace_back(a, b);
+      }
+    }
+    return pairs;
+  }
+
+ private:
+  [[nodiscard]] bool Works(uint32_t a, uint32_t b) const {
+    return reached_.contains(a) && reached_.contains(b) && reached_.at(a).contains(b) &&
+           reached_.at(b).contains(a);
+  }
+
+  std::vector<uint32_t> nodes_;
+  std::map<uint32_t, std::set<uint32_t>> reached_;
+};
+
 struct StopDemand {
   std::string subject;
   size_t replicas = 0;  // that the partition has, or is about to get
@@ -177,6 +216,11 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
     if (broker == nullptr) return {.obstacles = {{"no_answer", subject, std::move(doubt)}}};
   }
   StopVerdict verdict;
+  for (const auto& [a, b] : DirectLinks(snapshot.cluster).BridgedOnlyBy(node)) {
+    verdict.obstacles.push_back(
+        {"only_relay", subject,
+         StrCat("nodes ", a, " and ", b, " can reach each other only through it")});
+  }
   // The controller gives the metadata and the internal topics this many replicas by itself.
   const size_t usual_replicas = std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
   CheckPartitionWithout(node, brokers, snapshot.metadata, {"metadata", usual_replicas}, verdict);
@@ -187,8 +231,6 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
          StrCat("it holds ", broker->replicas, " replicas but described ", described,
                 "; you may not describe the others, or they are being created or deleted")});
   }
-  for (const std::string& topic : snapshot.denied_topics)
-    verdict.obstacles.push_back({"hidden_replicas", topic, "you may not describe this topic"});
   return verdict;
 }
 

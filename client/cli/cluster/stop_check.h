@@ -14,9 +14,8 @@ namespace varve::cli {
 struct ClusterSnapshot {
   ClusterStatus cluster;
   PartitionReport metadata;
-  PartitionSurvey survey;                  // of all topics
-  std::vector<TopicDescription> topics;    // with their partitions, including the internal ones
-  std::vector<std::string> denied_topics;  // internal topics that the caller may not describe
+  PartitionSurvey survey;                // of all topics
+  std::vector<TopicDescription> topics;  // with their partitions, including the internal ones
 };
 
 struct StopFinding {

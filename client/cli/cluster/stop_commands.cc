@@ -17,7 +17,7 @@
 namespace varve::cli {
 namespace {
 
-// No listing of topics includes them.
+// Admin::ListTopics leaves them out. Every user may describe them.
 constexpr const char* kInternalTopicNames[] = {"@groups", "@queues", "@routes", "@transactions"};
 
 struct CanStopOptions {
@@ -40,7 +40,7 @@ Result<ClusterSnapshot> DescribeReplicas(Admin& admin) {
   if (!metadata.ok()) return metadata.status();
   Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
-  return ClusterSnapshot{*std::move(cluster), *std::move(metadata), *std::move(survey), {}, {}};
+  return ClusterSnapshot{*std::move(cluster), *std::move(metadata), *std::move(survey), {}};
 }
 
 Status AddTopicsTo(ClusterSnapshot& snapshot, Admin& admin) {
@@ -51,8 +51,6 @@ Status AddTopicsTo(ClusterSnapshot& snapshot, Admin& admin) {
     Result<TopicDescription> topic = admin.GetTopic(name);
     if (topic.ok()) {
       snapshot.topics.push_back(*std::move(topic));
-    } else if (topic.status().reason() == "PERMISSION_DENIED") {
-      snapshot.denied_topics.emplace_back(name);
     } else if (topic.status().reason() != "UNKNOWN_TOPIC") {
       return topic.status();
     }

@@ -150,6 +150,24 @@ TEST_F(StopCheckTest, ASuspendedBrokerCanBeRestartedAndCanWitness) {
   EXPECT_FALSE(CheckStop(now_, 1).down);
 }
 
+TEST_F(StopCheckTest, TheOnlyBrokerThatReachesBothEndsOfACutLinkMustStay) {
+  const std::vector<std::function<void()>> cuts = {
+      [this] { Node(1).conditions.push_back({.code = "link_relayed", .node = 2}); },
+      [this] { Node(2).peers.front().live = false; }};
+  for (const auto& cut : cuts) {
+    Form(3);
+    cut();
+    EXPECT_THAT(Obstacles(3), ElementsAre("only_relay node 3"));
+    EXPECT_THAT(Obstacles(1), IsEmpty());
+    Form(5);
+    cut();
+    Silence(5, false);
+    EXPECT_THAT(Obstacles(3), IsEmpty()) << "node 4 can relay";
+    Node(4).conditions.push_back({.code = "link_relayed", .node = 1});
+    EXPECT_THAT(Obstacles(3), ElementsAre("only_relay node 3", "only_relay node 3"));
+  }
+}
+
 TEST_F(StopCheckTest, OnlyTheBrokersOwnPartitionsMatter) {
   Form(5);
   AddTopic("leaderless", {2, 3, 4}).replicas[0].role = "candidate";
@@ -163,8 +181,7 @@ TEST_F(StopCheckTest, HiddenTopicsAreObstacles) {
   AddTopic("secret", {1, 2, 3});
   now_.topics.clear();
   now_.survey.partitions.clear();
-  now_.denied_topics = {"@groups"};
-  EXPECT_THAT(Obstacles(1), ElementsAre("hidden_replicas node 1", "hidden_replicas @groups"));
+  EXPECT_THAT(Obstacles(1), ElementsAre("hidden_replicas node 1"));
 }
 
 TEST_F(StopCheckTest, MinInsyncReplicasCountsAboveTheMajority) {
