@@ -48,8 +48,8 @@ export function RebalanceCard() {
           <Table label="moves" rows={data.moves.slice(0, SHOWN_MOVES)} columns={MOVE_COLUMNS} rowKey={nameOf} empty={null} />
         </>
       )}
-      {data.paused && <Notice tone="warning">Rebalancing is paused. Continue it with <code>varve cluster rebalance --resume</code>.</Notice>}
-      {state === 'not started' && <Notice tone="warning">Start these moves with <code>varve cluster rebalance</code>.</Notice>}
+      {data.paused && <Notice tone="warning"><p>Rebalancing is paused. Continue it with <code>varve cluster rebalance --resume</code>.</p></Notice>}
+      {state === 'not started' && <Notice tone="warning"><p>Start these moves with <code>varve cluster rebalance</code>.</p></Notice>}
       {repairs > 0 && <Notice tone="warning">The repair of {plural(repairs, 'partition')} waits for disk space.</Notice>}
     </Card>
   );
