@@ -11,7 +11,7 @@ namespace varve::raft {
 // Every node sends heartbeats to every other, so their number grows with the square of the nodes.
 // A node with this many peers multiplies the interval, and every timeout on it, by the result.
 constexpr int64_t HeartbeatStretch(size_t peers) {
-  return std::clamp<int64_t>(static_cast<int64_t>(peers + 1) / 8, 1, 5);
+  return std::clamp<int64_t>(static_cast<int64_t>(peers + 1) / 4 - 2, 1, 8);
 }
 
 }  // namespace varve::raft

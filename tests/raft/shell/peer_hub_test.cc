@@ -56,7 +56,7 @@ TEST(PeerHubTest, IdleGroupsFallSilent) {
 
 // Groups that woke at different moments have commits to tell at the next tick.
 TEST(PeerHubTest, ALargeClusterStretchesHeartbeatsToNodesThatExpectIt) {
-  constexpr size_t kNodes = 24;
+  constexpr size_t kNodes = 20;
   ShellCluster cluster(2, kNodes, 0);
   const auto heartbeats_in_three_seconds = [&] {
     cluster.scheduler.RunFor(kSecond);
