@@ -22,6 +22,26 @@ void RetireDirectory(BrokerRecord* record) {
   if (retired.size() > kMaxRetiredDirectories) retired.erase(retired.begin());
 }
 
+absl::Status CheckJoiningBroker(const BrokerInfo& broker, uint32_t level, const ClusterView& view) {
+  if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a join request requires a node id, a directory id and a peer address");
+  if (!IsRackName(broker.rack))
+    return MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
+                     " printable ASCII characters");
+  if (broker.max_feature_level < level)
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
+                     ", and node ", broker.node, " supports only level ", broker.max_feature_level,
+                     ": run a newer version");
+  // Brokers of earlier levels cannot read a configuration with more learners.
+  const size_t most = level >= kFeatureLevel10 ? limits::kMaxBrokers : 5 + limits::kMaxReplicas;
+  if (!view.FindBroker(broker.node) && view.brokers().size() >= most)
+    return MakeError(Reason::INVALID_REQUEST, "node ", broker.node,
+                     " cannot join, because the cluster has ", most,
+                     " brokers, which is the limit at feature level ", level);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 // Only a new directory may take the place of the registered one.
@@ -52,28 +72,14 @@ void Controller::Join(JoinRequest request, JoinDone done) {
     if (known) SetErrorDetail("leader_address", known->peer_address, &status);
     return done(std::move(status));
   }
-  if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
-    return done(MakeError(Reason::INVALID_REQUEST,
-                          "a join request requires a node id, a directory id and a peer address"));
-  if (!IsRackName(broker.rack))
-    return done(MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
-                          " printable ASCII characters"));
-  broker = Storable(std::move(broker));
   const uint32_t level = std::max(catalogue_.feature_level(), proposed_level_);
-  if (broker.max_feature_level < level)
-    return done(MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
-                          ", and node ", broker.node, " supports only level ",
-                          broker.max_feature_level, ": run a newer version"));
+  if (absl::Status status = CheckJoiningBroker(broker, level, view_); !status.ok())
+    return done(std::move(status));
+  broker = Storable(std::move(broker));
   const auto at = fold_.brokers().find(broker.node);
   BrokerRecord record;
   const bool known = at != fold_.brokers().end();
   if (known) record = at->second;
-  // Brokers of earlier levels cannot read a configuration with more learners.
-  const size_t most = level >= kFeatureLevel10 ? limits::kMaxBrokers : 5 + limits::kMaxReplicas;
-  if (!view_.FindBroker(broker.node) && view_.brokers().size() >= most)
-    return done(MakeError(Reason::INVALID_REQUEST, "node ", broker.node,
-                          " cannot join, because the cluster has ", most,
-                          " brokers, which is the limit at feature level ", level));
   const bool same = known && record.info.directory == broker.directory;
   if (request.metadata && request.metadata->recovery_number < host_.recovery_number() &&
       (same || !known))

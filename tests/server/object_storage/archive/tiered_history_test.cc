@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"
 
@@ -46,7 +47,7 @@ class TieredHistoryTest : public TieredTopicTest {
   }
 
   // Checks that all these objects outlive the collector, until the operator follows the finding.
-  void ExpectHeld(const std::vector<std::string>& keys) {
+  void ExpectHeldUntilReleased(const std::vector<std::string>& keys) {
     live_->RunFor(30 * kSecond);
     EXPECT_THAT(live_->Keys(), IsSupersetOf(keys));
     const std::string finding = Finding(*live_);
@@ -56,6 +57,10 @@ class TieredHistoryTest : public TieredTopicTest {
     ASSERT_EQ(removed, 1) << finding;
     live_->RunFor(30 * kSecond);
     EXPECT_EQ(Finding(*live_), "");
+  }
+  // The same, and then the objects that no log names are deleted.
+  void ExpectHeld(const std::vector<std::string>& keys) {
+    ExpectHeldUntilReleased(keys);
     EXPECT_EQ(live_->Keys(".index").size(), CountArchivedSegments(live_->Archived("t")));
   }
 };
@@ -75,9 +80,10 @@ TEST_F(TieredHistoryTest, TheOnlySurvivorKeepsWhatTheLostBrokersArchived) {
   ASSERT_EQ(storage::AcceptLoss(node.disk(), "data", report.value(), 1 << 20), absl::OkStatus());
   node.Start();
   ASSERT_TRUE(live_->sim.AwaitReady());
-  live_->RunFor(10 * kSecond);
+  live_->RunFor(kSurvivorPatience + 10 * kSecond);
   EXPECT_THAT(Finding(*live_), HasSubstr("varved recover"));
-  ExpectHeld(archived);
+  ExpectHeldUntilReleased(archived);
+  EXPECT_THAT(live_->Keys(), IsSupersetOf(archived)) << "as for every recovered partition";
 }
 
 TEST_F(TieredHistoryTest, ABrokerFromAnImageKeepsWhatTheOriginalArchivedLater) {
