@@ -41,7 +41,12 @@ bool RunRetired(Operator& op, size_t node) {
     // The others still exchange heartbeats with a removed broker that bootstrap.nodes names.
     if (!op.world.removed.contains(node) && IsTakenForLive(op, node))
       op.world.oracle.Violate("the retired directory of broker ", node + 1, " is taken for live");
-    return op.world.cluster.node(node).running() ? "it runs" : "";
+    // A broker that learns of its removal only after its start stays up, and refuses clients.
+    server::SimNode& machine = op.world.cluster.node(node);
+    const bool refuses =
+        op.world.removed.contains(node) && machine.ready() && !machine.broker().ready();
+    if (refuses) op.machines.Kill(node);
+    return machine.running() ? "it runs" : "";
   };
   return op.admin.Await(StrCat("the retired directory of broker ", node + 1, " exits"), runs,
                         kExitPatience) &&
@@ -64,6 +69,7 @@ size_t MemberWithMostBulk(Operator& op) {
 
 // `varve topic trim`
 std::string TrimBulkTopic(Operator& op) {
+  op.bulk_filled = false;
   for (const server::TopicRef& topic : op.machines.Topics()) {
     for (uint32_t p = 0; topic->name == kBulkTopic && p < topic->partitions.size(); ++p) {
       const Place place{topic->name, PartitionId(p)};
@@ -129,6 +135,22 @@ bool RecoverController(Operator& op) {
   });
 }
 
+// Removes the brokers, or starts each with an empty disk or, as it turns out, with its old one.
+void ReplaceLostBrokers(Operator& op, const std::set<size_t>& lost) {
+  if (op.world.Members().size() >= lost.size() + 3 && op.world.random->OneIn(2)) {
+    RemoveBrokers(op, lost);
+    return;
+  }
+  for (const size_t node : lost) {
+    if (op.world.random->OneIn(3)) {
+      StartEmptyAfterExit(op, node);
+    } else {
+      op.machines.SwapVolume(node);
+    }
+    op.machines.Start(node);
+  }
+}
+
 }  // namespace
 
 void BootWithoutVolume(Operator& op) {
@@ -152,7 +174,7 @@ void ReturnOldMachine(Operator& op) {
   op.PredictLoss({node});
   server::SimVolume old = op.machines.SwapVolume(node);
   if (op.world.Members().size() > 3 && op.world.random->OneIn(2)) {
-    if (!RemoveBroker(op, node)) return;
+    if (!RemoveBrokers(op, {node})) return;
     op.machines.SwapVolume(node, std::move(old));
     RunRetired(op, node);
     return;
@@ -254,7 +276,7 @@ void LoseMajority(Operator& op) {
     lost.insert(voters[op.world.random->Below(voters.size())]);
   op.PredictLoss(lost, rested);
   op.monitor.SetControllerLost(true);
-  for (const size_t node : lost) op.machines.SwapVolume(node);
+  for (const size_t node : lost) op.machines.Kill(node);
   op.world.Work();
   op.admin.Wait(kSecond);
   if (!RecoverController(op)) return;
@@ -264,7 +286,7 @@ void LoseMajority(Operator& op) {
     op.Attend("no partition has lost its replicas", [](const Diagnosis& diagnosis) {
       return diagnosis.Has(ConditionCode::kReplicasLost) ? diagnosis.text : "";
     });
-  for (const size_t node : lost) op.machines.Start(node);
+  ReplaceLostBrokers(op, lost);
 }
 
 }  // namespace varve::clustersim

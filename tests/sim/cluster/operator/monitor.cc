@@ -8,6 +8,8 @@ namespace {
 
 // The stated time begins when a broker notices that its peers are unresponsive.
 constexpr Nanos kMostStaleness = server::Readiness::kPatience + 3 * kSecond;
+// A broker that starts is ready once it knows the controller, and receives what it has missed next.
+constexpr Nanos kFirstCatchUp = kSecond;
 
 }  // namespace
 
@@ -30,12 +32,16 @@ void Monitor::CheckMetadata() {
     revisions_.pop_front();
   }
   for (size_t node = 0; node < world_.cluster.size(); ++node) {
-    if (!world_.Serves(node)) continue;
+    if (!world_.Serves(node)) {
+      starting_at_[node] = world_.Now();
+      continue;
+    }
     server::Broker& broker = world_.cluster.node(node).broker();
     const Index revision = broker.catalogue().revision();
     if (revision > (revisions_.empty() ? required_ : revisions_.back().second))
       revisions_.emplace_back(world_.Now(), revision);
-    if (revision < required_ && broker.serving())
+    if (revision < required_ && broker.serving() &&
+        world_.Now() > starting_at_[node] + kFirstCatchUp)
       world_.oracle.Violate("broker ", node + 1, " is ready with revision ", revision,
                             " of the metadata, and another one has had revision ", required_,
                             " for over ", kMostStaleness / kSecond, " s");

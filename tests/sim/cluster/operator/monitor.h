@@ -39,6 +39,7 @@ class Monitor {
   World& world_;
   std::deque<std::pair<MonoTime, Index>> revisions_;  // when each was first seen on any broker
   Index required_;
+  std::map<size_t, MonoTime> starting_at_;  // when each node was last seen before its start ended
   bool controller_lost_ = false;
   std::map<size_t, SmallDisk> small_disks_;
 };

@@ -111,8 +111,10 @@ void PauseMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
 
 }  // namespace
 
-bool RemoveBroker(Operator& op, size_t node, NodeId replacement) {
-  return BeginRemoval(op, node, replacement) && AwaitRemoval(op, node);
+bool RemoveBrokers(Operator& op, const std::set<size_t>& nodes, NodeId replacement) {
+  return std::ranges::all_of(nodes,
+                             [&](size_t node) { return BeginRemoval(op, node, replacement); }) &&
+         std::ranges::all_of(nodes, [&](size_t node) { return AwaitRemoval(op, node); });
 }
 
 void Grow(Operator& op) {
@@ -146,7 +148,7 @@ void Replace(Operator& op) {
   const size_t added = op.machines.Add();
   if (op.admin.Await("the new broker has joined",
                      [&] { return op.world.Serves(added) ? "" : "it has not started"; }))
-    RemoveBroker(op, node, op.world.cluster.node(added).id());
+    RemoveBrokers(op, {node}, op.world.cluster.node(added).id());
 }
 
 void Maintain(Operator& op) {
@@ -184,7 +186,7 @@ void RestartInTurn(Operator& op) {
 void Rebalance(Operator& op) {
   constexpr uint64_t kRate = 16 << 10;
   if (!op.GrowTo(3) || !op.FillBulkTopic() || !op.AwaitMoves()) return;
-  if (op.world.Members().size() == kMostBrokers && !RemoveBroker(op, op.AnyMember())) return;
+  if (op.world.Members().size() == kMostBrokers && !RemoveBrokers(op, {op.AnyMember()})) return;
   if (!AskRebalance(op, {.rate = kRate})) return;
   op.machines.Add();
   std::vector<server::ReplicaMove> moves;

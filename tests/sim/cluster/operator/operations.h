@@ -3,6 +3,8 @@
 #ifndef VARVE_TESTS_SIM_CLUSTER_OPERATOR_OPERATIONS_H_
 #define VARVE_TESTS_SIM_CLUSTER_OPERATOR_OPERATIONS_H_
 
+#include <set>
+
 #include "tests/sim/cluster/operator/operator.h"
 
 namespace varve::clustersim {
@@ -20,7 +22,7 @@ void ChangeReplication(Operator& op);
 void ChangeTopics(Operator& op);
 
 // `varve broker decommission --wait`, or with a replacement, `varve broker replace --wait`.
-bool RemoveBroker(Operator& op, size_t node, NodeId replacement = {});
+bool RemoveBrokers(Operator& op, const std::set<size_t>& nodes, NodeId replacement = {});
 
 }  // namespace varve::clustersim
 

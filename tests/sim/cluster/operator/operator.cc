@@ -91,9 +91,15 @@ void Operator::AcceptLoss(GroupId group) {
   const server::Broker* newest = machines.Newest();
   const auto at = newest == nullptr ? std::nullopt : newest->catalogue().FindPlacement(group);
   if (!at) return;
-  if (!without_majority_.contains(group))
-    return world.oracle.Violate("doctor reports the replicas of ", at->topic->name, "/",
-                                at->partition, " as lost, although their majority has survived");
+  if (!without_majority_.contains(group)) {
+    // A partition that has lost a learner is reported while its leadership is being transferred.
+    admin.Wait(kSecond);
+    for (const server::Condition& condition : admin.Doctor().conditions)
+      if (condition.code == ConditionCode::kReplicasLost && condition.group == group)
+        world.oracle.Violate("doctor reports the replicas of ", at->topic->name, "/", at->partition,
+                             " as lost, although their majority has survived");
+    return;
+  }
   server::MovePartitionRequest request{.topic = at->topic->name, .partition = at->partition};
   request.accept_loss = true;
   // After a refusal, the condition either ends or leads here again.
@@ -166,7 +172,7 @@ bool Operator::SetReplication(const std::string& topic, uint32_t replicas) {
 bool Operator::FillBulkTopic() {
   constexpr uint32_t kPadding = 20'000;
   constexpr int kBatches = 7;
-  if (std::exchange(bulk_filled_, true)) return true;
+  if (std::exchange(bulk_filled, true)) return true;
   for (int batch = 0; batch < kBatches; ++batch) {
     for (const server::TopicRef& topic : machines.Topics()) {
       for (uint32_t p = 0; topic->name == kBulkTopic && p < topic->partitions.size(); ++p) {

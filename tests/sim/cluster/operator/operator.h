@@ -27,6 +27,7 @@ class Operator {
   Monitor monitor{world};
   Admin admin{world, machines, monitor, checker};
   OperatorCounts counts;
+  bool bulk_filled = false;
 
   // Waits for the cluster to form, and for its topics and queues.
   bool SetUp();
@@ -44,7 +45,7 @@ class Operator {
   bool GrowTo(size_t brokers);
   size_t AnyMember();
   bool SetReplication(const std::string& topic, uint32_t replicas);
-  // Writes about 200 KB to each partition of kBulkTopic, unless an earlier step has done so.
+  // Writes about 200 KB to each partition of kBulkTopic, unless it is filled already.
   bool FillBulkTopic();
   // Call it just before these brokers lose their disks. It exempts from the checks what cannot
   // survive: partitions without another replica, and unless the clients have rested, those without
@@ -59,7 +60,6 @@ class Operator {
   size_t MostNeededMember();
 
   std::set<GroupId> without_majority_;  // by PredictLoss
-  bool bulk_filled_ = false;
 };
 
 // Carries out the steps of the world's options, until the end or the first violation.
