@@ -19,7 +19,7 @@ varve_library(varve_server BROKER
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_object_store
-  PRIVATE_DEPS OpenSSL::Crypto varve_value absl::time)
+  PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
