@@ -52,6 +52,7 @@ class LogCleaner {
   void AddConditions(std::vector<Condition>* out) const;
 
   [[nodiscard]] LogCompactor& compactor() { return compactor_; }
+  [[nodiscard]] const TrimEraser& trim_eraser() const { return trim_eraser_; }
   // Whether closed segments are being rewritten.
   [[nodiscard]] bool compacting() const {
     return compactor_.compacting() || trim_eraser_.rewriting();

@@ -296,6 +296,7 @@ void Partition::OnProposal(raft::ProposalResult result) {
 void Partition::OnCommitted(Index index, Offset /*high_watermark*/) {
   appender_->OnCommitted(index);
   cleaner_->OnCommitted(index);
+  members_->ReplaceFullFollowers(cleaner_->trim_eraser());
   health_->ArmWatch();
   reader_->WakeReaders();
   OnDurable();

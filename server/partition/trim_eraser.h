@@ -28,6 +28,8 @@ class TrimEraser {
   // Whether the disk of this replica is full, or that of a live follower.
   [[nodiscard]] bool SpaceIsUrgent() const;
   [[nodiscard]] bool rewriting() const { return mender_ != nullptr; }
+  // No file holds a record before this offset.
+  [[nodiscard]] Offset erased_below() const { return erased_below_; }
   void Stop();
 
  private:

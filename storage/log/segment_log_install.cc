@@ -219,6 +219,11 @@ void SegmentLog::ReplaceSome(StagedLog& staged, size_t from, size_t to, Draft* d
   std::erase_if(files_->damaged, [&](const DamagedRange& range) {
     return range.first >= first && range.last <= last;
   });
+  // A new replica must not get erased records from memory.
+  auto& cache = files_->cache;
+  while (!cache.empty() && cache.front().header.last_index <= last &&
+         cache.front().header.base_offset < files_->scalars.start.offset)
+    cache.pop_front();
   ++files_->trims;
 }
 

@@ -25,6 +25,7 @@ class FreeingDisksTest : public testing::TestWithParam<uint32_t> {
     // The reserve cannot hold the new records of all partitions at once.
     options.directory.dirty_budget_bytes = 256 << 10;
     options.directory.reserve_bytes = 768 << 10;
+    options.directory.trash_delay = 5 * kSecond;  // as in varved
     cluster_ = std::make_unique<SimCluster>(29, GetParam(), options);
     ASSERT_TRUE(cluster_->AwaitReady());
     cluster_->scheduler.RunFor(3 * kSecond);
@@ -152,6 +153,38 @@ TEST_P(FreeingDisksTest, ARewriteThatDoesNotFitReturnsWhatItBorrowed) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Brokers, FreeingDisksTest, testing::Values(1, 3));
+
+// One disk fills first, and the other two brokers go on without it.
+class FreeingALaggingDiskTest : public FreeingDisksTest {};
+
+TEST_P(FreeingALaggingDiskTest, ByATrimThatItCannotReceive) {
+  const auto is_full = [this] { return !cluster_->node(0).broker().directory().AdmitData().ok(); };
+  SimFileSystem& disk = cluster_->node(0).disk();
+  for (int round = 0; round < 6; ++round) {
+    disk.SetCapacity(disk.used_bytes());
+    AppendEvents(2);
+    cluster_->scheduler.RunFor(kSecond);
+  }
+  const int64_t end = kOldRecords + kNewRecords + 12;
+  const GroupId group = *cluster_->node(0).broker().catalogue().FindGroup("events", PartitionId(0));
+  ReplicaId before;
+  cluster_->OnReplica(0, group, [&](Partition* replica) {
+    before = replica->self();
+    EXPECT_LT(replica->core().end().next_offset, Offset{end});
+  });
+  Trim(Offset{2});
+  cluster_->scheduler.RunFor(10 * kSecond);
+  cluster_->OnReplica(0, group, [&](Partition* replica) { EXPECT_EQ(replica->self(), before); });
+  ASSERT_TRUE(is_full());
+  Trim(Offset{end - kNewRecords});
+  cluster_->scheduler.RunFor(30 * kSecond);
+  EXPECT_FALSE(is_full());
+  cluster_->node(1).Crash();
+  for (uint32_t partition = 0; partition < kPartitions; ++partition)
+    EXPECT_TRUE(cluster_->Append("events", partition, "needs the first broker").ok());
+}
+
+INSTANTIATE_TEST_SUITE_P(Brokers, FreeingALaggingDiskTest, testing::Values(3));
 
 }  // namespace
 }  // namespace varve::server

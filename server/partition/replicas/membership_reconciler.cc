@@ -9,6 +9,7 @@
 #include "server/partition/replicas/entry_finder.h"
 #include "server/partition/replicas/log_verifier.h"
 #include "server/partition/replicas/replica_reports.h"
+#include "server/partition/trim_eraser.h"
 
 namespace varve::server {
 namespace {
@@ -93,6 +94,30 @@ void MembershipReconciler::Reconcile() {
 void MembershipReconciler::ArmRetry() {
   wait_ = std::clamp(wait_ * 2, kFirstMembersWait, kLongestMembersWait);
   timer_.Arm(wait_, [this] { Reconcile(); });
+}
+
+void MembershipReconciler::ReplaceFullFollowers(const TrimEraser& eraser) {
+  if (reports_ == nullptr || replica_.group() < kFirstTopicGroup) return;
+  const raft::Core& core = replica_.core();
+  const Offset start = replica_.log().start().offset;
+  if (start == shared_start_) return;
+  std::vector<ReplicaId> blocked;
+  for (const auto& [id, follower] : core.followers())
+    if (follower.room == raft::Room::kNone && follower.next <= core.commit_index() &&
+        !follower.probe_sent && replica_.view().IsLive(id.node))
+      blocked.push_back(id);
+  const auto halves_log = [&](Offset at) {
+    return at - shared_start_ >= core.high_watermark() - at;
+  };
+  if (!blocked.empty() && !halves_log(eraser.erased_below())) {
+    // The new replica would copy the trimmed records too, as long as the files here hold them.
+    if (halves_log(start) && !erasure_timer_.armed() && !replica_.stopped())
+      erasure_timer_.Arm(kLongestMembersWait, [this, &eraser] { ReplaceFullFollowers(eraser); });
+    return;
+  }
+  shared_start_ = start;
+  for (const ReplicaId follower : blocked)
+    reports_->Tell({ReplicaReport::Kind::kSuspect, replica_.group(), {follower}});
 }
 
 void MembershipReconciler::ReportSuspect() {

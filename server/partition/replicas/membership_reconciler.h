@@ -12,6 +12,7 @@ namespace varve::server {
 
 class LogVerifier;
 class ReplicaReports;
+class TrimEraser;
 
 // While this replica leads, proposes one configuration change after another until the members match
 // the target assignment from the metadata, and then reports to the controller. The changes are
@@ -25,7 +26,9 @@ class MembershipReconciler {
         verifier_(verifier),
         reports_(reports),
         goal_(std::move(goal)),
-        timer_(replica.shard(), replica.clock()) {}
+        timer_(replica.shard(), replica.clock()),
+        erasure_timer_(replica.shard(), replica.clock()),
+        shared_start_(replica.log().start().offset) {}
 
   [[nodiscard]] const ReplicaGoal& goal() const { return goal_; }
   void SetGoal(ReplicaGoal goal);
@@ -34,7 +37,14 @@ class MembershipReconciler {
   void ProposeConfiguration(const Configuration& next);
   // Asks the controller to replace this replica.
   void ReportSuspect();
-  void Stop() { timer_.Cancel(); }
+  // Call after each commit. A follower whose disk is full accepts no records, and so never receives
+  // a trim behind them. Once half of the log was trimmed without it, the leader has it replaced,
+  // which deletes its files without needing any space.
+  void ReplaceFullFollowers(const TrimEraser& eraser);
+  void Stop() {
+    timer_.Cancel();
+    erasure_timer_.Cancel();
+  }
 
  private:
   bool MayDeleteLastCopy(const Configuration& next);
@@ -45,7 +55,9 @@ class MembershipReconciler {
   ReplicaReports* const reports_;
   ReplicaGoal goal_;
   ShardTimer timer_;
+  ShardTimer erasure_timer_;
   Nanos wait_ = 0;
+  Offset shared_start_;  // the last log start that no full follower had missed
 };
 
 }  // namespace varve::server
