@@ -19,6 +19,13 @@ constexpr size_t kReadBytes = 1 * limits::kMiB;
 // A large state is saved less often, so that saving it costs less than writing the log.
 constexpr uint64_t kLogBytesPerSavedItem = 256;
 
+// Segments that were trimmed are removed only when the state is known.
+bool HasTrimmedSegments(const storage::PartitionLog& log) {
+  const std::vector<storage::SegmentSpan> segments = log.Segments();
+  const Offset trimmed = log.start().offset;
+  return segments.size() > 1 && trimmed > Offset{} && segments[1].base_offset <= trimmed;
+}
+
 }  // namespace
 
 StateKeeper::StateKeeper(GroupId group, storage::PartitionLog& log, std::function<void()> changed,
@@ -46,17 +53,15 @@ void StateKeeper::Restart(Index committed) {
   asleep_at_ = log_.end().next_offset;
   floor_ = log_.start().index;
   log_.SetTrimFloor(floor_);
-  const std::vector<storage::SegmentSpan> segments = log_.Segments();
-  const Offset trimmed = log_.start().offset;
-  // What was trimmed and not removed goes when the state is known.
-  if (segments.size() > 1 && trimmed > Offset{} && segments[1].base_offset <= trimmed) Wake();
-  if (had_failed) Wake();
+  if (had_failed || HasTrimmedSegments(log_)) Wake();
 }
 
 void StateKeeper::Advance(Index committed) {
   committed_ = std::max(committed_, committed);
-  const bool goes_on = log_.end().next_offset != asleep_at_ || log_.TrimDue(committed_);
-  if (asleep_ && goes_on) return Wake();
+  // A follower's log has applied a trim already if the commit index came with another entry.
+  if (asleep_ && (log_.end().next_offset != asleep_at_ || log_.TrimDue(committed_) ||
+                  HasTrimmedSegments(log_)))
+    return Wake();
   Pump();
 }
 
