@@ -58,8 +58,8 @@ def controller_balance(bench: Bench) -> Figures:
         for scenario in LOADED_SCENARIOS:
             result = report[scenario]
             result["bytes / least"] = result["moved_bytes"] / max(result["least_moved_bytes"], 1)
-            figures |= {f"{busiest}: {scenario}: {name}": float(result[name])
-                        for name in ("fullest_disk", "busiest_leader", "bytes / least", "replica_moves", "leader_moves")}
+            for name in ("fullest_disk", "busiest_leader", "bytes / least", "replica_moves", "leader_moves"):
+                figures[f"{busiest}: {scenario}: {name}"] = float(result[name])
     return figures
 
 
@@ -71,5 +71,6 @@ def balanced(figures: Figures) -> bool:
 
 ROWS = [Row("controller-scale", "at most 5 % more moves than needed; time and memory grow like the partitions",
             controller_scale, met),
-        Row("controller-balance", "disks within 10 points, leaders within 1.2 times, 1.5 times the least bytes, then rest",
+        Row("controller-balance",
+            "disks within 10 points, leaders within 1.2 times, 1.5 times the least bytes, then rest",
             controller_balance, balanced)]

@@ -96,13 +96,15 @@ def test_bad_requests_get_a_status_and_a_reason(trio, name):
 
 def test_a_web_page_can_change_nothing(trio):
     for headers in ({"Origin": "http://other.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"},
-                    {"Host": "other.example", "Origin": "http://other.example"}, {"User-Agent": "Gecko/20100101 Firefox/60.0"}):
+                    {"Host": "other.example", "Origin": "http://other.example"},
+                    {"User-Agent": "Gecko/20100101 Firefox/60.0"}):
         assert outcome(trio[1], "TopicService/CreateTopic", {"name": "planted"}, headers) == (403, "PERMISSION_DENIED")
     assert post(trio[1], "TopicService/GetTopic", {"name": "planted"}, {"Host": "any.example"})[0] == 404
 
 
 def test_a_program_that_resembles_a_browser_is_served(trio):
-    for headers in ({"User-Agent": "Deno/2.8.0", "Accept-Language": "*"}, {"Accept-Language": "en", "Host": "any.example"}):
+    for headers in ({"User-Agent": "Deno/2.8.0", "Accept-Language": "*"},
+                    {"Accept-Language": "en", "Host": "any.example"}):
         assert post(trio[1], "TopicService/ListTopics", {}, headers)[0] == 200
 
 

@@ -18,7 +18,8 @@ def post(cluster, topic, headers):
     """Sends what fetch() sends in the mode no-cors: a body without a content type."""
     body = struct.pack(">BI", 0, len(named(topic))) + named(topic)
     lines = ["content-type:", "te: trailers", *(f"{name}: {value}" for name, value in headers.items())]
-    subprocess.run(["curl", "-sS", "--http2", "--noproxy", "*", "-m", "20", "--cacert", cluster[1].ca, "--data-binary", "@-",
+    subprocess.run(["curl", "-sS", "--http2", "--noproxy", "*", "-m", "20", "--cacert", cluster[1].ca,
+                    "--data-binary", "@-",
                     *(f"-H{line}" for line in lines), f"https://{cluster[1].grpc}{DELETE}"], input=body,
                    capture_output=True, check=False)
 

@@ -50,7 +50,8 @@ def test_a_paused_move_maintenance_and_a_retired_directory_are_still_known(make_
     cluster.await_conditions("in_maintenance")
     found = plan(cluster)
     assert (found["paused"], found["rate"], found["max_disk_use"]) == (True, 100, 99)
-    assert [(move["reason"], move["to_nodes"].count(4)) for move in found["moves"] if move["active"]] == [("balance", 1)]
+    active = [move for move in found["moves"] if move["active"]]
+    assert [(move["reason"], move["to_nodes"].count(4)) for move in active] == [("balance", 1)]
     assert [broker["maintenance"] for broker in cluster.cli.json("broker", "list")] == [False, True, False, False]
     assert [value for _, value in cluster.api.read("orders", 1)] == RECORDS
 

@@ -27,11 +27,11 @@ class RestorePartsTest : public testing::Test {
  protected:
   static BackupOptions Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
   TieredCluster& Begin(const std::vector<TopicSetting>& settings = {}, uint32_t partitions = 1,
-                       BackupOptions options = Manual()) {
+                       BackupOptions options = Manual(), uint32_t replicas = 0) {
     TieredCluster& cluster = clusters_.emplace_back(1, 1, std::move(options));
     cluster.sim.scheduler.SetWall(kToday);
     EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
-    EXPECT_EQ(cluster.CreateTopic("t", settings, partitions), absl::OkStatus());
+    EXPECT_EQ(cluster.CreateTopic("t", settings, partitions, replicas), absl::OkStatus());
     return cluster;
   }
   // The brokers have not run yet.
@@ -54,7 +54,7 @@ class RestorePartsTest : public testing::Test {
           cluster.Write({.topic = "t", .value = StrCat(prefix, i), .partition = partition}).ok());
   }
   StoredObjects BackUpSixPartitions() {
-    TieredCluster& first = Begin({}, 6);
+    TieredCluster& first = Begin({}, 6, Manual(), /*replicas=*/1);
     for (uint32_t partition = 0; partition < 6; ++partition)
       Write(first, std::string(50'000, 'x'), 4, partition);
     return BackUp(first);
