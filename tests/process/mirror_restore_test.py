@@ -4,6 +4,7 @@ import contextlib
 import kafka
 import pytest
 from varve_harness import wait_for
+from varve_harness.errors import Refused
 
 COPIED = ["a", "b"]
 NEW = [f"new{number}" for number in range(5)]
@@ -147,4 +148,11 @@ def test_a_partition_without_a_leader_at_the_promotion_has_the_gap(make_cluster,
     restored.api.leader("t").kill()
     promote(restored)
     restored.start()
-    assert restored.api.produce("t", NEW).base_offset == len(COPIED) + 100
+
+    def write():
+        try:
+            return restored.api.produce("t", NEW)
+        except Refused as error:
+            assert error.reason == "TOPIC_MIRRORED"
+
+    assert wait_for(write, "the restarted broker to learn of the promotion").base_offset == len(COPIED) + 100

@@ -2,7 +2,8 @@
 import queue, sys, time, grpc  # noqa: E401
 from varve.v1 import group_pb2 as pb, group_pb2_grpc
 
-pings = [("grpc.keepalive_time_ms", 20_000), ("grpc.http2.max_pings_without_data", 0)]  # The broker's host can vanish.
+pings = [("grpc.keepalive_time_ms", 20_000), ("grpc.keepalive_timeout_ms", 20_000),  # The broker's host can vanish.
+         ("grpc.http2.ping_timeout_ms", 20_000), ("grpc.http2.max_pings_without_data", 0)]
 groups = group_pb2_grpc.GroupServiceStub(grpc.insecure_channel(sys.argv[1], pings))
 while True:
     requests: queue.Queue[object] = queue.Queue()
