@@ -133,9 +133,10 @@ TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUn
   Run(20);
   const RebalanceReply slow = Rebalance();
   EXPECT_EQ(slow.active_moves, 3u);
-  EXPECT_NEAR(slow.copied_bytes + slow.remaining_bytes, 3 * kPartitionBytes, kPartitionBytes / 10);
+  EXPECT_NEAR(slow.copied_bytes + slow.remaining_bytes, 3 * kPartitionBytes, 100'000);
   EXPECT_NEAR(slow.copied_bytes, 16 * 60'000, 400'000);
-  EXPECT_NEAR(slow.remaining_seconds.value_or(0), slow.remaining_bytes / 60'000, 20);
+  EXPECT_NEAR(slow.remaining_seconds.value_or(0),
+              static_cast<double>(slow.remaining_bytes) / 60'000, 20);
 
   Rebalance({.action = RebalanceAction::kPause});
   SimNode& controller = cluster_->node(cluster_->Controller().value());

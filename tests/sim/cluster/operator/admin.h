@@ -52,7 +52,7 @@ class Admin {
   template <class Request, class Answer>
   absl::StatusOr<Answer> AskController(Method<Request, Answer> method, const Request& request) {
     absl::StatusOr<Answer> answer;
-    const absl::Status status = Repeat([&](size_t controller) {
+    absl::Status status = Repeat([&](size_t controller) {
       answer = Ask(controller, method, request);
       return answer.status();
     });
