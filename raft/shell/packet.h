@@ -47,7 +47,7 @@ inline constexpr uint8_t kPacketRevision = 1;
 // Most bytes of what the owner of a hub adds to each heartbeat.
 inline constexpr size_t kMaxNoteBytes = 1'024;
 
-// One for each pair of nodes and direction, ten times a second, whatever their groups do.
+// Every node sends these to every other at a steady pace (heartbeat_pace.h), whatever groups do.
 struct NodeHeartbeat {
   // The sender's table: its newest generation, and what changed in (`base`, `through`]. A base of 0
   // begins the table anew.

@@ -19,6 +19,7 @@ namespace varve::server {
 class LinkTable {
  public:
   static constexpr Nanos kReviewInterval = 100 * kMillisecond;
+  // A large cluster lengthens this and kRerouteAfter, by raft::HeartbeatStretch.
   static constexpr Nanos kSilence = 400 * kMillisecond;
   // Longer than the longest pause between attempts to connect, so that a restart needs no relay.
   static constexpr Nanos kRerouteAfter = 1500 * kMillisecond;
