@@ -6,7 +6,7 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 foreach(name libraries_test java_tools_test java_security_test streams_test connect_test)
   varve_script_test(clients.${name} LABELS clients TIMEOUT 1200 COMMAND ${python} ${here}/${name}.py ${programs})
 endforeach()
-foreach(name broker_options_test gaps_test share_faults_test stream_processors_test)
+foreach(name broker_options_test gaps_test openapi_test share_faults_test stream_processors_test)
   varve_pytest(clients.${name} ${name}.py LABELS clients TIMEOUT 1200)
 endforeach()
 
