@@ -7,10 +7,7 @@ varve_script_test(prometheus_files_test LABELS unit COMMAND sh ${CMAKE_CURRENT_S
 varve_script_test(alerts_agree_test LABELS unit COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/alerts_agree_test.py)
 varve_script_test(getting_started_test LABELS process TIMEOUT 180 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
-  ${CMAKE_BINARY_DIR}/tmp/getting_started)
-varve_script_test(readme_test LABELS process TIMEOUT 180 COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
-  ${CMAKE_BINARY_DIR}/tmp/readme README.md)
+  ${CMAKE_BINARY_DIR}/tmp/getting_started README.md docs/getting-started.md)
 varve_script_test(security_page_test LABELS process TIMEOUT 180 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
   ${CMAKE_BINARY_DIR}/tmp/security_page docs/operations/security.md)
