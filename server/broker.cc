@@ -381,7 +381,7 @@ void Broker::MakeRelay() {
   transport_ = std::make_unique<RelayTransport>(
       directory_->identity().node, options_.make_transport(*directory_), *executors_.peers, clock_);
   relay_calls_ = RelayCalls::Make({*options_.peer_client, *transport_, *options_.call_codec, view_,
-                                   *executors_.peers, clock_, random_.Next()});
+                                   *executors_.peers, workers_, clock_, random_.Next()});
   options_.peer_client = relay_calls_.get();
   if (options_.queue_link == nullptr) return;
   relay_queue_link_ = std::make_unique<RelayQueueLink>(*options_.queue_link, *transport_);

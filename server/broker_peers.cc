@@ -338,6 +338,11 @@ void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
   });
 }
 
+void BrokerPeers::RunClientCall(ClientCall call, Reply<ClientCallReply> reply) {
+  if (!client_calls_) return reply(MakeError(Reason::STARTING, "the peer broker is starting"));
+  client_calls_(std::move(call), std::move(reply));
+}
+
 void BrokerPeers::CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) {
   const storage::DirectoryIdentity& identity = parts_.directory.identity();
   // On a disk that failed, a replica has in memory alone what it took last.
@@ -383,7 +388,7 @@ void BrokerPeers::TakeLead(Partition& partition, const TransferRequest& request,
   if (partition.serving()) return reply(TransferReply{});
   const auto leader = parts_.view.FindBroker(partition.leader());
   if (!leader || leader->node == parts_.self.node) return reply(partition.WhyNotServing());
-  parts_.client.Transfer(leader->peer_address, request, kTransferTimeout, std::move(reply));
+  parts_.client.Call(leader->peer_address, request, kTransferTimeout, std::move(reply));
 }
 
 void BrokerPeers::AskToLead(TransferRequest request, Reply<TransferReply> reply) {
@@ -395,7 +400,7 @@ void BrokerPeers::AskToLead(TransferRequest request, Reply<TransferReply> reply)
     });
     return;
   }
-  parts_.client.Transfer(broker->peer_address, request, kTransferTimeout, std::move(reply));
+  parts_.client.Call(broker->peer_address, request, kTransferTimeout, std::move(reply));
 }
 
 }  // namespace varve::server

@@ -75,6 +75,9 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   // The same for mirrors. Without a handler, their calls get UNAVAILABLE.
   using MirrorHandler = std::function<void(MirrorPeerRequest, Reply<ForwardReply>)>;
   void SetMirrorHandler(MirrorHandler handler) { mirror_ = std::move(handler); }
+  // The same for the calls of other brokers' clients. Without a handler, they get STARTING.
+  using ClientCallHandler = std::function<void(ClientCall, Reply<ClientCallReply>)>;
+  void SetClientCallHandler(ClientCallHandler handler) { client_calls_ = std::move(handler); }
   void Start();
   // Once. No traffic and no callbacks when `done` runs, on `home`.
   void Stop(Task done);
@@ -102,6 +105,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
     parts_.transactions.MarkHere(request, std::move(reply));
   }
   void Forward(ForwardRequest request, Reply<ForwardReply> reply) override;
+  void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) override;
   // Passes the request to the broker that is to lead.
   void AskToLead(TransferRequest request, Reply<TransferReply> reply);
 
@@ -137,6 +141,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   raft::PeerHub hub_;
   BackupHandler backup_;
   MirrorHandler mirror_;
+  ClientCallHandler client_calls_;
   std::map<NodeId, DirectoryId> directories_;  // as the nodes name them; on `home`
   std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`

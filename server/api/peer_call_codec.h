@@ -4,19 +4,11 @@
 
 #include <string>
 #include <string_view>
-#include <variant>
 
 #include "absl/status/statusor.h"
 #include "server/api/peer_service.h"
 
 namespace varve::server {
-
-// A call has the same position in both. The position is sent, so new calls go to the end.
-using PeerRequest =
-    std::variant<HelloRequest, JoinRequest, ReportRequest, TransferRequest, ProducerIdsRequest,
-                 LookUpRequest, EnlistRequest, MarkRequest, CheckLossRequest, ForwardRequest>;
-using PeerAnswer = std::variant<HelloReply, JoinReply, ReportReply, TransferReply, ProducerIdBlock,
-                                LookUpReply, EnlistReply, MarkReply, CheckLossReply, ForwardReply>;
 
 // Thread-safe. It is injected because the core is built without the generated gRPC code. The
 // decoders take untrusted bytes.

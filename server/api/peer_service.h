@@ -3,8 +3,11 @@
 #ifndef VARVE_SERVER_API_PEER_SERVICE_H_
 #define VARVE_SERVER_API_PEER_SERVICE_H_
 
+#include <memory>
 #include <optional>
 #include <string>
+#include <type_traits>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -219,6 +222,43 @@ struct ForwardReply {
   std::string encoded_result = {};  // a serialized varve.state.v1.SecurityResult or QuorumResult
 };
 
+// A client's call that another broker is to run (docs/internals/forwarding.md).
+struct ClientCall {
+  NodeId node;          // Any other broker refuses the call.
+  std::string method;   // "varve.v1.LogService/Fetch"
+  std::string request;  // serialised
+  // The identity, origin, listener, client id, trace and cancellation reach the other broker. That
+  // broker gets no password or token: it trusts this one to have checked the login.
+  RequestContext caller;
+  uint64_t connection = 0;  // Calls of one sender with the same number share their memory.
+  Nanos timeout = 0;
+  bool from_console = false;  // Such a call waits for a connection, and every release takes it.
+  std::string sender = {};    // The receiving side names the sending broker here.
+};
+struct ClientCallReply {
+  std::string reply;
+  std::shared_ptr<void> memory = {};  // The answering side keeps it until it has sent the reply.
+};
+
+// A call has the same position in both. The position is sent, so new calls go to the end.
+using PeerRequest = std::variant<HelloRequest, JoinRequest, ReportRequest, TransferRequest,
+                                 ProducerIdsRequest, LookUpRequest, EnlistRequest, MarkRequest,
+                                 CheckLossRequest, ForwardRequest, ClientCall>;
+using PeerAnswer =
+    std::variant<HelloReply, JoinReply, ReportReply, TransferReply, ProducerIdBlock, LookUpReply,
+                 EnlistReply, MarkReply, CheckLossReply, ForwardReply, ClientCallReply>;
+
+template <class Request, size_t kAt = 0>
+constexpr size_t PeerMethodOf() {
+  if constexpr (std::is_same_v<Request, std::variant_alternative_t<kAt, PeerRequest>>) {
+    return kAt;
+  } else {
+    return PeerMethodOf<Request, kAt + 1>();
+  }
+}
+template <class Request>
+using PeerAnswerTo = std::variant_alternative_t<PeerMethodOf<Request>(), PeerAnswer>;
+
 // Thread-safe. Answers come on any executor, never from within the call.
 class PeerService {
  public:
@@ -248,32 +288,34 @@ class PeerService {
   virtual void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) = 0;
   // NOT_LEADER on any broker but the controller; otherwise the errors of the request.
   virtual void Forward(ForwardRequest request, Reply<ForwardReply> reply) = 0;
+  // Forwards nothing further. Unlike the others, it may answer within the call.
+  virtual void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) = 0;
 };
 
-// Thread-safe. UNAVAILABLE when nobody answers there, DEADLINE_EXCEEDED after `timeout`.
+// Calls the method of `service` that takes the request.
+void DispatchPeerCall(PeerService& service, PeerRequest request, Reply<PeerAnswer> reply);
+
+// Thread-safe. UNAVAILABLE when nobody answers there, DEADLINE_EXCEEDED after `timeout`. An error
+// has the outcome NOT_APPLIED only if that is certain.
+//
+// A ClientCall also ends soon after its cancellation. While there is no connection it fails with
+// LEADER_UNKNOWN, possibly within the call. The threads of gRPC must not make one.
 class PeerClient {
  public:
   virtual ~PeerClient() = default;
-  virtual void Hello(const std::string& address, HelloRequest request, Nanos timeout,
-                     Reply<HelloReply> reply) = 0;
-  virtual void Join(const std::string& address, JoinRequest request, Nanos timeout,
-                    Reply<JoinReply> reply) = 0;
-  virtual void Report(const std::string& address, ReportRequest request, Nanos timeout,
-                      Reply<ReportReply> reply) = 0;
-  virtual void Transfer(const std::string& address, TransferRequest request, Nanos timeout,
-                        Reply<TransferReply> reply) = 0;
-  virtual void TakeProducerIds(const std::string& address, ProducerIdsRequest request,
-                               Nanos timeout, Reply<ProducerIdBlock> reply) = 0;
-  virtual void LookUp(const std::string& address, LookUpRequest request, Nanos timeout,
-                      Reply<LookUpReply> reply) = 0;
-  virtual void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
-                      Reply<EnlistReply> reply) = 0;
-  virtual void Mark(const std::string& address, MarkRequest request, Nanos timeout,
-                    Reply<MarkReply> reply) = 0;
-  virtual void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
-                         Reply<CheckLossReply> reply) = 0;
-  virtual void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
-                       Reply<ForwardReply> reply) = 0;
+  // An answer has the position of its request.
+  virtual void Send(const std::string& address, PeerRequest request, Nanos timeout,
+                    Reply<PeerAnswer> reply) = 0;
+
+  template <class Request>
+  void Call(const std::string& address, Request request, Nanos timeout,
+            Reply<PeerAnswerTo<Request>> reply) {
+    Send(address, PeerRequest(std::in_place_type<Request>, std::move(request)), timeout,
+         [done = std::move(reply)](absl::StatusOr<PeerAnswer> answer) mutable {
+           if (!answer.ok()) return done(answer.status());
+           done(std::get<PeerMethodOf<Request>()>(*std::move(answer)));
+         });
+  }
 };
 
 }  // namespace varve::server

@@ -29,7 +29,7 @@ void AbsentBrokerCaller::Review() {
   // Without a directory, the call cannot register this broker, whose own may have been retired.
   const JoinRequest call{{self_.node, {}, "", self_.peer_address}};
   for (const std::string& address : absent)
-    client_.Join(address, call, kAbsentCallTimeout, [](const absl::StatusOr<JoinReply>&) {});
+    client_.Call(address, call, kAbsentCallTimeout, [](const absl::StatusOr<JoinReply>&) {});
   waiting_ = true;
   home_.RunAt(clock_.Now() + kAbsentCallInterval, [this, alive = std::weak_ptr(alive_)] {
     if (alive.expired()) return;

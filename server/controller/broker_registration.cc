@@ -64,8 +64,9 @@ void BrokerRegistration::Review() {
     return ReviewAfter(kRegistrationReview);
   const std::string address = RegistrarAddress(lost);
   if (address.empty()) return ReviewAfter(kRegistrationRetry);
-  parts_.client.Hello(
-      address, {parts_.self.node, parts_.directory.identity().cluster}, kRegistrationHelloTimeout,
+  parts_.client.Call(
+      address, HelloRequest{parts_.self.node, parts_.directory.identity().cluster},
+      kRegistrationHelloTimeout,
       OnShard<HelloReply>([this, address](const auto& hello) { OnHello(address, hello); }));
 }
 
@@ -115,7 +116,7 @@ void BrokerRegistration::OnHello(const std::string& address,
     return OnNotListed(*hello);
   }
   not_listed_since_.reset();
-  parts_.client.Join(
+  parts_.client.Call(
       address, Request(), kRegistrationJoinTimeout,
       OnShard<JoinReply>([this, node = hello->node](const auto& reply) { OnJoined(node, reply); }));
 }

@@ -5,32 +5,21 @@
 #include <variant>
 
 #include "common/base/error.h"
-#include "common/base/error_outcome.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
+#include "server/partition/leader_call.h"
 
 namespace varve::server {
 namespace {
 
-constexpr Nanos kForwardRetryInterval = 20 * kMillisecond;
 // One attempt; a controller that hangs is replaced well within this time.
 constexpr Nanos kForwardTimeout = 15 * kSecond;
-constexpr Nanos kControllerWatchInterval = 250 * kMillisecond;
 constexpr Nanos kCataloguePollInterval = 2 * kMillisecond;
 // The change has taken effect, so a broker whose catalogue lags for longer answers anyway.
 constexpr Nanos kCataloguePatience = 2 * kSecond;
 
 bool IsWorthForwardingAgain(const absl::Status& status) {
-  switch (ReasonOf(status)) {
-    case Reason::NOT_LEADER:
-    case Reason::LEADER_UNKNOWN:
-    case Reason::STARTING:
-    case Reason::SHUTTING_DOWN:
-    case Reason::UNAVAILABLE:
-      return true;
-    default:
-      return IsTopicBusy(status);
-  }
+  return IsLeaderChange(status) || IsTopicBusy(status);
 }
 
 bool ChangesMetadata(const ForwardRequest& request) {
@@ -48,80 +37,6 @@ bool NeedsCurrentCatalogue(const ForwardRequest& request) {
   const auto* ensure = std::get_if<EnsureTopicRequest>(&request);
   return ensure != nullptr && ensure->name == kQueuesTopic;
 }
-
-// Sends one request until the controller gives a final answer, or until the deadline.
-class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempts> {
- public:
-  // The references must be valid until `done` runs, or until `*client` is null.
-  ControllerAttempts(const ControllerClientParts& parts, std::shared_ptr<ControllerClient*> client,
-                     const ForwardRequest& request, MonoTime deadline, Reply<ForwardReply> done)
-      : parts_(parts),
-        client_(std::move(client)),
-        request_(request),
-        deadline_(deadline),
-        done_(std::move(done)) {}
-
-  void Send() {
-    auto answer = [self = shared_from_this(), attempt = attempt_,
-                   &home = parts_.home](absl::StatusOr<ForwardReply> reply) {
-      home.Post([self, attempt, reply = std::move(reply)]() mutable {
-        if (*self->client_ != nullptr && self->attempt_ == attempt)
-          self->OnAnswer(std::move(reply));
-      });
-    };
-    const Nanos left = deadline_ - parts_.clock.Now();
-    if (left <= 0)
-      return answer(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
-    const auto leader = parts_.view.LeaderOf(kMetadataGroup);
-    Controller* local = parts_.controller();
-    if (local != nullptr && (parts_.client == nullptr || (leader && leader->node == parts_.self)))
-      return ExecuteForwarded(*local, request_, std::move(answer));
-    const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
-    if (!broker || broker->node == parts_.self || !parts_.view.IsLive(broker->node))
-      return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-    parts_.client->Forward(broker->peer_address, request_, std::min(left, kForwardTimeout),
-                           std::move(answer));
-    Watch(broker->node);
-  }
-
- private:
-  // A frozen controller keeps its connections, so the attempt would last for its whole timeout.
-  void Watch(NodeId asked) {
-    const auto check = [weak = weak_from_this(), attempt = attempt_, asked] {
-      const auto self = weak.lock();
-      if (!self || *self->client_ == nullptr || self->attempt_ != attempt) return;
-      const auto leader = self->parts_.view.LeaderOf(kMetadataGroup);
-      if (self->parts_.view.IsLive(asked) || !leader || leader->node == asked)
-        return self->Watch(asked);
-      self->OnAnswer(AfterUnknownOutcome(
-          MakeError(Reason::UNAVAILABLE, "the controller was replaced before it answered")));
-    };
-    watch_ = parts_.home.RunAt(parts_.clock.Now() + kControllerWatchInterval, check);
-  }
-
-  void OnAnswer(absl::StatusOr<ForwardReply> reply) {
-    ++attempt_;
-    parts_.home.Cancel(watch_);
-    if (reply.ok()) return done_(std::move(reply));
-    const absl::Status& error = reply.status();
-    const MonoTime again = parts_.clock.Now() + kForwardRetryInterval;
-    if (!IsWorthForwardingAgain(error) || again >= deadline_)
-      return done_(in_doubt_ ? AfterUnknownOutcome(error) : error);
-    if (OutcomeOf(error) == Outcome::UNKNOWN && ChangesMetadata(request_)) in_doubt_ = true;
-    parts_.home.RunAt(again, [self = shared_from_this()] {
-      if (*self->client_ != nullptr) self->Send();
-    });
-  }
-
-  const ControllerClientParts& parts_;
-  const std::shared_ptr<ControllerClient*> client_;
-  const ForwardRequest& request_;
-  const MonoTime deadline_;
-  Reply<ForwardReply> done_;
-  TimerId watch_;
-  uint32_t attempt_ = 0;   // Answers to earlier ones are ignored.
-  bool in_doubt_ = false;  // An attempt may have taken effect.
-};
 
 }  // namespace
 
@@ -151,46 +66,41 @@ void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<Forw
   });
 }
 
-ControllerClient::ControllerClient(ControllerClientParts parts)
-    : parts_(std::move(parts)), self_(std::make_shared<ControllerClient*>(this)) {}
-
-ControllerClient::~ControllerClient() { *self_ = nullptr; }
-
 absl::Status ControllerClient::CheckRoom() const {
-  if (*self_ == nullptr) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (stopped_) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (queued_.size() < kMaxQueued) return absl::OkStatus();
   return MakeError(Reason::OVERLOADED, kMaxQueued, " requests wait for the controller");
 }
 
-void ControllerClient::ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline,
-                                      Reply<std::string> reply) {
-  SubmitForResult(std::move(request), deadline, std::move(reply));
-}
-
 void ControllerClient::SubmitForResult(ForwardRequest request, MonoTime deadline,
-                                       Reply<std::string> reply) {
+                                       Reply<std::string> reply,
+                                       std::shared_ptr<Cancellation> cancellation) {
   if (absl::Status room = CheckRoom(); !room.ok()) return reply(std::move(room));
-  calls_.emplace(++last_id_, Call{std::move(request), deadline, {}, std::move(reply)});
+  calls_.emplace(++last_id_,
+                 Call{std::move(request), deadline, std::move(cancellation), {}, std::move(reply)});
   queued_.push_back(last_id_);
   StartQueued();
 }
 
-void ControllerClient::Submit(ForwardRequest request, MonoTime deadline,
-                              Controller::TopicDone done) {
+void ControllerClient::Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done,
+                              std::shared_ptr<Cancellation> cancellation) {
   if (absl::Status room = CheckRoom(); !room.ok()) return done(std::move(room));
   const uint64_t id = ++last_id_;
   if (const auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
     const auto [at, fresh] = ensuring_.try_emplace(ensure->name, id);
     if (!fresh) return calls_.at(at->second).waiters.push_back(std::move(done));
+    cancellation = nullptr;
   }
-  Call& call = calls_.emplace(id, Call{std::move(request), deadline, {}}).first->second;
+  Call& call = calls_.emplace(id, Call{std::move(request), deadline, std::move(cancellation), {}})
+                   .first->second;
   call.waiters.push_back(std::move(done));
   queued_.push_back(id);
   StartQueued();
 }
 
 void ControllerClient::Stop() {
-  *self_ = nullptr;
+  stopped_ = true;
+  lifetime_.Renew();
   const absl::Status unknown =
       MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped before the controller answered");
   for (auto& [id, call] : std::exchange(calls_, {})) {
@@ -209,10 +119,30 @@ void ControllerClient::StartQueued() {
 
 void ControllerClient::Send(uint64_t id) {
   const Call& call = calls_.at(id);
-  std::make_shared<ControllerAttempts>(
-      parts_, self_, call.request, call.deadline,
-      [this, id](absl::StatusOr<ForwardReply> reply) { OnReply(id, std::move(reply)); })
-      ->Send();
+  // A second attempt may find the first one's change. Its refusal then has the outcome UNKNOWN.
+  const Repeat repeat = ChangesMetadata(call.request) ? Repeat::kIdempotent : Repeat::kReadOnly;
+  LeaderCallOptions options{parts_.view, parts_.clock,  parts_.home,       kMetadataGroup,
+                            repeat,      call.deadline, call.cancellation, IsWorthForwardingAgain};
+  if (parts_.client == nullptr) options.only_broker = parts_.self;
+  CallLeader<ForwardReply>(
+      lifetime_, std::move(options),
+      [this, &call](NodeId node, Reply<ForwardReply> reply) {
+        Attempt(call, node, std::move(reply));
+      },
+      [this, id](absl::StatusOr<ForwardReply> reply) { OnReply(id, std::move(reply)); });
+}
+
+void ControllerClient::Attempt(const Call& call, NodeId controller,
+                               Reply<ForwardReply> reply) const {
+  Controller* local = parts_.controller();
+  if (controller == parts_.self && local != nullptr)
+    return ExecuteForwarded(*local, call.request, std::move(reply));
+  const auto broker = parts_.view.FindBroker(controller);
+  if (!broker || controller == parts_.self || parts_.client == nullptr)
+    return reply(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
+  parts_.client->Call(broker->peer_address, call.request,
+                      std::min(call.deadline - parts_.clock.Now(), kForwardTimeout),
+                      std::move(reply));
 }
 
 void ControllerClient::OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply) {
@@ -227,9 +157,9 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
   const MonoTime now = parts_.clock.Now();
   if (parts_.catalogue.revision() < reply.metadata && now < until) {
     parts_.home.RunAt(now + kCataloguePollInterval,
-                      [self = self_, id, reply = std::move(reply), until]() mutable {
-                        if (*self != nullptr) (*self)->AwaitCatalogue(id, std::move(reply), until);
-                      });
+                      lifetime_.Guard([this, id, reply = std::move(reply), until]() mutable {
+                        AwaitCatalogue(id, std::move(reply), until);
+                      }));
     return;
   }
   if (parts_.catalogue.revision() < reply.metadata && NeedsCurrentCatalogue(calls_.at(id).request))

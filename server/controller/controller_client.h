@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/env/clock.h"
@@ -15,6 +16,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
+#include "server/partition/lifetime.h"
 
 namespace varve::server {
 
@@ -34,20 +36,20 @@ void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<Forw
 // Confined to the metadata partition's shard. It keeps nothing durable: a request that was in
 // flight when the broker stopped may or may not have taken effect.
 //
-// A request is retried until its deadline while there is no controller or the topic is busy. It
-// succeeds once this broker's catalogue shows the change, so a client reads its own write here.
+// A request is retried while there is no controller or the topic is busy, until its deadline or its
+// cancellation. It succeeds once this broker's catalogue shows the change, so a client reads its
+// own write here.
 class ControllerClient {
  public:
-  explicit ControllerClient(ControllerClientParts parts);
-  ~ControllerClient();
+  explicit ControllerClient(ControllerClientParts parts) : parts_(std::move(parts)) {}
 
   // The topic is null where the request returns none. Concurrent EnsureTopicRequests for one name
-  // share a call. OVERLOADED when kMaxQueued requests wait already.
-  void Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done);
-  // The same for a change of security. Answers with a serialized SecurityResult.
-  void ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline, Reply<std::string> reply);
+  // share a call, which nobody cancels. OVERLOADED when kMaxQueued requests wait already.
+  void Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done,
+              std::shared_ptr<Cancellation> cancellation = nullptr);
   // Like Submit, for any request that is answered with ForwardReply::encoded_result.
-  void SubmitForResult(ForwardRequest request, MonoTime deadline, Reply<std::string> reply);
+  void SubmitForResult(ForwardRequest request, MonoTime deadline, Reply<std::string> reply,
+                       std::shared_ptr<Cancellation> cancellation = nullptr);
   // Fails every request; nothing may be submitted afterwards.
   void Stop();
 
@@ -59,12 +61,14 @@ class ControllerClient {
   struct Call {
     ForwardRequest request;
     MonoTime deadline;
+    std::shared_ptr<Cancellation> cancellation;
     std::vector<Controller::TopicDone> waiters;
     Reply<std::string> result_waiter = {};
   };
   [[nodiscard]] absl::Status CheckRoom() const;
   void StartQueued();
   void Send(uint64_t id);
+  void Attempt(const Call& call, NodeId controller, Reply<ForwardReply> reply) const;
   void OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply);
   void AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until);
   void Finish(uint64_t id, const absl::StatusOr<TopicRef>& result, std::string encoded_result = {});
@@ -74,7 +78,8 @@ class ControllerClient {
   std::map<uint64_t, Call> calls_;
   std::deque<uint64_t> queued_;               // calls that have not been started
   std::map<std::string, uint64_t> ensuring_;  // calls of EnsureTopicRequests, by topic
-  std::shared_ptr<ControllerClient*> self_;   // null from Stop on
+  bool stopped_ = false;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -120,7 +120,7 @@ void DamagedDirectory::Ask() {
   for (const BrokerInfo& broker : known_) missing_ += broker.node == options_.node ? 0 : 1;
   for (const BrokerInfo& broker : known_) {
     if (broker.node == options_.node) continue;
-    client_.CheckLoss(
+    client_.Call(
         broker.peer_address, question_, options_.ask_timeout,
         [self = self_, &home = home_, node = broker.node](absl::StatusOr<CheckLossReply> answer) {
           home.Post([self, node, answer = std::move(answer)]() mutable {

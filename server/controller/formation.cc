@@ -84,19 +84,18 @@ void CheckSeeds(const std::vector<SeedNode>& seeds, NodeId self, ClusterId ours,
   if (asked->missing == 0) return home.Post([asked] { asked->done(absl::OkStatus()); });
   for (const SeedNode& seed : seeds) {
     if (seed.node == self) continue;
-    client.Hello(seed.address, {self, ours}, timeout,
-                 [asked, &home, ours, address = seed.address](absl::StatusOr<HelloReply> answer) {
-                   home.Post([asked, ours, address, answer = std::move(answer)] {
-                     if (answer.ok() && answer->cluster == ours) asked->ours = true;
-                     if (answer.ok() && !answer->cluster.empty() && answer->cluster != ours)
-                       asked->foreign =
-                           MakeError(Reason::FOREIGN_CLUSTER, address, " belongs to cluster ",
-                                     answer->cluster.ToString(), ", and this data directory to ",
-                                     ours.ToString());
-                     if (--asked->missing == 0)
-                       asked->done(asked->ours ? absl::OkStatus() : std::move(asked->foreign));
-                   });
-                 });
+    client.Call(seed.address, HelloRequest{self, ours}, timeout,
+                [asked, &home, ours, address = seed.address](absl::StatusOr<HelloReply> answer) {
+                  home.Post([asked, ours, address, answer = std::move(answer)] {
+                    if (answer.ok() && answer->cluster == ours) asked->ours = true;
+                    if (answer.ok() && !answer->cluster.empty() && answer->cluster != ours)
+                      asked->foreign = MakeError(Reason::FOREIGN_CLUSTER, address,
+                                                 " belongs to cluster ", answer->cluster.ToString(),
+                                                 ", and this data directory to ", ours.ToString());
+                    if (--asked->missing == 0)
+                      asked->done(asked->ours ? absl::OkStatus() : std::move(asked->foreign));
+                  });
+                });
   }
 }
 
@@ -150,13 +149,14 @@ void Formation::Ask() {
   missing_ = asked_.size();
   if (missing_ == 0) return Judge();
   for (const SeedNode& seed : asked_) {
-    client_.Hello(seed.address, {options_.self.node, options_.cluster}, options_.ask_timeout,
-                  [self = self_, &home = home_, round = round_,
-                   node = seed.node](absl::StatusOr<HelloReply> answer) {
-                    home.Post([self, round, node, answer = std::move(answer)]() mutable {
-                      if (*self != nullptr) (*self)->OnAnswer(round, node, std::move(answer));
-                    });
-                  });
+    client_.Call(seed.address, HelloRequest{options_.self.node, options_.cluster},
+                 options_.ask_timeout,
+                 [self = self_, &home = home_, round = round_,
+                  node = seed.node](absl::StatusOr<HelloReply> answer) {
+                   home.Post([self, round, node, answer = std::move(answer)]() mutable {
+                     if (*self != nullptr) (*self)->OnAnswer(round, node, std::move(answer));
+                   });
+                 });
   }
 }
 
@@ -262,7 +262,7 @@ bool Formation::RefuseIfForeign(const ClusterId& cluster) {
 }
 
 void Formation::JoinThrough(std::string address, int redirects) {
-  client_.Join(address, {options_.self}, options_.join_timeout,
+  client_.Call(address, JoinRequest{options_.self}, options_.join_timeout,
                [self = self_, &home = home_, redirects](absl::StatusOr<JoinReply> reply) {
                  home.Post([self, redirects, reply = std::move(reply)]() mutable {
                    if (*self != nullptr) (*self)->OnJoined(std::move(reply), redirects);
@@ -338,6 +338,9 @@ void Formation::CheckLoss(CheckLossRequest /*request*/, Reply<CheckLossReply> re
   Refuse(std::move(reply));
 }
 void Formation::Forward(ForwardRequest /*request*/, Reply<ForwardReply> reply) {
+  Refuse(std::move(reply));
+}
+void Formation::RunClientCall(ClientCall /*call*/, Reply<ClientCallReply> reply) {
   Refuse(std::move(reply));
 }
 

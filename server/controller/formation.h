@@ -105,6 +105,7 @@ class Formation final : public PeerService {
   void Mark(MarkRequest request, Reply<MarkReply> reply) override;
   void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) override;
   void Forward(ForwardRequest request, Reply<ForwardReply> reply) override;
+  void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) override;
 
  private:
   template <class Answer>

@@ -59,7 +59,7 @@ void ProducerIds::AskForBlock() {
   const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
   if (!broker || broker->node == parts_.self || parts_.client == nullptr)
     return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-  parts_.client->TakeProducerIds(broker->peer_address, {}, kBlockTimeout, std::move(answer));
+  parts_.client->Call(broker->peer_address, ProducerIdsRequest{}, kBlockTimeout, std::move(answer));
 }
 
 // Whoever asked while the block was under way gets of it, too; more than it holds ask again.

@@ -78,7 +78,7 @@ void ReplicaReporter::AskController(ReportRequest request, Reply<ReportReply> re
   const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
   if (!broker || broker->node == parts_.self || parts_.client == nullptr)
     return unless_stopped(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-  parts_.client->Report(
+  parts_.client->Call(
       broker->peer_address, std::move(request), kTimeout,
       [&home = *home_, then = std::move(unless_stopped)](absl::StatusOr<ReportReply> got) mutable {
         home.Post([then = std::move(then), got = std::move(got)]() mutable { then(got); });

@@ -36,14 +36,13 @@ void GroupLinks::Call(GroupCall call, Reply<GroupAnswer> reply) const {
                           : std::nullopt;
   if (!broker) return CallGroupsHere(host_, std::move(call), std::move(reply));
   GroupPeerRequest request{call.SerializeAsString(), call.kind() == GroupCall::KIND_WRITE_WINDOWS};
-  client_->Forward(broker->peer_address, std::move(request), kGroupCallTimeout,
-                   [reply = std::move(reply)](const absl::StatusOr<ForwardReply>& got) mutable {
-                     if (!got.ok()) return reply(got.status());
-                     GroupAnswer answer;
-                     if (answer.ParseFromString(got->encoded_result))
-                       return reply(std::move(answer));
-                     reply(MakeError(Reason::INTERNAL, "a coordinator's answer is malformed"));
-                   });
+  client_->Call(broker->peer_address, ForwardRequest(std::move(request)), kGroupCallTimeout,
+                [reply = std::move(reply)](const absl::StatusOr<ForwardReply>& got) mutable {
+                  if (!got.ok()) return reply(got.status());
+                  GroupAnswer answer;
+                  if (answer.ParseFromString(got->encoded_result)) return reply(std::move(answer));
+                  reply(MakeError(Reason::INTERNAL, "a coordinator's answer is malformed"));
+                });
 }
 
 void ServeGroupCall(PartitionHost& host, const GroupPeerRequest& request,

@@ -55,13 +55,14 @@ void TransactionLinks::Enlist(const std::string& id, const ProducerPair& pair, G
       id, pair, {at->topic->id, at->partition}, parts_.catalogue.revision(), verify_only};
   const std::string address = Elsewhere(*coordinator);
   if (address.empty()) return EnlistHere(std::move(request), OnlyNumber(std::move(done)));
-  parts_.client->Enlist(address, std::move(request), kEnlistTimeout, OnlyNumber(std::move(done)));
+  parts_.client->Call(address, std::move(request), kEnlistTimeout, OnlyNumber(std::move(done)));
 }
 
 void TransactionLinks::Mark(GroupId partition, const TransactionMarker& marker, MarkDone done) {
   const std::string address = Elsewhere(partition);
   if (address.empty()) return MarkHere({partition, marker}, OnlyStatus(std::move(done)));
-  parts_.client->Mark(address, {partition, marker}, kMarkTimeout, OnlyStatus(std::move(done)));
+  parts_.client->Call(address, MarkRequest{partition, marker}, kMarkTimeout,
+                      OnlyStatus(std::move(done)));
 }
 
 void TransactionLinks::EnlistHere(EnlistRequest request, Reply<EnlistReply> reply) {

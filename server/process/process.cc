@@ -408,7 +408,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenBroker());
   VARVE_ASSIGN_OR_RETURN(grpc_, StartGrpc(FormatHostPort(address.host, address.port), nullptr));
   console_->SetOwnAddress(ClientAddress());
-  calls_->Attach(*broker_, grpc_->local_calls(), tls_.get(), *timers_);
+  calls_->Attach(*broker_, grpc_->local_calls(), *timers_);
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenExternalGrpc());
   VARVE_RETURN_IF_ERROR(OpenAmqp());

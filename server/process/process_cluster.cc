@@ -35,8 +35,7 @@ absl::Status BrokerProcess::OpenPeerDoor() {
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),
                                                       .relay_threads = RelayThreads(),
-                                                      .queue_inbox = queue_link_->inbox(),
-                                                      .console = &calls_->peer_service()}));
+                                                      .queue_inbox = queue_link_->inbox()}));
   executors_.peers = AddExecutor("peers");
   peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads());
   return absl::OkStatus();

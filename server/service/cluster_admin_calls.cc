@@ -85,12 +85,13 @@ void LocalService::DescribeQuorum(RequestContext context, DescribeQuorumRequest 
                                   Reply<DescribeQuorumReply> reply) {
   auto pending = Admit(context, Rpc::kDescribePartitions, request, std::move(reply));
   if (!pending) return;
-  parts_.host.ShardOf(kMetadataGroup).Post([this, pending, deadline = context.deadline] {
+  parts_.host.ShardOf(kMetadataGroup).Post([this, pending, context] {
     parts_.controller_client.SubmitForResult(
-        DescribeQuorumRequest{}, deadline,
+        DescribeQuorumRequest{}, context.deadline,
         [this, pending](const absl::StatusOr<std::string>& result) {
           pending->Answer(ReadQuorumResult(result, parts_.view));
-        });
+        },
+        context.cancellation);
   });
 }
 

@@ -39,8 +39,8 @@ void FirstAdmin::Start(Task tried) {
   const size_t super_users =
       security_.store().Read([](const SecurityData& data) { return data.CountSuperUsers(); });
   if (super_users > 0 || stopped_) return tried();
-  controller_.ChangeSecurity(
-      {change_}, clock_.Now() + kFirstAdminTimeout,
+  controller_.SubmitForResult(
+      ChangeSecurityRequest{change_}, clock_.Now() + kFirstAdminTimeout,
       [self = self_, tried = std::move(tried)](const absl::StatusOr<std::string>& answer) mutable {
         if (*self == nullptr) return;
         (*self)->OnAnswer(answer);

@@ -145,8 +145,8 @@ void LocalSecurityService::ConvertHash(const PasswordLogin& login, const UserVal
   if (!change.ok() || parts_.gate.closed()) return;
   parts_.home.Post(
       [this, bytes = change->SerializeAsString(), failed = std::move(failed)]() mutable {
-        parts_.controller_client.ChangeSecurity(
-            {bytes}, parts_.clock.Now() + kConversionTimeout,
+        parts_.controller_client.SubmitForResult(
+            ChangeSecurityRequest{bytes}, parts_.clock.Now() + kConversionTimeout,
             [this, failed = std::move(failed)](const absl::StatusOr<std::string>& answer) mutable {
               if (!answer.ok() && !parts_.gate.closed()) failed();
             });
@@ -202,15 +202,18 @@ void LocalSecurityService::Change(const RequestContext& context, const Call& cal
     }
   };
   OnWorker(context, pending,
-           [this, allowed, deadline = context.deadline, prepare = std::move(prepare), finish,
+           [this, allowed, deadline = context.deadline, cancellation = context.cancellation,
+            prepare = std::move(prepare), finish,
             unrestricted = parts_.security.IsUnrestricted(context.identity)] {
              if (!allowed.ok()) return finish(allowed);
              absl::StatusOr<SecurityChange> change = prepare();
              if (!change.ok()) return finish(change.status());
              change->set_by_super_user(unrestricted);
-             parts_.home.Post([this, deadline, finish, bytes = change->SerializeAsString()] {
-               parts_.controller_client.ChangeSecurity({bytes}, deadline, finish);
-             });
+             parts_.home.Post(
+                 [this, deadline, cancellation, finish, bytes = change->SerializeAsString()] {
+                   parts_.controller_client.SubmitForResult(ChangeSecurityRequest{bytes}, deadline,
+                                                            finish, cancellation);
+                 });
            });
 }
 

@@ -202,7 +202,7 @@ void OffsetLookup::Ask(NodeId node, const std::vector<LookUpItem>& items,
   if (node == self_ || !broker) {
     LookUpHere(host_, std::move(request), std::move(answer));
   } else {
-    client_->LookUp(broker->peer_address, std::move(request), timeout, std::move(answer));
+    client_->Call(broker->peer_address, std::move(request), timeout, std::move(answer));
   }
 }
 

@@ -113,9 +113,11 @@ void LocalService::AskController(const RequestContext& context, ForwardRequest r
                                  Controller::TopicDone done) {
   parts_.host.ShardOf(kMetadataGroup)
       .Post([this, forward = context.forward, deadline = context.deadline,
-             request = std::move(request), done = std::move(done)]() mutable {
+             cancellation = context.cancellation, request = std::move(request),
+             done = std::move(done)]() mutable {
         if (forward)
-          return parts_.controller_client.Submit(std::move(request), deadline, std::move(done));
+          return parts_.controller_client.Submit(std::move(request), deadline, std::move(done),
+                                                 cancellation);
         Controller* controller = parts_.controller();
         if (controller == nullptr)
           return done(MakeError(Reason::STARTING, "the broker is starting"));

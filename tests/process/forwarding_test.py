@@ -2,8 +2,10 @@
 import concurrent.futures
 import contextlib
 import time
+import urllib.request
 
 import pytest
+from consume_group_test import Consumer
 from varve_harness import Refused, reserved_address, rpc, wait_for
 
 PARTITIONS = range(3)
@@ -229,3 +231,34 @@ def test_failovers_neither_lose_nor_repeat_a_plain_record(make_cluster):
     error = refusal(cluster[1], "ListOffsets", items=everywhere("t", position={"end": True})[1:], _timeout=2)
     assert error.retryable and time.monotonic() - began < 10
     cluster[1].stop()
+
+
+def test_forwarded_calls_and_group_consumers_pass_a_cut_link(make_cluster):
+    cluster = make_cluster(3, {"rebalance.auto": False}, cuttable=True, login=True)
+    cluster.create_topic("orders", replicas=3)
+    cluster.create_topic("large", replicas=3, settings={"max.message.bytes": 32 << 20})
+    for topic in "orders", "large":
+        cluster.api.move_leader(topic, 2)
+    user = ("writer", "a long password")
+    forward(cluster[1], "CreateUser", user=user[0], password=user[1])
+    forward(cluster[1], "CreateAcls", acls=[
+        {"user": user[0], "resource": "ACL_RESOURCE_TOPIC", "name": "large", "operation": "ACL_OPERATION_WRITE"}])
+    cluster.cut(1, 2)
+    wait_for(lambda: all("link_relayed" in [each.code for each in cluster[node].call("DescribeBroker").conditions]
+                         for node in (1, 2)), "both ends to use the relay")
+
+    consumer = Consumer(cluster[1], "orders")
+    assert reasons(forward(cluster[1], "Produce", topic="orders", items=[item(b"first", 0)])) == [""]
+    assert consumer.await_values(1) == ["first"]
+    assert consumer.close() == "OK"
+
+    value = b"x" * (31 << 20)
+    assert reasons(forward(cluster[1], "Produce", _login=user, topic="large", items=[item(value, 0)])) == [""]
+    fetched = forward(cluster[1], "Fetch", partitions=[{"topic": "large"}], plain_records=True)
+    assert [record.value for record in fetched.results[0].records] == [value]
+
+    console = urllib.request.Request(
+        f"http://{cluster[1].http}/console/api/call?method=varve.v1.ClusterService/DescribeBroker&node=2", b"{}",
+        cluster[1].authorization() | {"Content-Type": "application/json"})
+    with urllib.request.urlopen(console, timeout=30) as response:
+        assert "link_relayed" in response.read().decode()

@@ -1,40 +1,30 @@
 #include "server/cluster/relay/relay_calls.h"
 
+#include <algorithm>
 #include <atomic>
 #include <map>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_outcome.h"
+#include "common/base/text.h"
 #include "server/api/peer_call_codec.h"
+#include "server/api/work_pool.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/relay/relay_transport.h"
 
 namespace varve::server {
 namespace {
 
-// In the order of PeerRequest.
-constexpr std::tuple kPeerMethods{&PeerService::Hello,           &PeerService::Join,
-                                  &PeerService::Report,          &PeerService::Transfer,
-                                  &PeerService::TakeProducerIds, &PeerService::LookUp,
-                                  &PeerService::Enlist,          &PeerService::Mark,
-                                  &PeerService::CheckLoss,       &PeerService::Forward};
-
-template <size_t kAt = 0>
-void DispatchCall(PeerService& service, PeerRequest& request, Reply<PeerAnswer> reply) {
-  if constexpr (kAt + 1 < std::variant_size_v<PeerRequest>) {
-    if (request.index() != kAt) return DispatchCall<kAt + 1>(service, request, std::move(reply));
-  }
-  using Answer = std::variant_alternative_t<kAt, PeerAnswer>;
-  (service.*std::get<kAt>(kPeerMethods))(
-      std::move(std::get<kAt>(request)),
-      [done = std::move(reply)](absl::StatusOr<Answer> answer) mutable {
-        if (!answer.ok()) return done(answer.status());
-        done(PeerAnswer(std::in_place_index<kAt>, *std::move(answer)));
-      });
-}
+// Messages about a client's call in flight. No method has these bodies.
+constexpr std::string_view kCancelBody;
+constexpr std::string_view kProbeBody{"\0", 1};
+// A relay may lose messages, so the caller probes a client's call so often. The other broker
+// answers if it does not know the call, and cancels one whose probes have stopped.
+constexpr Nanos kCallProbeInterval = 2 * kSecond;
+constexpr Nanos kUnprobedCallLifetime = 10 * kSecond;
 
 std::string WithCallId(uint64_t id, std::string_view body) {
   std::string message;
@@ -43,107 +33,160 @@ std::string WithCallId(uint64_t id, std::string_view body) {
   return message;
 }
 
+std::string_view AfterCallId(std::string_view message) { return message.substr(sizeof(uint64_t)); }
+
 absl::Status RelayStopped() { return MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"); }
 
-class RoutedCalls final : public RelayCalls {
- public:
-  explicit RoutedCalls(const RelayCallsParts& parts) : parts_(parts), next_id_(parts.first_id) {}
-  ~RoutedCalls() override { running_->store(false); }
+// Runs tasks on `home` until the calls stop. Thread-safe; its copies may outlive the calls.
+struct RelayHome {
+  Executor& home;
+  std::shared_ptr<std::atomic<bool>> running = std::make_shared<std::atomic<bool>>(true);
 
-  void Serve(PeerService& service) override {
-    parts_.transport.SetReceiver(RelayKind::kCall,
-                                 [this, &service](NodeId from, const std::string& message) {
-                                   OnCall(service, from, message);
-                                 });
-    parts_.transport.SetReceiver(
-        RelayKind::kReply, [this](NodeId /*from*/, const std::string& message) {
-          ByteReader in(message);
-          const auto id = in.Get<uint64_t>();
-          if (in.ok()) Finish(id, parts_.codec.DecodeAnswer(in.GetBytes(in.remaining())));
-        });
+  void Post(Task task) const {
+    if (running->load()) home.Post(Guard(std::move(task)));
   }
-  void Stop() override {
-    parts_.home.Post([this, running = running_] {
-      if (!running->exchange(false)) return;
-      while (!calls_.empty()) Finish(calls_.begin()->first, RelayStopped());
+  [[nodiscard]] Task Guard(Task task) const {
+    return [alive = running, task = std::move(task)]() mutable {
+      if (alive->load()) task();
+    };
+  }
+};
+
+// Answers the relayed calls of other brokers. Confined to `home`, which also carries heartbeats:
+// large calls are decoded on a worker, and those of clients run there.
+class RelayedCallServer {
+ public:
+  RelayedCallServer(const RelayCallsParts& parts, RelayHome home, PeerService& service)
+      : parts_(parts), home_(std::move(home)), service_(service) {}
+
+  void OnMessage(NodeId from, std::string message) {
+    if (message.size() < sizeof(uint64_t)) return;
+    const Key key{from, ByteReader(message).Get<uint64_t>()};
+    if (AfterCallId(message) == kCancelBody) return Cancel(key);
+    if (AfterCallId(message) == kProbeBody) {
+      if (served_.contains(key)) return Prolong(key);
+      return ReplyTo(key)(MakeError(Reason::UNAVAILABLE, "a relay lost the call or its reply"));
+    }
+    const std::shared_ptr<Cancellation> cancellation = served_[key].cancellation;
+    Prolong(key);
+    if (message.size() <= kRelayChunkBytes)
+      return Run(key, parts_.codec.DecodeRequest(AfterCallId(message)), cancellation);
+    parts_.workers.Post(share_, [this, key, cancellation, bytes = std::move(message)] {
+      home_.Post([this, key, cancellation,
+                  request = parts_.codec.DecodeRequest(AfterCallId(bytes))]() mutable {
+        Run(key, std::move(request), cancellation);
+      });
     });
   }
 
-  void Hello(const std::string& address, HelloRequest request, Nanos timeout,
-             Reply<HelloReply> reply) override {
-    Call(&PeerClient::Hello, address, request, timeout, std::move(reply));
+ private:
+  using Key = std::pair<NodeId, uint64_t>;
+  struct ServedCall {
+    std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
+    TimerId expiry;
+  };
+
+  void Run(Key key, absl::StatusOr<PeerRequest> request,
+           std::shared_ptr<Cancellation> cancellation) {
+    if (!request.ok()) return ReplyTo(key)(request.status());
+    auto* call = std::get_if<ClientCall>(&*request);
+    if (call == nullptr) return DispatchPeerCall(service_, *std::move(request), ReplyTo(key));
+    call->sender = StrCat("node ", key.first);
+    call->caller.cancellation = std::move(cancellation);
+    parts_.workers.Post(share_, [this, key, run = *std::move(request)]() mutable {
+      DispatchPeerCall(service_, std::move(run), ReplyTo(key));
+    });
   }
-  // A controller ignores the relayed frames of a broker that it has removed, so that broker can
-  // learn of its removal only directly.
-  void Join(const std::string& address, JoinRequest request, Nanos timeout,
-            Reply<JoinReply> reply) override {
-    if (!RelayedBrokerAt(address))
-      return parts_.direct.Join(address, std::move(request), timeout, std::move(reply));
-    auto or_relayed = [this, &home = parts_.home, running = running_, address, request, timeout,
-                       done = std::move(reply)](absl::StatusOr<JoinReply> answer) mutable {
-      if (answer.ok() || ReasonOf(answer.status()) == Reason::BROKER_LEFT)
-        return done(std::move(answer));
-      home.Post([this, running, address, request, timeout, done = std::move(done)]() mutable {
-        if (!running->load()) return done(RelayStopped());
-        Call(&PeerClient::Join, address, std::move(request), timeout / 2, std::move(done));
+  // Thread-safe. The call is forgotten as its reply is sent, so no answer to a probe overtakes it.
+  Reply<PeerAnswer> ReplyTo(Key key) {
+    return [this, home = home_, &codec = parts_.codec,
+            key](const absl::StatusOr<PeerAnswer>& answer) {
+      if (!home.running->load()) return;
+      home.Post([this, key, bytes = WithCallId(key.second, codec.EncodeAnswer(answer))]() mutable {
+        Forget(key);
+        parts_.transport.SendMessage(key.first, RelayKind::kReply, std::move(bytes));
       });
     };
-    parts_.direct.Join(address, std::move(request), timeout / 2, std::move(or_relayed));
   }
-  void Report(const std::string& address, ReportRequest request, Nanos timeout,
-              Reply<ReportReply> reply) override {
-    Call(&PeerClient::Report, address, std::move(request), timeout, std::move(reply));
+  void Prolong(Key key) {
+    TimerId& expiry = served_.at(key).expiry;
+    parts_.home.Cancel(expiry);
+    expiry = parts_.home.RunAt(parts_.clock.Now() + kUnprobedCallLifetime,
+                               home_.Guard([this, key] { Cancel(key); }));
   }
-  void Transfer(const std::string& address, TransferRequest request, Nanos timeout,
-                Reply<TransferReply> reply) override {
-    Call(&PeerClient::Transfer, address, request, timeout, std::move(reply));
+  void Cancel(Key key) {
+    if (const std::shared_ptr<Cancellation> cancellation = Forget(key)) cancellation->Cancel();
   }
-  void TakeProducerIds(const std::string& address, ProducerIdsRequest request, Nanos timeout,
-                       Reply<ProducerIdBlock> reply) override {
-    Call(&PeerClient::TakeProducerIds, address, request, timeout, std::move(reply));
+  std::shared_ptr<Cancellation> Forget(Key key) {
+    const auto call = served_.extract(key);
+    if (call.empty()) return nullptr;
+    parts_.home.Cancel(call.mapped().expiry);
+    return call.mapped().cancellation;
   }
-  void LookUp(const std::string& address, LookUpRequest request, Nanos timeout,
-              Reply<LookUpReply> reply) override {
-    Call(&PeerClient::LookUp, address, std::move(request), timeout, std::move(reply));
+
+  const RelayCallsParts parts_;
+  const RelayHome home_;
+  PeerService& service_;
+  const ClientRef share_ = std::make_shared<ClientShare>();
+  std::map<Key, ServedCall> served_;
+};
+
+class RoutedCalls final : public RelayCalls {
+ public:
+  explicit RoutedCalls(const RelayCallsParts& parts)
+      : parts_(parts), home_{parts.home}, next_id_(parts.first_id) {}
+  ~RoutedCalls() override { home_.running->store(false); }
+
+  void Serve(PeerService& service) override {
+    server_.emplace(parts_, home_, service);
+    parts_.transport.SetReceiver(RelayKind::kCall, [this](NodeId from, std::string message) {
+      server_->OnMessage(from, std::move(message));
+    });
+    parts_.transport.SetReceiver(RelayKind::kReply, [this](NodeId /*from*/, std::string message) {
+      if (message.size() >= sizeof(uint64_t)) OnReply(std::move(message));
+    });
   }
-  void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
-              Reply<EnlistReply> reply) override {
-    Call(&PeerClient::Enlist, address, std::move(request), timeout, std::move(reply));
+  void Stop() override {
+    home_.Post([this] {
+      home_.running->store(false);
+      while (!calls_.empty()) Fail(calls_.begin()->first, AfterUnknownOutcome(RelayStopped()));
+    });
   }
-  void Mark(const std::string& address, MarkRequest request, Nanos timeout,
-            Reply<MarkReply> reply) override {
-    Call(&PeerClient::Mark, address, request, timeout, std::move(reply));
-  }
-  void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
-                 Reply<CheckLossReply> reply) override {
-    Call(&PeerClient::CheckLoss, address, request, timeout, std::move(reply));
-  }
-  void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
-               Reply<ForwardReply> reply) override {
-    Call(&PeerClient::Forward, address, std::move(request), timeout, std::move(reply));
+
+  void Send(const std::string& address, PeerRequest request, Nanos timeout,
+            Reply<PeerAnswer> reply) override {
+    const std::optional<NodeId> to = RelayedBrokerAt(address);
+    if (!to || (std::holds_alternative<ClientCall>(request) &&
+                parts_.view.RunningLevel(*to) < kFeatureLevel10))
+      return parts_.direct.Send(address, std::move(request), timeout, std::move(reply));
+    if (!std::holds_alternative<JoinRequest>(request))
+      return Relay(*to, request, timeout, std::move(reply));
+    // A controller ignores the relayed frames of a broker that it has removed, so that broker can
+    // learn of its removal only directly.
+    auto or_relayed = [this, home = home_, node = *to, request, timeout,
+                       done = std::move(reply)](absl::StatusOr<PeerAnswer> answer) mutable {
+      if (answer.ok() || ReasonOf(answer.status()) == Reason::BROKER_LEFT)
+        return done(std::move(answer));
+      home.home.Post([this, home, node, request, timeout, done = std::move(done)]() mutable {
+        if (!home.running->load()) return done(RelayStopped());
+        Relay(node, request, timeout / 2, std::move(done));
+      });
+    };
+    parts_.direct.Send(address, std::move(request), timeout / 2, std::move(or_relayed));
   }
 
  private:
   struct OpenCall {
+    NodeId to;
+    size_t method = 0;
+    MonoTime deadline;
+    std::shared_ptr<Cancellation> cancellation;  // null unless it is a client's call
     Reply<PeerAnswer> reply;
-    TimerId deadline;
+    TimerId timer = {};
   };
 
-  template <class Method, class Request, class Answer>
-  void Call(Method direct, const std::string& address, Request request, Nanos timeout,
-            Reply<Answer> reply) {
-    const std::optional<NodeId> to = RelayedBrokerAt(address);
-    if (!to) return (parts_.direct.*direct)(address, std::move(request), timeout, std::move(reply));
-    Begin(*to, PeerRequest(std::in_place_type<Request>, std::move(request)), timeout,
-          [done = std::move(reply)](absl::StatusOr<PeerAnswer> answer) mutable {
-            if (!answer.ok()) return done(answer.status());
-            if (auto* expected = std::get_if<Answer>(&*answer)) return done(std::move(*expected));
-            done(MakeError(Reason::INTERNAL, "a relayed call got the reply of another method"));
-          });
-  }
-
   [[nodiscard]] std::optional<NodeId> RelayedBrokerAt(const std::string& address) const {
-    if (!running_->load()) return std::nullopt;
+    if (!home_.running->load()) return std::nullopt;
     for (const auto& [node, relay] : parts_.transport.relays()) {
       const std::optional<BrokerInfo> broker = parts_.view.FindBroker(node);
       if (broker && broker->peer_address == address) return node;
@@ -151,54 +194,89 @@ class RoutedCalls final : public RelayCalls {
     return std::nullopt;
   }
 
-  void Begin(NodeId to, const PeerRequest& request, Nanos timeout, Reply<PeerAnswer> reply) {
-    parts_.home.Post([this, running = running_, to, timeout,
-                      body = parts_.codec.EncodeRequest(request),
-                      done = std::move(reply)]() mutable {
-      if (!running->load()) return done(RelayStopped());
-      if (calls_.size() >= kMaxCalls)
-        return done(MakeError(Reason::OVERLOADED, kMaxCalls, " relayed calls are in flight"));
-      const uint64_t id = next_id_++;
-      const TimerId deadline =
-          parts_.home.RunAt(parts_.clock.Now() + timeout, [this, running, id, to] {
-            if (running->load())
-              Finish(id, MakeError(Reason::DEADLINE_EXCEEDED, "node ", to,
-                                   " did not answer a relayed call in time"));
-          });
-      calls_[id] = {std::move(done), deadline};
-      parts_.transport.SendMessage(to, RelayKind::kCall, WithCallId(id, body));
+  void Relay(NodeId to, const PeerRequest& request, Nanos timeout, Reply<PeerAnswer> reply) {
+    const auto* client = std::get_if<ClientCall>(&request);
+    const uint64_t id = next_id_.fetch_add(1);
+    OpenCall call{to, request.index(), parts_.clock.Now() + timeout,
+                  client != nullptr ? client->caller.cancellation : nullptr, std::move(reply)};
+    parts_.home.Post([this, running = home_.running, id, call = std::move(call),
+                      message = WithCallId(id, parts_.codec.EncodeRequest(request))]() mutable {
+      if (!running->load()) return call.reply(RelayStopped());
+      Begin(id, std::move(call), std::move(message));
     });
   }
 
-  void Finish(uint64_t id, absl::StatusOr<PeerAnswer> answer) {
-    auto call = calls_.extract(id);
-    if (call.empty()) return;
-    parts_.home.Cancel(call.mapped().deadline);
-    call.mapped().reply(std::move(answer));
+  // From here on, all runs on `home`.
+  void Begin(uint64_t id, OpenCall call, std::string message) {
+    const bool of_client = call.cancellation != nullptr;
+    const size_t limit = of_client ? kMaxClientCalls : kMaxCalls;
+    if (CountOf(call) >= limit)
+      return call.reply(MakeError(Reason::OVERLOADED, limit, " relayed calls are in flight"));
+    if (of_client && !call.cancellation->Notify(
+                         [this, home = home_, id] { home.Post([this, id] { Cancel(id); }); }))
+      return call.reply(MakeError(Reason::CANCELLED, "the caller went away"));
+    if (!parts_.transport.SendMessage(call.to, RelayKind::kCall, std::move(message)) && of_client)
+      return call.reply(MakeError(Reason::LEADER_UNKNOWN, "the call needs node ", call.to,
+                                  ", and the connection to its relay is down or full"));
+    ++CountOf(call);
+    Arm(id, calls_.emplace(id, std::move(call)).first->second);
+  }
+  size_t& CountOf(const OpenCall& call) { return call.cancellation ? client_calls_ : peer_calls_; }
+
+  void Arm(uint64_t id, OpenCall& call) {
+    const MonoTime probe = parts_.clock.Now() + kCallProbeInterval;
+    call.timer =
+        parts_.home.RunAt(call.cancellation ? std::min(probe, call.deadline) : call.deadline,
+                          home_.Guard([this, id] { OnTimer(id); }));
+  }
+  void OnTimer(uint64_t id) {
+    OpenCall& call = calls_.at(id);
+    const MonoTime now = parts_.clock.Now();
+    if (now >= call.deadline)
+      return Fail(id, MakeError(Reason::DEADLINE_EXCEEDED, "node ", call.to,
+                                " did not answer a relayed call in time"));
+    if (now - parts_.view.LostSince(call.to).value_or(now) >= kCallProbeInterval)
+      return Fail(id, MakeError(Reason::UNAVAILABLE, "node ", call.to, " has stopped answering"));
+    parts_.transport.SendMessage(call.to, RelayKind::kCall, WithCallId(id, kProbeBody));
+    Arm(id, call);
+  }
+  void Cancel(uint64_t id) {
+    if (!calls_.contains(id)) return;
+    parts_.transport.SendMessage(calls_.at(id).to, RelayKind::kCall, WithCallId(id, kCancelBody));
+    Fail(id, MakeError(Reason::CANCELLED, "the caller went away"));
   }
 
-  void OnCall(PeerService& service, NodeId from, std::string_view message) {
-    ByteReader in(message);
-    const auto id = in.Get<uint64_t>();
-    if (!in.ok()) return;
-    auto reply = [parts = parts_, running = running_, from,
-                  id](const absl::StatusOr<PeerAnswer>& answer) {
-      if (!running->load()) return;
-      parts.home.Post([transport = &parts.transport, running, from,
-                       bytes = WithCallId(id, parts.codec.EncodeAnswer(answer))]() mutable {
-        if (running->load()) transport->SendMessage(from, RelayKind::kReply, std::move(bytes));
-      });
+  void OnReply(std::string message) {
+    const auto id = ByteReader(message).Get<uint64_t>();
+    if (!calls_.contains(id)) return;
+    OpenCall call = Take(id);
+    const bool of_client = call.cancellation != nullptr;
+    Task answer = [&codec = parts_.codec, call = std::move(call),
+                   bytes = std::move(message)]() mutable {
+      absl::StatusOr<PeerAnswer> got = codec.DecodeAnswer(AfterCallId(bytes));
+      if (got.ok() && got->index() != call.method)
+        got = MakeError(Reason::INTERNAL, "a relayed call got the reply of another method");
+      call.reply(std::move(got));
     };
-    absl::StatusOr<PeerRequest> request = parts_.codec.DecodeRequest(in.GetBytes(in.remaining()));
-    if (!request.ok()) return reply(request.status());
-    DispatchCall(service, *request, std::move(reply));
+    of_client ? parts_.workers.Post(share_, std::move(answer)) : answer();
+  }
+  void Fail(uint64_t id, absl::Status why) { Take(id).reply(std::move(why)); }
+  OpenCall Take(uint64_t id) {
+    OpenCall call = std::move(calls_.extract(id).mapped());
+    parts_.home.Cancel(call.timer);
+    --CountOf(call);
+    return call;
   }
 
   const RelayCallsParts parts_;
-  const std::shared_ptr<std::atomic<bool>> running_ = std::make_shared<std::atomic<bool>>(true);
+  const RelayHome home_;
+  const ClientRef share_ = std::make_shared<ClientShare>();
+  std::atomic<uint64_t> next_id_;
   // On `home`.
-  uint64_t next_id_;
+  std::optional<RelayedCallServer> server_;
   std::map<uint64_t, OpenCall> calls_;
+  size_t client_calls_ = 0;
+  size_t peer_calls_ = 0;
 };
 
 }  // namespace

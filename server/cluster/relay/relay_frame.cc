@@ -64,6 +64,8 @@ std::optional<std::string> RelayedMessageReader::Take(const RelayHeader& header,
     if (header.position != 0) return std::nullopt;
     message_ = header.message;
   }
+  // Heartbeats wait for the caller's lock, so a large message must not be copied as it grows.
+  if (chunk.size() == kRelayChunkBytes) bytes_.reserve(header.size);
   bytes_.append(chunk);
   if (bytes_.size() < header.size) return std::nullopt;
   return std::exchange(bytes_, {});

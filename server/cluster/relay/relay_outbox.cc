@@ -18,7 +18,7 @@ void RelayOutbox::DropPackets(NodeId to) {
 }
 
 void RelayOutbox::AddFrame(raft::OutgoingPacket frame) {
-  if (frames_.size() >= kMaxFrames || frame_bytes_ + frame.bytes() > kMaxFrameBytes) return;
+  if (!HasRoom(frame.bytes())) return;
   frame_bytes_ += frame.bytes();
   frames_.push_back(std::move(frame));
 }

@@ -23,7 +23,10 @@ class RelayOutbox {
   void AddPacket(NodeId to, raft::OutgoingPacket packet);
   [[nodiscard]] bool HasPacket(NodeId to) const;
   void DropPackets(NodeId to);
-  // Drops the frame if it exceeds a limit.
+  [[nodiscard]] bool HasRoom(size_t bytes) const {
+    return frames_.size() < kMaxFrames && frame_bytes_ + bytes <= kMaxFrameBytes;
+  }
+  // Drops the frame if there is no room.
   void AddFrame(raft::OutgoingPacket frame);
 
   // The connection takes one packet.

@@ -154,25 +154,28 @@ void RelayTransport::Send(NodeId to, Lane lane, raft::OutgoingPacket packet) {
   Pump(hop, lane, std::move(lock));
 }
 
-void RelayTransport::SendMessage(NodeId to, RelayKind kind, std::string message) {
+bool RelayTransport::SendMessage(NodeId to, RelayKind kind, std::string message) {
   const SharedBytes bytes = SharedBytes::Take(std::move(message));
   std::unique_lock lock(mutex_);
-  if (!running_->load() || !peers_.contains(to) || bytes.size() > kMaxRelayedMessageBytes) return;
+  if (!running_->load() || !peers_.contains(to) || bytes.size() > kMaxRelayedMessageBytes)
+    return false;
   const NodeId hop = links_.NextHop(to);
-  if (!links_.IsConnected(hop, Lane::kBulk)) return;
+  if (!links_.IsConnected(hop, Lane::kBulk)) return false;
+  RelayOutbox& outbox = peers_.at(hop).outboxes[IndexOf(Lane::kBulk)];
+  if (!outbox.HasRoom(bytes.size())) return false;
   RelayHeader header{kind,
                      self_,
                      to,
                      peers_.at(to).generation,
                      ++last_message_,
                      static_cast<uint32_t>(bytes.size())};
-  RelayOutbox& outbox = peers_.at(hop).outboxes[IndexOf(Lane::kBulk)];
   do {
     const size_t size = std::min(kRelayChunkBytes, bytes.size() - header.position);
     outbox.AddFrame({EncodeRelayHeader(header), {bytes.Slice(header.position, size)}});
     header.position += static_cast<uint32_t>(size);
   } while (header.position < header.size);
   Pump(hop, Lane::kBulk, std::move(lock));
+  return true;
 }
 
 void RelayTransport::Forward(NodeId to, Lane lane, const SharedBytes& frame) {
@@ -288,8 +291,8 @@ void RelayTransport::TakeChunk(Peer& sender, const RelayHeader& header, std::str
   const auto receiver = receivers_.find(header.kind);
   if (!whole || receiver == receivers_.end()) return;
   home_.Post([running = running_, receive = &receiver->second, from = header.from,
-              message = *std::move(whole)] {
-    if (running->load()) (*receive)(from, message);
+              message = *std::move(whole)]() mutable {
+    if (running->load()) (*receive)(from, std::move(message));
   });
 }
 

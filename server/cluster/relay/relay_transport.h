@@ -27,7 +27,7 @@ namespace varve::server {
 class RelayTransport final : public raft::Transport, private raft::TransportListener {
  public:
   // Runs on `home`.
-  using Receiver = std::function<void(NodeId from, const std::string& message)>;
+  using Receiver = std::function<void(NodeId from, std::string message)>;
 
   RelayTransport(NodeId self, std::unique_ptr<raft::Transport> direct, Executor& home,
                  const Clock& clock);
@@ -38,8 +38,8 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
   void SetListener(raft::TransportListener* listener) override;
   void SetPeers(const std::map<NodeId, std::string>& peers) override;
   void Send(NodeId to, raft::Lane lane, raft::OutgoingPacket packet) override;
-  // Takes at most kMaxRelayedMessageBytes, and may lose them.
-  void SendMessage(NodeId to, RelayKind kind, std::string message);
+  // Takes at most kMaxRelayedMessageBytes, and may lose them. Returns false if it sends nothing.
+  bool SendMessage(NodeId to, RelayKind kind, std::string message);
   // Whether the node's running process reads relay frames. Until then it gets none.
   void SetSupported(NodeId node, bool supported);
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -10,18 +9,11 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/limits.h"
 #include "common/base/text.h"
 #include "server/broker.h"
 #include "server/listeners/forward/forwarded_call.h"
-#include "server/listeners/forward/peer_call_client.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/local_calls.h"
-#include "server/listeners/grpc/raw_service.h"
-#include "server/listeners/grpc/request_decoder.h"
-#include "server/listeners/peer/peer_codec.h"
-#include "server/listeners/peer/peer_handshake.h"
-#include "varve/internal/v1/console.pb.h"
 
 namespace varve::server {
 namespace {
@@ -30,46 +22,11 @@ absl::Status NotAttached() {
   return MakeError(Reason::STARTING, "this broker is starting or stopping");
 }
 
-// A call of another broker. It holds its memory until the reply is sent, and deletes itself.
-class IncomingPeerCall final : public grpc::ServerUnaryReactor {
- public:
-  explicit IncomingPeerCall(grpc::ByteBuffer* reply) : reply_(reply) {}
-
-  void Refuse(const absl::Status& status) { Finish(ToPeerGrpcStatus(status)); }
-  // `gate` must live until the call is answered.
-  absl::Status Admit(Gate& gate, RequestContext* caller) {
-    gate_ = &gate;
-    client_ = caller->client;
-    caller->cancellation = cancellation_;
-    VARVE_ASSIGN_OR_RETURN(state_memory_,
-                           gate.Reserve(client_, MemoryUse::kStreams, kForwardedCallBytes));
-    return absl::OkStatus();
-  }
-  void Answer(absl::StatusOr<std::string> answer) {
-    if (!answer.ok()) return Refuse(answer.status());
-    reply_memory_ = gate_->Charge(client_, MemoryUse::kReplies, answer->size());
-    varve::internal::v1::ConsoleReply wrapped;
-    wrapped.set_reply(*std::move(answer));
-    *reply_ = EncodeReply(wrapped);
-    Finish(grpc::Status::OK);
-  }
-  void OnCancel() override { cancellation_->Cancel(); }
-  void OnDone() override { delete this; }
-
- private:
-  grpc::ByteBuffer* const reply_;
-  const std::shared_ptr<Cancellation> cancellation_ = std::make_shared<Cancellation>();
-  Gate* gate_ = nullptr;
-  ClientRef client_;
-  MemoryPermit state_memory_;
-  MemoryPermit reply_memory_;
-};
-
 // The cluster as a running broker sees it.
 class AttachedCluster final : public ClusterAccess {
  public:
-  AttachedCluster(Broker& broker, LocalCalls& calls, const CertificateStore* tls, Executor& timers)
-      : broker_(broker), calls_(calls), timers_(timers), peers_(tls, timers) {}
+  AttachedCluster(Broker& broker, LocalCalls& calls, Executor& timers)
+      : broker_(broker), calls_(calls), timers_(timers) {}
 
   [[nodiscard]] NodeId Self() const override { return broker_.directory().identity().node; }
   [[nodiscard]] std::vector<NodeId> Brokers() const override {
@@ -100,7 +57,7 @@ class AttachedCluster final : public ClusterAccess {
             Answered done) override {
     const std::string_view method = RowOf(rpc).method;
     if (node != Self())
-      return CallPeer(PeerCallClient::Kind::kForwarded, node, method, caller, std::move(request),
+      return CallPeer(/*from_console=*/false, node, method, caller, std::move(request),
                       std::move(done));
     // The memory that forwarding holds must not count twice against the connection's share.
     RequestContext context = caller;
@@ -108,17 +65,27 @@ class AttachedCluster final : public ClusterAccess {
     calls_.Call(method, std::move(context), Reach::kThisBroker, request, std::move(done));
   }
 
-  void CallPeer(PeerCallClient::Kind kind, NodeId node, std::string_view method,
+  void CallPeer(bool from_console, NodeId node, std::string_view method,
                 const RequestContext& caller, std::string request, Answered done) {
     const std::optional<BrokerInfo> known = broker_.cluster_view().FindBroker(node);
-    if (!known || known->peer_address.empty())
-      return done(MakeError(
-          kind == PeerCallClient::Kind::kConsole ? Reason::UNAVAILABLE : Reason::LEADER_UNKNOWN,
-          "this broker knows no address of node ", node));
-    peers_.Call(kind, {broker_.directory().identity().cluster, node, known->peer_address}, method,
-                caller, std::move(request), std::move(done));
+    if (!known || known->peer_address.empty() || broker_.peer_client() == nullptr)
+      return done(MakeError(from_console ? Reason::UNAVAILABLE : Reason::LEADER_UNKNOWN,
+                            "this broker knows no address of node ", node));
+    const Nanos timeout = caller.deadline - RealClock().Now();
+    ClientCall call{node,
+                    std::string(method),
+                    std::move(request),
+                    caller,
+                    std::hash<ClientRef>()(caller.client),
+                    timeout,
+                    from_console};
+    broker_.peer_client()->Call(known->peer_address, std::move(call), timeout,
+                                [done = std::move(done)](absl::StatusOr<ClientCallReply> answer) {
+                                  if (!answer.ok()) return done(answer.status());
+                                  done(std::move(answer->reply));
+                                });
   }
-  // The share of a client whose connection ends at the broker with the address `peer`.
+  // The share of a client whose connection ends at the broker `peer`.
   ClientRef ShareOf(const std::string& peer, uint64_t client) {
     return shares_.Of(StrCat(peer, "/", client));
   }
@@ -138,32 +105,20 @@ class AttachedCluster final : public ClusterAccess {
   LocalCalls& calls_;
   Executor& timers_;
   ClientShares shares_;
-  PeerCallClient peers_;
 };
 
 class BrokerCallsImpl final : public BrokerCalls {
  public:
-  BrokerCallsImpl() {
-    const auto serve = [this](grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
-                              grpc::ByteBuffer* reply) -> grpc::ServerUnaryReactor* {
-      auto* incoming = new IncomingPeerCall(reply);
-      // The buffer belongs to this call, and gRPC would keep its bytes until the call is done.
-      const absl::Status begun =
-          ServePeer(*call, *const_cast<grpc::ByteBuffer*>(request), *incoming);
-      if (!begun.ok()) incoming->Refuse(begun);
-      return incoming;
-    };
-    peer_service_.AddUnary("varve.internal.v1.ConsoleService/Call", serve);
-    peer_service_.AddUnary("varve.internal.v1.ConsoleService/Forward", serve);
-  }
-
-  RawService& peer_service() override { return peer_service_; }
   void AddMethod(std::string_view name, Method method) override {
     methods_.emplace(name, std::move(method));
   }
-  void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
-              Executor& timers) override {
-    attached_.store(&cluster_.emplace(broker, calls, tls, timers));
+  void Attach(Broker& broker, LocalCalls& calls, Executor& timers) override {
+    attached_.store(&cluster_.emplace(broker, calls, timers));
+    if (broker.peers() == nullptr) return;
+    broker.peers()->SetClientCallHandler([this](ClientCall call, Reply<ClientCallReply> reply) {
+      const absl::Status begun = ServePeer(std::move(call), reply);
+      if (!begun.ok()) reply(begun);
+    });
   }
   void Stop() override {
     {
@@ -203,8 +158,7 @@ class BrokerCallsImpl final : public BrokerCalls {
     if (cluster == nullptr) return done(NotAttached());
     if (node == NodeId() || node == cluster->Self())
       return CallHere(*cluster, method, caller, request, std::move(done));
-    cluster->CallPeer(PeerCallClient::Kind::kConsole, node, method, caller, request,
-                      std::move(done));
+    cluster->CallPeer(/*from_console=*/true, node, method, caller, request, std::move(done));
   }
   void CallCluster(std::string_view method, const RequestContext& caller,
                    const std::string& request, Answered done) override {
@@ -221,45 +175,42 @@ class BrokerCallsImpl final : public BrokerCalls {
     caller.forward = true;
     cluster.calls().Call(method, std::move(caller), Reach::kThisBroker, request, std::move(done));
   }
-  absl::Status ServePeer(grpc::CallbackServerContext& call, grpc::ByteBuffer& bytes,
-                         IncomingPeerCall& incoming);
+  // Takes `reply` only if it returns OK.
+  absl::Status ServePeer(ClientCall call, Reply<ClientCallReply>& reply);
 
-  RawService peer_service_;
   std::map<std::string, Method, std::less<>> methods_;
   std::optional<AttachedCluster> cluster_;
   std::atomic<AttachedCluster*> attached_{nullptr};
-  // The peer port outlives the broker, so its calls begin under this lock.
+  // The peer port and relays outlive the LocalCalls, so their calls begin under this lock.
   std::shared_mutex mutex_;
   bool stopped_ = false;
 };
 
-absl::Status BrokerCallsImpl::ServePeer(grpc::CallbackServerContext& call, grpc::ByteBuffer& bytes,
-                                        IncomingPeerCall& incoming) {
-  varve::internal::v1::ConsoleRequest request;
-  VARVE_RETURN_IF_ERROR(DecodeRequest(bytes,
-                                      {.bytes = limits::kMaxPeerMessageBytes,
-                                       .fields = 100,
-                                       .objects = 100,
-                                       .allow_compression = false},
-                                      &request));
-  bytes.Clear();
+absl::Status BrokerCallsImpl::ServePeer(ClientCall call, Reply<ClientCallReply>& reply) {
   const std::shared_lock lock(mutex_);
-  AttachedCluster* cluster = attached_.load();
-  if (cluster == nullptr || stopped_)
-    return MakeError(Reason::STARTING, "the peer broker is starting or stopping");
-  const storage::DirectoryIdentity& identity = cluster->broker().directory().identity();
-  VARVE_RETURN_IF_ERROR(CheckCallerCluster(call.client_metadata(), identity.cluster));
-  if (identity.node != NodeId(request.node()))
-    return MakeError(Reason::PEER_REFUSED, "the address of node ", request.node(),
-                     " now belongs to node ", identity.node);
-  RequestContext caller = CallerOfPeerCall(request);
-  caller.client = cluster->ShareOf(call.peer(), request.client());
-  const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
+  if (stopped_) return MakeError(Reason::STARTING, "the peer broker is starting or stopping");
+  AttachedCluster& cluster = *attached_.load();
+  if (cluster.Self() != call.node)
+    return MakeError(Reason::PEER_REFUSED, "the address of node ", call.node,
+                     " now belongs to node ", cluster.Self());
+  RequestContext& caller = call.caller;
+  if (caller.cancellation->cancelled()) return MakeError(Reason::CANCELLED, "the caller went away");
+  caller.client = cluster.ShareOf(call.sender, call.connection);
   // The broker that took the call has limited its deadline.
-  caller.deadline = RealClock().Now() + std::min<Nanos>(left.count(), kLongestQuotaWait);
-  VARVE_RETURN_IF_ERROR(incoming.Admit(cluster->broker().gate(), &caller));
-  CallHere(*cluster, request.method(), std::move(caller), request.request(),
-           [&incoming](absl::StatusOr<std::string> answer) { incoming.Answer(std::move(answer)); });
+  caller.deadline = RealClock().Now() + std::clamp<Nanos>(call.timeout, 0, kLongestQuotaWait);
+  Gate& gate = cluster.broker().gate();
+  VARVE_ASSIGN_OR_RETURN(MemoryPermit memory,
+                         gate.Reserve(caller.client, MemoryUse::kStreams, kForwardedCallBytes));
+  const auto open = std::make_shared<std::pair<Reply<ClientCallReply>, MemoryPermit>>(
+      std::move(reply), std::move(memory));
+  const auto answered = [&gate, client = caller.client, open](absl::StatusOr<std::string> answer) {
+    auto [done, state_memory] = std::move(*open);
+    if (!answer.ok()) return done(answer.status());
+    const auto held = std::make_shared<std::pair<MemoryPermit, MemoryPermit>>(
+        std::move(state_memory), gate.Charge(client, MemoryUse::kReplies, answer->size()));
+    done(ClientCallReply{*std::move(answer), held});
+  };
+  CallHere(cluster, call.method, std::move(caller), call.request, answered);
   return absl::OkStatus();
 }
 

@@ -16,12 +16,10 @@
 namespace varve::server {
 
 class Broker;
-class CertificateStore;
 class LocalCalls;
-class RawService;
 
 // Serves varve-forward, the JSON API, the console, and those calls of other brokers. It must
-// outlive the gRPC listeners, the HTTP server and the peer port. Thread-safe.
+// outlive the gRPC listeners, the HTTP server and the broker. Thread-safe.
 class BrokerCalls : public Forwarder {
  public:
   using Answered = std::function<void(absl::StatusOr<std::string>)>;
@@ -29,14 +27,11 @@ class BrokerCalls : public Forwarder {
 
   static std::unique_ptr<BrokerCalls> Create();
 
-  // varve.internal.v1.ConsoleService
-  virtual RawService& peer_service() = 0;
   // Adds a method that is none of varve.v1, for CallBroker. It must not block. Call it first.
   virtual void AddMethod(std::string_view name, Method method) = 0;
-  // Calls fail with STARTING before this. The arguments must live until Stop has returned and the
-  // listeners have ended. `tls` may be null.
-  virtual void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
-                      Executor& timers) = 0;
+  // Calls fail with STARTING before this. The broker must not have started. The arguments must live
+  // until Stop has returned and the listeners have ended.
+  virtual void Attach(Broker& broker, LocalCalls& calls, Executor& timers) = 0;
   // Refuses further calls, cancels those that this broker runs, and waits until they are answered.
   virtual void Stop() = 0;
   // Null before Attach.

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/clock.h"
 #include "server/api/request_scope.h"
+#include "server/cluster/call_retries.h"
 #include "server/listeners/forward/cluster_access.h"
 
 namespace varve::server {
@@ -24,13 +25,7 @@ class CallPlan {
  public:
   using Items = std::vector<size_t>;           // ascending
   using Statuses = std::vector<absl::Status>;  // one for each of some Items
-
-  // What may be done with an item when an attempt has an unknown outcome.
-  enum class Repeat : uint8_t {
-    kNever,
-    kIdempotent,  // A second attempt changes nothing that the first has changed.
-    kReadOnly,
-  };
+  using Repeat = server::Repeat;
 
   virtual ~CallPlan() = default;
 

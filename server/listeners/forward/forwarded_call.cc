@@ -13,8 +13,6 @@
 namespace varve::server {
 namespace {
 
-constexpr Nanos kFirstRetryPause = 5 * kMillisecond;
-constexpr Nanos kLongestRetryPause = 200 * kMillisecond;
 constexpr Nanos kLongestReplyMargin = 200 * kMillisecond;
 // A topic that another broker has just created may be unknown here for a moment.
 constexpr Nanos kMetadataLag = 300 * kMillisecond;
@@ -50,7 +48,7 @@ ForwardedCall::ForwardedCall(const ForwardingParts& parts, Rpc rpc, RequestConte
       rpc_(rpc),
       caller_(std::move(caller)),
       plan_(std::move(plan)),
-      read_only_(plan_->RepeatOf(0) == CallPlan::Repeat::kReadOnly),
+      read_only_(plan_->RepeatOf(0) == Repeat::kReadOnly),
       give_up_(GiveUpTime(parts.clock.Now(), caller_.deadline)),
       done_(std::move(done)) {}
 
@@ -75,32 +73,32 @@ void ForwardedCall::After(Nanos delay, Task step) {
 
 void ForwardedCall::BeginRound() {
   open_items_ = plan_->size();
-  items_.assign(open_items_, {});
+  items_.clear();
+  for (size_t item = 0; item < open_items_; ++item) items_.emplace_back(plan_->RepeatOf(item));
   Items all(open_items_);
   std::iota(all.begin(), all.end(), size_t{0});
-  Send(all, kFirstRetryPause);
+  Send(all);
 }
 
-void ForwardedCall::Send(const Items& items, Nanos pause) {
+void ForwardedCall::Send(const Items& items) {
   const std::vector<absl::StatusOr<NodeId>> nodes = plan_->Locate(items);
   std::map<NodeId, Items> parts;
-  Attempt unsent{.node = {}, .items = {}, .pause = pause};
+  Attempt unsent{.node = {}, .items = {}};
   CallPlan::Statuses reasons;
   for (size_t i = 0; i < items.size(); ++i) {
     (nodes[i].ok() ? parts[*nodes[i]] : unsent.items).push_back(items[i]);
     if (!nodes[i].ok()) reasons.push_back(nodes[i].status());
   }
-  for (auto& [node, part] : parts) BeginAttempt(node, std::move(part), pause);
+  for (auto& [node, part] : parts) BeginAttempt(node, std::move(part));
   if (!reasons.empty()) Judge(unsent, reasons, /*of_call=*/true);
 }
 
-void ForwardedCall::BeginAttempt(NodeId node, Items items, Nanos pause) {
+void ForwardedCall::BeginAttempt(NodeId node, Items items) {
   if (end_) return;
-  const auto attempt = attempts_.insert(
-      attempts_.end(), {node, std::move(items), pause, std::make_shared<Cancellation>()});
-  attempt->repeatable = std::ranges::all_of(attempt->items, [this](size_t item) {
-    return plan_->RepeatOf(item) != CallPlan::Repeat::kNever;
-  });
+  const auto attempt =
+      attempts_.insert(attempts_.end(), {node, std::move(items), std::make_shared<Cancellation>()});
+  attempt->repeatable = std::ranges::all_of(
+      attempt->items, [this](size_t item) { return items_[item].repeat() != Repeat::kNever; });
   if (node != parts_.cluster.Self()) {
     auto memory = parts_.gate.Reserve(caller_.client, MemoryUse::kStreams, kForwardedCallBytes);
     attempt->refused_here = !memory.ok();
@@ -161,37 +159,35 @@ void ForwardedCall::Judge(const Attempt& attempt, const CallPlan::Statuses& stat
   std::vector<bool> again(statuses.size());
   for (size_t i = 0; i < statuses.size(); ++i) {
     some_succeeded_ = some_succeeded_ || statuses[i].ok();
-    if (statuses[i].ok()) continue;
-    ItemState& state = items_[attempt.items[i]];
-    if (!state.failing_since) state.failing_since = parts_.clock.Now();
-    again[i] = MayRetry(attempt.items[i], statuses[i], attempt);
+    again[i] = !statuses[i].ok() && MayRetry(attempt.items[i], statuses[i], attempt);
   }
   plan_->KeepOrder(attempt.items, statuses, &again);
+  const MonoTime now = parts_.clock.Now();
   Items retried;
   for (size_t i = 0; i < statuses.size(); ++i) {
     const size_t item = attempt.items[i];
     if (again[i]) {
       retried.push_back(item);
-      if (!read_only_ && OutcomeOf(statuses[i]) == Outcome::UNKNOWN) {
-        items_[item].in_doubt = true;
+      if (!read_only_ && OutcomeOf(statuses[i]) == Outcome::UNKNOWN)
         plan_->NoteUnknownOutcome(item);
-      }
+      items_[item].NoteFailure(now, statuses[i]);
       continue;
     }
     --open_items_;
-    if (!statuses[i].ok() && !(items_[item].in_doubt && plan_->Confirms(statuses[i])))
+    if (!statuses[i].ok() && !(items_[item].in_doubt() && plan_->Confirms(statuses[i])))
       FailItem(item, statuses[i], of_call);
   }
   if (retried.empty() || end_) return;
-  After(attempt.pause, [this, retried = std::move(retried), pause = attempt.pause] {
-    Send(retried, std::min(2 * pause, kLongestRetryPause));
-  });
+  // The items of one attempt have failed equally often.
+  const Nanos pause = items_[retried.front()].next_attempt() - now;
+  After(pause, [this, retried = std::move(retried)] { Send(retried); });
 }
 
 bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attempt& attempt) const {
-  const MonoTime next = parts_.clock.Now() + attempt.pause;
-  const Nanos failing = next - *items_[item].failing_since;
-  if (next + attempt.pause >= give_up_) return false;
+  const CallRetries& retries = items_[item];
+  const MonoTime now = parts_.clock.Now();
+  const Nanos failing = retries.FailingFor(now) + retries.next_pause();
+  if (!retries.IsSafe(error) || now + 2 * retries.next_pause() >= give_up_) return false;
   if (const std::optional<Nanos> patience = plan_->Patience();
       patience && some_succeeded_ && failing > *patience)
     return false;
@@ -209,21 +205,12 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
     case Reason::NO_SPACE:
       return false;
     default:
-      return info.retryable && (OutcomeOf(error) == Outcome::NOT_APPLIED ||
-                                plan_->RepeatOf(item) != CallPlan::Repeat::kNever);
+      return info.retryable;
   }
 }
 
 void ForwardedCall::FailItem(size_t item, absl::Status error, bool of_call) {
-  const ErrorInfo& info = InfoOf(ReasonOf(error));
-  if (items_[item].in_doubt && info.outcome == Outcome::NOT_APPLIED && info.retryable) {
-    error = MakeError(Reason::OUTCOME_UNKNOWN,
-                      "an attempt got no answer, and the last one failed: ", MessageOf(error));
-  } else if (items_[item].in_doubt) {
-    error = AfterUnknownOutcome(error);
-  } else if (info.reason == Reason::NOT_LEADER) {  // The caller has asked not to look for leaders.
-    error = MakeError(Reason::LEADER_UNKNOWN, "the leader is changing: ", MessageOf(error));
-  }
+  error = items_[item].FinalError(error);
   if (!plan_->Fail(item, error)) return End(std::move(error));
   // A failover that outlasts the call fails it as a whole, so that a client's retry policy applies.
   if (!of_call && error.code() != absl::StatusCode::kUnavailable) return;

@@ -24,8 +24,7 @@ struct ForwardingParts {
   Executor& timers;
 };
 
-// An item is sent again only if its last attempt certainly had no effect, or if its plan allows a
-// repetition. An error never claims NOT_APPLIED after an attempt with an unknown outcome.
+// Each item is sent again by the rules of CallRetries.
 //
 // The steps run on the WorkPool, as tasks of the caller's connection, and so one at a time. The
 // call is answered only when none of its attempts and timers is left.
@@ -39,14 +38,9 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
 
  private:
   using Items = CallPlan::Items;
-  struct ItemState {
-    bool in_doubt = false;  // An attempt may have taken effect.
-    std::optional<MonoTime> failing_since;
-  };
   struct Attempt {
     NodeId node;
     Items items;
-    Nanos pause = 0;  // before the next attempt
     std::shared_ptr<Cancellation> cancellation = {};
     bool repeatable = false;
     bool refused_here = false;  // The caller has too many calls in flight.
@@ -58,8 +52,8 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
   void Post(Task step);
   void After(Nanos delay, Task step);
   void BeginRound();
-  void Send(const Items& items, Nanos pause);
-  void BeginAttempt(NodeId node, Items items, Nanos pause);
+  void Send(const Items& items);
+  void BeginAttempt(NodeId node, Items items);
   absl::StatusOr<MemoryPermit> HoldReply(const absl::StatusOr<std::string>& reply) const;
   void EndAttempt(AttemptRef attempt, const absl::StatusOr<std::string>& reply);
   void WatchBrokers();
@@ -79,7 +73,7 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
   Forwarder::Done done_;    // empty once it has run
   MemoryPermit request_memory_;
   std::vector<MemoryPermit> reply_memory_;
-  std::vector<ItemState> items_;
+  std::vector<CallRetries> items_;
   size_t open_items_ = 0;
   bool some_succeeded_ = false;
   // If all items end with errors of the call that have one reason, the call fails with the first.

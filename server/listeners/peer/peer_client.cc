@@ -1,5 +1,8 @@
 #include "server/listeners/peer/peer_client.h"
 
+#include <grpcpp/generic/generic_stub.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
+
 #include <chrono>
 #include <condition_variable>
 #include <map>
@@ -9,18 +12,15 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/listeners/peer/direct_caller.h"
 #include "server/listeners/peer/peer_channel.h"
-#include "server/listeners/peer/peer_codec.h"
 #include "server/listeners/peer/peer_handshake.h"
+#include "server/listeners/peer/peer_methods.h"
 #include "server/net/tls/certificate_store.h"
-#include "varve/internal/v1/peer.grpc.pb.h"
 
 namespace varve::server {
 namespace {
-
-namespace pb = varve::internal::v1;
-using Stub = pb::PeerService::Stub;
 
 // Channels that calls share, by address.
 class Channels {
@@ -38,6 +38,34 @@ class Channels {
  private:
   std::shared_ptr<const TlsPem> pem_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
+};
+
+// The channel to each broker for the calls of clients. It stays while calls fail, because most of
+// their errors are the client's business. Thread-safe, but not for the threads of gRPC.
+class ClientCallChannels {
+ public:
+  std::shared_ptr<grpc::Channel> To(NodeId node, const std::string& address,
+                                    const CertificateStore* tls) {
+    const MonoTime now = RealClock().Now();
+    const std::lock_guard lock(mutex_);
+    Connection& known = connections_[node];
+    if (known.channel == nullptr || known.address != address ||
+        (known.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
+         now >= known.opened + kRenewal))
+      known = {address, now, OpenPeerChannel(address, "calls", {}, tls)};
+    return known.channel;
+  }
+
+ private:
+  // A channel that cannot connect is replaced so often. A new one uses the current certificates.
+  static constexpr Nanos kRenewal = 200 * kMillisecond;
+  struct Connection {
+    std::string address;
+    MonoTime opened;
+    std::shared_ptr<grpc::Channel> channel;
+  };
+  std::mutex mutex_;
+  std::map<NodeId, Connection> connections_;
 };
 
 // The calls under way. Thread-safe.
@@ -67,16 +95,56 @@ class OpenCalls {
   std::set<grpc::ClientContext*> calls_;  // walked to cancel; the order does not matter
 };
 
-template <class ProtoRequest, class ProtoReply, class Answer>
+// gRPC uses all of these until it has answered. A channel must not end on a thread of gRPC.
+template <class Request>
 struct OneCall {
-  std::string address;
-  ProtoRequest request;
-  ProtoReply reply;
-  Reply<Answer> done;
+  RequestProtoOf<Request> request;
+  AnswerProtoOf<Request> reply;
+  Reply<PeerAnswer> done;
   grpc::ClientContext context;
   std::shared_ptr<grpc::Channel> channel;
-  std::unique_ptr<Stub> stub;
+
+  void Start(std::string_view method, std::function<void(grpc::Status)> end) {
+    grpc::TemplatedGenericStub<RequestProtoOf<Request>, AnswerProtoOf<Request>>(channel).UnaryCall(
+        &context, StrCat("/", method), grpc::StubOptions(), &request, &reply, std::move(end));
+    RequestProtoOf<Request>().Swap(&request);  // gRPC has serialised it by now.
+  }
 };
+
+template <class Proto>
+absl::StatusOr<PeerAnswer> AnswerIn(Proto& reply) {
+  auto answer = FromProto(std::move(reply));
+  if (!answer.ok()) return answer.status();
+  return PeerAnswer(*std::move(answer));
+}
+
+// An error without details comes from gRPC itself, and the broker may have run the call.
+absl::Status ClientCallError(const grpc::Status& status, NodeId node) {
+  if (!status.error_details().empty()) return FromPeerGrpcStatus(status);
+  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED)
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "the call needs node ", node,
+                     ", whose release takes no forwarded calls; finish the upgrade");
+  const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
+  return MakeError(late ? Reason::DEADLINE_EXCEEDED : Reason::UNAVAILABLE, "node ", node,
+                   late ? " did not answer in time" : " did not answer: its connection has failed");
+}
+
+// The calls that a direct connection carries.
+std::optional<DirectMethod> DirectMethodOf(const PeerRequest& request) {
+  if (std::holds_alternative<EnlistRequest>(request)) return DirectMethod::kEnlist;
+  if (std::holds_alternative<MarkRequest>(request)) return DirectMethod::kMark;
+  const auto* group = std::get_if<GroupPeerRequest>(std::get_if<ForwardRequest>(&request));
+  if (group != nullptr && group->direct) return DirectMethod::kGroup;
+  return std::nullopt;
+}
+
+// Proposals are held between two calls of a backup round, so those do not connect first either.
+bool SharesChannel(const PeerRequest& request) {
+  const auto* forward = std::get_if<ForwardRequest>(&request);
+  if (forward == nullptr) return DirectMethodOf(request).has_value();
+  return std::holds_alternative<GroupPeerRequest>(*forward) ||
+         std::holds_alternative<BackupPeerRequest>(*forward);
+}
 
 class GrpcPeerClient final : public RemotePeerClient {
  public:
@@ -91,141 +159,98 @@ class GrpcPeerClient final : public RemotePeerClient {
     cluster_ = cluster;
   }
 
-  void Hello(const std::string& address, HelloRequest request, Nanos timeout,
-             Reply<HelloReply> reply) override {
-    Begin<pb::HelloRequest, pb::HelloReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Hello(std::move(arguments)...); });
-  }
-  void Join(const std::string& address, JoinRequest request, Nanos timeout,
-            Reply<JoinReply> reply) override {
-    Begin<pb::JoinRequest, pb::JoinReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Join(std::move(arguments)...); });
-  }
-  void Report(const std::string& address, ReportRequest request, Nanos timeout,
-              Reply<ReportReply> reply) override {
-    Begin<pb::ReportRequest, pb::ReportReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Report(std::move(arguments)...); });
-  }
-  void Transfer(const std::string& address, TransferRequest request, Nanos timeout,
-                Reply<TransferReply> reply) override {
-    Begin<pb::TransferRequest, pb::TransferReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Transfer(std::move(arguments)...); });
-  }
-  void TakeProducerIds(const std::string& address, ProducerIdsRequest request, Nanos timeout,
-                       Reply<ProducerIdBlock> reply) override {
-    Begin<pb::ProducerIdsRequest, pb::ProducerIdsReply>(
-        address, request, timeout, std::move(reply), [](Stub& stub, auto... arguments) {
-          stub.async()->TakeProducerIds(std::move(arguments)...);
-        });
-  }
-  void LookUp(const std::string& address, LookUpRequest request, Nanos timeout,
-              Reply<LookUpReply> reply) override {
-    Begin<pb::LookUpRequest, pb::LookUpReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->LookUp(std::move(arguments)...); });
-  }
-  void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
-              Reply<EnlistReply> reply) override {
-    if (TryDirect<pb::EnlistRequest, pb::EnlistReply>(address, DirectMethod::kEnlist, request,
-                                                      timeout, reply))
-      return;
-    Begin<pb::EnlistRequest, pb::EnlistReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Enlist(std::move(arguments)...); },
-        kept_);
-  }
-  void Mark(const std::string& address, MarkRequest request, Nanos timeout,
-            Reply<MarkReply> reply) override {
-    if (TryDirect<pb::MarkRequest, pb::MarkReply>(address, DirectMethod::kMark, request, timeout,
-                                                  reply))
-      return;
-    Begin<pb::MarkRequest, pb::MarkReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Mark(std::move(arguments)...); }, kept_);
-  }
-  void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
-                 Reply<CheckLossReply> reply) override {
-    Begin<pb::CheckLossRequest, pb::CheckLossReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->CheckLoss(std::move(arguments)...); });
-  }
-  void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
-               Reply<ForwardReply> reply) override {
-    const auto* group = std::get_if<GroupPeerRequest>(&request);
-    if (group != nullptr && group->direct &&
-        TryDirect<pb::ForwardRequest, pb::ForwardReply>(address, DirectMethod::kGroup, request,
-                                                        timeout, reply))
-      return;
-    // Proposals are held between two calls of a backup round, so those do not connect first.
-    Begin<pb::ForwardRequest, pb::ForwardReply>(
-        address, request, timeout, std::move(reply),
-        [](Stub& stub, auto... arguments) { stub.async()->Forward(std::move(arguments)...); },
-        group != nullptr || std::holds_alternative<BackupPeerRequest>(request) ? kept_ : nullptr);
+  void Send(const std::string& address, PeerRequest request, Nanos timeout,
+            Reply<PeerAnswer> reply) override {
+    const std::optional<DirectMethod> direct = direct_ ? DirectMethodOf(request) : std::nullopt;
+    const bool shares = SharesChannel(request);
+    const auto begin = [&]<class Request>(Request& typed) {
+      if constexpr (std::is_same_v<Request, ClientCall>) {
+        BeginClientCall(address, std::move(typed), timeout, std::move(reply));
+      } else if (!direct || !TryDirect(address, *direct, typed, timeout, reply)) {
+        Begin(address, NewCall(std::move(typed), timeout, std::move(reply)),
+              shares ? kept_ : nullptr);
+      }
+    };
+    std::visit(begin, request);
   }
 
  private:
   // Takes `done` only if it returns true.
-  template <class ProtoRequest, class ProtoReply, class Request, class Answer>
+  template <class Request>
   bool TryDirect(const std::string& address, DirectMethod method, const Request& request,
-                 Nanos timeout, Reply<Answer>& done) {
-    if (!direct_) return false;
-    ProtoRequest proto;
+                 Nanos timeout, Reply<PeerAnswer>& done) {
+    RequestProtoOf<Request> proto;
     ToProto(request, &proto);
     const std::string bytes = proto.SerializeAsString();
     return direct_->TryCall(address, {0, method, cluster(), bytes}, timeout, [&] {
       return DirectCaller::Done([address, answer = std::move(done)](
                                     const absl::StatusOr<std::string_view>& reply) mutable {
         if (!reply.ok()) return answer(AddContext(reply.status(), address));
-        ProtoReply parsed;
+        AnswerProtoOf<Request> parsed;
         if (!parsed.ParseFromArray(reply->data(), static_cast<int>(reply->size())))
           return answer(MakeError(Reason::INTERNAL, address, ": the reply is malformed"));
-        answer(FromProto(parsed));
+        answer(AnswerIn(parsed));
       });
     });
   }
-  template <class ProtoRequest, class ProtoReply, class Request, class Answer, class Method>
-  void Begin(const std::string& address, const Request& request, Nanos timeout, Reply<Answer> done,
-             Method method, std::shared_ptr<Channels> kept = nullptr) {
-    using Call = OneCall<ProtoRequest, ProtoReply, Answer>;
-    auto call = std::make_shared<Call>();
-    call->address = address;
-    ToProto(request, &call->request);
+  template <class Request>
+  std::shared_ptr<OneCall<Request>> NewCall(Request request, Nanos timeout,
+                                            Reply<PeerAnswer> done) {
+    auto call = std::make_shared<OneCall<Request>>();
+    ToProto(std::move(request), &call->request);
     call->done = std::move(done);
     call->context.set_deadline(std::chrono::system_clock::now() +
                                std::chrono::nanoseconds(timeout));
     WriteCallerCluster(cluster(), &call->context);
+    return call;
+  }
+  template <class Request>
+  void Begin(const std::string& address, std::shared_ptr<OneCall<Request>> call,
+             std::shared_ptr<Channels> kept) {
     const bool open = calls_->Insert(&call->context);
-    loop_.Post([call = std::move(call), open, method, calls = calls_, kept = std::move(kept),
+    loop_.Post([call = std::move(call), address, open, calls = calls_, kept = std::move(kept),
                 &loop = loop_, tls = tls_]() mutable {
       if (!open) return call->done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
-      call->channel = kept != nullptr ? kept->To(call->address, tls)
-                                      : OpenPeerChannel(call->address, "call", {}, tls);
-      call->stub = pb::PeerService::NewStub(call->channel);
-      Call& begun = *call;
-      std::function<void(grpc::Status)> end = [call = std::move(call), calls = std::move(calls),
-                                               kept = std::move(kept),
-                                               &loop](const grpc::Status& status) mutable {
-        loop.Post(
-            [call = std::move(call), calls = std::move(calls), kept = std::move(kept), status] {
-              if (kept != nullptr && MayBeMisdirected(FromPeerGrpcStatus(status)))
-                kept->Drop(call->address);
-              Finish(*call, status);
-              call->stub.reset();
-              call->channel.reset();
-              calls->Erase(&call->context);
-            });
+      call->channel =
+          kept != nullptr ? kept->To(address, tls) : OpenPeerChannel(address, "call", {}, tls);
+      auto end = [call, address, calls, kept, &loop](const grpc::Status& status) mutable {
+        loop.Post([call = std::move(call), address, calls, kept = std::move(kept), status] {
+          const absl::Status error = FromPeerGrpcStatus(status);
+          if (kept != nullptr && MayBeMisdirected(error)) kept->Drop(address);
+          call->done(error.ok() ? AnswerIn(call->reply) : AddContext(error, address));
+          call->channel.reset();
+          calls->Erase(&call->context);
+        });
       };
-      method(*begun.stub, &begun.context, &begun.request, &begun.reply, std::move(end));
+      call->Start(kPeerMethodNames[PeerMethodOf<Request>()], std::move(end));
     });
   }
-  template <class Call>
-  static void Finish(Call& call, const grpc::Status& status) {
-    if (!status.ok()) return call.done(AddContext(FromPeerGrpcStatus(status), call.address));
-    call.done(FromProto(call.reply));
+  // It may be large, and a client waits for it, so it does not pass the loop.
+  void BeginClientCall(const std::string& address, ClientCall request, Nanos timeout,
+                       Reply<PeerAnswer> done) {
+    const NodeId node = request.node;
+    const bool from_console = request.from_console;
+    const std::shared_ptr<Cancellation> cancellation = request.caller.cancellation;
+    const auto call = NewCall(std::move(request), timeout, std::move(done));
+    call->channel = client_channels_.To(node, address, tls_);
+    // gRPC does not say whether a failed call was sent, so only this check makes that certain.
+    if (!from_console && call->channel->GetState(/*try_to_connect=*/true) != GRPC_CHANNEL_READY)
+      return call->done(MakeError(Reason::LEADER_UNKNOWN, "the call needs node ", node,
+                                  ", to which this broker has no connection"));
+    const bool wanted = cancellation->Notify([weak = std::weak_ptr(call)] {
+      if (const auto open = weak.lock()) open->context.TryCancel();
+    });
+    if (!wanted) return call->done(MakeError(Reason::CANCELLED, "the caller went away"));
+    if (!calls_->Insert(&call->context))
+      return call->done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
+    auto end = [held = call, node, calls = calls_,
+                &loop = loop_](const grpc::Status& status) mutable {
+      std::exchange(held->done,
+                    nullptr)(status.ok() ? AnswerIn(held->reply) : ClientCallError(status, node));
+      loop.Post([ended = std::move(held), calls] { calls->Erase(&ended->context); });
+    };
+    call->Start(from_console ? kConsoleMethodName : kPeerMethodNames[PeerMethodOf<ClientCall>()],
+                std::move(end));
   }
 
   ClusterId cluster() const {
@@ -240,6 +265,7 @@ class GrpcPeerClient final : public RemotePeerClient {
   // Touched on the loop alone, and when every call is done.
   const std::shared_ptr<Channels> kept_ = std::make_shared<Channels>();
   const std::shared_ptr<OpenCalls> calls_ = std::make_shared<OpenCalls>();
+  ClientCallChannels client_channels_;
   std::optional<DirectCaller> direct_;
 };
 

@@ -20,10 +20,11 @@ class RemotePeerClient : public PeerClient {
 
 // Each call has a connection of its own, and fails at once where nobody listens; but those of
 // transactions, of which there are many, share one until it fails. With `threads`, that is a direct
-// connection where the other broker accepts one, and its answers come on those threads. Other
-// answers come on `loop`, which makes and destroys connections; it must outlive the client and must
-// not be the thread that destroys it. The destructor cancels what is under way and returns when
-// every answer was given.
+// connection where the other broker accepts one, and its answers come on those threads. The calls
+// of clients share another connection, and are answered on the threads of gRPC. Other answers come
+// on `loop`, which makes and destroys connections; it must outlive the client and must not be the
+// thread that destroys it. The destructor cancels the calls in flight and returns when every answer
+// was given.
 std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop,
                                                 const CertificateStore* tls = nullptr,
                                                 std::shared_ptr<LinkThreads> threads = nullptr);

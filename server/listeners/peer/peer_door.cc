@@ -17,21 +17,18 @@
 #include "server/listeners/grpc/request_decoder.h"
 #include "server/listeners/peer/direct_listener.h"
 #include "server/listeners/peer/packet_stream.h"
-#include "server/listeners/peer/peer_codec.h"
 #include "server/listeners/peer/peer_handshake.h"
+#include "server/listeners/peer/peer_methods.h"
 #include "server/listeners/peer/queue_inbox.h"
 #include "server/net/streams/link_opening.h"
-#include "varve/internal/v1/peer.pb.h"
 
 namespace varve::server {
 namespace {
 
-namespace pb = varve::internal::v1;
-
 // Forwarded calls share a connection and may wait for long, so none must queue behind the others.
 // The memory for streams bounds their number.
 constexpr int kMaxStreamsPerConnection = 16'384;
-// Calls under way at once.
+// Calls in flight, without those of clients.
 constexpr int kMaxCalls = 64;
 // A sender may have so much under way before this side has read it.
 constexpr int kStreamWindowBytes = 4 << 20;
@@ -40,6 +37,10 @@ constexpr DecodeLimits kPeerRequestLimits{.bytes = limits::kMiB,
                                           .fields = 400'000,
                                           .objects = 4 * size_t{limits::kMaxRequestItems},
                                           .allow_compression = false};
+constexpr DecodeLimits kClientCallLimits{.bytes = limits::kMaxPeerMessageBytes,
+                                         .fields = 100,
+                                         .objects = 100,
+                                         .allow_compression = false};
 
 // A call that is answered once: by the service, or by its caller's going away. Deletes itself.
 class PeerCall final : public grpc::ServerUnaryReactor {
@@ -48,11 +49,14 @@ class PeerCall final : public grpc::ServerUnaryReactor {
   struct State {
     std::mutex mutex;
     PeerCall* call = nullptr;  // null once answered
+    std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
   };
   explicit PeerCall(std::atomic<int>& calls) : calls_(calls), state_(std::make_shared<State>()) {
     state_->call = this;
   }
   [[nodiscard]] const std::shared_ptr<State>& state() const { return state_; }
+
+  void HoldUntilSent(std::shared_ptr<void> memory) { memory_ = std::move(memory); }
 
   // `fill` writes the reply; only if nobody answered before.
   template <class Fill>
@@ -60,11 +64,12 @@ class PeerCall final : public grpc::ServerUnaryReactor {
     std::lock_guard lock(state.mutex);
     PeerCall* call = std::exchange(state.call, nullptr);
     if (call == nullptr) return;
-    if (status.ok()) fill();
+    if (status.ok()) fill(*call);
     call->Finish(ToPeerGrpcStatus(status));
   }
   void OnCancel() override {
-    Answer(*state_, MakeError(Reason::CANCELLED, "the caller went away"), [] {});
+    state_->cancellation->Cancel();
+    Answer(*state_, MakeError(Reason::CANCELLED, "the caller went away"), [](PeerCall&) {});
   }
   void OnDone() override {
     calls_.fetch_sub(1);
@@ -74,22 +79,14 @@ class PeerCall final : public grpc::ServerUnaryReactor {
  private:
   std::atomic<int>& calls_;
   const std::shared_ptr<State> state_;
+  std::shared_ptr<void> memory_;
 };
 
 class PeerCalls final : public RawService {
  public:
   PeerCalls() {
-    Add<pb::HelloRequest, pb::HelloReply>("Hello", &PeerService::Hello);
-    Add<pb::JoinRequest, pb::JoinReply>("Join", &PeerService::Join);
-    Add<pb::ReportRequest, pb::ReportReply>("Report", &PeerService::Report);
-    Add<pb::TransferRequest, pb::TransferReply>("Transfer", &PeerService::Transfer);
-    Add<pb::ProducerIdsRequest, pb::ProducerIdsReply>("TakeProducerIds",
-                                                      &PeerService::TakeProducerIds);
-    Add<pb::LookUpRequest, pb::LookUpReply>("LookUp", &PeerService::LookUp);
-    Add<pb::EnlistRequest, pb::EnlistReply>("Enlist", &PeerService::Enlist);
-    Add<pb::MarkRequest, pb::MarkReply>("Mark", &PeerService::Mark);
-    Add<pb::CheckLossRequest, pb::CheckLossReply>("CheckLoss", &PeerService::CheckLoss);
-    Add<pb::ForwardRequest, pb::ForwardReply>("Forward", &PeerService::Forward);
+    AddAll(static_cast<PeerRequest*>(nullptr));
+    Add<ClientCall>(kConsoleMethodName);
   }
   void SetService(PeerService* service) {
     std::unique_lock lock(mutex_);
@@ -101,52 +98,75 @@ class PeerCalls final : public RawService {
   }
 
  private:
-  template <class ProtoRequest, class ProtoReply, class Request, class Answer>
-  void Add(std::string_view name, void (PeerService::*method)(Request, Reply<Answer>)) {
-    AddUnary(StrCat("varve.internal.v1.PeerService/", name),
-             [this, method](auto* context, const grpc::ByteBuffer* request, auto* reply) {
-               return this->Call<ProtoRequest, ProtoReply>(*context, *request, reply, method);
-             });
+  template <class... Requests>
+  void AddAll(std::variant<Requests...>* /*type*/) {
+    (Add<Requests>(kPeerMethodNames[PeerMethodOf<Requests>()]), ...);
   }
-  template <class ProtoRequest, class ProtoReply, class Request, class Answer>
+  template <class Request>
+  void Add(std::string_view name) {
+    AddUnary(name, [this](auto* context, const grpc::ByteBuffer* request, auto* reply) {
+      // The buffer belongs to this call, and gRPC would keep its bytes until the call is done.
+      return this->Call<Request>(*context, *const_cast<grpc::ByteBuffer*>(request), reply);
+    });
+  }
+  template <class Request>
   grpc::ServerUnaryReactor* Call(const grpc::CallbackServerContext& context,
-                                 const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
-                                 void (PeerService::*method)(Request, Reply<Answer>)) {
-    const bool admitted = calls_.fetch_add(1) < kMaxCalls;
-    auto* call = new PeerCall(calls_);
+                                 grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply) {
+    constexpr bool kOfClient = std::is_same_v<Request, ClientCall>;
+    std::atomic<int>& count = kOfClient ? client_calls_ : calls_;
+    const bool admitted = count.fetch_add(1) < kMaxCalls || kOfClient;
+    auto* call = new PeerCall(count);
     const std::shared_ptr<PeerCall::State> state = call->state();
     const auto refuse = [&](const absl::Status& status) {
-      PeerCall::Answer(*state, status, [] {});
+      PeerCall::Answer(*state, status, [](PeerCall&) {});
       return call;
     };
     if (!admitted)
       return refuse(MakeError(Reason::OVERLOADED, "more than ", kMaxCalls, " calls at once"));
-    ProtoRequest request;
-    if (const absl::Status parsed = DecodeRequest(bytes, kPeerRequestLimits, &request);
-        !parsed.ok())
-      return refuse(parsed);
-    auto decoded = FromProto(request);
-    if (!decoded.ok()) return refuse(decoded.status());
+    absl::StatusOr<Request> request = Decode<Request>(context, bytes, *state);
+    if (!request.ok()) return refuse(request.status());
     std::shared_lock lock(mutex_);
     if (service_ == nullptr)
       return refuse(MakeError(Reason::STARTING, "the peer broker is starting"));
     if (absl::Status foreign = CheckCallerCluster(context.client_metadata(), cluster_);
         !foreign.ok())
       return refuse(foreign);
-    (service_->*method)(*std::move(decoded), [state, reply](absl::StatusOr<Answer> answer) {
-      PeerCall::Answer(*state, answer.status(), [&] {
-        ProtoReply out;
-        ToProto(*answer, &out);
+    const auto answered = [state, reply](absl::StatusOr<PeerAnswer> got) {
+      PeerCall::Answer(*state, got.status(), [&]([[maybe_unused]] PeerCall& open) {
+        auto& answer = std::get<PeerAnswerTo<Request>>(*got);
+        if constexpr (std::is_same_v<Request, ClientCall>) open.HoldUntilSent(answer.memory);
+        AnswerProtoOf<Request> out;
+        ToProto(std::move(answer), &out);
         *reply = EncodeReply(out);
       });
-    });
+    };
+    DispatchPeerCall(*service_, PeerRequest(std::in_place_type<Request>, *std::move(request)),
+                     answered);
     return call;
+  }
+  template <class Request>
+  static absl::StatusOr<Request> Decode(const grpc::CallbackServerContext& context,
+                                        grpc::ByteBuffer& bytes, const PeerCall::State& state) {
+    constexpr bool kOfClient = std::is_same_v<Request, ClientCall>;
+    RequestProtoOf<Request> proto;
+    VARVE_RETURN_IF_ERROR(
+        DecodeRequest(bytes, kOfClient ? kClientCallLimits : kPeerRequestLimits, &proto));
+    bytes.Clear();
+    VARVE_ASSIGN_OR_RETURN(Request request, FromProto(std::move(proto)));
+    if constexpr (kOfClient) {
+      request.timeout =
+          std::chrono::nanoseconds(context.deadline() - std::chrono::system_clock::now()).count();
+      request.sender = context.peer();
+      request.caller.cancellation = state.cancellation;
+    }
+    return request;
   }
 
   std::shared_mutex mutex_;  // shared while a call is made
   PeerService* service_ = nullptr;
   ClusterId cluster_;  // empty until the data directory is open
   std::atomic<int> calls_ = 0;
+  std::atomic<int> client_calls_ = 0;  // The memory for streams limits them.
 };
 
 // The methods kPacketsMethod and kQueueStreamMethod; gRPC answers UNIMPLEMENTED for any other.
@@ -236,7 +256,6 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   direct_.SetQueueInbox(options.queue_inbox);
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   builder.RegisterService(&calls_);
-  if (options.console != nullptr) builder.RegisterService(options.console);
   streams_.SetQueueInbox(options.queue_inbox);
   builder.RegisterCallbackGenericService(&streams_);
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));

@@ -15,7 +15,6 @@ namespace varve::server {
 
 class LinkThreads;
 class QueueInbox;
-class RawService;
 
 struct PeerDoorOptions {
   std::string address;  // "127.0.0.1:9641"; port 0 takes a free one
@@ -26,8 +25,7 @@ struct PeerDoorOptions {
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
   std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
-  bool direct = true;             // false: only gRPC is served, as by an older broker
-  RawService* console = nullptr;  // ConsoleService, if it is served; must outlive the port
+  bool direct = true;  // false: only gRPC is served, as by an older broker
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

@@ -5,20 +5,11 @@
 
 #include "common/base/error.h"
 #include "server/listeners/peer/direct_codec.h"
-#include "server/listeners/peer/peer_codec.h"
+#include "server/listeners/peer/peer_methods.h"
 
 namespace varve::server {
 namespace {
 
-namespace pb = varve::internal::v1;
-
-using RequestProtos =
-    std::tuple<pb::HelloRequest, pb::JoinRequest, pb::ReportRequest, pb::TransferRequest,
-               pb::ProducerIdsRequest, pb::LookUpRequest, pb::EnlistRequest, pb::MarkRequest,
-               pb::CheckLossRequest, pb::ForwardRequest>;
-using AnswerProtos = std::tuple<pb::HelloReply, pb::JoinReply, pb::ReportReply, pb::TransferReply,
-                                pb::ProducerIdsReply, pb::LookUpReply, pb::EnlistReply,
-                                pb::MarkReply, pb::CheckLossReply, pb::ForwardReply>;
 // The first byte of an error. Methods count from 1.
 constexpr char kRelayedError = 0;
 
@@ -29,7 +20,9 @@ std::string EncodeAlternative(const Variant& value) {
   }
   std::tuple_element_t<kAt, Protos> proto;
   ToProto(std::get<kAt>(value), &proto);
-  return static_cast<char>(kAt + 1) + proto.SerializeAsString();
+  std::string bytes(1, static_cast<char>(kAt + 1));
+  proto.AppendToString(&bytes);
+  return bytes;
 }
 
 template <class Protos, class Variant, size_t kAt = 0>
@@ -42,7 +35,7 @@ absl::StatusOr<Variant> DecodeAlternative(std::string_view bytes) {
     std::tuple_element_t<kAt, Protos> proto;
     if (!proto.ParseFromArray(bytes.data() + 1, static_cast<int>(bytes.size() - 1)))
       return MakeError(Reason::INVALID_REQUEST, "a relayed ", proto.GetTypeName(), " is malformed");
-    auto value = FromProto(proto);
+    auto value = FromProto(std::move(proto));
     if (!value.ok()) return value.status();
     return Variant(std::in_place_index<kAt>, *std::move(value));
   }
@@ -51,18 +44,18 @@ absl::StatusOr<Variant> DecodeAlternative(std::string_view bytes) {
 class ProtoCallCodec final : public PeerCallCodec {
  public:
   std::string EncodeRequest(const PeerRequest& request) override {
-    return EncodeAlternative<RequestProtos>(request);
+    return EncodeAlternative<PeerRequestProtos>(request);
   }
   absl::StatusOr<PeerRequest> DecodeRequest(std::string_view bytes) override {
-    return DecodeAlternative<RequestProtos, PeerRequest>(bytes);
+    return DecodeAlternative<PeerRequestProtos, PeerRequest>(bytes);
   }
   std::string EncodeAnswer(const absl::StatusOr<PeerAnswer>& answer) override {
     if (!answer.ok()) return kRelayedError + EncodeDirectError(answer.status());
-    return EncodeAlternative<AnswerProtos>(*answer);
+    return EncodeAlternative<PeerAnswerProtos>(*answer);
   }
   absl::StatusOr<PeerAnswer> DecodeAnswer(std::string_view bytes) override {
     if (bytes.starts_with(kRelayedError)) return DecodeDirectError(bytes.substr(1));
-    return DecodeAlternative<AnswerProtos, PeerAnswer>(bytes);
+    return DecodeAlternative<PeerAnswerProtos, PeerAnswer>(bytes);
   }
 };
 

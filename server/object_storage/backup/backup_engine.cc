@@ -11,6 +11,7 @@
 #include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/audit/point_reports.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
+#include "server/partition/leader_call.h"
 
 namespace varve::server {
 namespace {
@@ -18,7 +19,6 @@ namespace {
 using BackupReply = Reply<stored::BackupAnswer>;
 
 constexpr Nanos kLeadershipReview = 500 * kMillisecond;
-constexpr Nanos kControllerRetry = 100 * kMillisecond;
 constexpr size_t kMostListedPoints = 100'000;
 // A listing leaves this time for its answer, or a fifth of its own.
 constexpr Nanos kListingReserve = 2 * kSecond;
@@ -101,33 +101,27 @@ void BackupEngine::Call(NodeId node, const stored::BackupCall& call, Nanos timeo
   const std::optional<BrokerInfo> broker = parts_.view.FindBroker(node);
   if (!broker || parts_.client == nullptr)
     return later(MakeError(Reason::UNAVAILABLE, "its address is not known"));
-  parts_.client->Forward(
-      broker->peer_address, BackupPeerRequest{call.SerializeAsString()}, timeout,
+  parts_.client->Call(
+      broker->peer_address, ForwardRequest(BackupPeerRequest{call.SerializeAsString()}), timeout,
       [later = std::move(later)](const absl::StatusOr<ForwardReply>& answer) mutable {
         later(ReadBackupAnswer(answer));
       });
 }
 
-void BackupEngine::AskController(stored::BackupCall call, MonoTime deadline, BackupReply reply) {
-  const Nanos left = deadline - parts_.clock.Now();
-  if (left <= 0)
-    return reply(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
-  if (call.kind() == stored::BackupCall::KIND_LIST) call.set_limit_ns(left);
-  auto take = [this, call, deadline,
-               reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
-    const Reason why = ReasonOf(answer.status());
-    const bool repeatable = call.kind() != stored::BackupCall::KIND_RESTORE_TOPIC;
-    const bool lost = why == Reason::SHUTTING_DOWN || why == Reason::UNAVAILABLE;
-    if (why != Reason::NOT_LEADER && why != Reason::STARTING && !(lost && repeatable))
-      return reply(std::move(answer));
-    parts_.home.RunAt(parts_.clock.Now() + kControllerRetry,
-                      lifetime_.Guard([this, call, deadline, reply = std::move(reply)]() mutable {
-                        AskController(std::move(call), deadline, std::move(reply));
-                      }));
+void BackupEngine::AskController(stored::BackupCall call, const RequestContext& caller,
+                                 BackupReply reply) {
+  const Repeat repeat =
+      call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC ? Repeat::kNever : Repeat::kIdempotent;
+  auto send = [this, call = std::move(call), deadline = caller.deadline](
+                  NodeId node, BackupReply answer) mutable {
+    const Nanos left = deadline - parts_.clock.Now();
+    if (call.kind() == stored::BackupCall::KIND_LIST) call.set_limit_ns(left);
+    Call(node, call, left, std::move(answer));
   };
-  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
-  if (!controller) return take(MakeError(Reason::NOT_LEADER, "no controller is known"));
-  Call(controller->node, call, left, std::move(take));
+  CallLeader(lifetime_,
+             {parts_.view, parts_.clock, parts_.home, kMetadataGroup, repeat, caller.deadline,
+              caller.cancellation},
+             std::move(send), std::move(reply));
 }
 
 void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {

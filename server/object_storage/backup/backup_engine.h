@@ -26,8 +26,9 @@ class BackupEngine {
   void Stop();
   // `reply` may run within the call.
   void Serve(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  // Sends the call to the controller, and again while there is none, until the deadline.
-  void AskController(stored::BackupCall call, MonoTime deadline, Reply<stored::BackupAnswer> reply);
+  // Sends the call to the controller, and again while there is none and the caller waits.
+  void AskController(stored::BackupCall call, const RequestContext& caller,
+                     Reply<stored::BackupAnswer> reply);
   void RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
                     Reply<RestorePointInfo> reply);
 

@@ -140,12 +140,12 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
   absl::Status valid = CheckEnabled();
   if (call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC)
     valid.Update(CheckTopicRestore(call, parts_.catalogue));
-  parts_.home.Post([weak = engine_, valid, pending, call, convert, deadline = context.deadline] {
+  parts_.home.Post([weak = engine_, valid, pending, call, convert, context] {
     if (!valid.ok()) return pending->Answer(valid);
     const auto engine = weak.lock();
     if (engine == nullptr)
       return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    engine->AskController(call, deadline,
+    engine->AskController(call, context,
                           [pending, convert](const absl::StatusOr<stored::BackupAnswer>& answer) {
                             if (!answer.ok()) return pending->Answer(answer.status());
                             pending->Answer(convert(*answer));

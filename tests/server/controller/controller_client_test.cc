@@ -26,6 +26,7 @@ class ControllerClientTest : public testing::Test, public PeerService {
     lose_reply_ = lose_reply;
     RequestContext context = cluster_.Context();
     context.forward = true;
+    context.cancellation = cancellation_ = std::make_shared<Cancellation>();
     std::optional<absl::Status> status;
     (cluster_.node((controller_ + 1) % 3).broker().service().*method)(
         context, std::move(request),
@@ -33,10 +34,18 @@ class ControllerClientTest : public testing::Test, public PeerService {
     EXPECT_TRUE(cluster_.scheduler.RunUntil([&] { return status.has_value(); }, 60 * kSecond));
     return status.value();
   }
+  void RunFor(Nanos time) { cluster_.scheduler.RunFor(time); }
+
+  bool cancel_and_refuse_ = false;  // the next creation of a topic
 
  private:
   PeerService& real() { return *cluster_.node(controller_).broker().peers(); }
   void Forward(ForwardRequest request, Reply<ForwardReply> reply) override {
+    if (std::holds_alternative<CreateTopicRequest>(request) &&
+        std::exchange(cancel_and_refuse_, false)) {
+      cancellation_->Cancel();
+      return reply(MakeError(Reason::NOT_LEADER, "the controller is changing"));
+    }
     if (std::holds_alternative<BackupPeerRequest>(request) || !std::exchange(lose_reply_, false))
       return real().Forward(std::move(request), std::move(reply));
     real().Forward(std::move(request),
@@ -68,6 +77,9 @@ class ControllerClientTest : public testing::Test, public PeerService {
   void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) override {
     real().CheckLoss(std::move(request), std::move(reply));
   }
+  void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) override {
+    real().RunClientCall(std::move(call), std::move(reply));
+  }
   void TakeProducerIds(ProducerIdsRequest request, Reply<ProducerIdBlock> reply) override {
     real().TakeProducerIds(std::move(request), std::move(reply));
   }
@@ -75,6 +87,7 @@ class ControllerClientTest : public testing::Test, public PeerService {
   SimCluster cluster_{1, 3};
   size_t controller_ = 0;
   bool lose_reply_ = false;
+  std::shared_ptr<Cancellation> cancellation_;
 };
 
 TEST_F(ControllerClientTest, ARefusalAfterALostReplyHasAnUnknownOutcome) {
@@ -91,6 +104,15 @@ TEST_F(ControllerClientTest, ARefusalAfterALostReplyHasAnUnknownOutcome) {
       Change(&BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}, true);
   EXPECT_EQ(ReasonOf(deleted), Reason::UNKNOWN_TOPIC);
   EXPECT_EQ(OutcomeOf(deleted), Outcome::UNKNOWN);
+}
+
+TEST_F(ControllerClientTest, ACancelledChangeIsNotSentAgain) {
+  CreateTopicRequest create;
+  create.name = "t";
+  cancel_and_refuse_ = true;
+  EXPECT_EQ(ReasonOf(Change(&BrokerService::CreateTopic, create, false)), Reason::CANCELLED);
+  RunFor(kSecond);
+  EXPECT_EQ(Change(&BrokerService::CreateTopic, create, false), absl::OkStatus());
 }
 
 }  // namespace

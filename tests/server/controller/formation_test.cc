@@ -40,42 +40,17 @@ ClusterId SomeCluster(uint8_t byte) {
 class Answers final : public PeerClient {
  public:
   explicit Answers(Executor& executor) : executor_(executor) {}
-  void Hello(const std::string& address, HelloRequest, Nanos, Reply<HelloReply> reply) override {
-    ++asked;
-    const auto at = hellos.find(address);
-    Answer(std::move(reply),
-           at == hellos.end() ? absl::StatusOr<HelloReply>(Nobody()) : at->second);
-  }
-  void Join(const std::string& address, JoinRequest, Nanos, Reply<JoinReply> reply) override {
-    joined.push_back(address);
-    const auto at = joins.find(address);
-    Answer(std::move(reply), at == joins.end() ? absl::StatusOr<JoinReply>(Nobody()) : at->second);
-  }
-  void Report(const std::string&, ReportRequest, Nanos, Reply<ReportReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<ReportReply>(Nobody()));
-  }
-  void Transfer(const std::string&, TransferRequest, Nanos, Reply<TransferReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<TransferReply>(Nobody()));
-  }
-  void TakeProducerIds(const std::string&, ProducerIdsRequest, Nanos,
-                       Reply<ProducerIdBlock> reply) override {
-    Answer(std::move(reply), absl::StatusOr<ProducerIdBlock>(Nobody()));
-  }
-  void LookUp(const std::string&, LookUpRequest, Nanos, Reply<LookUpReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<LookUpReply>(Nobody()));
-  }
-  void Enlist(const std::string&, EnlistRequest, Nanos, Reply<EnlistReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<EnlistReply>(Nobody()));
-  }
-  void Mark(const std::string&, MarkRequest, Nanos, Reply<MarkReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<MarkReply>(Nobody()));
-  }
-  void CheckLoss(const std::string&, CheckLossRequest, Nanos,
-                 Reply<CheckLossReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<CheckLossReply>(Nobody()));
-  }
-  void Forward(const std::string&, ForwardRequest, Nanos, Reply<ForwardReply> reply) override {
-    Answer(std::move(reply), absl::StatusOr<ForwardReply>(Nobody()));
+  void Send(const std::string& address, PeerRequest request, Nanos,
+            Reply<PeerAnswer> reply) override {
+    absl::StatusOr<PeerAnswer> answer = MakeError(Reason::UNAVAILABLE, "connection refused");
+    if (std::holds_alternative<HelloRequest>(request)) {
+      ++asked;
+      if (hellos.contains(address)) answer = hellos.at(address);
+    } else if (std::holds_alternative<JoinRequest>(request)) {
+      joined.push_back(address);
+      if (joins.contains(address)) answer = joins.at(address);
+    }
+    executor_.Post([reply = std::move(reply), answer]() mutable { reply(answer); });
   }
 
   std::map<std::string, absl::StatusOr<HelloReply>> hellos;
@@ -84,13 +59,6 @@ class Answers final : public PeerClient {
   int asked = 0;
 
  private:
-  static absl::Status Nobody() { return MakeError(Reason::UNAVAILABLE, "connection refused"); }
-  template <class T>
-  void Answer(Reply<T> reply, absl::StatusOr<T> answer) {
-    executor_.Post([reply = std::move(reply), answer = std::move(answer)]() mutable {
-      reply(std::move(answer));
-    });
-  }
   Executor& executor_;
 };
 

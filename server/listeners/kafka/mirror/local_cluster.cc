@@ -6,22 +6,22 @@
 
 #include "common/base/text.h"
 #include "server/broker.h"
+#include "server/partition/leader_call.h"
 
 namespace varve::server::mirror {
 namespace {
 
 constexpr Nanos kLeaderPatience = 8 * kSecond;
-constexpr Nanos kLeaderRetry = 50 * kMillisecond;
+constexpr Nanos kBusyControllerPause = 50 * kMillisecond;
 constexpr Nanos kLeaderCallTimeout = 45 * kSecond;
 constexpr Nanos kStatusTimeout = 3 * kSecond;
 // With the ends of their partitions, so many fit one batch of the metadata log.
 constexpr size_t kPartitionsPerChange = 500;
 
-bool LeaderMayChange(const absl::Status& status) {
-  const Reason reason = ReasonOf(status);
-  return reason == Reason::NOT_LEADER || reason == Reason::LEADER_UNKNOWN ||
-         reason == Reason::STARTING || reason == Reason::SHUTTING_DOWN ||
-         reason == Reason::UNAVAILABLE || reason == Reason::OFFSET_NOT_AVAILABLE;
+Job PassOn(AsyncOr<std::string> call, Reply<std::string> reply) {
+  absl::StatusOr<std::string> answer = co_await call;
+  reply(std::move(answer));
+  co_return Finished();
 }
 
 // On the partition's shard. `done` runs when every batch is answered.
@@ -178,7 +178,7 @@ Async<absl::Status> LocalCluster::OnController(ControllerStep step) {
         });
     const absl::Status status = co_await result;
     if (ReasonOf(status) != Reason::OVERLOADED || Now() > patience_ends) co_return status;
-    co_await Sleep(runtime_, kLeaderRetry);
+    co_await Sleep(runtime_, kBusyControllerPause);
   }
 }
 
@@ -249,24 +249,26 @@ AsyncOr<std::string> LocalCluster::Call(NodeId node, stored::MirrorCall call, Na
   if (!peer || broker_.peer_client() == nullptr || !view_.IsLive(node))
     co_return MakeError(Reason::UNAVAILABLE, "node ", node, " does not answer");
   const Future<absl::StatusOr<ForwardReply>> reply(runtime_, timeout + kSecond);
-  broker_.peer_client()->Forward(peer->peer_address, MirrorPeerRequest{call.SerializeAsString()},
-                                 timeout, reply.Setter());
+  broker_.peer_client()->Call(peer->peer_address,
+                              ForwardRequest(MirrorPeerRequest{call.SerializeAsString()}), timeout,
+                              reply.Setter());
   VARVE_CO_ASSIGN_OR_RETURN(ForwardReply answer, co_await reply);
   co_return std::move(answer.encoded_result);
 }
 
 AsyncOr<std::string> LocalCluster::CallLeader(GroupId group, stored::MirrorCall call) {
-  const MonoTime patience_ends = Now() + kLeaderPatience;
-  for (;;) {
-    absl::StatusOr<std::string> reply = MakeError(Reason::LEADER_UNKNOWN, "no leader is known");
-    const auto leader = view_.LeaderOf(group);
-    if (leader) reply = co_await Call(leader->node, call, kLeaderCallTimeout);
-    if (!LeaderMayChange(reply.status())) co_return reply;
-    // Without its leader hint, the error cannot send a client to the wrong port.
-    if (Now() > patience_ends)
-      co_return MakeErrorText(Reason::UNAVAILABLE, MessageOf(reply.status()));
-    co_await Sleep(runtime_, kLeaderRetry);
-  }
+  const Future<absl::StatusOr<std::string>> answer(runtime_,
+                                                   kLeaderPatience + 2 * kLeaderCallTimeout);
+  Job attempt;
+  const Lifetime lifetime;  // Destroying this coroutine ends the attempts.
+  server::CallLeader<std::string>(
+      lifetime,
+      {view_, runtime_.clock, *runtime_.home, group, Repeat::kIdempotent, Now() + kLeaderPatience},
+      [&](NodeId node, Reply<std::string> reply) {
+        attempt = PassOn(Call(node, call, kLeaderCallTimeout), std::move(reply));
+      },
+      answer.Setter());
+  co_return co_await answer;
 }
 
 Async<absl::Status> LocalCluster::CallAndCatchUp(stored::MirrorCall call) {

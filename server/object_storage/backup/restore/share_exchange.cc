@@ -73,9 +73,9 @@ void ShareExchange::Ask() {
       const auto take = take_;
       if (!take(answers_)) timer_.Arm(kSharePollInterval, [this] { Ask(); });
     };
-    parts_.formation->client().Hello(seed.address,
-                                     {formation.self.node, parts_.directory.identity().cluster},
-                                     formation.ask_timeout, lifetime_.GuardOn(parts_.home, note));
+    parts_.formation->client().Call(
+        seed.address, HelloRequest{formation.self.node, parts_.directory.identity().cluster},
+        formation.ask_timeout, lifetime_.GuardOn(parts_.home, note));
   }
 }
 

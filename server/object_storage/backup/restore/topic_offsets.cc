@@ -11,6 +11,7 @@
 #include "server/controller/entity_key.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/object_storage/backup/restore/point_source.h"
+#include "server/partition/leader_call.h"
 
 namespace varve::server {
 namespace {
@@ -19,7 +20,6 @@ namespace {
 constexpr int kOffsetsPerCall = 200;
 constexpr size_t kRestoredOffsetBytes = 128;
 constexpr Nanos kCoordinatorPatience = 30 * kSecond;
-constexpr Nanos kCoordinatorRetry = 100 * kMillisecond;
 
 bool IsKeyForTopic(std::string_view key, TopicId topic) {
   const absl::StatusOr<GroupKey> entity = DecodeGroupKey(key);
@@ -226,7 +226,6 @@ void TopicOffsets::Commit(const TopicEntry& topic, const std::vector<Bounds>& bo
     }
     AddCalls(topic, coordinator, subscribers);
   }
-  gives_up_at_ = parts_.clock.Now() + kCoordinatorPatience;
   if (parts_.catalogue.Find(kGroupsTopic) != nullptr) return SendNext();
   groups_ == 0 ? done_(absl::OkStatus()) : OpenCoordinators();
 }
@@ -247,24 +246,26 @@ void TopicOffsets::OpenCoordinators() {
 
 void TopicOffsets::SendNext() {
   if (calls_.empty()) return done_(absl::OkStatus());
-  const auto leader = parts_.view.LeaderOf(GroupId(calls_.front().group_id()));
-  if (!leader) return OnAnswer(MakeError(Reason::LEADER_UNKNOWN, "it has no leader"));
-  call_(leader->node, calls_.front(), kCoordinatorPatience / 4,
-        lifetime_.Guard(
-            [this](const absl::StatusOr<stored::BackupAnswer>& answer) { OnAnswer(answer); }));
+  // A call may be repeated after any error, because nobody commits offsets for the topic yet.
+  LeaderCallOptions options{parts_.view,         parts_.clock,
+                            parts_.home,         GroupId(calls_.front().group_id()),
+                            Repeat::kIdempotent, parts_.clock.Now() + kCoordinatorPatience};
+  options.is_passing = [](const absl::Status& /*error*/) { return true; };
+  CallLeader<stored::BackupAnswer>(
+      lifetime_, std::move(options),
+      [this](NodeId node, Reply<stored::BackupAnswer> reply) {
+        call_(node, calls_.front(), kCoordinatorPatience / 4, std::move(reply));
+      },
+      [this](const absl::StatusOr<stored::BackupAnswer>& answer) { OnAnswer(answer); });
 }
 
-// A call may be repeated, because nobody commits offsets for the topic yet.
 void TopicOffsets::OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer) {
   if (answer.ok()) {
     groups_ += answer->groups();
     skipped_.insert(answer->warnings().begin(), answer->warnings().end());
     calls_.pop_front();
-    gives_up_at_ = parts_.clock.Now() + kCoordinatorPatience;
     return SendNext();
   }
-  if (parts_.clock.Now() < gives_up_at_)
-    return timer_.Arm(kCoordinatorRetry, [this] { SendNext(); });
   absl::Status why =
       MakeError(Reason::INVALID_REQUEST, "the topic was not restored, because ", kGroupsTopic, "/",
                 GroupId(calls_.front().group_id()) - kFirstGroupsPartition,

@@ -29,8 +29,7 @@ class TopicOffsets {
     int64_t gap = 0;  // A group at the end continues behind it, and so has no lag.
   };
 
-  TopicOffsets(const BackupParts& parts, CallBroker call)
-      : parts_(parts), call_(std::move(call)), timer_(parts.home, parts.clock) {}
+  TopicOffsets(const BackupParts& parts, CallBroker call) : parts_(parts), call_(std::move(call)) {}
 
   // Reads the offsets of the point's topic. A group that subscribed to it without an offset gets
   // the start. All arguments but the topic must outlive the work. With a `report`, it reads on
@@ -58,9 +57,7 @@ class TopicOffsets {
   int offsets_in_last_call_ = 0;
   uint64_t groups_ = 0;
   std::set<std::string> skipped_;
-  MonoTime gives_up_at_;
   ObjectStore::Done done_;
-  ShardTimer timer_;
   Lifetime lifetime_;
 };
 

@@ -67,6 +67,14 @@ class FakePeerService final : public PeerService {
       reply(ForwardReply{Index(7), {}, "value"});
     });
   }
+  // The method "wait" waits for its cancellation. Any other names its caller.
+  void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) override {
+    if (call.method != "wait")
+      return reply(ClientCallReply{StrCat(call.caller.identity.user, " ", call.request.size())});
+    EXPECT_TRUE(call.caller.cancellation->Notify([this] { cancelled_.set_value(); }));
+    asked_.set_value();
+  }
+  std::future<void> cancelled() { return cancelled_.get_future(); }
   // The end of group 7 is found, nothing else.
   void LookUp(LookUpRequest request, Reply<LookUpReply> reply) override {
     executor_->Post([request = std::move(request), reply = std::move(reply)]() mutable {
@@ -155,6 +163,7 @@ class FakePeerService final : public PeerService {
   Reply<HelloReply> kept_;
   std::vector<Reply<MarkReply>> kept_marks_;
   std::promise<void> asked_;
+  std::promise<void> cancelled_;
   std::promise<std::vector<ReplicaReport>> reported_;
   std::unique_ptr<Executor> executor_ = ThreadExecutor("service");  // Last, so that it ends first.
 };
@@ -169,41 +178,40 @@ class PeerDoorTest : public ::testing::Test {
   }
   absl::StatusOr<HelloReply> Hello(HelloRequest request, Nanos timeout = 30 * kSecond) {
     std::promise<absl::StatusOr<HelloReply>> answer;
-    client_->Hello(address_, request, timeout,
-                   [&](absl::StatusOr<HelloReply> got) { answer.set_value(std::move(got)); });
+    client_->Call(address_, request, timeout,
+                  [&](absl::StatusOr<HelloReply> got) { answer.set_value(std::move(got)); });
     return answer.get_future().get();
   }
   absl::StatusOr<JoinReply> Join(JoinRequest request) {
     std::promise<absl::StatusOr<JoinReply>> answer;
-    client_->Join(address_, std::move(request), 30 * kSecond,
+    client_->Call(address_, std::move(request), 30 * kSecond,
                   [&](absl::StatusOr<JoinReply> got) { answer.set_value(std::move(got)); });
     return answer.get_future().get();
   }
 
   absl::Status Transfer(uint64_t group, uint32_t node) {
     std::promise<absl::Status> answer;
-    client_->Transfer(
-        address_, {.group = GroupId(group), .to = NodeId(node)}, 30 * kSecond,
+    client_->Call(
+        address_, TransferRequest{.group = GroupId(group), .to = NodeId(node)}, 30 * kSecond,
         [&](const absl::StatusOr<TransferReply>& got) { answer.set_value(got.status()); });
     return answer.get_future().get();
   }
   absl::StatusOr<ProducerIdBlock> TakeProducerIds() {
     std::promise<absl::StatusOr<ProducerIdBlock>> answer;
-    client_->TakeProducerIds(address_, {}, 30 * kSecond,
-                             [&](absl::StatusOr<ProducerIdBlock> got) { answer.set_value(got); });
+    client_->Call(address_, ProducerIdsRequest{}, 30 * kSecond,
+                  [&](absl::StatusOr<ProducerIdBlock> got) { answer.set_value(got); });
     return answer.get_future().get();
   }
   absl::StatusOr<LookUpReply> LookUp(LookUpRequest request) {
     std::promise<absl::StatusOr<LookUpReply>> answer;
-    client_->LookUp(address_, std::move(request), 30 * kSecond,
-                    [&](absl::StatusOr<LookUpReply> got) { answer.set_value(std::move(got)); });
+    client_->Call(address_, std::move(request), 30 * kSecond,
+                  [&](absl::StatusOr<LookUpReply> got) { answer.set_value(std::move(got)); });
     return answer.get_future().get();
   }
   absl::Status Report(std::vector<ReplicaReport> reports) {
     std::promise<absl::Status> answer;
-    client_->Report(
-        address_, {.reports = std::move(reports)}, 30 * kSecond,
-        [&](const absl::StatusOr<ReportReply>& got) { answer.set_value(got.status()); });
+    client_->Call(address_, ReportRequest{.reports = std::move(reports)}, 30 * kSecond,
+                  [&](const absl::StatusOr<ReportReply>& got) { answer.set_value(got.status()); });
     return answer.get_future().get();
   }
 
@@ -319,9 +327,8 @@ TEST_F(PeerDoorTest, TransactionsAreEnlistedAndMarked) {
   enlist.partition.topic.bytes.fill(6);
   const auto ask = [&](const EnlistRequest& request) {
     std::promise<absl::Status> answer;
-    client_->Enlist(address_, request, 30 * kSecond, [&](const absl::StatusOr<EnlistReply>& got) {
-      answer.set_value(got.status());
-    });
+    client_->Call(address_, request, 30 * kSecond,
+                  [&](const absl::StatusOr<EnlistReply>& got) { answer.set_value(got.status()); });
     return answer.get_future().get();
   };
   EXPECT_TRUE(ask(enlist).ok()) << ask(enlist);
@@ -330,7 +337,7 @@ TEST_F(PeerDoorTest, TransactionsAreEnlistedAndMarked) {
   MarkRequest mark{GroupId(70000), {{12, 3}, TransactionOutcome::kCommitted, 4}};
   const auto tell = [&](const MarkRequest& request) {
     std::promise<absl::Status> answer;
-    client_->Mark(address_, request, 30 * kSecond,
+    client_->Call(address_, request, 30 * kSecond,
                   [&](const absl::StatusOr<MarkReply>& got) { answer.set_value(got.status()); });
     return answer.get_future().get();
   };
@@ -356,10 +363,11 @@ class DirectCallTest : public PeerDoorTest {
   std::future<Answer> Mark(uint64_t group, Nanos timeout = 30 * kSecond) {
     std::promise<Answer> answer;
     std::future<Answer> future = answer.get_future();
-    client_->Mark(address_, {GroupId(group), {{12, 3}, TransactionOutcome::kCommitted, 4}}, timeout,
-                  [this, answer = std::move(answer)](const absl::StatusOr<MarkReply>& got) mutable {
-                    answer.set_value({got.status(), !loop_->InExecutor()});
-                  });
+    client_->Call(
+        address_, MarkRequest{GroupId(group), {{12, 3}, TransactionOutcome::kCommitted, 4}},
+        timeout, [this, answer = std::move(answer)](const absl::StatusOr<MarkReply>& got) mutable {
+          answer.set_value({got.status(), !loop_->InExecutor()});
+        });
     return future;
   }
   void AwaitDirectConnection() {
@@ -378,7 +386,7 @@ TEST_F(DirectCallTest, RequestsAndErrorsArriveWhole) {
   EnlistRequest enlist{"pay", {12, 3}, {{}, PartitionId(5)}, Index(9)};
   enlist.partition.topic.bytes.fill(6);
   std::promise<Answer> enlisted;
-  client_->Enlist(address_, enlist, 30 * kSecond, [&](const absl::StatusOr<EnlistReply>& got) {
+  client_->Call(address_, enlist, 30 * kSecond, [&](const absl::StatusOr<EnlistReply>& got) {
     enlisted.set_value({got.status(), !loop_->InExecutor()});
   });
   const Answer answer = enlisted.get_future().get();
@@ -420,9 +428,8 @@ TEST_F(PeerDoorTest, WhoHoldsCopiesArrivesWhole) {
   door_->SetService(&service_);
   const auto ask = [&](const CheckLossRequest& request) {
     std::promise<absl::StatusOr<CheckLossReply>> answer;
-    client_->CheckLoss(address_, request, 30 * kSecond, [&](absl::StatusOr<CheckLossReply> got) {
-      answer.set_value(std::move(got));
-    });
+    client_->Call(address_, request, 30 * kSecond,
+                  [&](absl::StatusOr<CheckLossReply> got) { answer.set_value(std::move(got)); });
     return answer.get_future().get();
   };
   CheckLossRequest request{.node = NodeId(7)};
@@ -520,13 +527,38 @@ TEST_F(PeerDoorTest, NobodyThereIsUnavailableAtOnce) {
 TEST_F(PeerDoorTest, ShutdownAndDestructionEndWhatIsUnderWay) {
   door_->SetService(&service_);
   std::promise<absl::Status> answer;
-  client_->Hello(address_, {.node = NodeId(99)}, 600 * kSecond,
-                 [&](const absl::StatusOr<HelloReply>& got) { answer.set_value(got.status()); });
+  client_->Call(address_, HelloRequest{.node = NodeId(99)}, 600 * kSecond,
+                [&](const absl::StatusOr<HelloReply>& got) { answer.set_value(got.status()); });
   service_.asked().wait();
   client_.reset();
   EXPECT_EQ(ReasonOf(answer.get_future().get()), Reason::CANCELLED);
   door_.reset();
   service_.AnswerKept();
+}
+
+TEST_F(PeerDoorTest, AClientsCallIsSentOnlyOverAConnectionAndCanBeCancelled) {
+  door_->SetService(&service_);
+  ClientCall call{NodeId(2), "echo", std::string(2 << 20, 'x'), {}};
+  call.caller.identity = {"ann", LoginMethod::kPassword, 3};
+  call.caller.cancellation = std::make_shared<Cancellation>();
+  const auto send = [&] {
+    const auto answer = std::make_shared<std::promise<absl::StatusOr<ClientCallReply>>>();
+    client_->Call(address_, call, 30 * kSecond, [answer](absl::StatusOr<ClientCallReply> got) {
+      answer->set_value(std::move(got));
+    });
+    return answer->get_future();
+  };
+  EXPECT_EQ(ReasonOf(send().get().status()), Reason::LEADER_UNKNOWN);
+  call.from_console = true;  // It waits for the connection.
+  EXPECT_EQ(send().get().value().reply, "ann 2097152");
+
+  call.from_console = false;
+  call.method = "wait";
+  auto waiting = send();
+  service_.asked().wait();
+  call.caller.cancellation->Cancel();
+  service_.cancelled().wait();
+  EXPECT_FALSE(waiting.get().ok());
 }
 
 TEST_F(PeerDoorTest, TwoDoorsNeverShareAPort) {
