@@ -11,8 +11,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   varve::server::ChunkedBody whole(kLimit), split(kLimit);
   std::string of_whole, of_split;
-  whole.Decode(bytes, of_whole);
-  for (size_t i = 0; i < size; ++i) split.Decode(bytes.substr(i, 1), of_split);
+  const std::string_view rest = whole.Decode(bytes, of_whole);
+  std::string split_rest;
+  for (size_t i = 0; i < size; ++i) split_rest += split.Decode(bytes.substr(i, 1), of_split);
+  VARVE_CHECK(!whole.status().ok() || rest == split_rest, "the body's end depends on the reads");
   VARVE_CHECK(of_whole.size() <= kLimit, "the body exceeds its limit");
   VARVE_CHECK(
       of_whole == of_split && whole.ended() == split.ended() && whole.status() == split.status(),

@@ -14,5 +14,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   VARVE_CHECK(head.text.size() <= kMaxHeadBytesWithoutLogin);
   VARVE_CHECK(absl::AsciiStrToLower(head.text).find("\nauthorization:") == std::string::npos);
   VARVE_CHECK(head.authorization.value_or("").find('\n') == std::string::npos);
+  VARVE_CHECK(!head.persistent || (HeadSize(bytes) == size && !head.too_large));
   return 0;
 }

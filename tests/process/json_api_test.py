@@ -37,7 +37,88 @@ def test_the_manuals_commands_work_at_every_broker(trio):
     for broker in trio:
         commands = script.replace("localhost:9644", broker.http).replace("orders", f"orders-{broker.node}")
         fetched = json.loads(run(["bash", "-ec", commands], environment=trio.cli.environment).splitlines()[-1])
-        assert [base64.b64decode(record["value"]) for record in fetched["results"][0]["records"]] == [b"paid"]
+        assert [(each["keyText"], each["valueText"]) for each in fetched["results"][0]["records"]] == [("17", "paid")]
+
+
+def encoded(data):
+    return base64.b64encode(data).decode()
+
+
+def test_records_are_given_and_read_as_text(trio, name):
+    trio.create_topic(name)
+    every_character = "".join(map(chr, [*range(0xD800), *range(0xE000, 0x10100), 0xE0001, 0x10FFFF]))
+    records = [{"keyText": "k", "valueText": every_character, "headers": [{"key": "h", "valueText": "é"}]},
+               {"key": encoded(b"\xff"), "value": "paid", "headers": [{"key": "h", "value": encoded(b"\xed\xa0\x80")}]},
+               {"keyText": "", "valueText": "", "headers": [{"key": "h"}]},
+               {"headers": []}]
+    assert post(trio[1], "LogService/Produce", {"topic": name, "items": [{"records": {"records": records}}]})[0] == 200
+
+    def fetch(query, **fields):
+        result = post(trio[2], f"LogService/Fetch{query}", {"partitions": [{"topic": name}], **fields})[1]["results"][0]
+        return [{key: each[key] for key in each.keys() - {"offset", "timestampMs"}} for each in result["records"]]
+
+    assert fetch("?text=true") == records
+    assert fetch("", plainRecords=True)[0] == {"key": encoded(b"k"), "value": encoded(every_character.encode()),
+                                               "headers": [{"key": "h", "value": encoded("é".encode())}]}
+
+
+def test_messages_are_given_and_read_as_text(trio, name):
+    trio.api.call("CreateQueue", queue=name)
+    messages = [{"body": None, "body_text": "job"}, {"body": encoded(b"\xc3")}, {}]
+    assert post(trio[1], "QueueService/Send", {"queue": name, "messages": messages})[0] == 200
+
+    def bodies(method):
+        deliveries = post(trio[1], f"QueueService/{method}", {"queue": name, "maxMessages": 3})[1]["deliveries"]
+        return [{key: value for key, value in each["message"].items() if "body" in key} for each in deliveries]
+
+    assert bodies("Peek") == bodies("Peek?text=false") == [{"body": "am9i"}, {"body": "ww=="}, {"body": ""}]
+    assert bodies("Peek?text=true") == bodies("Receive?text=true") == [
+        {"bodyText": "job"}, {"body": "ww=="}, {"bodyText": ""}]
+
+
+def test_doubtful_text_is_refused(trio):
+    for message in (b'{"body": "am9i", "bodyText": "job"}', b'{"bodyText": "\xff"}', b'{"bodyText": "\\ud800"}',
+                    b'{"bodyText": "\\udc00"}', b'{"bodyText": {"id": 1}}', b'{"bodyText": 1}'):
+        send = b'{"queue": "q", "messages": [%s]}' % message
+        assert outcome(trio[1], "QueueService/Send", send) == (400, "INVALID_REQUEST"), message
+    assert outcome(trio[1], "QueueService/Send?text=true", {"queue": "q", "messages": [{}]}) == (400, "INVALID_REQUEST")
+    assert outcome(trio[1], "QueueService/Peek?text=yes", {"queue": "q"}) == (400, "INVALID_REQUEST")
+
+
+def test_the_openapi_document_has_the_methods_that_are_served(trio):
+    document = post(trio[1], "openapi.json", b"", verb="GET")[1]
+    protos = "".join(path.read_text() for path in (SOURCE / "proto/varve/v1").glob("*.proto"))
+    methods = [f"{service}/{method}" for service, body in re.findall(r"^service (\w+) {(.*?)^}", protos, re.M | re.S)
+               for method in re.findall(r"rpc (\w+)", body)]
+    served = {f"/v1/{method}" for method in methods if post(trio[1], method, {"noSuchField": 1})[0] == 400}
+    assert served == set(document["paths"]) > {"/v1/LogService/Fetch"}
+    operations = [path["post"] for path in document["paths"].values()]
+    assert len({each["operationId"] for each in operations}) == len(operations)
+    for kind, target in re.findall(r'"#/components/(\w+)/([^"]+)"', json.dumps(document)):
+        assert target in document["components"][kind]
+    record = document["components"]["schemas"]["PlainRecord"]["properties"]
+    assert record["offset"] == {"type": "string", "format": "int64", "description": "set in replies only"}
+    assert record["valueText"]["type"] == "string"
+
+
+@pytest.mark.parametrize("tls", [False, True])
+def test_one_connection_serves_every_route_until_the_broker_stops(make_cluster, tls):
+    cluster = make_cluster(1, tls=tls)
+    cluster.create_topic("t")
+    connection = (http.client.HTTPSConnection(cluster[1].http, timeout=30, context=cluster.authority.context()) if tls
+                  else http.client.HTTPConnection(cluster[1].http, timeout=30))
+    fetch = json.dumps({"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 1})
+    # The probes alone exceed what a TLS client may send without being admitted.
+    for verb, path, body in [*[("GET", "/healthz", None)] * 8, ("HEAD", "/metrics", None), ("GET", "/metrics", None),
+                             ("POST", "/v1/LogService/Fetch", fetch), ("PUT", "/api/queues/%2F/q", iter([b"{}"])),
+                             ("GET", "/api/queues", None), ("DELETE", "/api/queues/%2F/q", None),
+                             ("POST", "/console/api/health", "{}"), ("GET", "/v1/openapi.json", None)]:
+        connection.request(verb, path, body, {"content-type": "application/json", "padding": "x" * 4000})
+        response = connection.getresponse()
+        response.read()
+        assert response.status < 300 and not response.will_close, path
+    cluster[1].stop()
+    assert connection.sock.recv(1) == b""
 
 
 def test_waiting_calls_hold_no_thread(trio, name):
@@ -63,6 +144,30 @@ def test_a_receive_takes_no_message_after_its_client_has_hung_up(trio, name):
     assert b"CANCELLED" in connection.getresponse().read()
     trio.api.call("Send", queue=name, messages=[{"body": b"job"}])
     assert [each.message.body for each in trio.api.call("Receive", queue=name).deliveries] == [b"job"]
+
+
+def test_a_receive_that_was_given_up_before_it_began_takes_no_message(cluster):
+    cluster.api.call("CreateQueue", queue="q")
+    cluster.api.call("Send", queue="q", messages=[{"body": b"job"}])
+    connection = http.client.HTTPConnection(cluster[1].http, timeout=30)
+    cluster[1].freeze()
+    connection.request("POST", "/v1/QueueService/Receive", '{"queue": "q", "autoAcknowledge": true}',
+                       {"content-type": "application/json"})
+    connection.sock.shutdown(socket.SHUT_WR)
+    cluster[1].thaw()
+    assert b"CANCELLED" in connection.getresponse().read()
+    assert [each.message.body for each in cluster.api.call("Receive", queue="q").deliveries] == [b"job"]
+
+
+def test_a_waiting_heartbeat_ends_when_its_client_hangs_up(trio, name):
+    trio.create_topic(name)
+    member = {"group": name, "member": "m", "session": 1}
+    epoch = post(trio[1], "GroupService/Heartbeat", member | {"subscription": {"topics": [name]}})[1]["epoch"]
+    connection = http.client.HTTPConnection(trio[1].http, timeout=30)
+    connection.request("POST", "/v1/GroupService/Heartbeat", json.dumps(member | {"epoch": epoch, "maxWaitMs": 10_000}),
+                       {"content-type": "application/json"})
+    connection.sock.shutdown(socket.SHUT_WR)
+    assert b"CANCELLED" in connection.getresponse().read()
 
 
 def test_a_fetch_over_tls_ends_when_its_client_hangs_up(make_cluster):
@@ -138,7 +243,7 @@ def test_a_call_counts_against_the_connection_quota(make_cluster):
     assert [post(broker, "TopicService/ListTopics", {}, ann)[0] for _ in range(5)] == [200] * 5
 
 
-def test_long_polls_leave_requests_for_other_users_and_the_console(make_cluster):
+def test_long_polls_leave_requests_for_writes_other_users_and_the_console(make_cluster):
     cluster = make_cluster(login=True)
     broker = cluster[1]
     users = [f"user-{number}" for number in range(7)]
@@ -147,6 +252,7 @@ def test_long_polls_leave_requests_for_other_users_and_the_console(make_cluster)
         broker.call("CreateUser", user=user, password="a password", super_user=True)
     cluster.create_topic("t")
     fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
+    produce = {"topic": "t", "items": [{"records": {"records": [{"value": encoded(b"x")}]}}]}
     idle, waiting, shares = broker.metric("varve_requests_in_flight"), [], []
     with concurrent.futures.ThreadPoolExecutor(70) as pool:
         for user in users:
@@ -162,7 +268,10 @@ def test_long_polls_leave_requests_for_other_users_and_the_console(make_cluster)
                 waiting.append(call)
             shares.append(len(waiting) - before)
         pages = [broker.http_get(path)[0] for path in ("/metrics", "/readyz", "/api/whoami")]
-        cluster.api.produce("t", ["x"])
+        first = {"authorization": "Basic " + encoded(b"user-0:a password")}
+        assert post(broker, "LogService/Fetch", {"partitions": [{"topic": "t"}]}, first)[0] == 200
+        writes = list(pool.map(lambda _: post(broker, "LogService/Produce", produce, first), range(20)))
+    assert [(status, "error" in reply["results"][0]) for status, reply in writes] == [(200, False)] * 20
     assert shares == [24, 12, 6, 3, 2, 1, 0]
     assert pages == [200, 200, 200]
     assert {call.result()[0] for call in waiting} == {200}

@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_LISTENERS_CONSOLE_CALL_SLOTS_H_
 #define VARVE_SERVER_LISTENERS_CONSOLE_CALL_SLOTS_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <map>
 #include <mutex>
@@ -9,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/error.h"
+#include "server/listeners/http/http_application.h"
 
 namespace varve::server {
 
@@ -16,7 +18,10 @@ namespace varve::server {
 // other callers leave. Thread-safe.
 class CallSlots {
  public:
-  explicit CallSlots(size_t slots) : free_(slots) {}
+  // `kind` names the calls in errors. Of the requests that a port with so many `connections` takes,
+  // a quarter is left to the console and the management API.
+  CallSlots(const char* kind, size_t connections)
+      : kind_(kind), free_(std::min(kMaxApplicationRequests, connections / 2) * 3 / 4) {}
 
   // Fails with OVERLOADED. Release must follow a success.
   absl::Status Take(const std::string& caller) {
@@ -24,8 +29,8 @@ class CallSlots {
     const auto found = held_.find(caller);
     const size_t held = found == held_.end() ? 0 : found->second;
     if (held >= free_)
-      return MakeError(Reason::OVERLOADED, "this caller has ", held,
-                       " calls of the JSON API in flight, which is its share at present");
+      return MakeError(Reason::OVERLOADED, "this caller has ", held, " ", kind_,
+                       " of the JSON API in flight, which is its share at present");
     ++held_[caller];
     --free_;
     return absl::OkStatus();
@@ -37,6 +42,7 @@ class CallSlots {
   }
 
  private:
+  const char* const kind_;
   std::mutex mutex_;
   size_t free_;
   std::map<std::string, size_t> held_;

@@ -1,5 +1,8 @@
 #include "server/listeners/console/json_api.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
+
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -11,9 +14,11 @@
 #include "server/api/security.h"
 #include "server/broker.h"
 #include "server/listeners/console/json_mapping.h"
+#include "server/listeners/console/openapi.h"
 #include "server/listeners/console/request_input.h"
 #include "server/listeners/forward/broker_calls.h"
 #include "server/listeners/http/http_status.h"
+#include "varve/v1/log.pb.h"
 
 namespace varve::server {
 namespace {
@@ -58,36 +63,80 @@ bool HasJsonContentType(const HttpCaller& caller) {
                                 "application/json");
 }
 
-absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
-  for (const auto& [name, value] : request.query)
-    if (name != "timeout_ms")
+absl::Status CheckJsonApiQuery(const HttpRequest& request,
+                               const google::protobuf::MethodDescriptor& method) {
+  for (const auto& [name, value] : request.query) {
+    if (name == "timeout_ms") continue;
+    if (name != "text")
       return MakeError(Reason::INVALID_REQUEST, "there is no query parameter ", QuoteText(name));
+    if (!RepliesWithText(method))
+      return MakeError(Reason::INVALID_REQUEST,
+                       "the query parameter text is for methods that return records or messages; a "
+                       "request gives text as keyText, valueText or bodyText");
+    if (value != "true" && value != "false")
+      return MakeError(Reason::INVALID_REQUEST, "text must be true or false");
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
   VARVE_ASSIGN_OR_RETURN(const uint64_t timeout_ms,
                          NumberParameter(request, "timeout_ms", kDefaultJsonCallMs,
                                          static_cast<uint64_t>(LongestCall(rpc) / kMillisecond)));
   return static_cast<Nanos>(timeout_ms) * kMillisecond;
 }
 
-// Without its client, a Receive would take messages that nobody gets, and a Fetch would keep its
-// slot. Other calls run to their end, also for a client that has only closed its sending side.
-std::function<void()> OnHangup(Rpc rpc, std::shared_ptr<Cancellation> cancellation) {
-  if (rpc != Rpc::kReceiveMessages && rpc != Rpc::kFetch) return nullptr;
+// Whether the request asks the broker to wait. It is not decoded, because no limit applies yet.
+bool IsLongPoll(const google::protobuf::Descriptor& type, const std::string& wire) {
+  using Format = google::protobuf::internal::WireFormatLite;
+  const google::protobuf::FieldDescriptor* wait = type.FindFieldByName("max_wait_ms");
+  if (wait == nullptr) wait = type.FindFieldByName("wait_ms");
+  if (wait == nullptr) return false;
+  google::protobuf::io::CodedInputStream input(reinterpret_cast<const uint8_t*>(wire.data()),
+                                               static_cast<int>(wire.size()));
+  uint32_t wait_ms = 0;
+  while (const uint32_t tag = input.ReadTag()) {
+    const bool is_wait = Format::GetTagFieldNumber(tag) == wait->number();
+    if (!(is_wait ? input.ReadVarint32(&wait_ms) : Format::SkipField(&input, tag))) break;
+  }
+  return wait_ms > 0;
+}
+
+// Without its client, a Receive would take messages that nobody gets, and a long poll would keep
+// its slot. Other calls run to their end, also for a client that has only closed its sending side.
+std::function<void()> OnHangup(Rpc rpc, bool long_poll,
+                               std::shared_ptr<Cancellation> cancellation) {
+  if (rpc != Rpc::kReceiveMessages && !long_poll) return nullptr;
   return [cancellation = std::move(cancellation)] { cancellation->Cancel(); };
+}
+
+// Returns the serialised request. Batches have no text form, so `text` implies plain records.
+absl::StatusOr<std::string> ReadJsonCall(const HttpRequest& request,
+                                         const google::protobuf::Descriptor& type, bool text) {
+  VARVE_ASSIGN_OR_RETURN(std::string body, ReadRequestBody(request));
+  if (body.starts_with("\xEF\xBB\xBF")) body.erase(0, 3);
+  VARVE_ASSIGN_OR_RETURN(std::string wire, JsonToWire(type, body));
+  if (text && &type == varve::v1::FetchRequest::descriptor()) {
+    varve::v1::FetchRequest plain;
+    plain.set_plain_records(true);
+    plain.AppendToString(&wire);
+  }
+  return wire;
 }
 
 }  // namespace
 
-// A quarter of the application's requests is left to the console and the management API.
 JsonApi::JsonApi(const ConsoleOptions& options, const BrowserPolicy& policy)
-    : options_(options),
-      policy_(policy),
-      slots_(std::min(kMaxApplicationRequests, options.connections / 2) * 3 / 4) {}
+    : options_(options), policy_(policy) {}
 
 HttpResponse JsonApi::Busy() {
   return JsonApiError(MakeError(Reason::OVERLOADED, "the HTTP port has too many requests"));
 }
 
 HttpResponse JsonApi::Answer(const HttpRequest& request) {
+  // Like the console's files, the document holds no data of the cluster, and needs no login.
+  if (request.path == "/v1/openapi.json" && (request.method == "GET" || request.method == "HEAD"))
+    return JsonApiResponse(200, OpenApiDocument());
   if (request.method != "POST")
     return JsonApiError(MakeError(Reason::INVALID_REQUEST, "this API takes only POST"), 405);
   if (const absl::Status page = policy_.CheckNotFromPage(request.caller, /*changes=*/true);
@@ -108,26 +157,30 @@ HttpResponse JsonApi::Answer(const HttpRequest& request) {
 absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
                             const google::protobuf::MethodDescriptor& method) {
   VARVE_ASSIGN_OR_RETURN(RequestContext caller, options_.admit("/v1", request.caller));
+  VARVE_RETURN_IF_ERROR(CheckJsonApiQuery(request, method));
   VARVE_ASSIGN_OR_RETURN(const Nanos timeout, TimeoutOf(request, row.rpc));
-  VARVE_ASSIGN_OR_RETURN(std::string body, ReadRequestBody(request));
-  if (body.starts_with("\xEF\xBB\xBF")) body.erase(0, 3);
-  VARVE_ASSIGN_OR_RETURN(const std::string wire, JsonToWire(*method.input_type(), body));
+  const bool text = QueryParameter(request, "text") == "true";
+  VARVE_ASSIGN_OR_RETURN(const std::string wire, ReadJsonCall(request, *method.input_type(), text));
+  const bool long_poll = IsLongPoll(*method.input_type(), wire);
   SetClientMetadata(request.caller.Header("varve-client-id"), request.caller.Header("traceparent"),
                     &caller);
-  caller.client = clients_.Of(StrCat(request.caller.address, " ", caller.identity.user));
+  caller.client = clients_.Of(
+      StrCat(long_poll ? "polls " : "", request.caller.address, " ", caller.identity.user));
   caller.deadline = RealClock().Now() + timeout;
   caller.cancellation = std::make_shared<Cancellation>();
   const std::string holder = caller.identity.user.empty()
                                  ? StrCat("address ", request.caller.address)
                                  : StrCat("user ", caller.identity.user);
-  // A connection carries one request, so the call counts as one of the user's connections.
+  // Each request has its own login, so the call counts as one of the user's connections.
   const auto permit = std::make_shared<std::unique_ptr<Registration>>();
   if (Broker* broker = options_.calls.broker()) {
     VARVE_ASSIGN_OR_RETURN(*permit, broker->gate().security()->quotas().OpenConnection(caller));
   }
-  VARVE_RETURN_IF_ERROR(slots_.Take(holder));
-  const HttpResume resume = request.defer(OnHangup(row.rpc, caller.cancellation));
-  const auto answered = [&calls = options_.calls, &slots = slots_, holder, permit,
+  CallSlots& slots = long_poll ? poll_slots_ : call_slots_;
+  VARVE_RETURN_IF_ERROR(slots.Take(holder));
+  const HttpResume resume =
+      request.defer(OnHangup(row.rpc, long_poll, caller.cancellation), long_poll);
+  const auto answered = [&calls = options_.calls, &slots = slots, text, holder, permit,
                          &type = *method.output_type(), client = caller.client,
                          resume](absl::StatusOr<std::string> reply) {
     slots.Release(holder);
@@ -135,8 +188,8 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
     if (!reply.ok()) return resume([error = reply.status()] { return JsonApiError(error); });
     const auto memory = std::make_shared<MemoryPermit>(
         calls.broker()->gate().Charge(client, MemoryUse::kReplies, reply->size()));
-    resume([&type, memory, bytes = std::make_shared<std::string>(*std::move(reply))] {
-      absl::StatusOr<std::string> json = WireToJson(type, *bytes);
+    resume([&type, text, memory, bytes = std::make_shared<std::string>(*std::move(reply))] {
+      absl::StatusOr<std::string> json = WireToJson(type, *bytes, text);
       return json.ok() ? JsonApiResponse(200, *std::move(json)) : JsonApiError(json.status());
     });
   };

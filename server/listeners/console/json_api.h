@@ -29,8 +29,11 @@ class JsonApi {
 
   const ConsoleOptions& options_;
   const BrowserPolicy& policy_;
-  CallSlots slots_;
-  ClientShares clients_;  // The calls of one user from one address count as one connection.
+  // Long polls have slots and memory of their own, so that they leave room for a caller's writes.
+  CallSlots call_slots_{"calls", options_.connections},
+      poll_slots_{"long polls", options_.connections};
+  // The calls of one user from one address count as one connection, and the long polls as another.
+  ClientShares clients_;
 };
 
 }  // namespace varve::server

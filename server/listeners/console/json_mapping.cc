@@ -1,12 +1,18 @@
 #include "server/listeners/console/json_mapping.h"
 
+#include <google/protobuf/message.h>
+#include <google/protobuf/type.pb.h>
+#include <google/protobuf/unknown_field_set.h>
 #include <google/protobuf/util/json_util.h>
 #include <google/protobuf/util/type_resolver.h>
 #include <google/protobuf/util/type_resolver_util.h>
 
 #include <algorithm>
 #include <memory>
+#include <optional>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -20,22 +26,79 @@ namespace mapping = google::protobuf::util;
 
 constexpr char kTypeUrlHost[] = "type.googleapis.com";
 
+// Added to the number of a field in a reply to select its text form. No field has a number so high.
+constexpr int kTextFieldOffset = 100'000;
+
+// Gives each field with a text form a twin of type string. The two share a oneof, so a request that
+// has both is refused, and a reply has only one of them.
+void AddTextFields(int number_offset, google::protobuf::Type& type) {
+  const auto* message =
+      google::protobuf::DescriptorPool::generated_pool()->FindMessageTypeByName(type.name());
+  for (int i = 0; i < message->field_count(); ++i) {
+    if (!HasTextForm(*message->field(i))) continue;
+    google::protobuf::Field& bytes = *type.mutable_fields(i);
+    type.add_oneofs(bytes.name());
+    bytes.set_oneof_index(type.oneofs_size());
+    google::protobuf::Field& text = *type.add_fields() = bytes;
+    text.set_kind(google::protobuf::Field::TYPE_STRING);
+    text.set_number(bytes.number() + number_offset);
+    text.set_name(bytes.name() + "_text");
+    text.set_json_name(bytes.json_name() + "Text");
+  }
+}
+
+// Moves the bytes that are UTF-8 to their twins, which `message` holds as unknown fields.
+void MoveToTextFields(google::protobuf::Message& message) {
+  const google::protobuf::Reflection& fields = *message.GetReflection();
+  for (int i = 0; i < message.GetDescriptor()->field_count(); ++i) {
+    const google::protobuf::FieldDescriptor* field = message.GetDescriptor()->field(i);
+    if (field->is_map() || (field->has_presence() && !fields.HasField(message, field))) continue;
+    if (field->message_type() != nullptr && field->is_repeated()) {
+      for (int at = 0; at < fields.FieldSize(message, field); ++at)
+        MoveToTextFields(*fields.MutableRepeatedMessage(&message, field, at));
+    } else if (field->message_type() != nullptr) {
+      MoveToTextFields(*fields.MutableMessage(&message, field));
+    } else if (HasTextForm(*field)) {
+      const std::string bytes = fields.GetString(message, field);
+      if (!IsUtf8(bytes)) continue;
+      fields.MutableUnknownFields(&message)->AddLengthDelimited(field->number() + kTextFieldOffset,
+                                                                bytes);
+      fields.ClearField(&message, field);
+    }
+  }
+}
+
+bool ReachesTextForm(const google::protobuf::Descriptor* type,
+                     std::set<const google::protobuf::Descriptor*>& seen) {
+  if (type == nullptr || !seen.insert(type).second) return false;
+  for (int i = 0; i < type->field_count(); ++i)
+    if (HasTextForm(*type->field(i)) || ReachesTextForm(type->field(i)->message_type(), seen))
+      return true;
+  return false;
+}
+
 // A Status names its details google.rpc.ErrorInfo, of which this program has only its own copy.
-class ErrorInfoResolver final : public mapping::TypeResolver {
+class JsonTypeResolver final : public mapping::TypeResolver {
  public:
+  // With `text_offset`, the types have text fields. At 0, text is encoded as the bytes would be.
+  explicit JsonTypeResolver(std::optional<int> text_offset) : text_offset_(text_offset) {}
+
   // Older versions of protobuf have a status type of their own.
   using Result = decltype(std::declval<mapping::TypeResolver&>().ResolveEnumType("", nullptr));
 
   Result ResolveMessageType(const std::string& url, google::protobuf::Type* type) override {
     const bool error_info = url == StrCat(kTypeUrlHost, "/google.rpc.ErrorInfo");
-    return pool_->ResolveMessageType(error_info ? StrCat(kTypeUrlHost, "/varve.v1.ErrorInfo") : url,
-                                     type);
+    Result result = pool_->ResolveMessageType(
+        error_info ? StrCat(kTypeUrlHost, "/varve.v1.ErrorInfo") : url, type);
+    if (result.ok() && text_offset_) AddTextFields(*text_offset_, *type);
+    return result;
   }
   Result ResolveEnumType(const std::string& url, google::protobuf::Enum* type) override {
     return pool_->ResolveEnumType(url, type);
   }
 
  private:
+  const std::optional<int> text_offset_;
   const std::unique_ptr<mapping::TypeResolver> pool_{mapping::NewTypeResolverForDescriptorPool(
       kTypeUrlHost, google::protobuf::DescriptorPool::generated_pool())};
 };
@@ -68,9 +131,21 @@ absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(std::s
   return method;
 }
 
+bool HasTextForm(const google::protobuf::FieldDescriptor& field) {
+  const std::string_view type = field.containing_type()->full_name();
+  return field.type() == google::protobuf::FieldDescriptor::TYPE_BYTES &&
+         (type == "varve.v1.PlainRecord" || type == "varve.v1.RecordHeader" ||
+          type == "varve.v1.QueueMessage");
+}
+
+bool RepliesWithText(const google::protobuf::MethodDescriptor& method) {
+  std::set<const google::protobuf::Descriptor*> seen;
+  return ReachesTextForm(method.output_type(), seen);
+}
+
 absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
                                        const std::string& json) {
-  ErrorInfoResolver resolver;
+  JsonTypeResolver resolver(0);
   std::string wire;
   const auto status = mapping::JsonToBinaryString(&resolver, TypeUrlOf(type), json, &wire);
   if (status.ok()) return wire;
@@ -79,11 +154,21 @@ absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
 }
 
 absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
-                                       const std::string& wire) {
-  ErrorInfoResolver resolver;
+                                       const std::string& wire, bool text) {
+  std::string with_text;
+  if (text) {
+    const std::unique_ptr<google::protobuf::Message> message(
+        google::protobuf::MessageFactory::generated_factory()->GetPrototype(&type)->New());
+    if (!message->ParseFromString(wire))
+      return MakeError(Reason::INTERNAL, "the reply is no valid ", type.name());
+    MoveToTextFields(*message);
+    with_text = message->SerializeAsString();
+  }
+  JsonTypeResolver resolver(text ? std::optional(kTextFieldOffset) : std::nullopt);
   std::string json;
-  const auto status = mapping::BinaryToJsonString(&resolver, TypeUrlOf(type), wire, &json,
-                                                  WithDefaultValues<mapping::JsonPrintOptions>());
+  const auto status =
+      mapping::BinaryToJsonString(&resolver, TypeUrlOf(type), text ? with_text : wire, &json,
+                                  WithDefaultValues<mapping::JsonPrintOptions>());
   if (status.ok()) return json;
   return MakeError(Reason::INTERNAL, "a ", type.name(),
                    " cannot be written as JSON: ", EscapeText(std::string(status.message()), 300));

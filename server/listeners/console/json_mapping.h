@@ -15,12 +15,18 @@ namespace varve::server {
 // a row in the table of rights.
 absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(std::string_view name);
 
+// Whether the bytes of `field` may also be given as text, under its JSON name followed by "Text".
+bool HasTextForm(const google::protobuf::FieldDescriptor& field);
+// Whether replies of the method have such fields.
+bool RepliesWithText(const google::protobuf::MethodDescriptor& method);
+
 // Returns the serialised message, or INVALID_REQUEST.
 absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
                                        const std::string& json);
-// Fields without presence are written also when they have their default value.
+// Fields without presence are written also when they have their default value. With `text`, bytes
+// that have a text form and are UTF-8 are written in that form.
 absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
-                                       const std::string& wire);
+                                       const std::string& wire, bool text = false);
 // An error as a varve.v1.Status.
 std::string StatusToJson(const absl::Status& status);
 

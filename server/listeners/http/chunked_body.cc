@@ -13,7 +13,7 @@ absl::Status BadChunks(std::string_view why) {
 
 }  // namespace
 
-void ChunkedBody::Decode(std::string_view bytes, std::string& body) {
+std::string_view ChunkedBody::Decode(std::string_view bytes, std::string& body) {
   while (!bytes.empty() && !ended()) {
     if (state_ == State::kData) {
       const std::string_view data = bytes.substr(0, missing_);
@@ -37,6 +37,7 @@ void ChunkedBody::Decode(std::string_view bytes, std::string& body) {
     }
     if (!status_.ok()) state_ = State::kEnded;
   }
+  return bytes;
 }
 
 absl::Status ChunkedBody::OnLine(std::string_view line) {

@@ -19,8 +19,8 @@ class ChunkedBody {
 
   explicit ChunkedBody(size_t max_bytes) : max_bytes_(max_bytes) {}
 
-  // Appends the data in `bytes` to `body`. It ignores what follows the end or an error.
-  void Decode(std::string_view bytes, std::string& body);
+  // Appends the data in `bytes` to `body`. Returns the bytes that follow the end or an error.
+  std::string_view Decode(std::string_view bytes, std::string& body);
   [[nodiscard]] bool ended() const { return state_ == State::kEnded; }
   // INVALID_REQUEST or REQUEST_TOO_LARGE if an error has ended it.
   [[nodiscard]] const absl::Status& status() const { return status_; }

@@ -34,8 +34,10 @@ struct HttpRequest {
   // Makes the server discard the answer, and wait for one call of the result instead. The request
   // holds no thread meanwhile. That call may come from any thread, but must come before the server
   // is destroyed or within Answer.
-  // The argument may be null; otherwise the server calls it if the client hangs up first.
-  std::function<HttpResume(std::function<void()> on_hangup)> defer = {};
+  // Unless `on_hangup` is null, the server calls it if the client hangs up first, and at once if
+  // the client already has. A long poll does not count against kMaxApplicationRequests any further,
+  // so the application must limit those.
+  std::function<HttpResume(std::function<void()> on_hangup, bool long_poll)> defer = {};
   // As read_body, for a request with the header Transfer-Encoding. While the body has not arrived,
   // the error is one that the client never sees.
   std::function<absl::StatusOr<std::string>(size_t max_bytes)> read_chunked_body = {};

@@ -14,13 +14,9 @@
 #include "common/base/error.h"
 #include "common/base/host_port.h"
 #include "server/listeners/http/bounded_stream.h"
-#include "server/listeners/http/http_application.h"
-#include "server/listeners/http/request_head.h"
-#include "server/listeners/http/response_stream.h"
-#include "server/listeners/http/slow_transfers.h"
+#include "server/listeners/http/http_exchange.h"
 #include "server/net/acceptor.h"
 #include "server/net/remote_address.h"
-#include "server/net/tls/relay.h"
 
 namespace varve::server {
 namespace {
@@ -36,33 +32,6 @@ std::string_view TargetInHead(std::string_view head) {
   if (!head.empty()) head.remove_prefix(1);
   return head.substr(0, head.find_first_of(" \r\n"));
 }
-
-// Which threads serve a request, and how.
-enum class HttpLane : uint8_t { kProbes, kPages, kPagesBusy, kApplication, kApplicationBusy };
-
-// An answer that the application has deferred. `on_ready` runs when the server and the application
-// have both dropped the object.
-struct DeferredAnswer {
-  ~DeferredAnswer() {
-    if (on_ready) on_ready(std::move(make));
-  }
-  std::function<HttpResponse()> make;
-  HttpResume on_ready;
-  std::function<void()> on_hangup;
-};
-
-// One connection with its one request.
-struct HttpExchange {
-  HttpCaller caller;
-  std::weak_ptr<RelayedConnection> relayed = {};  // with TLS
-  HttpLane lane = HttpLane::kPages;
-  std::shared_ptr<HttpTransfer> transfer = {};  // Its input is the body.
-  RequestHead head = {};
-  bool awaits_body = false;
-  std::shared_ptr<ResponseStream> stream = {};     // of an answer that comes in parts
-  std::shared_ptr<DeferredAnswer> deferred = {};   // while the application is asked
-  std::function<HttpResponse()> make_answer = {};  // once a deferred answer is ready
-};
 
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
 class HttpsConnection final : public RelayedConnection,
@@ -124,6 +93,13 @@ void EndHttpConnection(int socket) {
   }
 }
 
+// Counts one more, unless there are `most` already.
+bool TakeHttpPlace(std::atomic<size_t>& count, size_t most) {
+  if (count.fetch_add(1) < most) return true;
+  count.fetch_sub(1);
+  return false;
+}
+
 HttpQuery QueryOf(const httplib::Request& request) {
   HttpQuery query;
   for (const auto& [name, value] : request.params) query.emplace(name, value);
@@ -137,48 +113,35 @@ void CopyHeaders(const httplib::Request& request, HttpCaller& caller) {
   }
 }
 
-absl::StatusOr<std::string> ReadChunkedBody(HttpExchange& exchange, size_t max_bytes) {
-  if (absl::AsciiStrToLower(std::string(exchange.caller.Header("transfer-encoding"))) !=
-          "chunked" ||
-      exchange.caller.headers.contains("content-length"))
-    return MakeError(Reason::INVALID_REQUEST,
-                     "a Transfer-Encoding must be chunked, and excludes a Content-Length");
-  if (const auto relayed = exchange.relayed.lock()) relayed->Admit();
-  HttpTransfer& transfer = *exchange.transfer;
-  transfer.wanted = 0;
-  if (!transfer.chunks) {
-    const std::string arrived = std::exchange(transfer.input, {});
-    transfer.chunks.emplace(max_bytes).Decode(arrived, transfer.input);
-  }
-  exchange.awaits_body = !transfer.chunks->ended();
-  if (exchange.awaits_body)
-    return MakeError(Reason::INVALID_REQUEST, "the request's body did not arrive in time");
-  VARVE_RETURN_IF_ERROR(transfer.chunks->status());
-  return std::exchange(transfer.input, {});
-}
-
 class HttpServerImpl final : public HttpServer {
  public:
   HttpServerImpl(HttpServerOptions options, std::map<std::string, HttpHandler> handlers)
       : options_(std::move(options)),
         handlers_(std::move(handlers)),
         transfers_(connections() / 4, options_.memory_bytes / 2, options_.memory_used),
-        hangups_(SIZE_MAX, SIZE_MAX, std::make_shared<std::atomic<size_t>>(0)),
+        waiting_(SIZE_MAX, SIZE_MAX, std::make_shared<std::atomic<size_t>>(0)),
         workers_(static_cast<size_t>(options_.threads)),
         application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {
     server_.set_payload_max_length(0);
     server_.set_pre_routing_handler(
         [this](const httplib::Request& request, httplib::Response& response) {
-          Write(Answer(request, *current_http_exchange), response);
+          Handle(request, *current_http_exchange, response);
           return httplib::Server::HandlerResponse::Handled;
         });
+    // The library is always told to close, so it does that after the errors that it answers itself.
+    server_.set_post_routing_handler([this](const httplib::Request&, httplib::Response& response) {
+      if (!current_http_exchange->keep_alive) return;
+      response.headers.erase("Connection");
+      response.set_header("Keep-Alive", StrCat("timeout=", options_.idle_timeout.count()));
+    });
   }
   ~HttpServerImpl() override {
+    stopping_ = true;
     acceptor_.reset();
+    waiting_.Stop();
     if (relay_ != nullptr) relay_->AwaitEmpty(kLastAnswersTime);
     relay_.reset();
     transfers_.Stop();
-    hangups_.Stop();
     probe_worker_.shutdown();
     workers_.shutdown();
     application_workers_.shutdown();
@@ -202,7 +165,9 @@ class HttpServerImpl final : public HttpServer {
   void Enqueue(HttpExchange exchange);
   void Serve(HttpExchange exchange);
   void AwaitDeferred(HttpExchange exchange);
-  void WatchForHangup(std::shared_ptr<HttpTransfer> transfer, std::weak_ptr<DeferredAnswer> answer);
+  void AfterResponse(const HttpExchange& exchange);
+  bool KeepAlive(const HttpExchange& exchange);
+  void Handle(const httplib::Request& request, HttpExchange& exchange, httplib::Response& response);
   void SendParts(const HttpExchange& exchange, std::shared_ptr<void> place);
   [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
   [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
@@ -213,9 +178,12 @@ class HttpServerImpl final : public HttpServer {
 
   const HttpServerOptions options_;
   const std::map<std::string, HttpHandler> handlers_;
+  std::atomic<size_t> kept_{0};  // connections that are kept alive, idle or not
+  std::atomic<bool> stopping_{false};
   BoundedServer server_;
   SlowTransfers transfers_;
-  SlowTransfers hangups_;                // The limit on the application's requests bounds these.
+  // Idle connections, which `kept_` bounds, and deferred requests, which the application bounds.
+  SlowTransfers waiting_;
   httplib::ThreadPool probe_worker_{1};  // also refuses the requests that find their lane full
   httplib::ThreadPool workers_;
   httplib::ThreadPool application_workers_;
@@ -266,20 +234,17 @@ absl::Status HttpServerImpl::Listen() {
 
 // The lanes leave some of the port's connections to probes.
 HttpLane HttpServerImpl::ChooseLane(const HttpExchange& exchange) {
-  const auto enter = [](std::atomic<size_t>& requests, size_t most) {
-    if (requests.fetch_add(1) < most) return true;
-    requests.fetch_sub(1);
-    return false;
-  };
   const std::string_view target = TargetInHead(exchange.head.text);
   if (options_.probes.contains(target)) return HttpLane::kProbes;
   if (options_.application == nullptr ||
       !options_.application->Owns(target.substr(0, target.find('?'))))
-    return enter(page_requests_, std::max<size_t>(connections() / 4, 4)) ? HttpLane::kPages
-                                                                         : HttpLane::kPagesBusy;
+    return TakeHttpPlace(page_requests_, std::max<size_t>(connections() / 4, 4))
+               ? HttpLane::kPages
+               : HttpLane::kPagesBusy;
   const bool fits = exchange.transfer->input.size() <= kMaxHeadBytes ||
                     options_.memory_used->load() <= options_.memory_bytes;
-  return fits && enter(application_requests_, std::min(kMaxApplicationRequests, connections() / 2))
+  return fits && TakeHttpPlace(application_requests_,
+                               std::min(kMaxApplicationRequests, connections() / 2))
              ? HttpLane::kApplication
              : HttpLane::kApplicationBusy;
 }
@@ -290,10 +255,7 @@ void HttpServerImpl::Begin(UniqueFd socket, HttpExchange exchange) {
   transfer.socket = std::move(socket);
   transfer.wanted = kMaxHeadBytes;
   transfer.Advance();
-  const size_t size = HeadSize(transfer.input);
-  const std::string head = transfer.input.substr(0, size > 0 ? size : kMaxHeadBytes);
-  exchange.head = SplitRequestHead(head);
-  transfer.input.erase(0, head.size());
+  exchange.TakeHead();
   Enqueue(std::move(exchange));
 }
 
@@ -316,7 +278,7 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
   // An answer in parts keeps its place among the application's requests until it ends.
   if (exchange.stream != nullptr)
     return SendParts(exchange, {nullptr, [this](void*) { --application_requests_; }});
-  if (exchange.lane == HttpLane::kApplication) --application_requests_;
+  if (exchange.lane == HttpLane::kApplication && !exchange.long_poll) --application_requests_;
   if (exchange.lane == HttpLane::kPages) --page_requests_;
   if (std::exchange(exchange.awaits_body, false)) {
     // Only the answer to "Expect: 100-continue" goes out now.
@@ -326,35 +288,42 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
     return transfers_.Finish(transfer, kTransferTime, [this, exchange] { Enqueue(exchange); });
   }
   transfer->wanted = 0;
+  exchange.make_answer = nullptr;  // It holds the memory of the reply.
   transfers_.Finish(transfer,
                     exchange.lane == HttpLane::kApplication ? kTransferTime : options_.deadline,
-                    [socket = transfer->socket.get()] { EndHttpConnection(socket); });
+                    [this, exchange] { AfterResponse(exchange); });
 }
 
-// The request keeps its place among the application's requests.
 void HttpServerImpl::AwaitDeferred(HttpExchange exchange) {
   const std::shared_ptr<DeferredAnswer> deferred = std::exchange(exchange.deferred, nullptr);
-  const bool watched = deferred->on_hangup != nullptr;
-  if (watched) WatchForHangup(exchange.transfer, deferred);
-  deferred->on_ready = [this, exchange, watched](std::function<HttpResponse()> make) mutable {
-    if (watched) ::shutdown(exchange.transfer->socket.get(), SHUT_RD);  // This ends the watch.
+  if (exchange.long_poll) --application_requests_;
+  if (deferred->on_hangup != nullptr)
+    waiting_.Watch(exchange.transfer,
+                   std::shared_ptr<SlowTransfers::Done>(deferred, &deferred->on_hangup));
+  deferred->on_ready = [this, exchange](std::function<HttpResponse()> make) mutable {
     exchange.make_answer = std::move(make);
-    application_workers_.enqueue([this, exchange] { Serve(exchange); });
+    application_workers_.enqueue([this, exchange]() mutable { Serve(std::move(exchange)); });
   };
 }
 
-// The client has nothing more to send, so a further read ends only with the connection.
-void HttpServerImpl::WatchForHangup(std::shared_ptr<HttpTransfer> transfer,
-                                    std::weak_ptr<DeferredAnswer> answer) {
-  const std::shared_ptr<HttpTransfer> watch(
-      new HttpTransfer, [transfer, answer](HttpTransfer* ended) {
-        (void)ended->socket.Release();  // It belongs to `transfer`.
-        delete ended;
-        if (const auto waiting = answer.lock()) waiting->on_hangup();
-      });
-  watch->socket = UniqueFd(transfer->socket.get());
-  watch->wanted = kMaxHeadBytes;
-  hangups_.Finish(watch, std::chrono::hours(24), [] {});
+void HttpServerImpl::AfterResponse(const HttpExchange& exchange) {
+  if (!exchange.keep_alive || (exchange.stream != nullptr && exchange.stream->failed()))
+    return EndHttpConnection(exchange.transfer->socket.get());
+  waiting_.Finish(exchange.transfer, options_.idle_timeout,
+                  [this, next = exchange.Next()]() mutable {
+                    next.TakeHead();
+                    Enqueue(std::move(next));
+                  });
+}
+
+// Closing an idle connection to make room would break a request that is just being sent on it. So a
+// connection keeps its place, and one that finds none is told to close.
+bool HttpServerImpl::KeepAlive(const HttpExchange& exchange) {
+  if (!exchange.head.persistent || !exchange.read_to_end || stopping_) return false;
+  std::shared_ptr<void>& kept = exchange.transfer->kept;
+  if (kept == nullptr && TakeHttpPlace(kept_, connections() / 4))
+    kept = {this, [this](void*) { --kept_; }};
+  return kept != nullptr;
 }
 
 // Each part waits for a thread anew, so a long answer takes turns with the other requests.
@@ -364,9 +333,18 @@ void HttpServerImpl::SendParts(const HttpExchange& exchange, std::shared_ptr<voi
   transfer.output = exchange.stream->Next();
   transfer.sent = transfer.wanted = 0;
   transfers_.Finish(exchange.transfer, kTransferTime, [this, exchange, place = std::move(place)] {
-    if (exchange.stream->ended()) return EndHttpConnection(exchange.transfer->socket.get());
+    if (exchange.stream->ended()) return AfterResponse(exchange);
     application_workers_.enqueue([this, exchange, place] { SendParts(exchange, place); });
   });
+}
+
+void HttpServerImpl::Handle(const httplib::Request& request, HttpExchange& exchange,
+                            httplib::Response& response) {
+  HttpResponse answer = Answer(request, exchange);
+  exchange.keep_alive = KeepAlive(exchange);
+  if (!answer.next_part) return Write(answer, response);
+  exchange.stream = std::make_shared<ResponseStream>(std::move(answer), request.method,
+                                                     request.version, exchange.keep_alive);
 }
 
 HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
@@ -389,31 +367,11 @@ HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchang
 
 HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
                                                HttpExchange& exchange) const {
-  const auto read_body = [&exchange](size_t bytes) -> std::optional<std::string> {
-    if (const auto relayed = exchange.relayed.lock()) relayed->Admit();
-    HttpTransfer& transfer = *exchange.transfer;
-    transfer.wanted = bytes;
-    exchange.awaits_body = transfer.input.size() < bytes;
-    if (exchange.awaits_body) return std::nullopt;
-    transfer.input.resize(bytes);
-    return std::exchange(transfer.input, {});
-  };
-  const auto defer = [&exchange](std::function<void()> on_hangup) -> HttpResume {
-    exchange.deferred = std::make_shared<DeferredAnswer>();
-    exchange.deferred->on_hangup = std::move(on_hangup);
-    // Copies of the function may live on, so they share the reference that the call drops.
-    return [held = std::make_shared<std::shared_ptr<DeferredAnswer>>(exchange.deferred)](
-               std::function<HttpResponse()> make) {
-      std::exchange(*held, nullptr)->make = std::move(make);
-    };
-  };
-  HttpResponse answer = options_.application->Answer(
-      {request.method, request.path, QueryOf(request), exchange.caller, read_body, request.target,
-       defer, [&exchange](size_t most) { return ReadChunkedBody(exchange, most); }});
-  if (!answer.next_part) return answer;
-  exchange.stream =
-      std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);
-  return {};
+  return options_.application->Answer(
+      {request.method, request.path, QueryOf(request), exchange.caller,
+       std::bind_front(&HttpExchange::ReadBody, &exchange), request.target,
+       std::bind_front(&HttpExchange::Defer, &exchange),
+       std::bind_front(&HttpExchange::ReadChunkedBody, &exchange)});
 }
 
 HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,

@@ -1,4 +1,4 @@
-// HttpServer: the HTTP listener for metrics, probes and the console, without keep-alive.
+// HttpServer: the HTTP listener for metrics, probes and the console.
 #ifndef VARVE_SERVER_LISTENERS_HTTP_HTTP_SERVER_H_
 #define VARVE_SERVER_LISTENERS_HTTP_HTTP_SERVER_H_
 
@@ -62,6 +62,8 @@ struct HttpServerOptions {
   int threads = 2;  // requests served at once; further ones wait
   // For the head to arrive, and again from then to the last byte of the answer.
   std::chrono::milliseconds deadline{5000};
+  // Between two requests of a connection. It exceeds the 60 s after which proxies usually close.
+  std::chrono::seconds idle_timeout{75};
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
   CertificateStore* tls = nullptr;           // null: plaintext
   HttpAccessCheck check_access = {};         // null: every page is open
@@ -73,9 +75,10 @@ struct HttpServerOptions {
   std::shared_ptr<std::atomic<size_t>> memory_used = std::make_shared<std::atomic<size_t>>(0);
 };
 
-// Limits against hostile clients: heads of at most 8 KiB in all, one request per connection, a
-// deadline for the whole of it. Outside the application, everything that is not GET or HEAD, or
-// announces a body, is refused unread. Thread-safe.
+// Limits against hostile clients: heads of at most 8 KiB in all, and a deadline for each request.
+// Outside the application, everything that is not GET or HEAD, or announces a body, is refused
+// unread. A quarter of the port's connections are kept alive, and the others end after one request,
+// as does a connection on which a body was left unread. Thread-safe.
 class HttpServer {
  public:
   // Listens when it returns. ADDRESS_IN_USE; INVALID_CONFIG for an address this machine does not

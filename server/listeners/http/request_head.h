@@ -3,6 +3,7 @@
 #define VARVE_SERVER_LISTENERS_HTTP_REQUEST_HEAD_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,6 +22,11 @@ struct RequestHead {
   std::string text = {};                          // for the library
   std::optional<std::string> authorization = {};  // several are joined by commas
   bool too_large = false;                         // `text` is then a short stand-in
+  // Whether the client allows another request on the connection, and no proxy could disagree about
+  // where this one ends. The next two fields are valid only then.
+  bool persistent = false;
+  bool chunked = false;
+  uint64_t content_length = 0;
 };
 // `head` is a whole head, or as much of it as has arrived.
 RequestHead SplitRequestHead(std::string_view head);

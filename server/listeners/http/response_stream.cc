@@ -7,16 +7,17 @@
 namespace varve::server {
 
 ResponseStream::ResponseStream(HttpResponse response, std::string_view method,
-                               std::string_view version)
+                               std::string_view version, bool keep_alive)
     : response_(std::move(response)),
       chunked_(version != "HTTP/1.0"),
-      head_only_(method == "HEAD") {}
+      head_only_(method == "HEAD"),
+      keep_alive_(keep_alive) {}
 
 std::string ResponseStream::Head() const {
-  std::string head = StrCat("HTTP/1.1 200 OK\r\nConnection: close\r\nCache-Control: no-store\r\n",
-                            "X-Content-Type-Options: nosniff\r\n",
-                            chunked_ ? "Transfer-Encoding: chunked\r\n" : "",
-                            "Content-Type: ", response_.content_type, "\r\n");
+  std::string head = StrCat(
+      "HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n", keep_alive_ ? "" : "Connection: close\r\n",
+      "X-Content-Type-Options: nosniff\r\n", chunked_ ? "Transfer-Encoding: chunked\r\n" : "",
+      "Content-Type: ", response_.content_type, "\r\n");
   for (const auto& [name, value] : response_.headers) head += StrCat(name, ": ", value, "\r\n");
   return head + "\r\n";
 }
@@ -33,7 +34,8 @@ std::string ResponseStream::Next() {
     return Head() + Frame(std::exchange(response_.body, {}));
   }
   absl::StatusOr<std::string> part = response_.next_part();
-  ended_ = !part.ok() || part->empty();
+  failed_ = !part.ok();
+  ended_ = failed_ || part->empty();
   return part.ok() ? Frame(*std::move(part)) : std::string();
 }
 

@@ -14,11 +14,14 @@ namespace varve::server {
 class ResponseStream {
  public:
   // `response` has a `next_part`. `method` and `version` are those of the request.
-  ResponseStream(HttpResponse response, std::string_view method, std::string_view version);
+  ResponseStream(HttpResponse response, std::string_view method, std::string_view version,
+                 bool keep_alive);
 
   // The next bytes to send, beginning with the head. It may block while the part is made.
   std::string Next();
   [[nodiscard]] bool ended() const { return ended_; }
+  // Whether a part has failed. The client can tell that only from the end of the connection.
+  [[nodiscard]] bool failed() const { return failed_; }
 
  private:
   [[nodiscard]] std::string Head() const;
@@ -27,6 +30,8 @@ class ResponseStream {
   HttpResponse response_;
   const bool chunked_;
   const bool head_only_;
+  const bool keep_alive_;
+  bool failed_ = false;
   bool begun_ = false;
   bool ended_ = false;
 };

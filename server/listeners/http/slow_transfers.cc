@@ -12,7 +12,14 @@
 #include <utility>
 #include <vector>
 
+#include "server/listeners/http/request_head.h"
+
 namespace varve::server {
+
+bool HttpTransfer::wants_input() const {
+  if (chunks) return !chunks->ended();
+  return input.size() < wanted && (!awaits_head || HeadSize(input) == 0);
+}
 
 bool HttpTransfer::Advance() {
   while (sent < output.size()) {
@@ -27,7 +34,7 @@ bool HttpTransfer::Advance() {
     const ssize_t moved = ::recv(socket.get(), block.data(), most, MSG_DONTWAIT);
     if (moved <= 0) return moved < 0 && (errno == EAGAIN || errno == EINTR);
     const std::string_view bytes(block.data(), static_cast<size_t>(moved));
-    if (chunks) chunks->Decode(bytes, input);
+    if (chunks) pipelined = chunks->Decode(bytes, input);
     if (!chunks) input.append(bytes);
   }
   return true;
@@ -53,10 +60,17 @@ void SlowTransfers::Finish(std::shared_ptr<HttpTransfer> transfer,
                            std::chrono::milliseconds timeout, Done done) {
   if (!Advance(*transfer)) return;
   if (transfer->complete()) return done();
+  Add({std::move(transfer), std::chrono::steady_clock::now() + timeout, std::move(done)});
+}
+
+void SlowTransfers::Watch(std::shared_ptr<HttpTransfer> transfer, std::weak_ptr<Done> on_hangup) {
+  Add({std::move(transfer), {}, nullptr, std::move(on_hangup)});
+}
+
+void SlowTransfers::Add(Entry entry) {
   const std::lock_guard lock(mutex_);
   if (stopped_) return;
-  added_.push_back(
-      {std::move(transfer), std::chrono::steady_clock::now() + timeout, std::move(done)});
+  added_.push_back(std::move(entry));
   ::eventfd_write(wake_.get(), 1);
 }
 
@@ -84,24 +98,33 @@ void SlowTransfers::Run() {
   }
 }
 
+bool SlowTransfers::Step(Entry& entry, bool has_event) {
+  if (!entry.done) {
+    if (const auto on_hangup = has_event ? entry.on_hangup.lock() : nullptr) (*on_hangup)();
+    return !has_event && !entry.on_hangup.expired();
+  }
+  const bool open = !has_event || Advance(*entry.transfer);
+  if (!has_event || !entry.transfer->complete())
+    return open && std::chrono::steady_clock::now() < entry.deadline;
+  entry.done();
+  return false;
+}
+
 void SlowTransfers::Poll(std::list<Entry>& entries) {
   constexpr int kDeadlineCheckMs = 250;
   std::vector<pollfd> sockets = {{wake_.get(), POLLIN, 0}};
   for (const Entry& entry : entries) {
     const HttpTransfer& transfer = *entry.transfer;
-    sockets.push_back({transfer.socket.get(), POLLIN, 0});
-    if (transfer.sent < transfer.output.size()) sockets.back().events = POLLOUT;
+    sockets.push_back({transfer.socket.get(), POLLRDHUP, 0});
+    if (entry.done)
+      sockets.back().events = transfer.sent < transfer.output.size() ? POLLOUT : POLLIN;
   }
   ::poll(sockets.data(), sockets.size(), entries.empty() && wake_.valid() ? -1 : kDeadlineCheckMs);
   eventfd_t count = 0;
   ::eventfd_read(wake_.get(), &count);
-  const auto now = std::chrono::steady_clock::now();
   auto entry = entries.begin();
   for (size_t i = 1; i < sockets.size(); ++i) {
-    const bool open = sockets[i].revents == 0 || Advance(*entry->transfer);
-    const bool complete = entry->transfer->complete();
-    if (complete) entry->done();
-    entry = complete || !open || now >= entry->deadline ? entries.erase(entry) : std::next(entry);
+    entry = Step(*entry, sockets[i].revents != 0) ? std::next(entry) : entries.erase(entry);
     if (entries.size() > 1 && used_->load() > max_bytes_) return;
   }
 }

@@ -24,17 +24,19 @@ struct HttpTransfer {
   // Moves what the socket allows without waiting. Returns false if the connection has ended.
   bool Advance();
   [[nodiscard]] bool complete() const { return sent == output.size() && !wants_input(); }
-  [[nodiscard]] bool wants_input() const {
-    return chunks ? !chunks->ended() : input.size() < wanted;
-  }
+  [[nodiscard]] bool wants_input() const;
 
   UniqueFd socket;
   std::string input;
   size_t wanted = 0;                  // The size that `input` must reach.
   std::optional<ChunkedBody> chunks;  // If it is set, it decodes the input, and decides its end.
+  bool awaits_head = false;  // The end of a request's head completes the input before `wanted`.
+  std::string pipelined;     // What has arrived behind the body.
   std::string output;
   size_t sent = 0;
   MemoryPermit memory;
+  std::shared_ptr<void>
+      kept;  // Its place among the connections that are kept alive, if it has one.
 };
 
 // One thread waits for all slow clients. When they are too many or hold too much, it drops the one
@@ -49,6 +51,9 @@ class SlowTransfers {
   // Runs `done` when the transfer is complete, within the call or on the thread. After a failure or
   // the timeout it only drops its references.
   void Finish(std::shared_ptr<HttpTransfer> transfer, std::chrono::milliseconds timeout, Done done);
+  // Runs `on_hangup` on the thread if the client closes its side while that function still exists.
+  // It reads nothing, so others may use the transfer meanwhile.
+  void Watch(std::shared_ptr<HttpTransfer> transfer, std::weak_ptr<Done> on_hangup);
   // Drops the transfers that wait, and later ones that would.
   void Stop();
 
@@ -56,8 +61,12 @@ class SlowTransfers {
   struct Entry {
     std::shared_ptr<HttpTransfer> transfer;
     std::chrono::steady_clock::time_point deadline;
-    Done done;
+    Done done;  // null for Watch
+    std::weak_ptr<Done> on_hangup = {};
   };
+  void Add(Entry entry);
+  // Returns false if the entry has ended.
+  bool Step(Entry& entry, bool has_event);
   bool Advance(HttpTransfer& transfer);
   void Run();
   void Poll(std::list<Entry>& entries);

@@ -92,6 +92,7 @@ def polite_http(cluster: Cluster, _cleanup: contextlib.ExitStack) -> RoundTrip:
         with connect(cluster[1].http) as connection, connection.makefile("rb") as replies:
             connection.sendall(b"GET /healthz HTTP/1.1\r\n\r\n" if size == SMALL_BYTES
                                else HTTP_HEAD % (b"Produce", len(body)) + body)
+            connection.shutdown(socket.SHUT_WR)
             reply = replies.read()
         assert reply.startswith(b"HTTP/1.1 200"), reply
     return round_trip

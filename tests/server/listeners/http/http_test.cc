@@ -7,8 +7,12 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <vector>
 
 #include "common/base/error.h"
+#include "common/base/strings.h"
+#include "common/base/units.h"
+#include "server/listeners/http/http_application.h"
 #include "server/net/listening_socket.h"
 
 namespace varve::server {
@@ -39,6 +43,13 @@ class Client {
       all.append(block, static_cast<size_t>(n));
     return all;
   }
+  // Reads up to the end of `last`, or of the connection.
+  std::string ReadThrough(std::string_view last) {
+    std::string all;
+    for (char c = 0; !all.ends_with(last) && ::recv(fd_, &c, 1, 0) == 1;) all += c;
+    return all;
+  }
+  void EndSending() { ::shutdown(fd_, SHUT_WR); }
 
  private:
   int fd_;
@@ -64,6 +75,7 @@ class Http : public testing::Test {
   std::string Ask(const std::string& request) {
     Client client(server_->port());
     client.Send(request);
+    client.EndSending();
     return client.ReadAll();
   }
   std::atomic<int> calls_{0};
@@ -75,7 +87,6 @@ TEST_F(Http, AnswersByPathWithQuery) {
   const std::string answer = Ask("GET /hello?name=a%20b HTTP/1.1\r\nHost: x\r\n\r\n");
   EXPECT_THAT(answer, StartsWith("HTTP/1.1 200"));
   EXPECT_THAT(answer, HasSubstr("hello a b"));
-  EXPECT_THAT(answer, HasSubstr("Connection: close"));
   EXPECT_THAT(Ask("GET /sick HTTP/1.1\r\n\r\n"), StartsWith("HTTP/1.1 503"));
 }
 
@@ -161,7 +172,7 @@ TEST_F(Http, ClientsThatStopInTheirHeadOccupyNoThread) {
   Client a(server_->port()), b(server_->port()), c(server_->port());
   for (Client* client : {&a, &b, &c}) client->Send("GET /hello HTTP/1.1\r\n");
   EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\n\r\n"), HasSubstr(" 200 "));
-  c.Send("\r\n");
+  c.Send("Connection: close\r\n\r\n");
   EXPECT_THAT(c.ReadAll(), HasSubstr(" 200 "));
 }
 
@@ -175,6 +186,122 @@ TEST_F(Http, PortInUseIsNamed) {
   const int port = server_->port();
   server_.reset();
   EXPECT_TRUE(ProbeAddress("127.0.0.1", port).ok());
+}
+
+// Answers /app/echo with "<LOGIN|BODY>", /app/parts and /app/broken in parts, and other paths
+// without reading the body.
+class EchoApplication final : public HttpApplication {
+ public:
+  [[nodiscard]] bool Owns(std::string_view path) const override {
+    return path.starts_with("/app/");
+  }
+  [[nodiscard]] HttpResponse Busy(std::string_view) const override {
+    return {.status = 429, .body = "<busy>"};
+  }
+  HttpResponse Answer(const HttpRequest& request) override {
+    if (request.path == "/app/parts")
+      return {.body = "<part>", .next_part = [] { return std::string(); }};
+    if (request.path == "/app/broken")
+      return {.body = "<part>", .next_part = [] { return MakeError(Reason::INTERNAL, "broken"); }};
+    if (request.path != "/app/echo") return {.status = 401, .body = "<refused>"};
+    const uint64_t length = units::ParseCount(request.caller.Header("content-length")).value_or(0);
+    const std::string body = request.caller.headers.contains("transfer-encoding")
+                                 ? request.read_chunked_body(100).value_or("")
+                                 : request.read_body(length).value_or("");
+    return {.body = StrCat("<", request.caller.Header("authorization"), "|", body, ">")};
+  }
+};
+
+class HttpKeepAlive : public testing::Test {
+ protected:
+  static constexpr char kEcho[] = "GET /app/echo HTTP/1.1\r\n\r\n";
+
+  // Returns the port. Two of its connections are kept alive.
+  int Start(std::chrono::seconds idle_timeout = std::chrono::hours(1)) {
+    server_ = HttpServer::Start(
+                  {.host = "127.0.0.1",
+                   .idle_timeout = idle_timeout,
+                   .budget = std::make_shared<ConnectionBudget>(8),
+                   .application = &application_},
+                  {{"/page", [](const HttpQuery&) { return HttpResponse{.body = "<page>"}; }}})
+                  .value();
+    return server_->port();
+  }
+  static std::string Ask(Client& client, const std::string& request) {
+    client.Send(request);
+    return client.ReadThrough(">");
+  }
+
+  EchoApplication application_;
+  std::unique_ptr<HttpServer> server_;
+};
+
+TEST_F(HttpKeepAlive, RequestsOfEveryKindFollowEachOtherAndShareNoLogin) {
+  const std::vector<std::pair<std::string, std::string>> steps = {
+      {"POST /app/echo HTTP/1.1\r\nAuthorization: ann\r\nContent-Length: 2\r\n\r\nab", "<ann|ab>"},
+      {"\r\nGET /page HTTP/1.1\r\n\r\n", "<page>"},
+      {"PUT /app/echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nc\r\n0\r\n\r\n", "<|c>"},
+      {"GET /app/parts HTTP/1.1\r\n\r\n", "<part>"},
+      {"GET /app/other HTTP/1.1\r\n\r\n", "<refused>"},
+      {"POST /app/echo HTTP/1.1\r\nContent-Length: 50000\r\n\r\n" + std::string(50000, 'x'), "xx>"},
+      {kEcho, "<|>"}};
+  Client client(Start());
+  std::string pipelined;
+  for (const auto& [request, body] : steps) {
+    const std::string answer = Ask(client, request);
+    EXPECT_THAT(answer, testing::EndsWith(body));
+    EXPECT_THAT(answer, testing::Not(HasSubstr("Connection: close")));
+    pipelined += request;
+  }
+  client.Send(pipelined);
+  for (const auto& [request, body] : steps)
+    EXPECT_THAT(client.ReadThrough(">"), testing::EndsWith(body));
+}
+
+TEST_F(HttpKeepAlive, NoRequestFollowsOneWhoseEndIsInDoubtOrThatAsksToClose) {
+  const int port = Start();
+  for (const std::string first :
+       {"POST /app/other HTTP/1.1\r\nContent-Length: 22\r\n\r\n",
+        "GET /page HTTP/1.1\r\nContent-Length: 22\r\n\r\n",
+        "POST /app/other HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
+        "POST /app/echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 0\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nTransfer-Encoding:\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nContent-Length: 0\r\nContent-Length: 22\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nContent-Length : 22\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nContent-Length: %30\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nA: b\r\n Content-Length: 22\r\n\r\n",
+        "POST /app/echo HTTP/1.1\r\nA: b\rContent-Length: 22\r\n\r\n",
+        "POST /app/echo HTTP/1.1\n\n", "WHAT /app/echo HTTP/1.1\r\n\r\n",
+        "GET /app/broken HTTP/1.1\r\n\r\n", "GET /app/echo HTTP/1.0\r\n\r\n",
+        "GET /app/echo HTTP/1.1\r\nconnection: TE, Close\r\n\r\n"}) {
+    Client client(port);
+    client.Send(first + "GET /page HTTP/1.1\r\n\r\n");
+    client.EndSending();
+    const std::string answers = client.ReadAll();
+    EXPECT_EQ(answers.rfind("HTTP/1.1 "), 0) << first << answers;
+  }
+}
+
+TEST_F(HttpKeepAlive, IdleConnectionsLeaveThePortToOthersAndEndWithTheServer) {
+  const int port = Start();
+  Client a(port), b(port);
+  for (Client* idle : {&a, &b})
+    EXPECT_THAT(Ask(*idle, kEcho), HasSubstr("Keep-Alive: timeout=3600"));
+  for (int i = 0; i < 20; ++i) {
+    Client other(port);
+    other.Send(kEcho);
+    EXPECT_THAT(other.ReadAll(), testing::AllOf(HasSubstr("Connection: close"), HasSubstr("<|>")));
+  }
+  EXPECT_THAT(Ask(a, kEcho), HasSubstr("<|>"));
+  server_.reset();
+  EXPECT_EQ(b.ReadAll(), "");
+}
+
+TEST_F(HttpKeepAlive, AnIdleConnectionTimesOut) {
+  Client client(Start(std::chrono::seconds(0)));
+  client.Send(kEcho);
+  EXPECT_THAT(client.ReadAll(), testing::AllOf(HasSubstr("Keep-Alive"), HasSubstr("<|>")));
 }
 
 }  // namespace
