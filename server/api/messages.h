@@ -48,6 +48,7 @@ struct ProduceItem {
   // A producer that the partition has forgotten may continue at any sequence, as in Kafka. The
   // caller must know that no earlier batch of the producer is in flight or has to be sent again.
   bool may_resume = false;
+  bool sequence_may_skip = false;  // The producer has one counter for all partitions of the topic.
 };
 struct ProduceRequest {
   std::string topic;

@@ -24,6 +24,8 @@ struct AppendOptions {
   std::optional<Offset> mirror_offset = {};
   // The broker has chosen timestamps of the batch, so they do not show how old it is.
   bool dated_by_broker = false;
+  // The producer has one counter for the topic, so the batch may have any later sequence.
+  bool sequence_may_skip = false;
 };
 
 struct AppendOutcome {

@@ -27,8 +27,9 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
   }
   const std::optional<WallTime> lost_until = LostUntil(*next);
   if (!lost_until) return Admission::kWait;
-  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, next->options.any_first_sequence,
-                                                  next->options.restored, *lost_until);
+  ProducerLedger::Verdict verdict =
+      ledger_.Judge(next->produced, next->options.any_first_sequence, next->options.restored,
+                    *lost_until, next->options.sequence_may_skip);
   if (std::holds_alternative<ProducerLedger::Append>(verdict) && !next->produced.is_marker() &&
       ledger_.IsNew(next->produced.producer)) {
     if (absl::Status admitted = AdmitNewProducer(); !admitted.ok()) verdict = std::move(admitted);

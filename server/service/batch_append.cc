@@ -28,6 +28,7 @@ struct ValidBatch {
   uint32_t records = 0;
   bool may_resume = false;
   bool dated_by_broker = false;
+  bool sequence_may_skip = false;
 };
 
 bool IsLargeRecord(const PlainRecord& record) {
@@ -59,7 +60,8 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
   const auto& records = std::get<std::vector<PlainRecord>>(item.data);
   if (item.producer.exists() && !item.partition)
     return MakeError(Reason::INVALID_REQUEST,
-                     "records with sequence numbers must name their partition");
+                     "records with sequence numbers must name their partition, or use "
+                     "partition_by_key");
   const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
                                kNoSequence, !target.transactional_id.empty()};
   VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
@@ -71,6 +73,11 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
 
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
                                         ProduceItem item, uint64_t sticky, WallTime now) {
+  const bool sequence_may_skip = item.sequence_may_skip;
+  // An older broker that became the leader could not decide a retry.
+  if (sequence_may_skip)
+    VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(
+        kFeatureLevel10, "partitioning the records of an idempotent producer by key"));
   bool dated_by_broker = false;
   if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data)) {
     dated_by_broker = std::ranges::count(*records, 0, &PlainRecord::timestamp_ms) > 0;
@@ -95,7 +102,7 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
   return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count),
-                    item.may_resume, dated_by_broker};
+                    item.may_resume, dated_by_broker,   sequence_may_skip};
 }
 
 // On the partition's shard.
@@ -107,7 +114,8 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
       .verify_only = target->verify_only,
       .log_append_time = UsesLogAppendTime(target->topic->config),
       .restored = target->topic->partitions[batch.partition.value()].created,
-      .dated_by_broker = batch.dated_by_broker};
+      .dated_by_broker = batch.dated_by_broker,
+      .sequence_may_skip = batch.sequence_may_skip};
   AppendDone done =
       [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
        records = batch.records, bytes = batch.frame.payload_bytes(),

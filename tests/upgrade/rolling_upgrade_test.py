@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 from protocol_loads import AmqpLoad, KafkaLoad
 from recorded_load import RecordedLoad, figures, judge
-from varve_harness import SOURCE, CommandLine, program, run, wait_for
+from varve_harness import SOURCE, CommandLine, Refused, program, rpc, run, wait_for
 
 
 class Release(NamedTuple):
@@ -232,3 +232,33 @@ def test_rolling_upgrade(make_cluster, release):
         upgrade.kill_and_replace(3, upgrade.new)
         upgrade.check_the_way_back_is_closed(2)
         upgrade.check_clients()
+
+
+def test_partitioning_by_key_works_or_is_refused_beside_older_brokers(make_cluster):
+    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
+    old = str(build_of(RELEASES[3]) / "server/varved")
+    for broker in cluster:
+        broker.program = old
+    cluster.start()
+    for broker in cluster[1], cluster[2]:
+        broker.stop()
+        broker.program = program("VARVED")
+        broker.start()
+    cluster.create_topic("keys", partitions=2, replicas=3)
+    records = [{"key": key, "value": key} for key in (b"a", b"d")]
+
+    def produce(node, **producer):
+        request = {"topic": "keys", "items": [{"records": {"records": records, **producer}}], "partition_count": 2,
+                   "partition_by_key": True, "required_features": ["partition_by_key"]}
+        try:
+            reply = rpc.call(cluster[node].channel, "Produce", request, {"varve-forward": "true"}, 30)
+        except Refused as error:
+            return {error.reason}
+        return {rpc.refusal(result.error).reason for result in reply.results}
+
+    cluster.api.move_leader("keys", 2, 0)
+    cluster.api.move_leader("keys", 3, 1)
+    assert produce(3) == {"UNSUPPORTED_FEATURE"}
+    assert produce(1, producer_id=cluster.api.init_producer()[0]) == {"UNSUPPORTED_FEATURE"}
+    assert produce(1) == {""}
+    assert [cluster.api.read("keys", partition) for partition in (0, 1)] == [[(0, "a")], [(0, "d")]]

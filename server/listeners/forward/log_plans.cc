@@ -4,16 +4,21 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/numbers.h"
+#include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
+#include "common/base/text.h"
 #include "common/record/record_batch.h"
+#include "server/cluster/catalogue.h"
 #include "server/listeners/forward/split_plan.h"
+#include "server/listeners/grpc/convert/produce_options.h"
 #include "varve/v1/log.pb.h"
 
 namespace varve::server {
 namespace {
 
-class ProducePlan final : public SplitPlan<varve::v1::ProduceRequest, varve::v1::ProduceReply> {
+class ProducePlan : public SplitPlan<varve::v1::ProduceRequest, varve::v1::ProduceReply> {
  public:
   ProducePlan(varve::v1::ProduceRequest& request, const ClusterAccess& cluster, MonoTime now)
       : SplitPlan(request, cluster), sticky_(static_cast<uint64_t>(now.value()) / kMillisecond) {}
@@ -34,7 +39,9 @@ class ProducePlan final : public SplitPlan<varve::v1::ProduceRequest, varve::v1:
     std::vector<absl::StatusOr<NodeId>> nodes;
     nodes.reserve(items.size());
     for (const size_t index : items) {
-      ChooseMissingPartition(item(index), count);
+      // The service refuses the other items that lack a partition.
+      if (item(index).has_records() && !HasProducer(item(index)))
+        ChooseMissingPartition(item(index), count, sticky_);
       const uint32_t partition = item(index).partition();
       const auto [leader, fresh] = leaders.try_emplace(partition);
       if (fresh) leader->second = cluster().LeaderOf(common().topic(), partition);
@@ -45,22 +52,24 @@ class ProducePlan final : public SplitPlan<varve::v1::ProduceRequest, varve::v1:
   void KeepOrder(const Items& items, const Statuses& statuses,
                  std::vector<bool>* again) const override;
 
- private:
+ protected:
   static bool HasProducer(const Item& one) {
     if (!one.has_batch())
       return one.records().has_producer_id() && one.records().producer_id() >= 0;
     const auto batch = RecordBatchView::Parse(one.batch());
     return batch.ok() && batch->producer_id() >= 0;
   }
-  // The service refuses the other items that lack a partition.
-  void ChooseMissingPartition(Item& one, uint32_t count) const {
-    if (one.has_partition() || !one.has_records() || HasProducer(one)) return;
+  // Chooses by the item's first key, or else by `keyless`.
+  static void ChooseMissingPartition(Item& one, uint32_t count, uint64_t keyless) {
+    if (one.has_partition()) return;
     const auto& records = one.records().records();
     one.set_partition(!records.empty() && records[0].has_key()
                           ? PartitionForKey(records[0].key(), count)
-                          : static_cast<uint32_t>(sticky_ % count));
+                          : static_cast<uint32_t>(keyless % count));
   }
+  [[nodiscard]] uint64_t sticky() const { return sticky_; }
 
+ private:
   const uint64_t sticky_;
 };
 
@@ -85,6 +94,148 @@ void ProducePlan::KeepOrder(const Items& items, const Statuses& statuses,
         with_gap.contains(partition))
       (*again)[i] = true;
   }
+}
+
+// A leader names a bad record by its index in the batch, which the caller has never seen.
+void NameRecordOfRequest(const CallPlan::Items& items, const CallPlan::Items& batch,
+                         varve::v1::Status* error) {
+  absl::Status status = DecodeStatus(*error);
+  size_t in_batch = 0;
+  if (!absl::SimpleAtoi(ErrorDetail("record", status), &in_batch) || in_batch >= batch.size())
+    return;
+  const size_t index = items[batch[in_batch]];
+  status = MakeError(ReasonOf(status), "record ", index, " of the request is refused, and with it ",
+                     "the batch for its partition: ", MessageOf(status));
+  SetErrorDetail("record", StrCat(index), &status);
+  error->Clear();
+  EncodeStatus(status, error);
+}
+
+// The plan of a request with partition_by_key. Each record is an item of the plan, so that it gets
+// a result of its own. The records that share a partition and an item of the request are one batch,
+// which a leader gets as an ordinary item.
+class KeyedProducePlan final : public ProducePlan {
+ public:
+  // Gives each record an item of its own, and returns the index of the item that it was in.
+  static std::vector<int> SeparateRecords(varve::v1::ProduceRequest& request);
+
+  KeyedProducePlan(varve::v1::ProduceRequest& separated, std::vector<int> origins,
+                   const ClusterAccess& cluster, MonoTime now)
+      : ProducePlan(separated, cluster, now),
+        origins_(std::move(origins)),
+        asked_count_(common().partition_count()) {
+    common().clear_partition_by_key();
+    common().clear_partition_count();
+    // An older leader can append the batches, unless it would have to accept skipped sequences.
+    auto& features = *common().mutable_required_features();
+    features.erase(std::remove(features.begin(), features.end(), kFeature), features.end());
+    if (HasProducer(item(0))) common().add_required_features(kFeature);
+  }
+
+  std::vector<absl::StatusOr<NodeId>> Locate(const Items& items) override {
+    const absl::Status chosen = ChoosePartitions();
+    return chosen.ok() ? ProducePlan::Locate(items)
+                       : std::vector<absl::StatusOr<NodeId>>(items.size(), chosen);
+  }
+  std::string Request(const Items& items, MonoTime now) override;
+  absl::StatusOr<Statuses> Take(const Items& items, NodeId node, const std::string& reply) override;
+  // A batch is sent again as a whole or not at all.
+  void KeepOrder(const Items& items, const Statuses& statuses,
+                 std::vector<bool>* again) const override {
+    ProducePlan::KeepOrder(items, statuses, again);
+    for (const auto& [id, batch] : BatchesOf(items)) {
+      const bool all = std::ranges::all_of(batch, [&](size_t at) -> bool { return (*again)[at]; });
+      for (const size_t at : batch) (*again)[at] = all;
+    }
+  }
+  google::protobuf::Message& Reply() override {
+    auto& reply = static_cast<varve::v1::ProduceReply&>(ProducePlan::Reply());
+    reply.set_partition_count(std::max(asked_count_, cluster().PartitionCount(common().topic())));
+    return reply;
+  }
+
+ private:
+  static constexpr const char* kFeature = "partition_by_key";
+
+  absl::Status ChoosePartitions();
+  // The positions in `items` of each batch's records. A partition's batches keep their order.
+  [[nodiscard]] std::map<std::pair<int, uint32_t>, Items> BatchesOf(const Items& items) const {
+    std::map<std::pair<int, uint32_t>, Items> batches;
+    for (size_t at = 0; at < items.size(); ++at)
+      batches[{origins_[items[at]], item(items[at]).partition()}].push_back(at);
+    return batches;
+  }
+
+  const std::vector<int> origins_;
+  const uint32_t asked_count_;
+};
+
+std::vector<int> KeyedProducePlan::SeparateRecords(varve::v1::ProduceRequest& request) {
+  ItemList originals;
+  originals.Swap(request.mutable_items());
+  std::vector<int> origins;
+  for (int origin = 0; origin < originals.size(); ++origin) {
+    Item& header = originals[origin];
+    header.DiscardUnknownFields();  // They would be copied for each record.
+    google::protobuf::RepeatedPtrField<varve::v1::PlainRecord> records;
+    records.Swap(header.mutable_records()->mutable_records());
+    if (HasProducer(header)) header.mutable_records()->set_sequence_may_skip(true);
+    for (varve::v1::PlainRecord& record : records) {
+      Item& own = *request.add_items() = header;
+      own.mutable_records()->add_records()->Swap(&record);
+      origins.push_back(origin);
+    }
+  }
+  return origins;
+}
+
+// The choice is made once. For an idempotent producer it depends on the request alone, so that any
+// broker divides a retry in the same way.
+absl::Status KeyedProducePlan::ChoosePartitions() {
+  const uint32_t known = cluster().PartitionCount(common().topic());
+  if (known == 0) return UnknownTopic(common().topic());
+  if (asked_count_ > known)
+    return MakeError(Reason::UNKNOWN_PARTITION, "partition_count is ", asked_count_, ", but topic ",
+                     QuoteText(common().topic()), " has ", known, " partitions");
+  const uint32_t count = asked_count_ != 0 ? asked_count_ : known;
+  const varve::v1::PlainRecords& first = item(0).records();
+  const uint64_t keyless = HasProducer(item(0))
+                               ? Murmur2(StrCat(first.producer_id(), "/", first.producer_epoch(),
+                                                "/", first.first_sequence()))
+                               : sticky();
+  for (size_t i = 0; i < size(); ++i) ChooseMissingPartition(item(i), count, keyless);
+  return absl::OkStatus();
+}
+
+// Every batch begins at the first sequence of the request, so none reaches that of the next one.
+std::string KeyedProducePlan::Request(const Items& items, MonoTime /*now*/) {
+  varve::v1::ProduceRequest request = common();
+  for (const auto& [id, batch] : BatchesOf(items)) {
+    Item& joined = *request.add_items();
+    for (const size_t at : batch) joined.MergeFrom(item(items[at]));
+  }
+  return request.SerializeAsString();
+}
+
+absl::StatusOr<CallPlan::Statuses> KeyedProducePlan::Take(const Items& items, NodeId node,
+                                                          const std::string& reply) {
+  const auto batches = BatchesOf(items);
+  varve::v1::ProduceReply part;
+  if (!part.ParseFromString(reply) || static_cast<size_t>(part.results_size()) != batches.size())
+    return MalformedReply(node);
+  google::protobuf::RepeatedPtrField<Result> of_batches;
+  of_batches.Swap(part.mutable_results());
+  for (size_t i = 0; i < items.size(); ++i) part.add_results();
+  auto of_batch = of_batches.begin();
+  for (const auto& [id, batch] : batches) {
+    Result& next = *of_batch++;
+    if (next.has_error()) NameRecordOfRequest(items, batch, next.mutable_error());
+    for (const size_t at : batch) {
+      *part.mutable_results(static_cast<int>(at)) = next;
+      if (!next.has_error()) next.set_base_offset(next.base_offset() + 1);
+    }
+  }
+  return ProducePlan::Take(items, node, part.SerializeAsString());
 }
 
 // A fetch from several leaders first asks them all without waiting. If that brings too little, a
@@ -179,8 +330,11 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
 std::unique_ptr<CallPlan> PlanProduce(google::protobuf::Message& request,
                                       const ClusterAccess& cluster, MonoTime now) {
   auto& produce = static_cast<varve::v1::ProduceRequest&>(request);
-  if (produce.items().empty()) return nullptr;
-  return std::make_unique<ProducePlan>(produce, cluster, now);
+  // This broker's own service refuses such requests.
+  if (produce.items().empty() || !CheckProduceOptions(produce).ok()) return nullptr;
+  if (!produce.partition_by_key()) return std::make_unique<ProducePlan>(produce, cluster, now);
+  std::vector<int> origins = KeyedProducePlan::SeparateRecords(produce);
+  return std::make_unique<KeyedProducePlan>(produce, std::move(origins), cluster, now);
 }
 
 std::unique_ptr<CallPlan> PlanFetch(google::protobuf::Message& request,

@@ -11,6 +11,7 @@
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/request_decoder.h"
+#include "varve/v1/log.pb.h"
 
 namespace varve::server {
 namespace {
@@ -22,6 +23,12 @@ bool MayWaitForQuota(const Gate& gate, const RequestContext& context, Rpc rpc) {
   const bool reads = rpc == Rpc::kFetch || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
   return (writes || reads) &&
          Throttle(gate, context, writes ? Traffic::kProduce : Traffic::kConsume).rate() != 0;
+}
+
+// A caller that leaves the partitions to the broker cannot know their leaders.
+bool PartitionsByKey(Rpc rpc, const google::protobuf::Message& request) {
+  return rpc == Rpc::kProduce &&
+         static_cast<const varve::v1::ProduceRequest&>(request).partition_by_key();
 }
 
 RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
@@ -43,7 +50,7 @@ UnaryCall* UnaryCall::Begin(const DoorParts& parts, const UnaryMethod& method,
                             grpc::ByteBuffer* reply) {
   const auto self = std::make_shared<UnaryCall>(parts, method, call, reply);
   self->self_ = self;
-  const absl::StatusOr<bool> forwards = AsksForForwarding(*call);
+  const absl::StatusOr<bool> forwards = MetadataFlag(*call, "varve-forward");
   if (!forwards.ok()) {
     self->Refuse(forwards.status());
     return self.get();
@@ -132,7 +139,12 @@ void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
 }
 
 void UnaryCall::Invoke(google::protobuf::Message& request) {
-  if (reach_ == Reach::kCluster) {
+  const bool by_key = PartitionsByKey(method_.rpc, request);
+  // An older broker passes the unknown field on, after it has chosen a partition by the first key.
+  if (by_key && reach_ == Reach::kThisBroker && context_.forward)
+    return Refuse(MakeError(Reason::UNSUPPORTED_FEATURE,
+                            "the broker that took this call does not support partition_by_key"));
+  if (reach_ == Reach::kCluster || by_key) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
       if (!reply.ok()) return Refuse(reply.status());

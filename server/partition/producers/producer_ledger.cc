@@ -27,6 +27,13 @@ absl::Status WhyNotNext(int32_t next, const ProducedBatch& batch) {
                    " is next");
 }
 
+// Where sequences may skip, a later batch does not show that an earlier one was appended.
+absl::Status WhyOvertaken(int32_t last, const ProducedBatch& batch) {
+  return MakeError(Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow ", last,
+                   ", which this partition has already; with one counter for a topic, send a ",
+                   "request only after the previous one has succeeded or was given up");
+}
+
 absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
   return MakeError(Reason::INVALID_TRANSACTION_STATE, NameOf(batch),
                    " were used before the current transaction");
@@ -35,11 +42,12 @@ absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
 // A consumer may have read the lost batch, so its retry must not be appended unnoticed. A producer
 // that is refused starts a new epoch or transaction, so such a batch is judged by its age instead.
 absl::Status CheckNotLost(const StateItems& items, const std::optional<ProducerState>& state,
-                          const ProducedBatch& batch, WallTime lost_until) {
+                          const ProducedBatch& batch, WallTime lost_until, bool sequence_may_skip) {
   if (!SkippedEntries(items)) return absl::OkStatus();
   const bool known = state && !state->batches.empty();
+  const bool may_be_first = batch.first_sequence == 0 || sequence_may_skip;
   const bool continues =
-      !batch.transactional && (known ? batch.epoch == state->epoch : batch.first_sequence != 0);
+      !batch.transactional && (known ? batch.epoch == state->epoch : !may_be_first);
   const bool old = lost_until != WallTime{} && (!state || state->last_append <= lost_until);
   if (!continues && !old) return absl::OkStatus();
   const int64_t records = int64_t{SequenceDistance(batch.first_sequence, batch.last_sequence)} + 1;
@@ -176,7 +184,8 @@ ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch
 }
 
 ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool any_first_sequence,
-                                              WallTime restored, WallTime lost_until) const {
+                                              WallTime restored, WallTime lost_until,
+                                              bool sequence_may_skip) const {
   if (batch.is_marker()) return JudgeMarker(batch);
   const Items* items = Planted(Defect::kRepetitionsAppended) ? nullptr : ItemsOf(batch.producer);
   const std::optional<ProducerState> state = FindProducer(folded_, batch.producer);
@@ -186,15 +195,16 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
                      " is at work");
   if (absl::Status status = CheckTransaction(batch, now); !status.ok()) return status;
   const int32_t next = SequencePlus(now.last_sequence, 1);
-  if (items == nullptr &&
-      (!state || batch.first_sequence == (batch.epoch == now.epoch ? next : 0))) {
-    if (absl::Status status = CheckNotLost(folded_, state, batch, lost_until); !status.ok())
-      return status;
-  }
-  if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence);
+  const int32_t expected = batch.epoch == now.epoch ? next : 0;
+  const bool follows = sequence_may_skip
+                           ? batch.epoch > now.epoch || batch.first_sequence > now.last_sequence
+                           : batch.first_sequence == expected;
+  if (items == nullptr && (!state || follows))
+    VARVE_RETURN_IF_ERROR(CheckNotLost(folded_, state, batch, lost_until, sequence_may_skip));
+  if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence || follows);
   const bool may_skip = any_first_sequence && items == nullptr && state->last_append < restored;
   if (batch.epoch > now.epoch)
-    return batch.first_sequence == 0 || may_skip ? JudgeNext(items) : Verdict(WhyNotNext(0, batch));
+    return follows || may_skip ? JudgeNext(items) : Verdict(WhyNotNext(0, batch));
   if (const Item* equal = items == nullptr ? nullptr : FindEqual(*items, batch)) {
     if (!equal->committed) return UnderWay{equal->id};
     return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
@@ -203,7 +213,8 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
     if (const RememberedBatch* equal = state->Find(batch))
       return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
   }
-  if (batch.first_sequence == next) return JudgeNext(items);
+  if (follows) return JudgeNext(items);
+  if (sequence_may_skip) return WhyOvertaken(now.last_sequence, batch);
   absl::Status why = WhyNotNext(next, batch);
   if (may_skip && SequenceDistance(next, batch.first_sequence) < kSequencesBehind) return Append{};
   const bool outside = batch.transactional && !now.open_epoch;

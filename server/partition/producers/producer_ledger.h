@@ -44,8 +44,10 @@ class ProducerLedger {
   // Errors as docs/internals/idempotence.md says. With `any_first_sequence` an unknown producer
   // need not begin at sequence 0, and one that last wrote before `restored` may skip ahead.
   // `lost_until` is the LossHorizon if the batch may be older than that, and 0 otherwise.
+  // With `sequence_may_skip` any later sequence is the next one, and sequences do not wrap.
   [[nodiscard]] Verdict Judge(const ProducedBatch& batch, bool any_first_sequence = false,
-                              WallTime restored = {}, WallTime lost_until = {}) const;
+                              WallTime restored = {}, WallTime lost_until = {},
+                              bool sequence_may_skip = false) const;
   // The epoch of the producer's open transaction, after everything in flight.
   [[nodiscard]] std::optional<int16_t> OpenEpoch(int64_t producer) const;
   // Whether neither the log nor a batch in flight knows the producer.

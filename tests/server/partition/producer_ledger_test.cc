@@ -16,7 +16,7 @@ class ProducerLedgerTest : public testing::Test {
  protected:
   // What Judge says, in a word.
   std::string Judge(const ProducedBatch& batch) const {
-    const ProducerLedger::Verdict verdict = ledger.Judge(batch);
+    const ProducerLedger::Verdict verdict = ledger.Judge(batch, false, {}, {}, sequence_may_skip);
     if (std::holds_alternative<ProducerLedger::Append>(verdict)) return "append";
     if (std::holds_alternative<ProducerLedger::NotYet>(verdict)) return "not yet";
     if (const auto* appended = std::get_if<ProducerLedger::Appended>(&verdict))
@@ -72,6 +72,7 @@ class ProducerLedgerTest : public testing::Test {
 
   StateItems folded;
   ProducerLedger ledger{folded};
+  bool sequence_may_skip = false;
 
  private:
   uint64_t number_ = 0;
@@ -239,6 +240,57 @@ TEST_F(ProducerLedgerTest, TheRetryOfALostTransactionalOrFirstBatchIsRefused) {
   EXPECT_FALSE(refused({kProducer, 0, 5, 7, true}, 5)) << "it is larger than the loss";
   Fold(kProducer, 0, 5, 6, 17);
   EXPECT_FALSE(refused({kProducer, 0, 7, 8, true}, 5)) << "the producer has written since";
+}
+
+TEST_F(ProducerLedgerTest, ACounterForTheTopicMaySkipAhead) {
+  sequence_may_skip = true;
+  EXPECT_EQ(Judge(0, 40, 41), "append") << "the partition's first batch";
+  const raft::ProposalId first = Propose(0, 40, 41);
+  EXPECT_EQ(Judge(0, 40, 41), StrCat("with ", first));
+  EXPECT_EQ(Judge(0, 90, 90), "not yet");
+  Accept(first);
+  EXPECT_EQ(Judge(0, 90, 90), "append");
+  EXPECT_EQ(Judge(0, 30, 30), "OUT_OF_ORDER_SEQUENCE") << "it was overtaken by a batch in flight";
+  ledger.Clear();  // The next leader has only the log.
+  Fold(kProducer, 0, 40, 41, 100);
+  EXPECT_EQ(Judge(0, 40, 41), "at 100");
+  EXPECT_EQ(Judge(0, 42, 42), "append");
+  EXPECT_EQ(Judge(0, INT32_MAX - 1, INT32_MAX - 1), "append") << "no sequence is too far ahead";
+}
+
+TEST_F(ProducerLedgerTest, WithACounterForTheTopicOnlyARememberedBatchIsADuplicate) {
+  sequence_may_skip = true;
+  for (int32_t number = 1; number <= 6; ++number)
+    Fold(kProducer, 0, 10 * number, 10 * number + 1, number);
+  EXPECT_EQ(Judge(0, 20, 21), "at 2");
+  EXPECT_EQ(Judge(0, 10, 11), "OUT_OF_ORDER_SEQUENCE") << "appended, but forgotten";
+  EXPECT_EQ(Judge(0, 55, 56), "OUT_OF_ORDER_SEQUENCE") << "never appended";
+  EXPECT_EQ(Judge(0, 60, 62), "OUT_OF_ORDER_SEQUENCE") << "it overlaps";
+  Fold(kProducer, 0, INT32_MAX - 1, INT32_MAX - 1, 7);
+  EXPECT_EQ(Judge(0, 0, 0), "OUT_OF_ORDER_SEQUENCE") << "sequences do not wrap";
+}
+
+TEST_F(ProducerLedgerTest, EachTransactionMayBeginAtAnySequenceOfTheTopic) {
+  sequence_may_skip = true;
+  Log(Batch(0, 8, true));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 8, true))), "at 0");
+  EXPECT_EQ(Judge(Parsed(Batch(0, 20, true))), "append");
+  EXPECT_EQ(Judge(Parsed(Batch(1, 3, true))), "CONCURRENT_TRANSACTIONS");
+  Log(Marker(0, 1));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 20, true))), "PRODUCER_FENCED") << "a late copy";
+  EXPECT_EQ(Judge(Parsed(Batch(1, 8, true))), "append");
+  EXPECT_EQ(Judge(Parsed(Batch(5, 3, true))), "append");
+}
+
+TEST_F(ProducerLedgerTest, ACounterForTheTopicHidesNoLossAndAdmitsNewProducers) {
+  sequence_may_skip = true;
+  Fold(kProducer, 0, 0, 4, 10);
+  AddUnknownOutcomes(Offset{15}, Offset{17}, &folded);
+  EXPECT_EQ(Judge(0, 30, 31), "PRODUCER_STATE_LOST");
+  const ProducedBatch first{kProducer + 1, 0, 30, 31};
+  EXPECT_EQ(Judge(first), "append") << "it was created after the loss";
+  EXPECT_TRUE(
+      std::holds_alternative<absl::Status>(ledger.Judge(first, false, {}, WallTime{5}, true)));
 }
 
 }  // namespace

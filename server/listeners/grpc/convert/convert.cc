@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/cluster/topic_settings.h"
+#include "server/listeners/grpc/convert/produce_options.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
 namespace varve::server {
@@ -124,6 +125,10 @@ absl::StatusOr<Position> FromProto(const v1::Position& in) {
 }
 
 absl::StatusOr<ProduceRequest> FromProto(const v1::ProduceRequest& in) {
+  VARVE_RETURN_IF_ERROR(CheckProduceOptions(in));
+  // The forwarder takes every valid request of this kind, once the broker has started.
+  if (in.partition_by_key() && !in.items().empty())
+    return MakeError(Reason::STARTING, "this broker cannot partition records by key yet");
   ProduceRequest out;
   out.topic = in.topic();
   out.transactional_id = in.transactional_id();
@@ -147,6 +152,7 @@ absl::StatusOr<ProduceRequest> FromProto(const v1::ProduceRequest& in) {
           to.producer = {item.records().producer_id(),
                          static_cast<int16_t>(item.records().producer_epoch())};
           to.first_sequence = item.records().first_sequence();
+          to.sequence_may_skip = item.records().sequence_may_skip();
         }
         break;
       }
