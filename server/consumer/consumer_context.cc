@@ -1,15 +1,14 @@
 #include "server/consumer/consumer_context.h"
 
-#include <algorithm>
-
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
 
 namespace varve::server {
 namespace {
 
-constexpr Nanos kRetryStep = 50 * kMillisecond;
-constexpr int kRetrySteps = 10;
+constexpr Nanos kReadPatience = 60 * kSecond;
+// A partition that was not read for long, because its client was busy, gets so many attempts.
+constexpr uint64_t kLeastReadAttempts = 20;
 
 bool IsSameId(const TopicId& id, std::string_view bytes) {
   return std::string_view(reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()) == bytes;
@@ -38,19 +37,19 @@ absl::Status AtPartition(const HeldPartition& partition, const absl::Status& sta
   return named;
 }
 
-absl::Status RetryPacer::NoteFailure(MonoTime now, const absl::Status& why) {
+absl::Status NoteReadFailure(CallRetries& retries, MonoTime now, const absl::Status& why) {
   const Reason reason = ReasonOf(why);
   // A broker's metadata may be behind, or the coordinator is about to revoke a deleted topic.
   const bool unknown = reason == Reason::UNKNOWN_TOPIC || reason == Reason::UNKNOWN_PARTITION;
   if (!unknown && !IsRetryable(why)) return why;
+  retries.NoteFailure(now, why);
   // Calling another broker does not shorten these waits.
-  const bool waits = reason == Reason::QUOTA_EXCEEDED || reason == Reason::UNSTABLE_OFFSET_COMMIT;
-  if (failures_ == 0 || waits) first_failure_ = now;
-  failures_ = std::min(failures_ + 1, kRetrySteps);
-  next_attempt_ = now + failures_ * kRetryStep;
-  if (failures_ < kRetrySteps || now - first_failure_ < kPatience) return absl::OkStatus();
+  if (reason == Reason::QUOTA_EXCEEDED || reason == Reason::UNSTABLE_OFFSET_COMMIT)
+    retries.NoteProgress(now);
+  if (retries.failures() < kLeastReadAttempts || retries.FailingFor(now) < kReadPatience)
+    return absl::OkStatus();
   return MakeError(Reason::UNAVAILABLE, "this broker has not been able to read it for ",
-                   kPatience / kSecond, " s: ", MessageOf(why));
+                   kReadPatience / kSecond, " s: ", MessageOf(why));
 }
 
 ConsumerContext::ConsumerContext(ConsumerParts parts, RequestContext caller,

@@ -15,6 +15,7 @@
 #include "common/base/error.h"
 #include "server/api/gate.h"
 #include "server/api/topology.h"
+#include "server/cluster/call_retries.h"
 #include "server/partition/lifetime.h"
 #include "varve/v1/group.pb.h"
 
@@ -46,7 +47,8 @@ struct LogPosition {
   bool operator==(const LogPosition&) const = default;
 };
 
-// One ownership of a partition. A partition that is assigned again gets a new object.
+// One ownership of a partition. A partition gets a new object when it is assigned again, and with
+// each seek.
 struct HeldPartition {
   uint64_t number = 0;  // unique within the consumer
   std::string topic;
@@ -54,6 +56,8 @@ struct HeldPartition {
   uint32_t partition = 0;
   bool announced = false;             // The client may know of it.
   bool revoked = false;               // Nothing more is read or sent.
+  bool paused = false;                // No records are read or sent for now.
+  bool sought = false;                // The position of a seek has not reached the window yet.
   std::deque<uint64_t> open_replies;  // from the oldest one that the client has not reported
   LogPosition processed;              // The client has reported everything before it.
   LogPosition committed;
@@ -64,21 +68,9 @@ using HeldRef = std::shared_ptr<HeldPartition>;
 // The most partitions in one request for offsets.
 inline constexpr int kOffsetsPerRequest = 2'000;
 
-// Paces the attempts to reach one partition's leader or offset.
-class RetryPacer {
- public:
-  static constexpr Nanos kPatience = 60 * kSecond;
-
-  // Returns an error if further attempts are pointless, or have failed for kPatience.
-  absl::Status NoteFailure(MonoTime now, const absl::Status& why);
-  void NoteSuccess() { failures_ = 0; }
-  [[nodiscard]] MonoTime next_attempt() const { return next_attempt_; }
-
- private:
-  int failures_ = 0;
-  MonoTime first_failure_;
-  MonoTime next_attempt_;
-};
+// Notes a failed attempt to reach one partition's leader or offset. Returns an error if further
+// attempts are pointless, or have failed for a minute.
+absl::Status NoteReadFailure(CallRetries& retries, MonoTime now, const absl::Status& why);
 
 absl::Status ErrorOf(const v1::Status& status);
 bool IsRetryable(const absl::Status& status);

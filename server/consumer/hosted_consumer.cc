@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/limits.h"
+#include "common/base/text.h"
 #include "server/api/used_rights.h"
 #include "server/groups/group_limits.h"
 
@@ -17,6 +18,8 @@ constexpr ReplySize kMaxCredit{100'000, 64 * limits::kMiB};
 constexpr uint32_t kDefaultHostedSessionMs = 10'000;
 constexpr Nanos kConsumerTick = 500 * kMillisecond;
 constexpr Nanos kCommitInterval = kSecond;
+// The first check waits, because this broker may not know yet of a topic that was just created.
+constexpr Nanos kTopicCheckInterval = 2 * kSecond;
 // Proxies end a call that has been silent for about a minute.
 constexpr Nanos kKeepAliveInterval = 10 * kSecond;
 // Before an error about one partition, the client may report the records that precede it.
@@ -34,6 +37,13 @@ absl::Status CheckCredit(std::string_view name, int64_t value, int64_t most) {
                    value);
 }
 
+// Whether the position is the start, the end or a time.
+bool NeedsLookUp(const v1::Position& position) {
+  return position.leader_epoch() == 0 &&
+         (position.start() || position.end() ||
+          (position.has_append_time_ms() && position.append_time_ms() >= 0));
+}
+
 // The coordinator checks the subscription.
 absl::Status CheckOptions(const v1::ConsumeGroupOpen& options) {
   VARVE_RETURN_IF_ERROR(CheckFeatures(std::vector<std::string>(options.required_features().begin(),
@@ -45,11 +55,10 @@ absl::Status CheckOptions(const v1::ConsumeGroupOpen& options) {
     return MakeError(Reason::INVALID_REQUEST, "isolation ", static_cast<int>(options.isolation()),
                      " is not known");
   const v1::Position& start = options.start();
-  const bool valid = start.at_case() == v1::Position::AT_NOT_SET || start.start() || start.end() ||
-                     (start.has_append_time_ms() && start.append_time_ms() >= 0);
-  if (valid && start.leader_epoch() == 0) return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST,
-                   "start must be start, end or append_time_ms; ResetOffsets sets an offset");
+  if (start.ByteSizeLong() == 0 || NeedsLookUp(start)) return absl::OkStatus();
+  return MakeError(
+      Reason::INVALID_REQUEST,
+      "start must be start, end or append_time_ms; a seek or ResetOffsets sets an offset");
 }
 
 void FillDefaults(v1::ConsumeGroupOpen* options) {
@@ -87,8 +96,10 @@ absl::StatusOr<std::unique_ptr<HostedConsumer>> HostedConsumer::Open(ConsumerPar
   FillDefaults(&options);
   std::unique_ptr<HostedConsumer> consumer(new HostedConsumer(
       parts, std::move(caller), std::move(options), session | 1, sink, std::move(memory)));
+  VARVE_RETURN_IF_ERROR(consumer->subscription_.CheckNames());
   consumer->member_.Join();
   consumer->Tick();
+  consumer->topics_alarm_.Set(parts.clock.Now() + kTopicCheckInterval);
   return consumer;
 }
 
@@ -98,14 +109,16 @@ HostedConsumer::HostedConsumer(ConsumerParts parts, RequestContext caller,
     : sink_(sink),
       memory_(std::move(memory)),
       context_(parts, std::move(caller), std::move(options)),
-      window_({context_.options().credit().records(), context_.options().credit().bytes()},
-              session),
+      subscription_(context_, parts.topology),
+      window_({context_.options().credit().records(), context_.options().credit().bytes()}, session,
+              context_.options().client_commits()),
       member_(context_, session, *this),
       finder_(context_, *this),
       fetcher_(context_, *this),
       deliver_alarm_(context_, [this] { Deliver(); }),
       commit_alarm_(context_, [this] { member_.Commit(); }),
       start_alarm_(context_, [this] { StartCommittedPartitions(); }),
+      topics_alarm_(context_, [this] { WarnOfMissingTopics(); }),
       last_sent_(context_.Now()) {}
 
 void HostedConsumer::Tick() {
@@ -122,6 +135,16 @@ void HostedConsumer::Tick() {
   context_.RunAt(now + kConsumerTick, [this] { Tick(); });
 }
 
+void HostedConsumer::WarnOfMissingTopics() {
+  if (phase_ != Phase::kRunning) return;
+  for (auto& [topic, why] : subscription_.FindMissingTopics()) {
+    v1::ConsumeGroupReply reply;
+    reply.set_topic(std::move(topic));
+    Send(std::move(reply), why);
+  }
+  topics_alarm_.Set(context_.Now() + kTopicCheckInterval);
+}
+
 absl::Status HostedConsumer::Authorize(Resource::Kind kind, const std::string& name) const {
   return context_.gate().Authorize(context_.caller(), Operation::kRead, {kind, name});
 }
@@ -133,16 +156,52 @@ void HostedConsumer::CheckRights() {
   if (!rights.ok()) Close(rights);
 }
 
-void HostedConsumer::Report(const google::protobuf::RepeatedField<uint64_t>& ids) {
-  if (phase_ >= Phase::kClosing) return;
+absl::Status HostedConsumer::Handle(const v1::ConsumeGroupRequest& request) {
+  if (phase_ >= Phase::kClosing) return absl::OkStatus();
   const MonoTime now = context_.Now();
-  for (const uint64_t id : ids) {
-    const absl::StatusOr<bool> releasable = window_.Report(now, id);
-    if (!releasable.ok()) return Close(releasable.status());
-    commit_alarm_.Set(*releasable ? now : now + kCommitInterval);
+  for (const uint64_t id : request.processed()) {
+    VARVE_ASSIGN_OR_RETURN(const bool releasable, window_.Report(now, id));
+    commit_alarm_.Set(releasable ? now : now + kCommitInterval);
   }
-  if (phase_ == Phase::kDraining && window_.empty()) return Close(status_);
+  if (request.has_paused()) {
+    VARVE_RETURN_IF_ERROR(subscription_.SetPaused(request.paused()));
+    for (const auto& [key, held] : member_.held()) held->paused = subscription_.IsPaused(*held);
+    fetcher_.Tick();
+  }
+  for (const v1::ConsumeGroupSeek& seek : request.seeks()) VARVE_RETURN_IF_ERROR(Seek(seek));
+  if (phase_ == Phase::kDraining && window_.empty()) Close(status_);
   Deliver();
+  return absl::OkStatus();
+}
+
+absl::Status HostedConsumer::Seek(const v1::ConsumeGroupSeek& seek) {
+  const v1::Position& to = seek.position();
+  if (!NeedsLookUp(to) && !(to.has_offset() && to.offset() >= 0))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a seek needs start, end, or an offset or append_time_ms of at least 0");
+  v1::ConsumeGroupReply reply;
+  reply.set_topic(seek.topic());
+  reply.set_partition(seek.partition());
+  reply.set_sought(true);
+  const HeldRef held = member_.FindAnnounced(seek.topic(), seek.partition());
+  // The client skips these replies from now on, whether or not the seek succeeds.
+  if (held != nullptr) window_.Withdraw(context_.Now(), *held);
+  if (held == nullptr || held->revoked || phase_ != Phase::kRunning) {
+    commit_alarm_.Set(context_.Now());
+    Send(std::move(reply),
+         MakeError(Reason::PARTITION_NOT_HELD,
+                   "the seek has no effect, because this member does not read partition ",
+                   seek.partition(), " of topic ", QuoteText(seek.topic())));
+    return absl::OkStatus();
+  }
+  const HeldRef restarted = member_.Restart(held);
+  restarted->sought = true;
+  if (to.has_offset())
+    fetcher_.Add(restarted, {to.offset(), to.leader_epoch()}, absl::OkStatus());
+  else
+    finder_.Seek(restarted, to);
+  Send(std::move(reply));
+  return absl::OkStatus();
 }
 
 bool HostedConsumer::WantsRecords() const {
@@ -167,7 +226,8 @@ void HostedConsumer::SendPart(FetchedPart part) {
   if (rights.ok()) rights = Authorize(Resource::Kind::kGroup, context_.options().group());
   if (!rights.ok()) return Close(rights);
   v1::ConsumeGroupReply& reply = part.reply;
-  if (reply.records().empty() && part.gap.ok()) {
+  const bool client_commits = context_.options().client_commits();
+  if (reply.records().empty() && part.gap.ok() && !client_commits) {
     window_.Skip(*part.partition, part.next);
     return commit_alarm_.Set(context_.Now() + kCommitInterval);
   }
@@ -178,12 +238,29 @@ void HostedConsumer::SendPart(FetchedPart part) {
   reply.set_topic(part.partition->topic);
   reply.set_partition(part.partition->partition);
   reply.set_next_offset(part.next.offset);
+  if (client_commits) *reply.mutable_commit() = member_.NewCommit({{part.partition, part.next}});
   Send(std::move(reply), AtPartition(*part.partition, part.gap));
 }
 
-void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& gap) {
+// A drain has sent the notices of all partitions.
+void HostedConsumer::OnRevoked(const HeldRef& partition) {
+  if (phase_ == Phase::kRunning) SendRevoking(partition);
+}
+
+// The partition's own memory covers this one reply.
+void HostedConsumer::SendRevoking(const HeldRef& partition) {
+  if (!context_.options().confirm_revocations() || !partition->announced) return;
+  v1::ConsumeGroupReply reply;
+  reply.set_id(window_.Open(context_.Now(), partition, {}, {}, {}));
+  reply.set_topic(partition->topic);
+  reply.set_partition(partition->partition);
+  reply.set_revoking(true);
+  Send(std::move(reply));
+}
+
+void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& problem) {
   last_sent_ = context_.Now();
-  sink_.Send(std::move(reply), gap);
+  sink_.Send(std::move(reply), problem);
 }
 
 void HostedConsumer::SendAssignment() {
@@ -197,7 +274,10 @@ void HostedConsumer::SendAssignment() {
 void HostedConsumer::OnAssignment(const std::vector<HeldRef>& added) {
   if (phase_ != Phase::kRunning) return;
   const bool from_log_start = context_.options().start().start();
-  for (const HeldRef& partition : added) partition->announced = from_log_start;
+  for (const HeldRef& partition : added) {
+    partition->announced = from_log_start;
+    partition->paused = subscription_.IsPaused(*partition);
+  }
   if (from_log_start || added.empty()) SendAssignment();
   finder_.Find(added);
 }
@@ -241,7 +321,10 @@ void HostedConsumer::OnReadFailed(const absl::Status& why) {
 
 void HostedConsumer::Drain(const absl::Status& why, Nanos patience) {
   if (phase_ >= Phase::kClosing) return;
-  phase_ = Phase::kDraining;
+  if (std::exchange(phase_, Phase::kDraining) == Phase::kRunning) {
+    for (const auto& [key, held] : member_.held())
+      if (!held->revoked) SendRevoking(held);
+  }
   status_.Update(why);
   context_.RunAt(context_.Now() + (window_.empty() ? 0 : patience), [this] { Close(status_); });
 }

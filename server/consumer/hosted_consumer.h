@@ -12,6 +12,7 @@
 #include "server/consumer/position_finder.h"
 #include "server/consumer/record_fetcher.h"
 #include "server/consumer/reply_window.h"
+#include "server/consumer/subscription_state.h"
 
 namespace varve::server {
 
@@ -19,8 +20,8 @@ namespace varve::server {
 class ConsumerSink {
  public:
   virtual ~ConsumerSink() = default;
-  // `gap` belongs into the reply unless it is OK.
-  virtual void Send(v1::ConsumeGroupReply reply, const absl::Status& gap) = 0;
+  // Unless `problem` is OK, it is the gap of a reply with an id, and the warning of any other.
+  virtual void Send(v1::ConsumeGroupReply reply, const absl::Status& problem) = 0;
   // Whether enough replies wait for the connection. HostedConsumer::Deliver must follow when that
   // changes.
   [[nodiscard]] virtual bool IsBackedUp() const = 0;
@@ -38,8 +39,8 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
                                                               v1::ConsumeGroupOpen options,
                                                               uint64_t session, ConsumerSink& sink);
 
-  // The client has processed these replies.
-  void Report(const google::protobuf::RepeatedField<uint64_t>& ids);
+  // Takes the reports, pauses and seeks of a request. After an error, the caller must call Close.
+  absl::Status Handle(const v1::ConsumeGroupRequest& request);
   void Deliver();
   // Ends the call if the client has lost its login, or a right that it has used.
   void CheckRights();
@@ -56,6 +57,7 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
                  uint64_t session, ConsumerSink& sink, MemoryPermit memory);
 
   void OnAssignment(const std::vector<HeldRef>& added) override;
+  void OnRevoked(const HeldRef& partition) override;
   void OnHeartbeat() override { Deliver(); }
   void OnCommitted() override { start_alarm_.Set(context_.Now()); }
   void OnMemberFailed(const absl::Status& why) override { Close(why); }
@@ -67,15 +69,19 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   void OnOffsetGone(const HeldRef& partition, int64_t offset, const absl::Status& why) override;
 
   void Tick();
+  void WarnOfMissingTopics();
+  absl::Status Seek(const v1::ConsumeGroupSeek& seek);
   void StartCommittedPartitions();
   void SendAssignment();
   void SendPart(FetchedPart part);
-  void Send(v1::ConsumeGroupReply reply, const absl::Status& gap = {});
+  void SendRevoking(const HeldRef& partition);
+  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem = {});
   [[nodiscard]] absl::Status Authorize(Resource::Kind kind, const std::string& name) const;
 
   ConsumerSink& sink_;
   const MemoryPermit memory_;
   ConsumerContext context_;
+  SubscriptionState subscription_;
   ReplyWindow window_;
   HostedMember member_;
   PositionFinder finder_;
@@ -83,6 +89,7 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   ConsumerAlarm deliver_alarm_;
   ConsumerAlarm commit_alarm_;
   ConsumerAlarm start_alarm_;
+  ConsumerAlarm topics_alarm_;
   std::vector<std::pair<HeldRef, LogPosition>> starting_;  // found, but not announced
   Phase phase_ = Phase::kRunning;
   absl::Status status_;

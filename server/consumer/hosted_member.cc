@@ -1,6 +1,7 @@
 #include "server/consumer/hosted_member.h"
 
 #include <algorithm>
+#include <limits>
 #include <set>
 
 #include "common/base/text.h"
@@ -15,6 +16,10 @@ constexpr Nanos kCoordinatorRetryPause = 100 * kMillisecond;
 constexpr Nanos kFailoverAllowance = 5 * kSecond;
 // Heartbeats are frequent, so that most of a session timeout is left for a failover.
 constexpr int kHeartbeatsPerSession = 5;
+// A join replaces the static member of the same name. A broker that was frozen may read an
+// abandoned call together with its cancellation, and that call must not replace the client's next
+// one.
+constexpr Nanos kStaticJoinDelay = 250 * kMillisecond;
 // What all parts of the consumer keep for a partition, besides the name of its topic.
 constexpr size_t kHeldPartitionBytes = 1'536;
 
@@ -30,6 +35,39 @@ HostedMember::HostedMember(ConsumerContext& context, uint64_t session, Events& e
 
 Nanos HostedMember::session_timeout() const {
   return context_.options().subscription().session_timeout_ms() * kMillisecond;
+}
+
+void HostedMember::Join() {
+  if (context_.options().member().empty()) return SendHeartbeat();
+  context_.RunAt(context_.Now() + kStaticJoinDelay, [this] { SendHeartbeat(); });
+}
+
+// A deleted topic and its successor may both be held for a moment.
+HeldRef HostedMember::FindAnnounced(const std::string& topic, uint32_t partition) const {
+  HeldRef found;
+  for (auto at = held_.begin(); at != held_.end();
+       at = held_.upper_bound({at->first.first, std::numeric_limits<uint32_t>::max()})) {
+    if (at->second->topic != topic) continue;
+    const auto held = held_.find({at->first.first, partition});
+    if (held != held_.end() && held->second->announced && (!found || found->revoked))
+      found = held->second;
+  }
+  return found;
+}
+
+HeldRef HostedMember::Restart(const HeldRef& partition) {
+  const auto fresh = std::make_shared<HeldPartition>();
+  fresh->number = ++last_held_;
+  fresh->topic = partition->topic;
+  fresh->topic_id = partition->topic_id;
+  fresh->partition = partition->partition;
+  fresh->announced = true;
+  fresh->paused = partition->paused;
+  fresh->processed = partition->processed;
+  fresh->committed = partition->committed;
+  fresh->memory = std::move(partition->memory);
+  partition->revoked = true;
+  return held_[{fresh->topic_id, fresh->partition}] = fresh;
 }
 
 bool HostedMember::IsCommitted() const {
@@ -66,6 +104,7 @@ void HostedMember::ListPartitions(
 // The coordinator answers a heartbeat that still waits there when the next one arrives.
 void HostedMember::SendHeartbeat() {
   if (phase_ != Phase::kJoining && phase_ != Phase::kMember) return;
+  if (phase_ == Phase::kJoining && closing_) return Leave();
   const Nanos wait = std::min(session_timeout() / kHeartbeatsPerSession, kLongestHeartbeatInterval);
   v1::HeartbeatRequest request;
   request.set_group(context_.options().group());
@@ -127,8 +166,8 @@ absl::Status HostedMember::Assign(const v1::Assignment& assignment, std::vector<
     }
   }
   for (const auto& [key, held] : held_) {
-    if (assigned.contains(key)) continue;
-    held->revoked = true;
+    if (assigned.contains(key) || std::exchange(held->revoked, true)) continue;
+    events_.OnRevoked(held);
     if (!revoking_since_) revoking_since_ = context_.Now();
   }
   return absl::OkStatus();
@@ -159,15 +198,7 @@ void HostedMember::Commit() {
   if (closing_) Leave();
 }
 
-void HostedMember::SendCommit(Positions positions) {
-  if (std::ssize(positions) > kOffsetsPerRequest) {
-    // The partitions take turns, because the first ones may always have something new.
-    const size_t first = last_commit_ * kOffsetsPerRequest % positions.size();
-    std::rotate(positions.begin(), positions.begin() + static_cast<ptrdiff_t>(first),
-                positions.end());
-    positions.resize(kOffsetsPerRequest);
-    commit_again_ = true;
-  }
+v1::CommitOffsetsRequest HostedMember::NewCommit(const Positions& positions) {
   v1::CommitOffsetsRequest request;
   request.set_group(context_.options().group());
   request.set_member(name_);
@@ -182,6 +213,19 @@ void HostedMember::SendCommit(Positions positions) {
     offset->set_offset(position.offset);
     offset->set_leader_epoch(position.leader_epoch);
   }
+  return request;
+}
+
+void HostedMember::SendCommit(Positions positions) {
+  if (std::ssize(positions) > kOffsetsPerRequest) {
+    // The partitions take turns, because the first ones may always have something new.
+    const size_t first = last_commit_ * kOffsetsPerRequest % positions.size();
+    std::rotate(positions.begin(), positions.begin() + static_cast<ptrdiff_t>(first),
+                positions.end());
+    positions.resize(kOffsetsPerRequest);
+    commit_again_ = true;
+  }
+  const v1::CommitOffsetsRequest request = NewCommit(positions);
   committing_ = true;
   context_.Call<v1::CommitOffsetsReply>(
       context_.Coordinator(), Rpc::kCommitOffsets, request, kCoordinatorTimeout,

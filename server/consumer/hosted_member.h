@@ -16,11 +16,16 @@ namespace varve::server {
 // up when that has no open reply and its processed position is committed. It never joins twice.
 class HostedMember {
  public:
+  using Key = std::pair<std::string, uint32_t>;  // topic id and partition
+  using Positions = std::vector<std::pair<HeldRef, LogPosition>>;
+
   class Events {
    public:
     virtual ~Events() = default;
     // The member has joined, or holds other partitions than before.
     virtual void OnAssignment(const std::vector<HeldRef>& added) = 0;
+    // The member keeps this partition until it has no open reply.
+    virtual void OnRevoked(const HeldRef& partition) = 0;
     // The coordinator has answered a heartbeat. Partitions may have been revoked.
     virtual void OnHeartbeat() = 0;
     // The coordinator has answered a commit.
@@ -34,12 +39,20 @@ class HostedMember {
   // `session` is random and not 0.
   HostedMember(ConsumerContext& context, uint64_t session, Events& events);
 
-  void Join() { SendHeartbeat(); }
+  void Join();
   // Commits the processed positions that are not committed, and gives up what is finished.
   void Commit();
   // Commits, and then leaves the group unless the member is static and `evict` is false.
   void Close(bool evict);
 
+  // A request that is fenced by this membership, and that overrides all earlier ones.
+  v1::CommitOffsetsRequest NewCommit(const Positions& positions);
+  // Replaces the object of a partition that is not revoked. All work for the old one then ends.
+  HeldRef Restart(const HeldRef& partition);
+
+  // Null if the client has not been told of the partition.
+  [[nodiscard]] HeldRef FindAnnounced(const std::string& topic, uint32_t partition) const;
+  [[nodiscard]] const std::map<Key, HeldRef>& held() const { return held_; }
   [[nodiscard]] bool has_joined() const { return epoch_ != 0; }
   // Whether all processed positions are durable.
   [[nodiscard]] bool IsCommitted() const;
@@ -52,8 +65,6 @@ class HostedMember {
 
  private:
   enum class Phase : uint8_t { kJoining, kMember, kFailed, kLeaving };
-  using Key = std::pair<std::string, uint32_t>;  // topic id and partition
-  using Positions = std::vector<std::pair<HeldRef, LogPosition>>;
 
   void SendHeartbeat();
   void OnHeartbeat(uint64_t number, MonoTime sent, const absl::StatusOr<v1::HeartbeatReply>& reply);

@@ -45,6 +45,12 @@ void PositionFinder::Find(const std::vector<HeldRef>& partitions) {
   alarm_.Set(context_.Now());
 }
 
+void PositionFinder::Seek(const HeldRef& partition, const v1::Position& to) {
+  searches_.emplace(partition->number,
+                    Search{.partition = partition, .at_leader = true, .seek = to});
+  alarm_.Set(context_.Now());
+}
+
 void PositionFinder::Reset(const HeldRef& partition, int64_t offset, const absl::Status& gap) {
   searches_.emplace(
       partition->number,
@@ -60,8 +66,8 @@ void PositionFinder::Schedule() {
   std::map<NodeId, Numbers> for_leaders;
   for (auto& [number, search] : searches_) {
     if (search.in_flight) continue;
-    if (search.pacer.next_attempt() > context_.Now()) {
-      alarm_.Set(search.pacer.next_attempt());
+    if (search.retries.next_attempt() > context_.Now()) {
+      alarm_.Set(search.retries.next_attempt());
       continue;
     }
     const absl::StatusOr<NodeId> node =
@@ -158,7 +164,7 @@ void PositionFinder::AskLeader(NodeId leader, Numbers numbers) {
     if (search.time_ms)
       add()->set_append_time_ms(*search.time_ms);
     else
-      *add() = start;
+      *add() = search.seek.value_or(start);
   }
   context_.Call<v1::ListOffsetsReply>(
       leader, Rpc::kListOffsets, request, kSearchTimeout,
@@ -178,6 +184,7 @@ void PositionFinder::TakeBounds(Search& search, const v1::ListOffsetsReply& repl
   const v1::ListOffsetsResult& start = reply.results(first);
   const v1::ListOffsetsResult& end = reply.results(first + 1);
   const v1::ListOffsetsResult& wanted = reply.results(first + 2);
+  if (search.seek) return Finish(search, {wanted.offset(), wanted.leader_epoch()});
   // Any record that the log has now may be new to the group.
   if (!search.gap.ok() &&
       (search.refused < start.offset() || ReasonOf(search.gap) == Reason::LOG_DIVERGED))
@@ -199,10 +206,10 @@ void PositionFinder::Finish(Search& search, LogPosition position) {
 
 void PositionFinder::Retry(Search& search, const absl::Status& why) {
   search.in_flight = false;
-  const absl::Status hopeless = search.pacer.NoteFailure(context_.Now(), why);
+  const absl::Status hopeless = NoteReadFailure(search.retries, context_.Now(), why);
   if (!hopeless.ok() && !search.partition->revoked)
     return events_.OnReadFailed(AtPartition(*search.partition, hopeless));
-  alarm_.Set(search.pacer.next_attempt());
+  alarm_.Set(search.retries.next_attempt());
 }
 
 void PositionFinder::RetryAll(const Numbers& numbers, const absl::Status& why) {

@@ -28,6 +28,8 @@ class PositionFinder {
   // A position that depends on the time of the search also becomes the partition's processed
   // position, so that the next member does not start later.
   void Find(const std::vector<HeldRef>& partitions);
+  // Finds the start, the end or a time.
+  void Seek(const HeldRef& partition, const v1::Position& to);
   // Finds where to continue after the leader has refused `offset` with `gap`.
   void Reset(const HeldRef& partition, int64_t offset, const absl::Status& gap);
 
@@ -37,9 +39,10 @@ class PositionFinder {
     bool at_leader = false;  // The coordinator has no offset, or that offset has been refused.
     bool in_flight = false;
     std::optional<int64_t> time_ms = {};  // Start at the first record from this time on.
+    std::optional<v1::Position> seek = {};
     int64_t refused = -1;
     absl::Status gap = {};
-    RetryPacer pacer = {};
+    CallRetries retries{Repeat::kReadOnly};
   };
   using Numbers = std::vector<uint64_t>;  // keys of searches_
 

@@ -73,7 +73,8 @@ void RecordFetcher::Tick() {
     const bool expired = is_short
                              ? age >= kQuickBuffer
                              : age >= kBufferLifetime && chunk.buffer->bytes > kKeptBufferBytes;
-    if (!expired && !chunk.partition->revoked) return false;
+    const bool unwanted = chunk.partition->revoked || (chunk.partition->paused && chunk.gap.ok());
+    if (!expired && !unwanted) return false;
     if (expired) leaders_[chunk.buffer->leader].fetch_bytes = 0;
     Unbuffer(chunk);
     return true;
@@ -99,7 +100,8 @@ void RecordFetcher::Schedule() {
   if (paused_) return;
   std::map<NodeId, Numbers> due;
   for (auto& [number, cursor] : cursors_) {
-    if (cursor.fetch != 0 || cursor.buffered || !IsDue(cursor.pacer.next_attempt())) continue;
+    if (cursor.partition->paused) continue;
+    if (cursor.fetch != 0 || cursor.buffered || !IsDue(cursor.retries.next_attempt())) continue;
     if (const absl::StatusOr<NodeId> leader = context_.LeaderOf(*cursor.partition); leader.ok())
       due[*leader].push_back(number);
     else
@@ -204,7 +206,7 @@ void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
     if (found == cursors_.end() || found->second.fetch != fetch) continue;
     Cursor& cursor = found->second;
     cursor.fetch = 0;
-    if (cursor.partition->revoked) continue;
+    if (cursor.partition->revoked || cursor.partition->paused) continue;
     // A fetch names a topic, which may have been deleted and created again.
     const absl::Status usable = error.ok() ? context_.LeaderOf(*cursor.partition).status() : error;
     if (usable.ok())
@@ -220,9 +222,10 @@ void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
 void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
                                const std::shared_ptr<Buffer>& buffer) {
   if (result.has_error()) return TakeError(cursor, ErrorOf(result.error()), result.next_offset());
-  cursor.pacer.NoteSuccess();
+  cursor.retries = CallRetries(Repeat::kReadOnly);
   cursor.alone = false;
-  if (result.next_offset() == cursor.next.offset) {
+  // The position of a seek is committed once the leader has accepted it, also without records.
+  if (result.next_offset() == cursor.next.offset && !cursor.partition->sought) {
     cursor.next.leader_epoch = result.leader_epoch();
     return;
   }
@@ -249,9 +252,9 @@ void RecordFetcher::TakeError(Cursor& cursor, const absl::Status& error, int64_t
 }
 
 void RecordFetcher::Retry(Cursor& cursor, const absl::Status& why) {
-  const absl::Status hopeless = cursor.pacer.NoteFailure(context_.Now(), why);
+  const absl::Status hopeless = NoteReadFailure(cursor.retries, context_.Now(), why);
   if (!hopeless.ok()) return events_.OnReadFailed(AtPartition(*cursor.partition, hopeless));
-  alarm_.Set(cursor.pacer.next_attempt());
+  alarm_.Set(cursor.retries.next_attempt());
 }
 
 void RecordFetcher::Unbuffer(const Chunk& chunk) {
@@ -284,6 +287,7 @@ std::optional<FetchedPart> RecordFetcher::Take(ReplySize limit) {
     part.reply.add_records()->Swap(&record);
   }
   cursors_.at(chunk.partition->number).next = part.next;
+  chunk.partition->sought = false;
   if (chunk.taken < chunk.result.records_size())
     chunks_.push_back(std::move(chunk));
   else

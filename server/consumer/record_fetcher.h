@@ -48,7 +48,8 @@ class RecordFetcher {
   std::optional<FetchedPart> Take(ReplySize limit);
   // Sends the fetches that had to wait for Events::WantsRecords.
   void Resume();
-  // Call it regularly. It follows leader changes, and frees buffers that are not taken.
+  // Call it regularly, and when partitions have been paused or resumed. It follows leader changes,
+  // and frees buffers that are not taken.
   void Tick();
 
  private:
@@ -59,7 +60,7 @@ class RecordFetcher {
     NodeId asked = {};
     bool buffered = false;
     bool alone = false;  // Its next record may need a fetch of its own.
-    RetryPacer pacer = {};
+    CallRetries retries{Repeat::kReadOnly};
   };
   // The records of one fetch, for as long as a chunk refers to them.
   struct Buffer {

@@ -17,11 +17,21 @@ constexpr uint64_t kIdBases = uint64_t{1} << 52;
 
 }  // namespace
 
-ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random)
+ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random, bool client_commits)
     : credit_(credit),
       id_base_(kLeastIdBase + random % kIdBases),
+      client_commits_(client_commits),
       free_(credit),
-      reply_records_(std::max<int64_t>(credit.records / kFirstRepliesPerCredit, 1)) {}
+      reply_records_(std::max<int64_t>(
+          credit.records / (client_commits ? kRepliesPerCredit : kFirstRepliesPerCredit), 1)) {}
+
+bool ReplyWindow::HasCredit() const {
+  return free_.records > 0 && free_.bytes > 0 && (!client_commits_ || HasCreditForFullReply());
+}
+
+bool ReplyWindow::HasCreditForFullReply() const {
+  return free_.records >= reply_records_ && free_.bytes >= credit_.bytes / kRepliesPerCredit;
+}
 
 ReplySize ReplyWindow::NextLimit() const {
   return {std::min(free_.records, reply_records_),
@@ -29,9 +39,8 @@ ReplySize ReplyWindow::NextLimit() const {
 }
 
 std::optional<MonoTime> ReplyWindow::HoldUntil(MonoTime now) const {
-  const bool full_size =
-      free_.records >= reply_records_ && free_.bytes >= credit_.bytes / kRepliesPerCredit;
-  if (full_size || !last_report_ || now >= *last_report_ + kLongestHold) return std::nullopt;
+  if (HasCreditForFullReply() || !last_report_ || now >= *last_report_ + kLongestHold)
+    return std::nullopt;
   return *last_report_ + kLongestHold;
 }
 
@@ -73,20 +82,37 @@ absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
   reported->second.reported = true;
   last_report_ = now;
   if (reported == open_.begin()) {
-    AdaptReplySize(now, reported->second.size.records);
+    if (!client_commits_) AdaptReplySize(now, reported->second.size.records);
     oldest_since_ = now;
   }
   const HeldRef partition = reported->second.partition;
-  while (!partition->open_replies.empty()) {
-    const auto first = open_.find(partition->open_replies.front());
-    if (!first->second.reported) return false;
-    partition->processed = first->second.next;
+  CloseReported(*partition);
+  return partition->revoked && partition->open_replies.empty();
+}
+
+void ReplyWindow::Withdraw(MonoTime now, HeldPartition& partition) {
+  for (const uint64_t number : partition.open_replies) {
+    OpenReply& reply = open_.at(number);
+    if (reply.next == LogPosition()) continue;
+    if (number == open_.begin()->first) oldest_since_ = now;
+    reply.reported = true;
+    reply.next = {};
+  }
+  CloseReported(partition);
+}
+
+void ReplyWindow::CloseReported(HeldPartition& partition) {
+  for (; !partition.open_replies.empty(); partition.open_replies.pop_front()) {
+    const auto first = open_.find(partition.open_replies.front());
+    if (!first->second.reported) return;
+    if (first->second.next != LogPosition()) {
+      partition.processed = first->second.next;
+      if (client_commits_) partition.committed = partition.processed;
+    }
     free_.records += first->second.size.records;
     free_.bytes += first->second.size.bytes;
     open_.erase(first);
-    partition->open_replies.pop_front();
   }
-  return partition->revoked;
 }
 
 }  // namespace varve::server

@@ -22,11 +22,12 @@ class ReplyWindow {
  public:
   static constexpr int64_t kMaxReplyBytes = 1 << 20;
 
-  // `random` gives the call its own range of ids.
-  ReplyWindow(ReplySize credit, uint64_t random);
+  // `random` gives the call its own range of ids. With `client_commits`, what the client reports
+  // is committed already. Each reply then costs the client a commit, so replies do not shrink.
+  ReplyWindow(ReplySize credit, uint64_t random, bool client_commits);
 
   [[nodiscard]] bool empty() const { return open_.empty(); }
-  [[nodiscard]] bool HasCredit() const { return free_.records > 0 && free_.bytes > 0; }
+  [[nodiscard]] bool HasCredit() const;
   // What the next reply may hold. Its first record may exceed the bytes.
   [[nodiscard]] ReplySize NextLimit() const;
   // While reports arrive quickly, the next reply should wait for more credit until this time.
@@ -36,11 +37,13 @@ class ReplyWindow {
   [[nodiscard]] Nanos Waited(MonoTime now) const { return empty() ? 0 : now - oldest_since_; }
 
   // Returns the reply's id. A reply takes the credit of at least one record. `memory` is kept while
-  // the reply is open.
+  // the reply is open. A notice has no `next`, and moves no position.
   uint64_t Open(MonoTime now, const HeldRef& partition, ReplySize size, LogPosition next,
                 MemoryPermit memory);
   // The partition has no record for the client between its last reply and `next`.
   void Skip(HeldPartition& partition, LogPosition next);
+  // Closes the partition's open replies, apart from notices, and moves no position.
+  void Withdraw(MonoTime now, HeldPartition& partition);
   // Returns whether a revoked partition has no open reply left. It ignores an id of another call.
   // INVALID_REQUEST for an id of this call that has not been given out yet.
   absl::StatusOr<bool> Report(MonoTime now, uint64_t id);
@@ -54,10 +57,13 @@ class ReplyWindow {
     bool reported = false;
   };
 
+  [[nodiscard]] bool HasCreditForFullReply() const;
   void AdaptReplySize(MonoTime now, int64_t reported_records);
+  void CloseReported(HeldPartition& partition);
 
   const ReplySize credit_;
   const uint64_t id_base_;  // A reply's id is this plus its number, which counts from 1.
+  const bool client_commits_;
   ReplySize free_;
   std::map<uint64_t, OpenReply> open_;  // by number
   uint64_t last_number_ = 0;

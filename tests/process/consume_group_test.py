@@ -165,7 +165,8 @@ def test_closing_and_cancelling_commit_what_was_reported_and_leave(brokers, topi
     ({"subscription": {"pattern": "("}}, "INVALID_REQUEST"), ({"start": {"offset": 3}}, "INVALID_REQUEST"),
     ({"start": {"end": False}}, "INVALID_REQUEST"), ({"credit": {"records": -1}}, "INVALID_REQUEST"),
     ({"credit": {"bytes": 1 << 40}}, "INVALID_REQUEST"), ({"isolation": 7}, "INVALID_REQUEST"),
-    ({"member": "m" * 300}, "INVALID_REQUEST"), ({"required_features": ["magic"]}, "UNSUPPORTED_FEATURE")])
+    ({"member": "m" * 300}, "INVALID_REQUEST"), ({"required_features": ["magic"]}, "UNSUPPORTED_FEATURE"),
+    ({"subscription": {"topics": ["no good"]}}, "INVALID_TOPIC_NAME")])
 def test_bad_options_are_refused(brokers, name, options, reason):
     assert Consumer(brokers[1], name, **options).end() == reason
 
@@ -191,6 +192,38 @@ def test_only_committed_records_are_read_and_markers_leave_no_lag(brokers, topic
     wait_for(lambda: committed(brokers, topic) == 4, "the offset after the last marker")
     assert (careful.values(), eager.await_values(2)) == (["kept"], ["aborted", "kept"])
     assert (careful.close(), eager.close()) == ("OK", "OK")
+
+
+def test_offsets_count_with_their_transaction_and_pass_aborted_records(brokers, topic):
+    api = brokers.api
+    consumer = Consumer(brokers[1], topic, reports=False, client_commits=True)
+
+    def commit_newest(producer, outcome):
+        commit = [reply.commit for reply in consumer.replies if reply.id][-1]
+        fields = {field.name: value for field, value in commit.ListFields()}
+        api.call("CommitOffsets", **fields, transactional_id=topic, producer_id=producer[0], producer_epoch=producer[1])
+        return api.end_transaction(topic, producer, outcome)
+
+    api.produce(topic, ["kept"])
+    consumer.await_values(1)
+    producer = commit_newest(api.init_producer(topic), False)
+    assert api.call("FetchOffsets", group=topic, topics=[{"topic": topic, "partitions": [0]}]).offsets[0].offset == -1
+    producer = commit_newest(producer, True)
+    assert committed(brokers, topic) == 1
+    api.produce(topic, ["aborted"], producer=producer, transactional_id=topic)
+    producer = api.end_transaction(topic, producer, False)
+    wait_for(lambda: any(reply.next_offset == 3 for reply in consumer.replies), "a reply that passes the marker")
+    commit_newest(producer, True)
+    assert (committed(brokers, topic), consumer.values(), consumer.close()) == (3, ["kept"], "OK")
+
+
+def test_a_missing_topic_is_a_warning(brokers, name):
+    consumer = Consumer(brokers[1], name)
+    reply = wait_for(lambda: next((each for each in consumer.replies if each.warning.code), None), "the warning")
+    assert (reply.topic, rpc.refusal(reply.warning).reason, reply.gap.code) == (name, "UNKNOWN_TOPIC", 0)
+    brokers.create_topic(name)
+    brokers.api.produce(name, ["first"])
+    assert (consumer.await_values(1), consumer.close()) == (["first"], "OK")
 
 
 def test_a_record_without_a_plain_form_is_never_skipped_silently(brokers, topic):

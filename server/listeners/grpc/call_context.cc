@@ -85,11 +85,11 @@ void SetClientMetadata(std::string_view client_id, std::string_view trace,
   if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context->trace = trace;
 }
 
-absl::StatusOr<bool> AsksForForwarding(const grpc::CallbackServerContext& call) {
-  const std::string_view value = MetadataValue(call, "varve-forward");
+absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name) {
+  const std::string_view value = MetadataValue(call, name);
   if (value.empty() || absl::EqualsIgnoreCase(ToAbsl(value), "false")) return false;
   if (absl::EqualsIgnoreCase(ToAbsl(value), "true")) return true;
-  return MakeError(Reason::INVALID_REQUEST, "the metadata varve-forward is ", QuoteText(value, 64),
+  return MakeError(Reason::INVALID_REQUEST, "the metadata ", name, " is ", QuoteText(value, 64),
                    ", but must be true or false");
 }
 

@@ -98,8 +98,8 @@ struct DoorParts {
 
 // Takes the values of varve-client-id and traceparent, which may be any bytes.
 void SetClientMetadata(std::string_view client_id, std::string_view trace, RequestContext* context);
-// Whether the call has the metadata "varve-forward: true". INVALID_REQUEST for an unknown value.
-absl::StatusOr<bool> AsksForForwarding(const grpc::CallbackServerContext& call);
+// Whether the call's metadata `name` is "true". INVALID_REQUEST for an unknown value.
+absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name);
 // The longest time that a unary call of this method may take.
 Nanos LongestCall(Rpc rpc);
 

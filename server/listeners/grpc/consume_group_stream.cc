@@ -9,6 +9,7 @@
 #include "common/env/random.h"
 #include "server/api/broker_metrics.h"
 #include "server/consumer/hosted_consumer.h"
+#include "server/listeners/grpc/client_heartbeats.h"
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
@@ -35,6 +36,7 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
   ConsumeGroupStream(const DoorParts& parts, grpc::CallbackServerContext* call)
       : parts_(parts),
         context_(StreamContextOf(*call, parts)),
+        sends_heartbeats_(MetadataFlag(*call, ClientHeartbeats::kMetadata)),
         incoming_(parts, context_.client, std::bind_front(&ConsumeGroupStream::OnMessage, this),
                   kConsumeRequestLimits),
         outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
@@ -100,7 +102,9 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
   absl::Status Handle(const v1::ConsumeGroupRequest& request) {
     if (request.has_open() != (consumer_ == nullptr))
       return MakeError(Reason::INVALID_REQUEST, "the first message, and no other, must have open");
+    heartbeats_.NoteMessage(parts_.clock.Now());
     if (request.has_open()) {
+      VARVE_RETURN_IF_ERROR(sends_heartbeats_.status());
       const Topology* topology = parts_.forwarder ? parts_.forwarder->topology() : nullptr;
       if (topology == nullptr) return MakeError(Reason::STARTING, "the broker is starting");
       const ConsumerParts parts{parts_.clock, parts_.timers, parts_.gate, *topology, *this};
@@ -110,9 +114,18 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
       metrics.rpc(Rpc::kConsumeGroup).requests.Add(1);
       if (!opened.ok()) metrics.CountError(Rpc::kConsumeGroup, ReasonOf(opened.status()));
       VARVE_ASSIGN_OR_RETURN(consumer_, std::move(opened));
+      if (*sends_heartbeats_) CheckHeartbeats();
     }
-    consumer_->Report(request.processed());
-    return absl::OkStatus();
+    return consumer_->Handle(request);
+  }
+
+  void CheckHeartbeats() {
+    if (finished_) return;
+    const MonoTime now = parts_.clock.Now();
+    if (const absl::Status alive = heartbeats_.Check(now); !alive.ok()) return End(alive);
+    parts_.timers.Cancel(timer_);
+    timer_ = parts_.timers.RunAt(now + ClientHeartbeats::kCheckInterval,
+                                 lifetime_.Guard([this] { CheckHeartbeats(); }));
   }
 
   void End(const absl::Status& why) {
@@ -124,8 +137,9 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
     parts_.forwarder->Send(node, rpc, caller, std::move(request), std::move(done));
   }
 
-  void Send(v1::ConsumeGroupReply reply, const absl::Status& gap) override {
-    if (!gap.ok()) EncodeStatus(gap, reply.mutable_gap());
+  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem) override {
+    if (!problem.ok())
+      EncodeStatus(problem, reply.id() != 0 ? reply.mutable_gap() : reply.mutable_warning());
     outgoing_.Send(EncodeReply(reply));
   }
 
@@ -154,6 +168,8 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
 
   const DoorParts parts_;
   const RequestContext context_;
+  const absl::StatusOr<bool> sends_heartbeats_;
+  ClientHeartbeats heartbeats_;
   Incoming<v1::ConsumeGroupRequest> incoming_;
   Outgoing<ConsumeGroupStream, grpc::ByteBuffer> outgoing_;
   mutable std::atomic<bool> backed_up_{false};

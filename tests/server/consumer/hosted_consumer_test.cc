@@ -1,6 +1,7 @@
 #include "server/consumer/hosted_consumer.h"
 
 #include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <array>
@@ -14,6 +15,7 @@ namespace {
 
 using testing::ElementsAre;
 using testing::IsEmpty;
+using testing::Pair;
 using Call = std::unique_ptr<SimConsumerCall>;
 
 class HostedConsumerTest : public testing::Test {
@@ -76,6 +78,25 @@ class HostedConsumerTest : public testing::Test {
                     .Ask(cluster().LeaderOf("t", 0).value(), &BrokerService::DeleteRecords,
                          DeleteRecordsRequest{{{"t", PartitionId(0), Offset(offset)}}, {}})
                     .ok());
+  }
+  static void Request(const Call& call, const std::string& text) {
+    v1::ConsumeGroupRequest request;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request));
+    call->Request(request);
+  }
+  static void Seek(const Call& call, const std::string& position, uint32_t partition = 0) {
+    call->values.clear();
+    Request(call,
+            StrCat("seeks { topic: 't' partition: ", partition, " position { ", position, " } }"));
+  }
+  Reason Commit(const v1::CommitOffsetsRequest& commit) {
+    const auto reply =
+        AskGroups(cluster().scheduler, cluster().node(Coordinator()).broker().groups(),
+                  &GroupService::CommitOffsets, FromProto(commit).value());
+    if (!reply.ok()) return ReasonOf(reply.status());
+    v1::CommitOffsetsReply results;
+    ToProto(*reply, &results);
+    return ReasonOf(ErrorOf(results.results(0).error()));
   }
   void RunChaos(uint64_t seed);
 
@@ -346,8 +367,167 @@ TEST_F(HostedConsumerTest, ABufferThatWaitsForCreditIsDroppedWhenMemoryIsShort) 
   EXPECT_TRUE(Until([&] { return call->values.size() == 3; }));
 }
 
+TEST_F(HostedConsumerTest, AnAbandonedCallDoesNotReplaceTheStaticMemberOfALaterOne) {
+  Start(1);
+  open_.set_member("static");
+  const Call first = Open(2);
+  ASSERT_TRUE(Until([&] { return first->joined; }));
+  const size_t other = (Coordinator() + 1) % 3;
+  // This call is cancelled while it repeats its join.
+  world_->isolated.insert(other);
+  const Call retrying = Open(other);
+  RunFor(4 * kSecond);
+  retrying->consumer().Close(MakeError(Reason::CANCELLED, "the client went away"));
+  const Call later = Open(Coordinator());
+  ASSERT_TRUE(Until([&] { return later->joined; }));
+  world_->isolated.clear();
+  // A broker that was frozen reads this call together with its cancellation.
+  const Call thawed = Open(other);
+  RunFor(10 * kMillisecond);
+  thawed->consumer().Close(MakeError(Reason::CANCELLED, "the client went away"));
+  RunFor(10 * kSecond);
+  EXPECT_EQ(EndOf(retrying), Reason::CANCELLED);
+  EXPECT_EQ(EndOf(thawed), Reason::CANCELLED);
+  EXPECT_FALSE(later->end) << *later->end;
+}
+
+TEST_F(HostedConsumerTest, OnlyTheClientCommitsIfItAsksToAndOnlyWhileItHoldsThePartition) {
+  Start(1);
+  Append(0, 3);
+  open_.set_client_commits(true);
+  open_.mutable_credit()->set_records(4);  // Each reply has one record.
+  const Call call = Open(0, std::nullopt);
+  ASSERT_TRUE(Until([&] { return call->values.size() == 3; }));
+  std::vector<v1::CommitOffsetsRequest> commits;
+  for (const auto& [id, reply] : call->unreported) commits.push_back(reply.commit());
+  call->ReportAll();
+  RunFor(3 * kSecond);
+  EXPECT_EQ(Committed(0), -1);
+  EXPECT_EQ(Commit(commits.at(1)), Reason::OK);
+  EXPECT_EQ(Commit(commits.at(0)), Reason::STALE_COMMIT);
+  call->HalfClose();
+  EXPECT_EQ(EndOf(call), Reason::OK);
+  const Call next = Open(1, std::nullopt);
+  ASSERT_TRUE(Until([&] { return !next->values.empty(); }));
+  EXPECT_EQ(Commit(commits.at(2)), Reason::UNKNOWN_MEMBER);
+  EXPECT_EQ(Committed(0), 2);
+  EXPECT_THAT(next->values, ElementsAre("2"));
+}
+
+TEST_F(HostedConsumerTest, APausedPartitionSendsNothingAndResumesWhereItWas) {
+  Start(2);
+  Append(0, 4);
+  open_.mutable_credit()->set_records(1);
+  open_.mutable_subscription()->set_progress_timeout_ms(5'000);
+  const Call call = Open(0, std::nullopt);
+  Request(call, "paused { topics { topic: 't' } }");
+  RunFor(10 * kSecond);
+  EXPECT_THAT(call->values, IsEmpty());
+  Request(call, "paused {}");
+  ASSERT_TRUE(Until([&] { return call->values.size() == 1; }));
+  // The other three records are buffered by now.
+  Request(call, "paused { topics { topic: 't' partitions: 0 } }");
+  call->report_within = 0;
+  call->ReportAll();
+  Append(1, 1);
+  RunFor(10 * kSecond);
+  EXPECT_THAT(call->values, ElementsAre("0", "0"));
+  Request(call, "paused {}");
+  RunFor(3 * kSecond);
+  EXPECT_THAT(call->values, ElementsAre("0", "0", "1", "2", "3"));
+  EXPECT_EQ(Committed(0), 4);
+}
+
+TEST_F(HostedConsumerTest, ASeekWithdrawsTheOpenRepliesAndItsPositionIsCommitted) {
+  Start(1);
+  Append(0, 5);
+  open_.mutable_credit()->set_records(3);
+  const Call call = Open(0, std::nullopt);
+  ASSERT_TRUE(Until([&] { return call->values.size() == 3; }));
+  call->Report(2);
+  Seek(call, "offset: 1");
+  call->Report(1);
+  call->Report(3);
+  RunFor(3 * kSecond);
+  EXPECT_THAT(call->values, ElementsAre("1", "2", "3"));
+  EXPECT_EQ(Committed(0), -1);
+  Seek(call, "end: true");
+  RunFor(3 * kSecond);
+  EXPECT_THAT(call->values, IsEmpty());
+  EXPECT_EQ(Committed(0), 5);
+  Seek(call, "start: true");
+  RunFor(kSecond);
+  call->Report(call->unreported.begin()->first);
+  RunFor(3 * kSecond);
+  EXPECT_EQ(call->values.front(), "0");
+  EXPECT_EQ(Committed(0), 1);
+  EXPECT_THAT(call->warnings, IsEmpty());
+  Seek(call, "start: true", 7);
+  EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::PARTITION_NOT_HELD)));
+  Seek(call, "offset: -1");
+  EXPECT_EQ(EndOf(call), Reason::INVALID_REQUEST);
+}
+
+TEST_F(HostedConsumerTest, ASeekBeyondTheEndIsNotCommitted) {
+  Start(1);
+  Append(0, 2);
+  open_.set_fail_on_gap(true);
+  const Call call = Open(0);
+  ASSERT_TRUE(Until([&] { return call->values.size() == 2; }));
+  RunFor(kMillisecond);
+  Seek(call, "offset: 1000");
+  EXPECT_EQ(EndOf(call), Reason::OFFSET_OUT_OF_RANGE);
+  EXPECT_EQ(Committed(0), 2);
+}
+
+TEST_F(HostedConsumerTest, APartitionMovesOnlyWhenItsRevocationIsConfirmed) {
+  Start(2);
+  for (const uint32_t partition : {0, 1}) Append(partition, 1);
+  open_.set_confirm_revocations(true);
+  const Call first = Open(0, std::nullopt);
+  ASSERT_TRUE(Until([&] { return first->values.size() == 2; }));
+  const Call second = Open(1);
+  ASSERT_TRUE(Until([&] { return first->revoking.size() == 1; }));
+  const auto [partition, notice] = *first->revoking.begin();
+  // The seek withdraws the record, but not the notice.
+  Seek(first, "start: true", partition);
+  EXPECT_THAT(first->warnings, ElementsAre(Pair("t", Reason::PARTITION_NOT_HELD)));
+  first->ReportAll();
+  RunFor(20 * kSecond);
+  EXPECT_THAT(second->assigned, IsEmpty());
+  first->Report(notice);
+  ASSERT_TRUE(Until([&] { return second->values.size() == 1; }, kSecond));
+  // A broker that stops sends the notices too.
+  first->consumer().Drain(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"), 60 * kSecond);
+  RunFor(5 * kSecond);
+  EXPECT_FALSE(first->end);
+  first->Report(first->revoking.at(1 - partition));
+  EXPECT_EQ(EndOf(first, kSecond), Reason::SHUTTING_DOWN);
+  EXPECT_EQ(Committed(1 - partition), 1);
+}
+
+TEST_F(HostedConsumerTest, AMissingOrInvalidTopicIsReportedOnce) {
+  Start(1);
+  for (const char* name : {"later", "no good"}) open_.mutable_subscription()->add_topics(name);
+  const Call call = Open(0);
+  RunFor(20 * kSecond);
+  EXPECT_THAT(std::exchange(call->warnings, {}),
+              ElementsAre(Pair("later", Reason::UNKNOWN_TOPIC),
+                          Pair("no good", Reason::INVALID_TOPIC_NAME)));
+  ASSERT_TRUE(cluster().CreateTopic("later", 1, 3).ok());
+  ASSERT_TRUE(cluster()
+                  .Ask(cluster().Controller().value(), &BrokerService::DeleteTopic,
+                       DeleteTopicRequest{"t", {}, {}})
+                  .ok());
+  RunFor(20 * kSecond);
+  EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::UNKNOWN_TOPIC)));
+  EXPECT_FALSE(call->end);
+  open_.mutable_subscription()->mutable_topics()->DeleteSubrange(0, 2);
+  EXPECT_EQ(EndOf(Open(0)), Reason::INVALID_TOPIC_NAME);
+}
+
 TEST(ReplyWindowTest, RepliesGrowOnlyAsFarAsTheClientHasShownToBeQuick) {
-  ReplyWindow window({256, 1 << 20}, /*random=*/7);
+  ReplyWindow window({256, 1 << 20}, /*random=*/7, /*client_commits=*/false);
   const auto partition = std::make_shared<HeldPartition>();
   MonoTime now;
   const auto process = [&](int64_t records, Nanos time) {
@@ -360,6 +540,17 @@ TEST(ReplyWindowTest, RepliesGrowOnlyAsFarAsTheClientHasShownToBeQuick) {
   for (const int64_t records : {2, 4, 8, 16, 32}) EXPECT_EQ(process(records, 0), 2 * records);
   EXPECT_EQ(process(64, 0), 64);
   EXPECT_EQ(process(64, 5 * kSecond), 32);
+}
+
+TEST(ReplyWindowTest, RepliesStayLargeForASlowClientThatCommitsEachOne) {
+  ReplyWindow window({256, 1 << 20}, /*random=*/7, /*client_commits=*/true);
+  const auto partition = std::make_shared<HeldPartition>();
+  std::vector<uint64_t> ids;
+  while (window.HasCredit()) ids.push_back(window.Open({}, partition, {1, 10}, {}, {}));
+  EXPECT_EQ(ids.size(), 193u);
+  EXPECT_TRUE(window.Report(MonoTime() + 5 * kSecond, ids.front()).ok());
+  EXPECT_TRUE(window.HasCredit());
+  EXPECT_EQ(window.NextLimit().records, 64);
 }
 
 // Clients come, stall and go while brokers crash, links break and calls are lost.

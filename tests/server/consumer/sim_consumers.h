@@ -144,9 +144,13 @@ class SimConsumerCall final : public ConsumerSink {
         !open.empty())
       for (const v1::PlainRecord& record : open.mapped().records())
         ++world_.reported[open.mapped().partition()][record.offset()];
-    google::protobuf::RepeatedField<uint64_t> ids;
-    ids.Add(id);
-    consumer_->Report(ids);
+    v1::ConsumeGroupRequest request;
+    request.add_processed(id);
+    Request(request);
+  }
+  void Request(const v1::ConsumeGroupRequest& request) {
+    if (const absl::Status handled = consumer_->Handle(request); !handled.ok())
+      consumer_->Close(handled);
   }
   void ReportAll() {
     for (const auto& [id, reply] : std::map(unreported)) Report(id);
@@ -161,6 +165,8 @@ class SimConsumerCall final : public ConsumerSink {
   std::map<uint64_t, v1::ConsumeGroupReply> unreported;
   std::vector<std::string> values;
   std::vector<Reason> gaps;
+  std::vector<std::pair<std::string, Reason>> warnings;  // with their topics
+  std::map<uint32_t, uint64_t> revoking;                 // the ids of these notices, by partition
   std::set<uint32_t> assigned;
   bool joined = false;
   std::optional<absl::Status> end;
@@ -169,8 +175,18 @@ class SimConsumerCall final : public ConsumerSink {
   void Send(v1::ConsumeGroupReply reply, const absl::Status& gap) override {
     EXPECT_FALSE(end.has_value());
     if (reply.has_assignment()) Assign(reply.assignment());
+    if (reply.sought()) {
+      next_.erase(reply.partition());
+      std::erase_if(unreported,
+                    [&](const auto& open) { return open.second.partition() == reply.partition(); });
+    }
+    if (reply.id() == 0 && !gap.ok()) warnings.emplace_back(reply.topic(), ReasonOf(gap));
     if (reply.id() == 0) return;
     EXPECT_TRUE(assigned.contains(reply.partition()));
+    if (reply.revoking()) {
+      EXPECT_TRUE(revoking.emplace(reply.partition(), reply.id()).second);
+      return;
+    }
     if (!gap.ok()) gaps.push_back(ReasonOf(gap));
     for (const v1::PlainRecord& record : reply.records()) {
       const auto next = next_.try_emplace(reply.partition(), record.offset()).first;

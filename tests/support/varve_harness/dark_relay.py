@@ -10,6 +10,7 @@ class DarkRelay:
 
     def __init__(self, target: str) -> None:
         self.target = target
+        self.dark = False  # While it is true, every connection that carries something goes dark for good.
         self._accepted = self._dark_through = 0
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._abandoned: list[socket.socket] = []
@@ -29,8 +30,10 @@ class DarkRelay:
     def _forward(self, near: socket.socket, number: int) -> None:
         host, port = self.target.rsplit(":", 1)
         with contextlib.suppress(OSError), near, socket.create_connection((host, int(port))) as far:
-            while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
-                if number <= self._dark_through:
+            while source := select.select([near, far], [], [])[0][0]:
+                if self.dark or number <= self._dark_through:
                     self._abandoned += [near.dup(), far.dup()]
+                    return
+                if not (data := source.recv(65536)):
                     return
                 (far if source is near else near).sendall(data)

@@ -5,6 +5,7 @@ import re
 import shutil
 import socket
 import tempfile
+from collections.abc import Sequence
 
 import pytest
 
@@ -16,12 +17,14 @@ from .waiting import wait_for
 TEMPORARY_PATHS = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
-def start_nginx(cluster: Cluster) -> str:
-    """Returns the one address of the cluster. nginx ends with the cluster."""
+def start_nginx(cluster: Cluster, upstreams: Sequence[str] = ()) -> str:
+    """Returns the one address of the cluster. nginx ends with the cluster.
+    It connects to `upstreams`, or else to the brokers."""
     nginx = shutil.which("nginx") or shutil.which("/usr/sbin/nginx") or pytest.skip("needs the package nginx")
     address, directory = reserved_address(), pathlib.Path(tempfile.mkdtemp(dir=cluster.directory))
     site = (SOURCE / "client/examples/nginx.conf").read_text().replace("127.0.0.1:9600", address)
-    site = re.sub(r"(?:    server \S+(.*;\n))+", "".join(rf"    server {broker.grpc}\1" for broker in cluster), site)
+    upstreams = upstreams or [broker.grpc for broker in cluster]
+    site = re.sub(r"(?:    server \S+(.*;\n))+", "".join(rf"    server {each}\1" for each in upstreams), site)
     paths = "".join(f"{name}_temp_path {directory};\n" for name in TEMPORARY_PATHS)
     # nginx runs as a single process, so that killing it leaves no worker behind.
     (directory / "nginx.conf").write_text(

@@ -123,6 +123,7 @@ class Relay:
 
     def refused(self, node):
         with socket.socket() as probe:
+            probe.settimeout(0.1)  # The backlog of a frozen broker fills up.
             return probe.connect_ex(split(self.ways[node][1])) == errno.ECONNREFUSED
 
     def look(self, node):

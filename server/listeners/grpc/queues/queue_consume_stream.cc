@@ -21,7 +21,7 @@ constexpr size_t kConsumeBacklogBytes = 4 * limits::kMiB;
 
 QueueConsumeStream* QueueConsumeStream::Begin(const DoorParts& parts, QueueHolders& holders,
                                               grpc::CallbackServerContext* call) {
-  const auto stream = std::make_shared<QueueConsumeStream>(parts, holders, ContextOf(*call, parts));
+  const auto stream = std::make_shared<QueueConsumeStream>(parts, holders, *call);
   stream->self_ = stream;
   parts.streams.Insert(stream.get());
   stream->outgoing_.ReadNext();
@@ -29,10 +29,11 @@ QueueConsumeStream* QueueConsumeStream::Begin(const DoorParts& parts, QueueHolde
 }
 
 QueueConsumeStream::QueueConsumeStream(const DoorParts& parts, QueueHolders& holders,
-                                       RequestContext context)
+                                       const grpc::CallbackServerContext& call)
     : parts_(parts),
       holders_(holders),
-      context_(std::move(context)),
+      context_(ContextOf(call, parts)),
+      sends_heartbeats_(MetadataFlag(call, ClientHeartbeats::kMetadata)),
       incoming_(parts, context_.client,
                 [this](const absl::Status& decoded, const varve::v1::ConsumeQueueRequest& request) {
                   Post([this, decoded, request] {
@@ -73,8 +74,11 @@ void QueueConsumeStream::OnDone() {
 }
 
 absl::Status QueueConsumeStream::Handle(const varve::v1::ConsumeQueueRequest& request) {
+  VARVE_RETURN_IF_ERROR(sends_heartbeats_.status());
+  heartbeats_.NoteMessage(holders_.Now());
   if (holder_ == nullptr && request.has_open()) return Open(request.open());
   if (holder_ != nullptr && request.has_settle()) return Settle(request.settle());
+  if (holder_ != nullptr && *sends_heartbeats_ && !request.has_open()) return absl::OkStatus();
   return MakeError(Reason::INVALID_REQUEST,
                    "the first request of Consume must be open, and each later one settle");
 }
@@ -113,6 +117,7 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
                                varve::v1::ConsumeQueueReply reply;
                                reply.mutable_opened();
                                outgoing_.Send(std::move(reply));
+                               if (*sends_heartbeats_) ExchangeHeartbeats();
                              }));
   return absl::OkStatus();
 }
@@ -160,6 +165,18 @@ void QueueConsumeStream::ReportExpired(std::vector<std::string> receipts) {
   outgoing_.Send(std::move(reply));
   unresponsive_ = true;
   UpdatePause();
+}
+
+void QueueConsumeStream::ExchangeHeartbeats() {
+  holders_.thread()->RunAt(
+      holders_.Now() + ClientHeartbeats::kCheckInterval, [weak = weak_from_this()] {
+        const auto self = weak.lock();
+        if (self == nullptr || self->stopped_) return;
+        const absl::Status alive = self->heartbeats_.Check(self->holders_.Now());
+        if (!alive.ok() && !self->half_closed_) return self->Stop(alive);
+        if (self->outgoing_.queued_bytes() == 0) self->outgoing_.SendUnlessBehind({});
+        self->ExchangeHeartbeats();
+      });
 }
 
 void QueueConsumeStream::UpdatePause() {

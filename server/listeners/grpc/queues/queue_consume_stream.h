@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/client_heartbeats.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
 #include "server/listeners/grpc/queues/queue_holder.h"
@@ -24,7 +25,8 @@ class QueueConsumeStream final
  public:
   static QueueConsumeStream* Begin(const DoorParts& parts, QueueHolders& holders,
                                    grpc::CallbackServerContext* call);
-  QueueConsumeStream(const DoorParts& parts, QueueHolders& holders, RequestContext context);
+  QueueConsumeStream(const DoorParts& parts, QueueHolders& holders,
+                     const grpc::CallbackServerContext& call);
 
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
@@ -44,6 +46,8 @@ class QueueConsumeStream final
   absl::Status Settle(const varve::v1::ConsumeQueueRequest::Settle& settle);
   void Deliver(std::vector<ChannelDelivery> deliveries);
   void ReportExpired(std::vector<std::string> receipts);
+  // Checks the client's heartbeats and sends the broker's, until the stream stops.
+  void ExchangeHeartbeats();
   void UpdatePause();
   void StopIfFinished();
   // Ends the call without what is queued if the broker's lease has run out. Runs on any thread.
@@ -54,12 +58,14 @@ class QueueConsumeStream final
   const DoorParts parts_;
   QueueHolders& holders_;
   RequestContext context_;
+  const absl::StatusOr<bool> sends_heartbeats_;
   Incoming<varve::v1::ConsumeQueueRequest> incoming_;
   Outgoing<QueueConsumeStream, varve::v1::ConsumeQueueReply> outgoing_;
   std::shared_ptr<QueueConsumeStream> self_;
 
   std::shared_ptr<QueueHolder> holder_;          // null until the stream is opened
   std::shared_ptr<DeliveryLease> broker_lease_;  // set before the first write
+  ClientHeartbeats heartbeats_;
   size_t settles_in_flight_ = 0;
   bool unresponsive_ = false;  // A lease has ended since the client's last request.
   bool paused_ = false;
