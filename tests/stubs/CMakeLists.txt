@@ -1,5 +1,11 @@
-# The examples that use generated gRPC stubs, on three brokers behind nginx. Go's need the Go module proxy.
+# The examples that use generated gRPC stubs, on three brokers behind nginx. Those of Go, Java and Node need their registries.
 varve_pytest(stubs.python_producers_test python_producers_test.py LABELS process TIMEOUT 300)
 varve_pytest(clients.go_producers_test go_producers_test.py LABELS clients TIMEOUT 1200)
 varve_pytest(stubs.python_consumer_test python_consumer_test.py LABELS process TIMEOUT 300)
 varve_pytest(clients.go_consumer_test go_consumer_test.py LABELS clients TIMEOUT 1200)
+varve_pytest(stubs.python_worker_test python_worker_test.py LABELS process TIMEOUT 300)
+varve_pytest(clients.go_worker_test go_worker_test.py LABELS clients TIMEOUT 1200)
+varve_pytest(clients.java_and_node_test java_and_node_test.py LABELS clients TIMEOUT 1800)
+varve_pytest(stubs.guide_warnings_test guide_warnings_test.py LABELS process TIMEOUT 120)
+varve_pytest(stubs.copy_once_test copy_once_test.py LABELS process TIMEOUT 300)
+varve_pytest(clients.copy_once_faults_test copy_once_faults_test.py LABELS clients TIMEOUT 1200)

@@ -38,26 +38,45 @@ def consume_through_kills(cluster, command):
         broker.kill()
         produce(f"after{broker.node}")
         broker.start()
-    wait_for(lambda: set(printed) == stored and all_committed(), "all records", seconds=120)
+    wait_for(lambda: any(each.poll() for each in consumers) or set(printed) == stored and all_committed(),
+             "all records", seconds=120)
     assert [consumer.poll() for consumer in consumers] == [None, None]
     assert len(stored) == 7 * PARTITIONS * RECORDS_PER_BATCH
     assert sum(" first-" in line for line in printed) == PARTITIONS * RECORDS_PER_BATCH, "a commit was lost"
     print(len(stored), "records,", len(printed) - len(stored), "delivered again")
 
 
+def follow(cluster, command):
+    """Starts a program, and returns the growing list of the lines of both its outputs."""
+    printed = []
+    process = cluster.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    threading.Thread(target=lambda: [printed.append(line) for line in process.stdout], daemon=True).start()
+    return printed
+
+
 def consume_through_a_silent_cut(cluster, command):
-    """The consumer must call again, and the broker must drop the member of the former call."""
-    cluster.create_topic("orders", partitions=2)
-    relay, printed = DarkRelay(cluster[1].grpc), []
-    consumer = cluster.spawn([*command, relay.address, "orders", "billing"], stdout=subprocess.PIPE, text=True)
-    threading.Thread(target=lambda: [printed.append(line) for line in consumer.stdout], daemon=True).start()
+    """A consumer that is cut off must call again, and the broker must drop the member of the former call.
+    An idle consumer must keep its call meanwhile. Each has a group of its own, which is named after its link."""
+    nginx = start_nginx(cluster)
+    direct, before_nginx, behind_nginx = DarkRelay(cluster[1].grpc), DarkRelay(nginx), DarkRelay(cluster[1].grpc)
+    addresses = {"idle": nginx, "direct": direct.address, "before": before_nginx.address,
+                 "behind": start_nginx(cluster, [behind_nginx.address])}
+    printed = {group: follow(cluster, [*command, address, "orders", group]) for group, address in addresses.items()}
 
-    def deliver(value):
-        for partition in range(2):
-            cluster.api.produce("orders", [value], partition)
-        wait_for(lambda: len({line for line in printed if value in line}) == 2, f"the records {value}", seconds=120)
+    def await_all(text):
+        for group, lines in printed.items():
+            wait_for(lambda lines=lines: text in "".join(lines), f"{text} from {group}, which printed {lines}", 120)
 
-    deliver("before")
-    relay.cut_open_connections()
-    deliver("after")
-    assert len(cluster.api.call("DescribeGroup", group="billing").members) == 1
+    await_all("orders")  # This is the warning that the topic is missing.
+    cluster.create_topic("orders")
+    cluster.api.produce("orders", ["first"])
+    await_all("0 0 first")
+    for relay in direct, before_nginx, behind_nginx:
+        relay.cut_open_connections()
+    for group in "direct", "before", "behind":
+        wait_for(lambda group=group: "calling again" in "".join(printed[group]), f"{group} to call again", 120)
+    cluster.api.produce("orders", ["second"])
+    await_all("0 1 second")
+    assert "calling again" not in "".join(printed["idle"])
+    for group in addresses:
+        wait_for(lambda group=group: len(cluster.api.call("DescribeGroup", group=group).members) == 1, "one member")

@@ -29,6 +29,8 @@ func Dial(address string) *grpc.ClientConn {
 		if transport, err = credentials.NewClientTLSFromFile(ca, ""); err != nil {
 			log.Fatal(err)
 		}
+	} else if os.Getenv("VARVE_USER") != "" {
+		log.Fatal("a login requires TLS: set VARVE_TLS_CA")
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
