@@ -19,6 +19,7 @@ SMALL_BYTES, MEDIUM_BYTES = 1000, 200_000
 # Below the timeouts after which the broker drops a stalled client anyway.
 PATIENCE_SECONDS = 30
 HTTP_HEAD = (b"POST /console/api/call?timeout_ms=30000&method=varve.v1.LogService/%s HTTP/1.1\r\nHost: localhost\r\n"
+             b"Connection: close\r\n"
              b"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n")
 # Writes a record of one of the two sizes, and reads one. It raises on any error, and never retries.
 RoundTrip = Callable[[int], None]
