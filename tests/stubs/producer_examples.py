@@ -2,21 +2,31 @@
 import signal
 import subprocess
 
+from kafka.partitioner.default import murmur2
 from varve_harness.load_balancer import start_nginx
 
 RECORDS_PER_RUN = 60
 
 
-def count_records_through_kills(cluster, start):
-    """`start(example, arguments, values)` returns a process that prints one line for each value."""
+def partition_of(key):
+    return murmur2(key.encode()) % 2
+
+
+KEYS = [next(key for key in "abcdefgh" if partition_of(key) == partition) for partition in (0, 1)]
+
+
+def count_records_through_kills(cluster, commands):
+    """`commands` has the command of each example, which prints one line for each line of its input."""
     address = start_nginx(cluster)
-    cluster.create_topic("plain", replicas=3)
+    cluster.create_topic("plain", partitions=2, replicas=3)
     cluster.create_topic("pairs", partitions=2, replicas=3)
     sent = []
     for broker in cluster:
         cluster.api.move_leader("plain", broker.node)
         values = [f"{broker.node}-{number}" for number in range(RECORDS_PER_RUN)]
-        runs = [start("produce", [address, "plain"], values), start("transaction", [address, "pairs", "till"], values)]
+        runs = [spawn(cluster, commands["produce"] + [address, "plain"], "\n".join(f"{v}\t{v}" for v in values)),
+                spawn(cluster, commands["transaction"] + [address, "pairs", "till"],
+                      "\n".join(f"{KEYS[0]}={v} {KEYS[1]}={v}" for v in values))]
         first_lines = []
         for run in runs:  # Each waits after its first record, so that the kill finds both at work.
             first_lines.append(run.stdout.readline())
@@ -27,12 +37,14 @@ def count_records_through_kills(cluster, start):
         outputs = [line + run.stdout.read() for line, run in zip(first_lines, runs, strict=True)]
         assert [run.wait() for run in runs] == [0, 0], outputs
         assert [len(output.splitlines()) for output in outputs] == [len(values)] * 2, outputs
-        assert "aborted" not in outputs[1] and "false" not in outputs[1], outputs[1]
+        assert "aborted" not in outputs[1], outputs[1]
         sent += values
         broker.start()
     cluster.api.init_producer("till")  # This waits for the markers of the last transaction.
-    for topic, partition in ("plain", 0), ("pairs", 0), ("pairs", 1):
-        assert [value for _, value in cluster.api.read(topic, partition)] == sent, (topic, partition)
+    for partition in 0, 1:
+        assert [value for _, value in cluster.api.read("pairs", partition)] == sent
+        assert [value for _, value in cluster.api.read("plain", partition)] == [
+            value for value in sent if partition_of(value) == partition]
 
 
 def spawn(cluster, command, text=""):

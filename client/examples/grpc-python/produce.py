@@ -1,7 +1,7 @@
-"""Appends each line of the input to partition 0 exactly once: produce.py ADDRESS TOPIC"""
-import sys, time, grpc  # noqa: E401
+"""Appends each line of the input, KEY<tab>VALUE or VALUE, exactly once: produce.py ADDRESS TOPIC"""
+import sys, time, connect, grpc  # noqa: E401
 from typing import Any
-from varve.v1 import log_pb2 as pb, log_pb2_grpc
+from varve.v1 import log_pb2 as pb, log_pb2_grpc, topic_pb2, topic_pb2_grpc
 
 def call(method: Any, request: Any, attempts: int = 60) -> Any:
     try:
@@ -12,13 +12,17 @@ def call(method: Any, request: Any, attempts: int = 60) -> Any:
     time.sleep(0.5)
     return call(method, request, attempts - 1)
 
-log = log_pb2_grpc.LogServiceStub(grpc.insecure_channel(sys.argv[1]))
+channel, topic = connect.channel(sys.argv[1]), sys.argv[2]
+log, topics = log_pb2_grpc.LogServiceStub(channel), topic_pb2_grpc.TopicServiceStub(channel)
 me = call(log.InitProducer, pb.InitProducerRequest())
-for sequence, line in enumerate(sys.stdin.buffer):  # The sequence number makes a retry harmless.
-    records = pb.PlainRecords(records=[{"value": line.rstrip(b"\r\n")}], first_sequence=sequence,
+partitions = call(topics.GetTopic, topic_pb2.GetTopicRequest(name=topic)).topic.partition_count
+for sequence, line in enumerate(sys.stdin.buffer):  # The sequence and the partition count make a retry harmless.
+    *key, value = line.rstrip(b"\r\n").split(b"\t", 1)
+    records = pb.PlainRecords(records=[{"key": key[0] if key else None, "value": value}], first_sequence=sequence,
                               producer_id=me.producer_id, producer_epoch=me.producer_epoch)
-    request = pb.ProduceRequest(topic=sys.argv[2], items=[{"partition": 0, "records": records}])
-    result = call(log.Produce, request).results[0]
+    reply = call(log.Produce, pb.ProduceRequest(topic=topic, items=[{"records": records}], partition_by_key=True,
+                                                partition_count=partitions, required_features=["partition_by_key"]))
+    partitions, result = reply.partition_count, reply.results[0]
     if result.error.code:
         sys.exit(result.error.message)
-    print(result.base_offset, flush=True)
+    print(result.partition, result.base_offset, flush=True)

@@ -1,48 +1,38 @@
-// Appends each word of the command line to partition 0 exactly once: produce ADDRESS TOPIC WORD...
+// Appends each line of the input, KEY<tab>VALUE or VALUE, exactly once: produce ADDRESS TOPIC
 package main
 
 import (
-	"context"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
+	"bufio"
+	"bytes"
+	"fmt"
 	"log"
 	"os"
-	"time"
+	"varve/connect"
 	pb "varve/v1"
 )
 
-// call repeats a request while the broker behind the address fails.
-func call[Q, R any](method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) R {
-	for attempt := 0; ; attempt++ {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		reply, err := method(metadata.AppendToOutgoingContext(ctx, "varve-forward", "true"), request)
-		if cancel(); err == nil {
-			return reply
-		} else if c := status.Code(err); attempt == 60 || c != codes.Unavailable && c != codes.DeadlineExceeded && c != codes.Internal {
-			log.Fatal(err)
-		}
-		time.Sleep(time.Second / 2)
-	}
-}
-
 func main() {
-	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		log.Fatal(err)
-	}
-	client := pb.NewLogServiceClient(conn)
-	me := call(client.InitProducer, &pb.InitProducerRequest{})
-	for sequence, word := range os.Args[3:] { // The sequence number makes a retry harmless.
-		records := &pb.PlainRecords{Records: []*pb.PlainRecord{{Value: []byte(word)}},
-			ProducerId: &me.ProducerId, ProducerEpoch: me.ProducerEpoch, FirstSequence: int32(sequence)}
-		items := []*pb.ProduceItem{{Partition: new(uint32(0)), Data: &pb.ProduceItem_Records{Records: records}}}
-		result := call(client.Produce, &pb.ProduceRequest{Topic: os.Args[2], Items: items}).Results[0]
-		if result.Error != nil {
-			log.Fatal(result.Error.Message)
+	conn, topic, lines := connect.Dial(os.Args[1]), os.Args[2], bufio.NewScanner(os.Stdin)
+	client, topics := pb.NewLogServiceClient(conn), pb.NewTopicServiceClient(conn)
+	me := connect.Call(client.InitProducer, &pb.InitProducerRequest{})
+	partitions := connect.Call(topics.GetTopic, &pb.GetTopicRequest{Name: topic}).Topic.PartitionCount
+	lines.Buffer(nil, 32<<20)
+	for sequence := int32(0); lines.Scan(); sequence++ { // The sequence and the partition count make a retry harmless.
+		record := &pb.PlainRecord{Value: lines.Bytes()}
+		if key, value, found := bytes.Cut(lines.Bytes(), []byte("\t")); found {
+			record = &pb.PlainRecord{Key: key, Value: value}
 		}
-		log.Println("offset", result.BaseOffset)
+		data := &pb.ProduceItem_Records{Records: &pb.PlainRecords{Records: []*pb.PlainRecord{record},
+			ProducerId: &me.ProducerId, ProducerEpoch: me.ProducerEpoch, FirstSequence: sequence}}
+		reply := connect.Call(client.Produce, &pb.ProduceRequest{Topic: topic, Items: []*pb.ProduceItem{{Data: data}},
+			PartitionByKey: true, PartitionCount: partitions, RequiredFeatures: []string{"partition_by_key"}})
+		if failure := reply.Results[0].Error; failure != nil {
+			log.Fatal(failure.Message)
+		}
+		partitions = reply.PartitionCount
+		fmt.Println(reply.Results[0].Partition, reply.Results[0].BaseOffset)
+	}
+	if lines.Err() != nil {
+		log.Fatal(lines.Err())
 	}
 }
