@@ -77,7 +77,8 @@ def test_a_retry_appends_only_what_a_refusal_left_out(trio, topic):
 def test_an_overtaken_request_is_no_duplicate(trio, topic):
     producer = trio.api.init_producer()
     places(produce(trio[1], topic, item(KEYS, producer, 12), partition_count=3))
-    assert set(reasons(produce(trio[1], topic, item(KEYS, producer, 0), partition_count=3))) == {"OUT_OF_ORDER_SEQUENCE"}
+    late = produce(trio[1], topic, item(KEYS, producer, 0), partition_count=3)
+    assert set(reasons(late)) == {"OUT_OF_ORDER_SEQUENCE"}
     assert stored(trio, topic) == divided(KEYS)
 
 
