@@ -235,9 +235,9 @@ class RoutedCalls final : public RelayCalls {
     if (now >= call.deadline)
       return Fail(id, MakeError(Reason::DEADLINE_EXCEEDED, "node ", call.to,
                                 " did not answer a relayed call in time"));
-    if (now - parts_.view.LostSince(call.to).value_or(now) >= kCallProbeInterval)
+    if (now - parts_.view.LostSince(call.to).value_or(now) >= kCallProbeInterval ||
+        !parts_.transport.SendMessage(call.to, RelayKind::kCall, WithCallId(id, kProbeBody)))
       return Fail(id, MakeError(Reason::UNAVAILABLE, "node ", call.to, " has stopped answering"));
-    parts_.transport.SendMessage(call.to, RelayKind::kCall, WithCallId(id, kProbeBody));
     Arm(id, call);
   }
   void Cancel(uint64_t id) {

@@ -34,7 +34,9 @@ class RelayCallsTest : public testing::Test {
         [this](ClientCall call, Reply<ClientCallReply> reply) {
           received_.push_back({std::move(call), std::move(reply)});
         });
+    cluster_->calls().ObeyCuts(cluster_->network);
     cluster_->network.Cut(kCaller, kCallee);
+    cluster_->network.Cut(kCallee, kCaller);
     cluster_->scheduler.RunFor(5 * kSecond);
   }
   Sent& Send() {
