@@ -57,7 +57,7 @@ struct HeldPartition {
   bool announced = false;             // The client may know of it.
   bool revoked = false;               // Nothing more is read or sent.
   bool paused = false;                // No records are read or sent for now.
-  bool sought = false;                // The position of a seek has not reached the window yet.
+  bool seeking = false;               // A seek waits for its answer.
   std::deque<uint64_t> open_replies;  // from the oldest one that the client has not reported
   LogPosition processed;              // The client has reported everything before it.
   LogPosition committed;

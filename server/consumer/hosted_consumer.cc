@@ -179,29 +179,48 @@ absl::Status HostedConsumer::Seek(const v1::ConsumeGroupSeek& seek) {
   if (!NeedsLookUp(to) && !(to.has_offset() && to.offset() >= 0))
     return MakeError(Reason::INVALID_REQUEST,
                      "a seek needs start, end, or an offset or append_time_ms of at least 0");
-  v1::ConsumeGroupReply reply;
-  reply.set_topic(seek.topic());
-  reply.set_partition(seek.partition());
-  reply.set_sought(true);
   const HeldRef held = member_.FindAnnounced(seek.topic(), seek.partition());
   // The client skips these replies from now on, whether or not the seek succeeds.
   if (held != nullptr) window_.Withdraw(context_.Now(), *held);
   if (held == nullptr || held->revoked || phase_ != Phase::kRunning) {
     commit_alarm_.Set(context_.Now());
-    Send(std::move(reply),
-         MakeError(Reason::PARTITION_NOT_HELD,
-                   "the seek has no effect, because this member does not read partition ",
-                   seek.partition(), " of topic ", QuoteText(seek.topic())));
+    RefuseSeek(seek.topic(), seek.partition(), Reason::PARTITION_NOT_HELD,
+               "this member does not read the partition");
     return absl::OkStatus();
   }
+  if (held->seeking)
+    RefuseSeek(seek.topic(), seek.partition(), Reason::CANCELLED, "a later seek has replaced it");
   const HeldRef restarted = member_.Restart(held);
-  restarted->sought = true;
-  if (to.has_offset())
-    fetcher_.Add(restarted, {to.offset(), to.leader_epoch()}, absl::OkStatus());
-  else
-    finder_.Seek(restarted, to);
-  Send(std::move(reply));
+  restarted->seeking = true;
+  finder_.Seek(restarted, to);
   return absl::OkStatus();
+}
+
+// From here on the position outlasts the call and the ownership, as a reported reply does.
+void HostedConsumer::AnswerSeek(const HeldRef& partition, LogPosition position, bool in_log) {
+  v1::ConsumeGroupReply reply;
+  reply.set_topic(partition->topic);
+  reply.set_partition(partition->partition);
+  reply.set_next_offset(position.offset);
+  reply.set_sought(true);
+  if (in_log && context_.options().client_commits()) {
+    *reply.mutable_commit() = member_.NewCommit({{partition, position}});
+  } else if (in_log) {
+    partition->processed = position;
+    partition->committed = {};  // A commit from before the seek may be in flight.
+    commit_alarm_.Set(context_.Now());
+  }
+  Send(std::move(reply));
+}
+
+void HostedConsumer::RefuseSeek(const std::string& topic, uint32_t partition, Reason reason,
+                                std::string_view why) {
+  v1::ConsumeGroupReply reply;
+  reply.set_topic(topic);
+  reply.set_partition(partition);
+  reply.set_sought(true);
+  Send(std::move(reply), MakeError(reason, "the seek in partition ", partition, " of topic ",
+                                   QuoteText(topic), " has no effect, because ", why));
 }
 
 bool HostedConsumer::WantsRecords() const {
@@ -242,13 +261,16 @@ void HostedConsumer::SendPart(FetchedPart part) {
   Send(std::move(reply), AtPartition(*part.partition, part.gap));
 }
 
-// A drain has sent the notices of all partitions.
+// A drain has sent the last replies of all partitions.
 void HostedConsumer::OnRevoked(const HeldRef& partition) {
-  if (phase_ == Phase::kRunning) SendRevoking(partition);
+  if (phase_ == Phase::kRunning) SendLastReplies(partition);
 }
 
-// The partition's own memory covers this one reply.
-void HostedConsumer::SendRevoking(const HeldRef& partition) {
+// The partition's own memory covers these replies.
+void HostedConsumer::SendLastReplies(const HeldRef& partition) {
+  if (std::exchange(partition->seeking, false))
+    RefuseSeek(partition->topic, partition->partition, Reason::PARTITION_NOT_HELD,
+               "this member is giving the partition up");
   if (!context_.options().confirm_revocations() || !partition->announced) return;
   v1::ConsumeGroupReply reply;
   reply.set_id(window_.Open(context_.Now(), partition, {}, {}, {}));
@@ -308,6 +330,13 @@ void HostedConsumer::OnPosition(const HeldRef& partition, LogPosition position,
   if (!gap.ok()) Deliver();
 }
 
+// A partition that is being drained has refused its seek already.
+void HostedConsumer::OnSought(const HeldRef& partition, LogPosition position, bool in_log) {
+  if (!std::exchange(partition->seeking, false) || phase_ != Phase::kRunning) return;
+  AnswerSeek(partition, position, in_log);
+  fetcher_.Add(partition, position, absl::OkStatus());
+}
+
 void HostedConsumer::OnOffsetGone(const HeldRef& partition, int64_t offset,
                                   const absl::Status& why) {
   finder_.Reset(partition, offset, why);
@@ -323,7 +352,7 @@ void HostedConsumer::Drain(const absl::Status& why, Nanos patience) {
   if (phase_ >= Phase::kClosing) return;
   if (std::exchange(phase_, Phase::kDraining) == Phase::kRunning) {
     for (const auto& [key, held] : member_.held())
-      if (!held->revoked) SendRevoking(held);
+      if (!held->revoked) SendLastReplies(held);
   }
   status_.Update(why);
   context_.RunAt(context_.Now() + (window_.empty() ? 0 : patience), [this] { Close(status_); });

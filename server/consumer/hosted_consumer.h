@@ -63,6 +63,7 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   void OnMemberFailed(const absl::Status& why) override { Close(why); }
   void OnClosed(const absl::Status& commit) override;
   void OnPosition(const HeldRef& partition, LogPosition position, const absl::Status& gap) override;
+  void OnSought(const HeldRef& partition, LogPosition position, bool in_log) override;
   void OnReadFailed(const absl::Status& why) override;
   [[nodiscard]] bool WantsRecords() const override;
   void OnFetched() override { Deliver(); }
@@ -71,10 +72,14 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   void Tick();
   void WarnOfMissingTopics();
   absl::Status Seek(const v1::ConsumeGroupSeek& seek);
+  void AnswerSeek(const HeldRef& partition, LogPosition position, bool in_log);
+  void RefuseSeek(const std::string& topic, uint32_t partition, Reason reason,
+                  std::string_view why);
   void StartCommittedPartitions();
   void SendAssignment();
   void SendPart(FetchedPart part);
-  void SendRevoking(const HeldRef& partition);
+  // Nothing more of the partition is going to be read.
+  void SendLastReplies(const HeldRef& partition);
   void Send(v1::ConsumeGroupReply reply, const absl::Status& problem = {});
   [[nodiscard]] absl::Status Authorize(Resource::Kind kind, const std::string& name) const;
 

@@ -164,7 +164,7 @@ void PositionFinder::AskLeader(NodeId leader, Numbers numbers) {
     if (search.time_ms)
       add()->set_append_time_ms(*search.time_ms);
     else
-      *add() = search.seek.value_or(start);
+      *add() = search.seek && !search.seek->has_offset() ? *search.seek : start;
   }
   context_.Call<v1::ListOffsetsReply>(
       leader, Rpc::kListOffsets, request, kSearchTimeout,
@@ -184,7 +184,15 @@ void PositionFinder::TakeBounds(Search& search, const v1::ListOffsetsReply& repl
   const v1::ListOffsetsResult& start = reply.results(first);
   const v1::ListOffsetsResult& end = reply.results(first + 1);
   const v1::ListOffsetsResult& wanted = reply.results(first + 2);
-  if (search.seek) return Finish(search, {wanted.offset(), wanted.leader_epoch()});
+  if (search.seek) {
+    const auto finished = searches_.extract(search.partition->number);
+    if (search.partition->revoked) return;
+    const v1::Position& to = *search.seek;
+    if (!to.has_offset())
+      return events_.OnSought(search.partition, {wanted.offset(), wanted.leader_epoch()}, true);
+    return events_.OnSought(search.partition, {to.offset(), to.leader_epoch()},
+                            to.offset() >= start.offset() && to.offset() <= end.offset());
+  }
   // Any record that the log has now may be new to the group.
   if (!search.gap.ok() &&
       (search.refused < start.offset() || ReasonOf(search.gap) == Reason::LOG_DIVERGED))

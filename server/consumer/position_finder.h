@@ -20,6 +20,8 @@ class PositionFinder {
     // `gap` is what Reset was given, or OK.
     virtual void OnPosition(const HeldRef& partition, LogPosition position,
                             const absl::Status& gap) = 0;
+    // Answers Seek. An offset may lie outside the log.
+    virtual void OnSought(const HeldRef& partition, LogPosition position, bool in_log) = 0;
     virtual void OnReadFailed(const absl::Status& why) = 0;
   };
 
@@ -28,7 +30,6 @@ class PositionFinder {
   // A position that depends on the time of the search also becomes the partition's processed
   // position, so that the next member does not start later.
   void Find(const std::vector<HeldRef>& partitions);
-  // Finds the start, the end or a time.
   void Seek(const HeldRef& partition, const v1::Position& to);
   // Finds where to continue after the leader has refused `offset` with `gap`.
   void Reset(const HeldRef& partition, int64_t offset, const absl::Status& gap);

@@ -224,8 +224,7 @@ void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
   if (result.has_error()) return TakeError(cursor, ErrorOf(result.error()), result.next_offset());
   cursor.retries = CallRetries(Repeat::kReadOnly);
   cursor.alone = false;
-  // The position of a seek is committed once the leader has accepted it, also without records.
-  if (result.next_offset() == cursor.next.offset && !cursor.partition->sought) {
+  if (result.next_offset() == cursor.next.offset) {
     cursor.next.leader_epoch = result.leader_epoch();
     return;
   }
@@ -287,7 +286,6 @@ std::optional<FetchedPart> RecordFetcher::Take(ReplySize limit) {
     part.reply.add_records()->Swap(&record);
   }
   cursors_.at(chunk.partition->number).next = part.next;
-  chunk.partition->sought = false;
   if (chunk.taken < chunk.result.records_size())
     chunks_.push_back(std::move(chunk));
   else

@@ -24,7 +24,9 @@ def produce(broker, topic, *items, **fields):
 
 
 def reasons(reply):
-    return [rpc.refusal(result.error).reason for result in reply.results]
+    errors = [result.error for result in reply.results]
+    first = [errors[int(each.message.split()[-1])] if each.code and not each.details else each for each in errors]
+    return [rpc.refusal(error).reason for error in first]
 
 
 def places(reply):
@@ -59,6 +61,20 @@ def test_each_record_reaches_the_partition_of_its_key_from_any_broker(trio, topi
         assert [logs[partition][offset] for partition, offset in places(reply)] == [key or "-" for key in keys]
         assert reply.results[12].partition == reply.results[25].partition and reply.partition_count == 3
     assert [[key for key in log if key != "-"] for log in stored(trio, topic)] == divided(KEYS * 6)
+
+
+def test_a_refused_request_has_a_small_reply_and_its_halves_append_nothing_twice(trio, topic):
+    hot, cold = (keys[0] for keys in divided(KEYS)[:2])
+    keys, producer = ([hot] * 9 + [cold]) * 1000, trio.api.init_producer()
+    trio.api.call("AlterTopic", name=topic, set=[{"name": "max.message.bytes", "value": "100000"}])
+    wait_for(lambda: all(each.call("GetTopic", name=topic).topic.config.max_batch_bytes == 100000 for each in trio),
+             "the limit to arrive")
+    refused = produce(trio[1], topic, item(keys, producer), partition_count=3)
+    assert reasons(refused) == (["BATCH_TOO_LARGE"] * 9 + [""]) * 1000 and refused.ByteSize() < 500_000
+    for first in 0, 5000:
+        half = produce(trio[1], topic, item(keys[first:first + 5000], producer, first), partition_count=3)
+        assert reasons(half) == ([""] * 9 + ["OUT_OF_ORDER_SEQUENCE"]) * 500
+    assert stored(trio, topic) == divided(keys)
 
 
 def test_a_retry_appends_only_what_a_refusal_left_out(trio, topic):

@@ -111,6 +111,19 @@ void NameRecordOfRequest(const CallPlan::Items& items, const CallPlan::Items& ba
   EncodeStatus(status, error);
 }
 
+// Thousands of copies of an error would exceed the 4 MiB that a stock client accepts.
+void ShortenRepeatedErrors(varve::v1::ProduceReply& reply) {
+  std::map<std::string, int> first_with;
+  for (int i = 0; i < reply.results_size(); ++i) {
+    if (reply.results(i).error().details().empty()) continue;
+    varve::v1::Status& error = *reply.mutable_results(i)->mutable_error();
+    const auto [first, is_new] = first_with.try_emplace(error.SerializeAsString(), i);
+    if (is_new) continue;
+    error.set_message(StrCat("as record ", first->second));
+    error.clear_details();
+  }
+}
+
 // The plan of a request with partition_by_key. Each record is an item of the plan, so that it gets
 // a result of its own. The records that share a partition and an item of the request are one batch,
 // which a leader gets as an ordinary item.
@@ -150,6 +163,7 @@ class KeyedProducePlan final : public ProducePlan {
   }
   google::protobuf::Message& Reply() override {
     auto& reply = static_cast<varve::v1::ProduceReply&>(ProducePlan::Reply());
+    ShortenRepeatedErrors(reply);
     reply.set_partition_count(std::max(asked_count_, cluster().PartitionCount(common().topic())));
     return reply;
   }
@@ -207,12 +221,16 @@ absl::Status KeyedProducePlan::ChoosePartitions() {
   return absl::OkStatus();
 }
 
-// Every batch begins at the first sequence of the request, so none reaches that of the next one.
+// Every batch ends at the last sequence of the request. A partition that has its batch therefore
+// takes the next request, but no part of this one that the producer sends again.
 std::string KeyedProducePlan::Request(const Items& items, MonoTime /*now*/) {
   varve::v1::ProduceRequest request = common();
   for (const auto& [id, batch] : BatchesOf(items)) {
     Item& joined = *request.add_items();
     for (const size_t at : batch) joined.MergeFrom(item(items[at]));
+    if (HasProducer(joined))
+      joined.mutable_records()->set_first_sequence(joined.records().first_sequence() +
+                                                   static_cast<int32_t>(size() - batch.size()));
   }
   return request.SerializeAsString();
 }

@@ -22,6 +22,7 @@
 #include "server/listeners/grpc/public_api.h"
 #include "server/listeners/grpc/queues/queue_api.h"
 #include "server/listeners/grpc/security_api.h"
+#include "server/listeners/grpc/stalled_connections.h"
 #include "server/listeners/grpc/standard_services.h"
 
 namespace varve::server {
@@ -86,6 +87,7 @@ class GrpcServerImpl final : public GrpcServer {
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
+  std::shared_ptr<StalledConnections> stalled_;
   bool down_ = false;
 };
 
@@ -101,11 +103,13 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
         parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
         [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake));
   };
+  const char* const name = options.external != nullptr ? "external_grpc" : "grpc";
+  if (options.budget != nullptr) {
+    stalled_ = std::make_shared<StalledConnections>(options.budget, name);
+    stalled_->Watch(parts_.clock, parts_.timers);
+  }
   return port_.Open(
-      {.acceptor = {.name = options.external != nullptr ? "external_grpc" : "grpc",
-                    .address = options.address,
-                    .budget = options.budget,
-                    .unacknowledged_timeout = std::chrono::seconds(20)},
+      {.acceptor = {.name = name, .address = options.address, .budget = options.budget},
        .tls = options.tls,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,

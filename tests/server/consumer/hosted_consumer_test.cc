@@ -450,7 +450,7 @@ TEST_F(HostedConsumerTest, ASeekWithdrawsTheOpenRepliesAndItsPositionIsCommitted
   call->Report(3);
   RunFor(3 * kSecond);
   EXPECT_THAT(call->values, ElementsAre("1", "2", "3"));
-  EXPECT_EQ(Committed(0), -1);
+  EXPECT_EQ(Committed(0), 1);
   Seek(call, "end: true");
   RunFor(3 * kSecond);
   EXPECT_THAT(call->values, IsEmpty());
@@ -466,6 +466,22 @@ TEST_F(HostedConsumerTest, ASeekWithdrawsTheOpenRepliesAndItsPositionIsCommitted
   EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::PARTITION_NOT_HELD)));
   Seek(call, "offset: -1");
   EXPECT_EQ(EndOf(call), Reason::INVALID_REQUEST);
+}
+
+TEST_F(HostedConsumerTest, AnAnsweredSeekOutlastsAPauseAndTheCall) {
+  Start(1);
+  Append(0, 5);
+  const Call call = Open(0);
+  ASSERT_TRUE(Until([&] { return call->values.size() == 5; }));
+  RunFor(3 * kSecond);
+  Request(call, "paused { topics { topic: 't' } }");
+  Seek(call, "start: true");
+  Seek(call, "offset: 2");
+  ASSERT_TRUE(Until([&] { return call->answered_seeks == 2; }));
+  EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::CANCELLED)));
+  call->HalfClose();
+  EXPECT_EQ(EndOf(call), Reason::OK);
+  EXPECT_EQ(Committed(0), 2);
 }
 
 TEST_F(HostedConsumerTest, ASeekBeyondTheEndIsNotCommitted) {

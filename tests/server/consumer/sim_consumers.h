@@ -168,6 +168,7 @@ class SimConsumerCall final : public ConsumerSink {
   std::vector<std::pair<std::string, Reason>> warnings;  // with their topics
   std::map<uint32_t, uint64_t> revoking;                 // the ids of these notices, by partition
   std::set<uint32_t> assigned;
+  int answered_seeks = 0;
   bool joined = false;
   std::optional<absl::Status> end;
 
@@ -176,6 +177,7 @@ class SimConsumerCall final : public ConsumerSink {
     EXPECT_FALSE(end.has_value());
     if (reply.has_assignment()) Assign(reply.assignment());
     if (reply.sought()) {
+      ++answered_seeks;
       next_.erase(reply.partition());
       std::erase_if(unreported,
                     [&](const auto& open) { return open.second.partition() == reply.partition(); });

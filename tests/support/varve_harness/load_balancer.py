@@ -24,7 +24,8 @@ def start_nginx(cluster: Cluster, upstreams: Sequence[str] = ()) -> str:
     address, directory = reserved_address(), pathlib.Path(tempfile.mkdtemp(dir=cluster.directory))
     site = (SOURCE / "client/examples/nginx.conf").read_text().replace("127.0.0.1:9600", address)
     upstreams = upstreams or [broker.grpc for broker in cluster]
-    site = re.sub(r"(?:    server \S+(.*;\n))+", "".join(rf"    server {each}\1" for each in upstreams), site)
+    servers = "".join(rf"    server {each}\1" for each in upstreams)
+    site = re.sub(r"    server \S+(.*;\n)(?:    server \S+\1)*", servers, site)
     paths = "".join(f"{name}_temp_path {directory};\n" for name in TEMPORARY_PATHS)
     # nginx runs as a single process, so that killing it leaves no worker behind.
     (directory / "nginx.conf").write_text(

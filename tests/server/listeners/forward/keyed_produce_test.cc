@@ -78,7 +78,7 @@ TEST_F(KeyedProduceTest, EveryAttemptOfAnIdempotentProducerIsDividedAlike) {
   EXPECT_THAT(first.required_features(), testing::ElementsAre("partition_by_key"));
   for (const v1::ProduceItem& item : first.items()) {
     EXPECT_TRUE(item.records().sequence_may_skip());
-    EXPECT_EQ(item.records().first_sequence(), 40);
+    EXPECT_EQ(item.records().first_sequence() + item.records().records_size(), 44);
   }
   partitions_ = 7;
   Plan(request, MonoTime{} + kMillisecond);
