@@ -27,6 +27,8 @@ constexpr Nanos kDrainBeforeError = 10 * kSecond;
 // A client that waits for the last commit gets the time of a failover.
 constexpr Nanos kCloseTimeout = 10 * kSecond;
 constexpr Nanos kCloseTimeoutAfterError = 3 * kSecond;
+// The last commit includes the positions of the client's seeks, so it waits for those.
+constexpr Nanos kSeekPollInterval = 10 * kMillisecond;
 // The memory of a consumer with its calls in flight, and of an open reply.
 constexpr size_t kConsumerBytes = 64 * limits::kKiB;
 constexpr size_t kOpenReplyBytes = 160;
@@ -360,6 +362,9 @@ void HostedConsumer::Drain(const absl::Status& why, Nanos patience) {
 
 void HostedConsumer::Close(const absl::Status& why) {
   if (phase_ == Phase::kFinished) return;
+  const auto is_seeking = [](const auto& entry) { return entry.second->seeking; };
+  if (why.ok() && phase_ == Phase::kRunning && std::ranges::any_of(member_.held(), is_seeking))
+    return context_.RunAt(context_.Now() + kSeekPollInterval, [this] { Close(absl::OkStatus()); });
   // The outcome of the last commit matters more than a membership that ends meanwhile.
   if (phase_ == Phase::kClosing && status_.ok() && member_.has_joined()) return;
   status_.Update(why);

@@ -12,6 +12,8 @@ constexpr Nanos kSearchTimeout = 5 * kSecond;
 constexpr Nanos kDescribeTimeout = 15 * kSecond;
 // A search asks the leader for the log start, the end and a time.
 constexpr int kItemsPerSearch = 3;
+// This time finds the high watermark, whereas the end stops at an open transaction.
+constexpr int64_t kAfterAllRecordsMs = int64_t{1} << 43;
 
 // The earliest time at which the group is known to have subscribed to the topic. The client library
 // uses the same rule, so a partition that is added later is read from its start by either.
@@ -161,10 +163,12 @@ void PositionFinder::AskLeader(NodeId leader, Numbers numbers) {
     };
     add()->set_start(true);
     add()->set_end(true);
-    if (search.time_ms)
+    if (search.seek && search.seek->has_offset())
+      add()->set_append_time_ms(kAfterAllRecordsMs);
+    else if (search.time_ms)
       add()->set_append_time_ms(*search.time_ms);
     else
-      *add() = search.seek && !search.seek->has_offset() ? *search.seek : start;
+      *add() = search.seek.value_or(start);
   }
   context_.Call<v1::ListOffsetsReply>(
       leader, Rpc::kListOffsets, request, kSearchTimeout,
@@ -191,7 +195,7 @@ void PositionFinder::TakeBounds(Search& search, const v1::ListOffsetsReply& repl
     if (!to.has_offset())
       return events_.OnSought(search.partition, {wanted.offset(), wanted.leader_epoch()}, true);
     return events_.OnSought(search.partition, {to.offset(), to.leader_epoch()},
-                            to.offset() >= start.offset() && to.offset() <= end.offset());
+                            to.offset() >= start.offset() && to.offset() <= wanted.offset());
   }
   // Any record that the log has now may be new to the group.
   if (!search.gap.ok() &&

@@ -217,6 +217,16 @@ def test_offsets_count_with_their_transaction_and_pass_aborted_records(brokers, 
     assert (committed(brokers, topic), consumer.values(), consumer.close()) == (3, ["kept"], "OK")
 
 
+def test_a_seek_behind_an_open_transaction_is_committed_before_the_call_ends(brokers, topic):
+    brokers.api.produce(topic, ["first"])
+    brokers.api.produce(topic, ["open"], producer=brokers.api.init_producer(topic), transactional_id=topic)
+    brokers.api.produce(topic, ["third", "fourth"])
+    consumer = Consumer(brokers[1], topic)
+    consumer.await_values(1)
+    consumer.send(seeks=[{"topic": topic, "position": {"offset": 3}}])
+    assert (consumer.close(), committed(brokers, topic)) == ("OK", 3)
+
+
 def test_a_missing_topic_is_a_warning(brokers, name):
     consumer = Consumer(brokers[1], name)
     reply = wait_for(lambda: next((each for each in consumer.replies if each.warning.code), None), "the warning")

@@ -4,8 +4,8 @@ from typing import Any
 from varve.v1 import group_pb2 as gp, log_pb2 as lp, topic_pb2 as tp, transaction_pb2 as xp
 from varve.v1 import group_pb2_grpc, log_pb2_grpc, topic_pb2_grpc, transaction_pb2_grpc
 
-def call(method: Any, request: Any, attempts: int = 3) -> Any:
-    attempt = method.future(request, timeout=15, metadata=[("varve-forward", "true")])
+def call(method: Any, request: Any, attempts: int = 5) -> Any:
+    attempt = method.future(request, timeout=4, metadata=[("varve-forward", "true")])
     if attempts > 1 and attempt.code().name in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL"):
         return call(method, request, attempts - 1)  # The next attempt may reach another broker.
     if refused := [each.error.message for each in getattr(attempt.result(), "results", []) if each.error.code]:

@@ -468,7 +468,7 @@ TEST_F(HostedConsumerTest, ASeekWithdrawsTheOpenRepliesAndItsPositionIsCommitted
   EXPECT_EQ(EndOf(call), Reason::INVALID_REQUEST);
 }
 
-TEST_F(HostedConsumerTest, AnAnsweredSeekOutlastsAPauseAndTheCall) {
+TEST_F(HostedConsumerTest, ASeekOutlastsAPauseAndTheCall) {
   Start(1);
   Append(0, 5);
   const Call call = Open(0);
@@ -477,10 +477,10 @@ TEST_F(HostedConsumerTest, AnAnsweredSeekOutlastsAPauseAndTheCall) {
   Request(call, "paused { topics { topic: 't' } }");
   Seek(call, "start: true");
   Seek(call, "offset: 2");
-  ASSERT_TRUE(Until([&] { return call->answered_seeks == 2; }));
-  EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::CANCELLED)));
   call->HalfClose();
   EXPECT_EQ(EndOf(call), Reason::OK);
+  EXPECT_EQ(call->answered_seeks, 2);
+  EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::CANCELLED)));
   EXPECT_EQ(Committed(0), 2);
 }
 
