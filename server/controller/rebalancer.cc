@@ -364,6 +364,10 @@ void Rebalancer::RecordInferredPins(const Brokers& brokers, const Busy& busy) {
 RebalanceReply Rebalancer::Describe() {
   const Brokers brokers = LookAtBrokers();
   if (PlanIsOld(brokers) && !proposing_) Replan(brokers);
+  // A run that is reported as complete has ended, and does not act on the operator's next change.
+  if (clock_.Now() >= settled_ && !proposing_ && load_.settled() && planned_ == 0 &&
+      catalogue_.MovingGroups().empty())
+    requested_ = false;
   RebalanceReply reply;
   reply.automatic = settings_.automatic;
   reply.running = running();

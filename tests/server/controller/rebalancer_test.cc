@@ -57,6 +57,17 @@ class RebalancerTest : public testing::Test {
   std::unique_ptr<SimCluster> cluster_;
 };
 
+TEST_F(RebalancerTest, ARunByHandHasEndedWhenItReportsNoMoves) {
+  SimNodeOptions options;
+  options.rebalance = {.automatic = false};
+  Start(3, options);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 3, 3).ok());
+  Run(60);
+  const RebalanceReply reply = Ask(&BrokerService::Rebalance, RebalanceRequest{}).value();
+  EXPECT_EQ(reply.planned_moves + reply.active_moves, 0u);
+  EXPECT_FALSE(reply.running);
+}
+
 TEST_F(RebalancerTest, TheNextControllerFinishesTheMovesAndNothingIsLost) {
   Start(3, Automatic());
   ASSERT_TRUE(cluster_->CreateTopic("t", 8, 3).ok());
