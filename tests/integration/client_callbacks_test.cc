@@ -2,6 +2,7 @@
 // that end while their callbacks run.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/wait.h>
 
 #include <atomic>
 #include <csignal>
@@ -159,6 +160,8 @@ TEST_F(CallbacksTest, AStopRequestEndsEveryWait) {
   worker.Close();
   ExpectInterrupted([&] { return queues.Receive("q", {.wait = kForever}).status(); });
   broker_.process().Signal(SIGSTOP);
+  siginfo_t frozen;  // The broker may answer until all its threads have stopped.
+  ASSERT_EQ(waitid(P_PID, static_cast<id_t>(broker_.process().pid()), &frozen, WSTOPPED), 0);
   ExpectInterrupted([&] { return Admin(client).GetTopic("t").status(); });
   ExpectInterrupted([&] { return transactions.Begin(kForever); });
   ExpectInterrupted([&] { return producer.SendSync({.topic = "t", .value = "a"}).status(); });
