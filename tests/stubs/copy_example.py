@@ -41,9 +41,15 @@ class Copy:
         return sum(max(each.committed.offset, 0) for each in reply.partitions)
 
     def keep_busy(self):
-        """Returns while transactions are in flight."""
+        """Gives the workers a backlog, and returns when they have begun to commit it."""
+        self.finish()
         before = self.committed()
-        self.produce()
+        for worker in self.workers:
+            worker.send_signal(signal.SIGSTOP)
+        for _ in range(3):
+            self.produce()
+        for worker in self.workers:
+            worker.send_signal(signal.SIGCONT)
         wait_for(lambda: self.committed() > before, "the first commit of new records", seconds=180, pause=0.01)
 
     def finish(self):
@@ -108,11 +114,11 @@ def cut_off_broker(copy, number):
 def run_faults(cluster, tmp_path, faults):
     seed = int(os.environ.get("VARVE_SEED", "1"))
     chance, copy = random.Random(seed), Copy(cluster, python_examples(tmp_path)["copy_once"])
-    copy.finish()
     for fault in chance.sample(faults, len(faults)):
         copy.keep_busy()
         number = chance.randint(1, 3)
-        print("seed", seed, fault.__name__, number, flush=True)
+        backlog = sum(map(len, copy.written.values())) - copy.committed()
+        print("seed", seed, fault.__name__, number, "with", backlog, "records to copy", flush=True)
         fault(copy, number)
         cluster.await_healthy()
     copy.finish()
