@@ -222,7 +222,7 @@ void HostedConsumer::RefuseSeek(const std::string& topic, uint32_t partition, Re
   reply.set_partition(partition);
   reply.set_sought(true);
   Send(std::move(reply), MakeError(reason, "the seek in partition ", partition, " of topic ",
-                                   QuoteText(topic), " has no effect, because ", why));
+                                   QuoteText(topic), " did not move the position, because ", why));
 }
 
 bool HostedConsumer::WantsRecords() const {

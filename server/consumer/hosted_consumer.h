@@ -47,7 +47,8 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   // Sends no more records, waits up to `patience` for the open replies, and then calls Close.
   void Drain(const absl::Status& why, Nanos patience);
   // Commits what has been reported, leaves the group and finishes, all within a few seconds. The
-  // first error stands. With OK, the call ends with the outcome of the commit.
+  // first error stands. With OK, it first waits for pending seeks, and the call ends with the
+  // outcome of the commit.
   void Close(const absl::Status& why);
 
  private:
