@@ -18,7 +18,7 @@
 #include "common/base/error_detail.h"
 #include "server/api/backup_service.h"
 #include "server/controller/formation.h"
-#include "server/object_storage/backup/cluster_restore.h"
+#include "server/object_storage/backup/restore/cluster_restore.h"
 #include "server/object_storage/s3/open_object_store.h"
 #include "server/process/logging.h"
 #include "server/process/time_slices.h"

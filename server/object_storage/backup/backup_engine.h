@@ -10,7 +10,7 @@
 #include "server/object_storage/backup/backup_leader.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/object_storage/backup/restore/queue_restore.h"
-#include "server/object_storage/backup/topic_restore.h"
+#include "server/object_storage/backup/restore/topic_restore.h"
 #include "server/object_storage/backup/uploader.h"
 
 namespace varve::server {

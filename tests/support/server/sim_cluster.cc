@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
-#include "server/object_storage/backup/cluster_restore.h"
+#include "server/object_storage/backup/restore/cluster_restore.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {

@@ -1,6 +1,6 @@
 // TopicRestore: brings one topic of a restore point into the running cluster.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_TOPIC_RESTORE_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_TOPIC_RESTORE_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_RESTORE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_RESTORE_H_
 
 #include <optional>
 #include <string>
@@ -67,4 +67,4 @@ class TopicRestore {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_TOPIC_RESTORE_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_TOPIC_RESTORE_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/topic_restore.h"
+#include "server/object_storage/backup/restore/topic_restore.h"
 
 #include <algorithm>
 #include <utility>

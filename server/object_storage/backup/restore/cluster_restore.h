@@ -1,6 +1,6 @@
 // ClusterRestore: fills the data directory of a new cluster's broker from a restore point.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_CLUSTER_RESTORE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_CLUSTER_RESTORE_H_
 
 #include <optional>
 #include <string>
@@ -76,4 +76,4 @@ class ClusterRestore {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_CLUSTER_RESTORE_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/cluster_restore.h"
+#include "server/object_storage/backup/restore/cluster_restore.h"
 
 #include <algorithm>
 #include <utility>
