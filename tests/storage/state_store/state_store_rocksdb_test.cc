@@ -45,6 +45,29 @@ class RocksDbDirectoryTest : public testing::Test {
   std::string path_;
 };
 
+// A file that vanishes meanwhile has the size -1.
+std::map<std::filesystem::path, uintmax_t> FileSizes(const std::string& directory) {
+  std::map<std::filesystem::path, uintmax_t> sizes;
+  std::error_code vanished;
+  for (const auto& file : std::filesystem::directory_iterator(directory))
+    sizes[file.path().filename()] = file.file_size(vanished);
+  return sizes;
+}
+
+// A compaction in the background adds and deletes files, so a copy counts only if the directory
+// was the same before and after it.
+void CopyAtOneMoment(const std::string& directory, const std::string& copy) {
+  for (;;) {
+    std::filesystem::remove_all(copy);
+    const auto before = FileSizes(directory);
+    std::error_code error;
+    std::filesystem::copy(directory, copy, error);
+    if (FileSizes(directory) != before) continue;
+    ASSERT_FALSE(error) << error.message();
+    return;
+  }
+}
+
 // What a killed process leaves: the files as they are at some moment, write buffers spilled in
 // between.
 TEST_F(RocksDbDirectoryTest, CopiesOfALiveDirectoryHoldOneMoment) {
@@ -59,8 +82,7 @@ TEST_F(RocksDbDirectoryTest, CopiesOfALiveDirectoryHoldOneMoment) {
     ASSERT_TRUE(store->Apply(kGroup, generation, filler, {Index(index), Term(1)}).ok());
     if (index % 30 != 0) continue;
     ASSERT_TRUE(store->Flush().ok());
-    std::filesystem::remove_all(copy);
-    std::filesystem::copy(path_, copy);
+    CopyAtOneMoment(path_, copy);
     auto opened = OpenRocksDbStateStore(copy);
     ASSERT_TRUE(opened.ok()) << opened.status();
     CheckAgreement(**opened);
