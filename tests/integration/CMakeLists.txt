@@ -68,7 +68,8 @@ varve_script_test(bulk_load_test LABELS process TIMEOUT 300 COMMAND python3 -B
 varve_script_test(storm_test LABELS process TIMEOUT 1800 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/storm_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   $<TARGET_FILE:varve-history-record> $<TARGET_FILE:varve-history-check> ${CMAKE_BINARY_DIR}/tmp/storm)
-varve_script_test(rolling_restart_test LABELS process TIMEOUT 300 COMMAND python3 -B
+# Leaders return only when elections have ended, and beside a busy test they may not.
+varve_script_test(rolling_restart_test LABELS process serial TIMEOUT 300 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/rolling_restart_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   $<TARGET_FILE:varve-history-record> $<TARGET_FILE:varve-history-check> ${CMAKE_BINARY_DIR}/tmp/rolling_restart)
 varve_script_test(replica_sequences_test LABELS unit TIMEOUT 10 COMMAND python3 -B

@@ -21,6 +21,7 @@ PARTITIONS = 30
 RATE = 1000
 CALM = 3 if SLOW else 1  # seconds before the first restart
 MOST_HAND_OVER = 15      # seconds until a broker that drains leads nothing
+MOST_RETURN = 80         # seconds until its leaders are back; each election postpones that
 LED = re.compile(r'^varve_raft_groups\{role="leader"\} (\S+)$', re.MULTILINE)
 
 
@@ -47,7 +48,7 @@ def await_leaders(cluster, what, fits, seconds):
         time.sleep(0.1)
 
 
-def await_led(cluster, node, fits, seconds):
+def await_led(cluster, node, what, fits, seconds):
     """Until the broker itself counts so many leaders. Starting `varve` again and again for that would take a tenth of
     a small machine just while leaders move, and lengthen the waits that are measured."""
     deadline = time.monotonic() + seconds
@@ -57,19 +58,19 @@ def await_led(cluster, node, fits, seconds):
         time.sleep(0.1)  # the next look, or the next step, comes when clients have followed
         if fits(led):
             return
-        assert time.monotonic() < deadline, "broker %d leads %d" % (node, led)
+        assert time.monotonic() < deadline, "not in time: %s; broker %d leads %d" % (what, node, led)
 
 
 def await_balance(cluster):
     """The next restart then has leaders to move."""
-    await_leaders(cluster, "a third for each", lambda led: led == [PARTITIONS / len(SEEDS)] * 3, 30)
+    await_leaders(cluster, "a third for each", lambda led: led == [PARTITIONS / len(SEEDS)] * 3, MOST_RETURN)
 
 
 def restart(cluster, node):
     broker = cluster.brokers[node]
     idle = IdleClient(cluster.clients[node])
     broker.process.send_signal(signal.SIGTERM)
-    await_led(cluster, node, lambda led: led == 0, MOST_HAND_OVER)
+    await_led(cluster, node, "its leaders move away", lambda led: led == 0, MOST_HAND_OVER)
     await_leaders(cluster, "leaders move before the door is closed",
                   lambda led: led[node - 1] == 0 and sum(led) == PARTITIONS, MOST_HAND_OVER)
     assert broker.running(), "the idle client did not keep it"
@@ -77,7 +78,7 @@ def restart(cluster, node):
     assert broker.process.wait(timeout=60) == 0
     broker.start()
     broker.await_ready()
-    await_led(cluster, node, lambda led: led >= PARTITIONS / len(SEEDS), 30)
+    await_led(cluster, node, "its leaders return", lambda led: led >= PARTITIONS / len(SEEDS), MOST_RETURN)
     await_balance(cluster)
 
 
