@@ -14,6 +14,7 @@ namespace {
 
 // A broker without it would ignore adopt_store and drop_branch, and just make a point.
 constexpr const char* kStoresFeature = "backup_stores";
+constexpr const char* kGenerationsFeature = "backup_generations";
 
 template <class Reply, class Request, class Read>
 auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
@@ -60,7 +61,7 @@ Status WriteOptions(const TopicRestoreOptions& options, wire::RestoreTopicReques
   if (options.offsets)
     request->set_offsets(*options.offsets ? wire::RestoreTopicRequest::OFFSETS_RESTORE
                                           : wire::RestoreTopicRequest::OFFSETS_NONE);
-  if (options.offset_gap) request->set_offset_gap(*options.offset_gap);
+  request->set_offset_gap(options.offset_gap.value_or(0));  // Release 0.3.0 has another default.
   request->set_accept_loss(options.accept_loss);
   Status status = WriteSource(options.source, request->mutable_source());
   // An older broker would ignore these.
@@ -138,6 +139,31 @@ Result<RestorePoint> BackupAdmin::DropBranch(const std::string& id) {
   request.add_required_features(client::backup_wire::kStoresFeature);
   return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
       *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
+}
+
+Result<RestorePoint> BackupAdmin::DropGeneration(const std::string& id, bool force) {
+  if (id.empty()) return client::Error(Reason::INVALID_REQUEST, "the generation is empty");
+  if (Status status = client::CheckUtf8("the generation", id); !status.ok()) return status;
+  wire::CreateRestorePointRequest request;
+  request.set_drop_generation(id);
+  request.set_force(force);
+  request.add_required_features(client::backup_wire::kGenerationsFeature);
+  return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
+      *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
+}
+
+Result<std::vector<BackupGeneration>> BackupAdmin::ListOtherGenerations() {
+  wire::ListRestorePointsRequest request;
+  request.set_other_generations(true);
+  request.add_required_features(client::backup_wire::kGenerationsFeature);
+  return client::backup_wire::Perform<wire::ListRestorePointsReply>(
+      *core_, client::CallKind::kRead, "ListRestorePoints", std::move(request),
+      [](const wire::ListRestorePointsReply& reply) {
+        std::vector<BackupGeneration> out;
+        for (const wire::BackupGeneration& one : reply.other_generations())
+          out.push_back({one.id(), {one.times_ms().begin(), one.times_ms().end()}, one.ancestor()});
+        return out;
+      });
 }
 
 Result<BackupDescription> BackupAdmin::ListRestorePoints(uint32_t limit) {

@@ -28,10 +28,14 @@ bool Core::long_without_leader() const {
          ticks_without_leader_ >= kSlowDiskPatience * options_.election_ticks;
 }
 
-void Core::On(const Campaign& /*campaign*/) {
+void Core::On(const Campaign& campaign) {
+  if (campaign.term) {
+    if (role_ != Role::kLeader || hard_state_.term >= *campaign.term) return;
+    BecomeFollower(*campaign.term - 1, {});
+  }
   if (!MayCampaign()) return;
   ticks_without_leader_ = std::max<uint64_t>(ticks_without_leader_, options_.election_ticks);
-  StartElection(/*forced=*/false);
+  StartElection(/*forced=*/campaign.term.has_value());
 }
 
 void Core::StartElection(bool forced) {

@@ -31,7 +31,10 @@ struct Tick {
 };
 
 // The election timeout elapses now. Nothing on a leader or a replica that may not campaign.
-struct Campaign {};
+struct Campaign {
+  // If this is set, only a leader of a lower term acts: it resigns and campaigns for this term.
+  std::optional<Term> term = {};
+};
 // A leader sends heartbeats now.
 struct HeartbeatNow {};
 

@@ -8,11 +8,12 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
-#include "server/cluster/promotion_gap.h"
+#include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
+#include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
 namespace {
@@ -199,7 +200,9 @@ void Controller::OnCurrent() {
 // Also in a term in which it decided before: what is under way keeps its ids.
 void Controller::OnDeciding() {
   next_group_ = std::max(next_group_, fold_.next_group());
-  next_producer_ = std::max(next_producer_, fold_.next_producer());
+  // A recovery or a disk image may have taken the latest blocks out of the metadata.
+  next_producer_ =
+      FirstProducerIdAfter(std::max(next_producer_, fold_.next_producer()), random_.Next());
   deleting_.clear();
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
   ReviewFeatureLevel();
@@ -291,8 +294,11 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   place.options.policy = PolicyOf(topic.config);
   place.options.policy.is_folded = IsInternalTopic(topic.name);
   place.options.policy.mirrored = topic.mirrored;
-  place.options.policy.first_client_offset =
-      FirstClientOffset(topic, static_cast<size_t>(&p - topic.partitions.data()));
+  place.options.policy.gaps = topic.GapsOf(static_cast<size_t>(&p - topic.partitions.data()));
+  place.options.policy.least_term = LeastTermOf(topic, p);
+  if (topic.mirror != nullptr)
+    place.options.policy.first_own_term =
+        topic.mirrored ? kMaxTerm : Term(topic.mirror->first_term());
   // The log start of a mirrored topic follows the source's.
   if (topic.mirrored) place.options.policy.retention_ms = place.options.policy.retention_bytes = -1;
   place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());

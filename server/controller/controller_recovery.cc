@@ -136,7 +136,8 @@ absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, Par
   const NodeId preferred = placement.replicas.front().replica.node;
   const NodeId node =
       lost.survivor.value_or(brokers.live.contains(preferred) ? preferred : options_.self.node);
-  const PartitionPlacement next = RecoveredPlacement(placement, node, brokers);
+  const PartitionPlacement next =
+      RecoveredPlacement(topic, partition, node, brokers, clock_.Wall());
   if (mover_->suspects().contains({placement.group, next.founders.front()}))
     return refuse(StrCat("the remaining replica on node ", node, " is suspect"));
   return PartitionChange(topic.id, partition, next);
@@ -196,8 +197,8 @@ bool Controller::RestartLostPartitions() {
         continue;
       unfinished = true;
       if (busy || changes.size() == kMostRestartsAtOnce) break;
-      changes.push_back(
-          PartitionChange(topic->id, PartitionId(i), RecoveredPlacement(placement, self, brokers)));
+      const auto next = RecoveredPlacement(*topic, PartitionId(i), self, brokers, clock_.Wall());
+      changes.push_back(PartitionChange(topic->id, PartitionId(i), next));
     }
   }
   if (!changes.empty()) mover_->ProposePartitions(std::move(changes), [](const absl::Status&) {});

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/strings.h"
+#include "server/cluster/new_history.h"
 
 namespace varve::server {
 
@@ -54,9 +55,14 @@ std::string LossText(const LostReplicas& lost) {
   return text + "; the partition can only start again empty, so keep any old data directory";
 }
 
-PartitionPlacement RecoveredPlacement(const PartitionPlacement& now, NodeId node,
-                                      const Brokers& brokers) {
+PartitionPlacement RecoveredPlacement(const TopicEntry& topic, PartitionId partition, NodeId node,
+                                      const Brokers& brokers, WallTime time) {
+  const PartitionPlacement& now = topic.partitions[partition.value()];
   PartitionPlacement next = now;
+  // The survivor of an earlier recovery may have skipped 1,000 terms of its own accord.
+  constexpr uint64_t kUnknownTerms = 2'000;
+  if (brokers.feature_level >= kFeatureLevel10)
+    next.recovery_term = FirstTermAfter(LeastTermOf(topic, now) + kUnknownTerms, time);
   if (brokers.feature_level >= kPlacementFeatureLevel) next.pinned = IsPinned(now, brokers);
   if (brokers.feature_level >= kFeatureLevel6) next.abandoned_through = now.last_epoch;
   const PlacedReplica* remaining = RemainingReplica(now, node, brokers);

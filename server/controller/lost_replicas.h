@@ -29,8 +29,8 @@ const PlacedReplica* RemainingReplica(const PartitionPlacement& placement, NodeI
 
 // The partition as it continues from the remaining replica on `node`, which requires feature level
 // 6, or else from an empty one there. All other replicas get new epochs and are refilled.
-PartitionPlacement RecoveredPlacement(const PartitionPlacement& now, NodeId node,
-                                      const Brokers& brokers);
+PartitionPlacement RecoveredPlacement(const TopicEntry& topic, PartitionId partition, NodeId node,
+                                      const Brokers& brokers, WallTime time);
 
 }  // namespace varve::server
 

@@ -93,6 +93,13 @@ void Appender::Admit() {
   }
 }
 
+// A consumer may come before the first producer, so a pending gap does not wait for a batch.
+void Appender::OnLeadershipConfirmed() {
+  if (raft_->core().end().next_offset < first_client_offset_) QueueGap();
+  Admit();
+  gate_.Review();
+}
+
 // The log's end decides, so a new leader completes a gap that its predecessor has begun.
 bool Appender::NeedsGap(const Waiting& next) const {
   return !next.options.mirror_offset && raft_->core().end().next_offset < first_client_offset_;

@@ -105,10 +105,7 @@ class Appender {
   // News of the group, as its listener gets them.
   void OnProposal(const raft::ProposalResult& result);
   void OnRoleChange(const raft::RoleChange& change);
-  void OnLeadershipConfirmed() {
-    Admit();
-    gate_.Review();
-  }
+  void OnLeadershipConfirmed();
   // Before anybody is told of the commit.
   void OnCommitted(Index index) { state_.Advance(index); }
   // Answers everything that is left; afterwards nothing may be asked.

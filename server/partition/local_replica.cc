@@ -18,6 +18,16 @@ constexpr uint64_t kKeepsUpEntries = 100;
 
 }  // namespace
 
+// The copy of a mirror has its source's offsets, but not its epochs. It therefore counts as one
+// epoch, which ends with the promotion.
+Term LocalReplica::OwnEpochFor(Term seen) const {
+  if (seen >= first_own_term_) return seen;
+  Term last = std::min(first_own_term_ - 1, leader_epoch());
+  for (const EpochStart& epoch : core().log().epochs())
+    if (epoch.term < first_own_term_) last = epoch.term;
+  return last;
+}
+
 bool LocalReplica::is_sole_voter() const {
   return raft::IsSoleVoter(core().log().configuration(), self());
 }

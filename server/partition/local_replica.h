@@ -89,6 +89,9 @@ class LocalReplica {
   // Whether the topic's settings say that the log may have archived segments.
   [[nodiscard]] bool tiered() const { return tiered_; }
   void SetTiered(bool tiered) { tiered_ = tiered; }
+  // The epoch of this log that stands for one that a reader has seen. See LogPolicy.
+  [[nodiscard]] Term OwnEpochFor(Term seen) const;
+  void SetFirstOwnTerm(Term term) { first_own_term_ = term; }
   // Metadata partition only: the journal has durably recorded this commit index.
   void NoteDurableCommit(Index committed);
   [[nodiscard]] bool is_sole_voter() const;
@@ -109,6 +112,7 @@ class LocalReplica {
   bool stopped_ = false;
   Index durable_commit_;
   bool tiered_ = false;
+  Term first_own_term_;
   // Decoded from the derived state when its version differs.
   mutable std::string archive_version_;
   mutable std::shared_ptr<const ArchiveList> archived_;

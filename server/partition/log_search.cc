@@ -4,8 +4,10 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "common/base/error.h"
-#include "server/cluster/restored_terms.h"
+#include "common/object_store/object_state.h"
+#include "server/cluster/new_history.h"
 #include "server/partition/client_errors.h"
 #include "storage/lost_entries.h"
 
@@ -21,15 +23,6 @@ absl::Status CheckNoGapBefore(Offset match, const ArchiveList* list) {
                                MakeError(Reason::DATA_LOSS, "they were lost before their upload"));
   }
   return absl::OkStatus();
-}
-
-// The archive's errors name a key as "object KEY".
-absl::Status WithoutObjectKeys(const absl::Status& why) {
-  constexpr std::string_view kNamed = "object archive/", kUnnamed = "an object in the store";
-  std::string text(MessageOf(why));
-  for (size_t at = text.find(kNamed); at != std::string::npos; at = text.find(kNamed, at))
-    text.replace(at, text.find_first_of(" :;,", at + kNamed.size()) - at, kUnnamed);
-  return WithMessage(why, text);
 }
 
 }  // namespace
@@ -56,19 +49,24 @@ std::optional<Offset> FindLatestRestore(const std::vector<EpochStart>& epochs) {
   return std::nullopt;
 }
 
-// A restore's term has no records, and more offsets in each entry than a batch can use.
-int64_t CountUnusedOffsets(const std::vector<EpochStart>& epochs, Offset from) {
+// A restore's term has no records. Many failed elections skip terms too, so the term must also end
+// where the restore has marked the log as compacted, or have more offsets than batches can use.
+UnusedOffsets FindOffsetGaps(const LogPolicy& policy, const std::vector<EpochStart>& epochs,
+                             Index consistent_from) {
   constexpr int64_t kLeastOffsetsPerEntry = int64_t{1} << 24;
-  int64_t unused = 0;
+  UnusedOffsets gaps = policy.gaps;
   for (size_t i = 0; i + 1 < epochs.size(); ++i) {
     const EpochStart &epoch = epochs[i], &next = epochs[i + 1];
-    const bool restored = epoch.term.value() >= kTermsSkippedWithoutClock &&
-                          (i == 0 || epoch.term - epochs[i - 1].term > kTermsLeftForLostElections);
+    const bool skips = epoch.term.value() >= kTermsSkippedWithoutClock &&
+                       (i == 0 || epoch.term - epochs[i - 1].term > kTermsLeftForLostElections);
+    const bool marked = !policy.compacts && next.index == consistent_from + 1;
     const auto entries = static_cast<int64_t>(next.index - epoch.index);
-    if (restored && (next.offset - epoch.offset) / kLeastOffsetsPerEntry >= entries)
-      unused += std::max<int64_t>(next.offset - std::max(epoch.offset, from), 0);
+    // The term of a promotion has records too, but the metadata then has all later gaps.
+    if (policy.least_term != Term{} && epoch.term >= policy.least_term) break;
+    if (skips && (marked || (next.offset - epoch.offset) / kLeastOffsetsPerEntry >= entries))
+      gaps.Add({epoch.offset, next.offset});
   }
-  return unused;
+  return gaps;
 }
 
 absl::Status NoArchiveHere(const LocalReplica& replica) {
@@ -78,7 +76,10 @@ absl::Status NoArchiveHere(const LocalReplica& replica) {
 
 absl::Status WithoutStoreDetails(const absl::Status& why) {
   const Reason reason = ReasonOf(why);
-  if (reason == Reason::DATA_LOSS) return WithoutObjectKeys(why);
+  if (const std::string key = ObjectKeyOf(why); reason == Reason::DATA_LOSS && !key.empty())
+    return WithMessage(
+        why, absl::StrReplaceAll(why.message(),
+                                 {{"object " + key, "an object in the store"}, {key, "..."}}));
   if (reason != Reason::OFFSET_NOT_AVAILABLE && reason != Reason::UNAVAILABLE) return why;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE,
                    "the records are in the object store, which fails or has not answered yet; the "
@@ -192,6 +193,7 @@ void LogSearch::FindArchivedEpochEnd(const ReadPoint& point, Done done) {
 }
 
 void LogSearch::FindEpochEnd(Term epoch, Done done) {
+  epoch = replica_.OwnEpochFor(epoch);
   const ReadPoint point{replica_.local_start(), epoch};
   const Match local = LocalEpochEnd(epoch);
   if (!NeedsArchivedEpochs(point)) return done(local);

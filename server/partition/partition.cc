@@ -107,6 +107,7 @@ Partition::~Partition() { Stop(); }
 
 // A suspect replica gets no ticks, so it neither votes nor leads.
 void Partition::Start() {
+  replica_->SetFirstOwnTerm(cleaner_->policy().first_own_term);
   ApplyTierPolicy();
   if (!log_->suspicion().ok()) return members_->ReportSuspect();
   raft_->Start();
@@ -121,6 +122,12 @@ void Partition::CampaignFirst(int attempts) {
   if (raft_->core().term() <= Term{1} || raft_->core().role() != raft::Role::kFollower)
     raft_->Give(raft::Campaign{});
   first_election_.Arm(kAgain, [this, attempts] { CampaignFirst(attempts - 1); });
+}
+
+// The Raft group takes its inputs in order, so it accepts no later append in the lower term.
+void Partition::ReachLeastTerm() {
+  if (raft_->core().role() == raft::Role::kLeader && leader_epoch() < cleaner_->policy().least_term)
+    raft_->Give(raft::Campaign{cleaner_->policy().least_term});
 }
 
 void Partition::Stop() {
@@ -335,6 +342,7 @@ void Partition::RecordCommitIndex() {
 }
 
 void Partition::OnRoleChange(const raft::RoleChange& change) {
+  ReachLeastTerm();
   const NodeId leader = change.leader.node;
   role_since_ = replica_->clock().Now();
   if (noted_leader_ == options_.self.node && noted_leader_ != leader) {
@@ -427,12 +435,18 @@ void Partition::OnRead(const raft::ReadResult& read) { reader_->OnRead(read); }
 
 void Partition::SetPolicy(const LogPolicy& policy) {
   cleaner_->SetPolicy(policy);
+  replica_->SetFirstOwnTerm(policy.first_own_term);
+  ReachLeastTerm();
   ApplyTierPolicy();
   ReviewArchive();
 }
 void Partition::ReviewRetention() {
   cleaner_->ReviewRetention();
   ReviewArchive();
+}
+UnusedOffsets Partition::offset_gaps() const {
+  return FindOffsetGaps(cleaner_->policy(), core().log().epochs(), log_->consistent_from())
+      .Below(bounds().high_watermark);
 }
 uint64_t Partition::CompactNow() { return cleaner_->compactor().CompactNow(); }
 CompactionBacklog Partition::compaction_backlog() const {

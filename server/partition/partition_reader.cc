@@ -56,10 +56,11 @@ absl::Status DivergedAt(Offset first, const ReadPoint& point) {
 }
 
 absl::Status RestoredAt(Offset first, Offset asked) {
-  absl::Status why = MakeError(Reason::LOG_DIVERGED, "offset ", asked,
-                               " is beyond the end of the log, which was restored from a backup "
-                               "and has new records from offset ",
-                               first, " on");
+  absl::Status why =
+      MakeError(Reason::LOG_DIVERGED, "offset ", asked,
+                " is beyond the end of the log, which has been restored, promoted or "
+                "recovered, and has new records from offset ",
+                first, " on");
   SetErrorDetail("divergent_offset", StrCat(first), &why);
   return why;
 }
@@ -216,6 +217,7 @@ void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation
     replica_.raft().AnnounceCommits();
     max_bytes = 0;
   }
+  if (from.leader_epoch != Term{}) from.leader_epoch = replica_.OwnEpochFor(from.leader_epoch);
   if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, markers, std::move(done));
   const absl::StatusOr<bool> known = MayRead(from, isolation, source);
   PendingRead pending{from, max_bytes, isolation, markers, {}, std::move(done), source};
@@ -319,7 +321,7 @@ void PartitionReader::Deliver(PendingRead pending, std::vector<Entry> entries,
       pending.from.offset = out.next_offset;
       return ReadAnew(std::move(pending));
     }
-    DropLeadingGap(pending.from.offset, &out.entries);
+    DropEmptyBatches(pending.from.offset, pending.markers, &out.entries);
   }
   for (const Entry& entry : out.entries) delivered_bytes_ += entry.header.payload_bytes;
   pending.done(std::move(out));

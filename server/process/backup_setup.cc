@@ -72,10 +72,10 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   RestoreOptions options;
   VARVE_ASSIGN_OR_RETURN(options.offset_gap, ParseOffsetGap(config.Text("restore.offset_gap")));
   options.check_space = config.Flag("restore.check_space");
-  const char* const option = config.Flag("restore.accept_loss")       ? "restore.accept_loss"
-                             : options.offset_gap != kRandomOffsetGap ? "restore.offset_gap"
-                             : !options.check_space                   ? "restore.check_space"
-                                                                      : nullptr;
+  const char* const option = config.Flag("restore.accept_loss") ? "restore.accept_loss"
+                             : options.offset_gap > 0           ? "restore.offset_gap"
+                             : !options.check_space             ? "restore.check_space"
+                                                                : nullptr;
   if (config.Text("restore.url").empty() && option != nullptr)
     return MakeError(Reason::CONFIG_FILE_INVALID, option, " needs restore.url");
   if (const std::string& text = config.Text("restore.point"); !text.empty()) {

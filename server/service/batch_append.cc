@@ -9,6 +9,7 @@
 #include "common/base/limits.h"
 #include "server/api/feature_level.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/controller_client.h"
 #include "server/partition/replicas/insync_guard.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
@@ -105,6 +106,16 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
                     item.may_resume, dated_by_broker,   sequence_may_skip};
 }
 
+// A producer of a former history may come before this cluster's first transaction. Only a
+// coordinator can fence it.
+void EnsureTransactionsTopic(const LocalServiceParts& parts) {
+  if (parts.catalogue.Find(kTransactionsTopic) != nullptr) return;
+  parts.host.ShardOf(kMetadataGroup).Post([&parts] {
+    parts.controller_client.Submit(EnsureTopicRequest{std::string(kTransactionsTopic)},
+                                   parts.clock.Now() + 5 * kSecond, [](const auto& /*topic*/) {});
+  });
+}
+
 // On the partition's shard.
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
@@ -139,6 +150,7 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
   if (target->transactional_id.empty())
     return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt,
                             options);
+  EnsureTransactionsTopic(parts);
   partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
                                 std::move(done), options);
 }

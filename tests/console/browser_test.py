@@ -167,7 +167,7 @@ def test_the_newest_records_are_found_before_the_gap_of_a_restore():
         cluster.varve("produce", "restored", stdin="old\n" * 150)
         cluster.varve("backup", "now")
         cluster.varve("topic", "delete", "restored", "--yes")
-        cluster.varve("topic", "restore", "restored")
+        cluster.varve("topic", "restore", "restored", "--offset-gap", "random")
         cluster.varve("produce", "restored", stdin="new\n")
         with Page(cluster.brokers[1].http) as page:
             page.open("topics/restored")

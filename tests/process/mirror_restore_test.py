@@ -1,4 +1,4 @@
-"""A restore from a point before a mirror's promotion gives no new record the offset of a lost one."""
+"""With an offset gap, a promotion and a restore from a point before it give no new record the offset of a lost one."""
 import contextlib
 
 import kafka
@@ -7,6 +7,7 @@ from varve_harness import wait_for
 from varve_harness.errors import Refused
 
 COPIED = ["a", "b"]
+RANDOM_GAP = {"restore.offset_gap": "random"}
 NEW = [f"new{number}" for number in range(5)]
 
 
@@ -45,6 +46,17 @@ def check_reader(cluster, position):
         assert [next(py).value.decode() for _ in NEW] == NEW
 
 
+def test_a_forced_promotion_leaves_the_gap_that_the_operator_asks_for(make_cluster, tmp_path):
+    source, copy = mirrored(make_cluster, tmp_path / "store")
+    copy.varve("mirror", "pause", "old")
+    position = write_lost_records(source)
+    for wrong in ("many", "-2", "1000000001"):
+        assert "gap" in copy.cli.attempt("mirror", "promote", "old", "--force", f"--offset-gap={wrong}").stderr
+    copy.varve("mirror", "promote", "old", "--force", "--offset-gap", 100)
+    assert copy.api.produce("t", NEW).base_offset == len(COPIED) + 100
+    check_reader(copy, position)
+
+
 @pytest.mark.parametrize("ending", [("promote", "--force"), ("delete", "--keep-topics")], ids=["promote", "delete"])
 def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path, ending):
     _, copy = mirrored(make_cluster, tmp_path / "first")
@@ -53,7 +65,7 @@ def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path,
     assert position == 4
     copy.close()
 
-    restored = with_store(make_cluster, tmp_path / "second", restore=f"file://{tmp_path}/first")
+    restored = with_store(make_cluster, tmp_path / "second", restore=f"file://{tmp_path}/first", **RANDOM_GAP)
     assert "offset gap once the topic is promoted" in restored[1].log()
     assert restored.api.offset("t", "end") == len(COPIED)
     restored.varve("mirror", ending[0], "old", ending[1])
@@ -113,7 +125,7 @@ def test_a_mirrored_topic_that_is_restored_alone_has_the_gap(make_cluster, tmp_p
     promote(copy)
     position = write_lost_records(copy)
     copy.varve("topic", "delete", "t", "--yes")
-    copy.varve("topic", "restore", "t")
+    copy.varve("topic", "restore", "t", "--offset-gap", "random")
     assert copy.api.produce("t", NEW).base_offset > 1 << 38
     check_reader(copy, position)
 
@@ -124,7 +136,7 @@ def test_a_new_leader_leaves_the_gap_and_the_next_one_adds_none(make_cluster, tm
     position = write_lost_records(copy)
     copy.close()
 
-    restored = make_cluster(3, {"restore": f"file://{tmp_path}/store"})
+    restored = make_cluster(3, {"restore": f"file://{tmp_path}/store", **RANDOM_GAP})
     promote(restored)
     restored.api.move_leader("t", restored.api.leader("t").node % 3 + 1)
     producer = restored.api.init_producer()

@@ -189,10 +189,10 @@ def test_readers_without_epochs_skip_nothing_when_new_records_come_first(make_cl
     cluster.varve("backup", "now")
     if whole_cluster:
         cluster.close()
-        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"})
+        cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": "random"})
     else:
         cluster.varve("topic", "delete", "t", "--yes")
-        cluster.varve("topic", "restore", "t")
+        cluster.varve("topic", "restore", "t", "--offset-gap", "random")
     assert cluster.kcat("-C", "-t", "t", "-e", "-q").split() == cluster.varve("consume", "t", "-e").split() == ["kept"]
     new = [f"new{number}" for number in range(5)]
     assert cluster.api.produce("t", new).base_offset > 1 << 38
@@ -206,22 +206,28 @@ def test_readers_without_epochs_skip_nothing_when_new_records_come_first(make_cl
 
 
 @pytest.mark.parametrize("whole_cluster", [False, True])
-def test_a_restore_names_its_gap_and_the_command_line_crosses_it(make_cluster, tmp_path, whole_cluster):
+@pytest.mark.parametrize("gap", [None, "random"])
+def test_a_restore_names_its_ends_and_the_command_line_crosses_them(make_cluster, tmp_path, whole_cluster, gap):
     cluster = backed_up(make_cluster, tmp_path)
     cluster.create_topic("t")
     cluster.varve("produce", "t", stdin="".join(f"{number}\n" for number in range(5000)))
     cluster.varve("backup", "now")
     if whole_cluster:
         cluster.close()
-        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"})
+        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"} | ({"restore.offset_gap": gap} if gap else {}))
         output = cluster.logs()
     else:
         cluster.varve("topic", "delete", "t", "--yes")
-        output = cluster.cli.attempt("topic", "restore", "t").stderr
+        output = cluster.cli.attempt("topic", "restore", "t", *(["--offset-gap", gap] if gap else [])).stderr
     assert cluster.varve("consume", "t", "-e", "--from=-2").split() == ["4998", "4999"]
-    assert f"partition 0: 5000 to {cluster.api.produce('t', ['new']).base_offset - 1})" in output
+    unused = cluster.api.produce("t", ["new"]).base_offset - 5000
+    assert "t: partition 0 ends at offset 5000; new records follow" in output
+    if gap:
+        assert unused >= 1 << 38 and f"a gap of {unused} offsets" in output
+    else:
+        assert unused == 0 and re.search("stores its offsets elsewhere.*offset.gap.random", output)
     assert cluster.varve("consume", "t", "-e", "--from=-3").split() == ["4998", "4999", "new"]
-    assert " unknown " in cluster.varve("topic", "describe", "t")
+    assert (" unknown " in cluster.varve("topic", "describe", "t")) == bool(gap)
 
 
 @pytest.mark.parametrize("first_pack", [False, True])

@@ -114,6 +114,15 @@ CLI::Option* AddDuration(CLI::App& command, const std::string& names,
   return option;
 }
 
+CLI::Option* AddOffsetGap(CLI::App& command, int64_t& target) {
+  return command
+      .add_option("--offset-gap", target,
+                  "Offsets to leave unused, for consumers that store their offsets elsewhere")
+      ->transform([](const std::string& text) { return text == "random" ? "-1" : text; })
+      ->type_name("N|random")
+      ->default_str("0");
+}
+
 CLI::Option* AddCompression(CLI::App& command, Compression& target) {
   std::vector<std::string> names;
   for (const CompressionChoice& choice : kCompressions) names.emplace_back(choice.name);

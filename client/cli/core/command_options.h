@@ -33,6 +33,8 @@ CLI::Option* AddSize(CLI::App& command, const std::string& names, uint64_t& targ
 CLI::Option* AddDuration(CLI::App& command, const std::string& names,
                          std::chrono::nanoseconds& target, const std::string& description);
 CLI::Option* AddCompression(CLI::App& command, Compression& target);
+// A number or "random", which becomes -1.
+CLI::Option* AddOffsetGap(CLI::App& command, int64_t& target);
 std::string_view CompressionName(Compression compression);
 
 // NAME=VALUE each; sizes of *.bytes and durations of *.ms may have units, "unlimited" is -1.

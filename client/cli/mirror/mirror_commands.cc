@@ -43,6 +43,7 @@ struct MirrorOptions {
   bool force = false;
   bool allow_hidden = false;
   bool keep_topics = false;
+  int64_t offset_gap = 0;
   std::chrono::nanoseconds promote_wait = std::chrono::minutes(2);
 };
 
@@ -173,6 +174,8 @@ class MirrorCommand {
     request.set_topics(options_.topics);
     request.set_force(options_.force);
     request.set_allow_hidden(options_.allow_hidden);
+    request.set_offset_gap(options_.offset_gap);
+    if (options_.offset_gap != 0) request.add_required_features("promotion_gap");
     const MirrorClock::time_point deadline = MirrorClock::now() + options_.promote_wait;
     Result<v1::PromoteMirrorReply> reply = Call<v1::PromoteMirrorReply>("PromoteMirror", request);
     for (MirrorStatusLine line(global_); MirrorClock::now() < deadline;) {
@@ -464,6 +467,7 @@ void AddMirrorChanges(MirrorCommands& commands) {
                    "Do not contact the source; records that are not yet copied are lost");
   promote.add_flag("--allow-hidden", options.allow_hidden,
                    "Leave behind the topics and groups that the source may hide from the mirror");
+  AddOffsetGap(promote, options.offset_gap);
   AddDuration(promote, "--wait", options.promote_wait,
               "How long to wait for the source to stand still");
   commands

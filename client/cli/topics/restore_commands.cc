@@ -10,6 +10,7 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/backup_commands.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
 #include "varve/admin.h"
@@ -27,7 +28,7 @@ struct RestoreArguments {
   bool accept_loss = false;
   bool offsets = false;
   bool no_offsets = false;
-  std::optional<int64_t> offset_gap;
+  int64_t offset_gap = 0;
 };
 
 // A count that the output shows beside the point.
@@ -36,25 +37,6 @@ struct RestoreFigure {
   std::string heading;
   uint64_t value = 0;
 };
-
-Result<int64_t> RestoreTime(const std::string& point) {
-  if (point.empty()) return int64_t{0};
-  const Result<int64_t> time = ParseTime(point);
-  if (!time.ok()) return InContext("--point", time.status());
-  if (*time <= 0) return UsageError("--point must be after 1970", "See 'varve backup list'.");
-  return *time;
-}
-
-// A restore takes as long as its data does, but an unreachable cluster is reported in the usual
-// time.
-Result<Client> ConnectForRestore(GlobalOptions global) {
-  const Result<Client> probe = Connect(global);
-  if (!probe.ok()) return probe.status();
-  if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
-    return listed.status();
-  if (!global.timeout_given) global.timeout = std::chrono::hours(1);
-  return Connect(global);
-}
 
 // Losses and warnings are printed even with --quiet.
 CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
@@ -90,7 +72,7 @@ CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
 }
 
 CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& arguments) {
-  const Result<int64_t> time = RestoreTime(arguments.point);
+  const Result<int64_t> time = ParsePoint(arguments.point);
   if (!time.ok()) return time.status();
   const Result<std::vector<TopicSetting>> settings = ParseTopicSettings(arguments.set);
   if (!settings.ok()) return settings.status();
@@ -100,7 +82,7 @@ CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& 
   for (const TopicSetting& setting : *settings)
     options.settings.emplace_back(setting.name, setting.value);
   if (arguments.offsets || arguments.no_offsets) options.offsets = arguments.offsets;
-  const Result<Client> client = ConnectForRestore(global);
+  const Result<Client> client = ConnectPatiently(global);
   if (!client.ok()) return client.status();
   const Result<RestoredTopic> topic =
       BackupAdmin(*client).RestoreTopicWith({arguments.name, arguments.new_name, *time}, options);
@@ -112,9 +94,9 @@ CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& 
 }
 
 CommandEnd RestoreOneQueue(const GlobalOptions& global, const RestoreArguments& arguments) {
-  const Result<int64_t> time = RestoreTime(arguments.point);
+  const Result<int64_t> time = ParsePoint(arguments.point);
   if (!time.ok()) return time.status();
-  const Result<Client> client = ConnectForRestore(global);
+  const Result<Client> client = ConnectPatiently(global);
   if (!client.ok()) return client.status();
   const Result<RestoredQueue> queue = BackupAdmin(*client).RestoreQueue(
       {arguments.name, arguments.new_name, global.virtual_host, *time, arguments.source});
@@ -140,7 +122,7 @@ RestoreArguments& AddRestoreArguments(CLI::App& command, CommandContext& context
       ->type_name("URL");
   command
       .add_option("--generation", arguments->source.generation,
-                  "Read the backup of another cluster")
+                  "Read the backup of another cluster, if --point does not choose it")
       ->type_name("ID");
   command
       .add_option("--branch", arguments->source.branch, "Choose among the copies of that cluster")
@@ -168,14 +150,12 @@ void AddTopicRestore(CLI::App& topic, CommandContext& context) {
       ->add_option("--set", arguments.set,
                    "Replace a setting, such as retention.ms=7d; may be repeated")
       ->type_name("NAME=VALUE");
-  command->add_flag("--offsets", arguments.offsets,
-                    "Restore the groups' offsets also under a new name or from another backup");
+  command->add_flag(
+      "--offsets", arguments.offsets,
+      "Restore the groups' offsets also under a new name or from an unrelated cluster");
   command->add_flag("--no-offsets", arguments.no_offsets, "Give no group an offset")
       ->excludes("--offsets");
-  command
-      ->add_option("--offset-gap", arguments.offset_gap,
-                   "Offsets to leave unused after the restored records (default: a random number)")
-      ->type_name("N");
+  AddOffsetGap(*command, arguments.offset_gap);
   command->add_flag("--accept-loss", arguments.accept_loss,
                     "Leave out the records whose objects are missing or damaged, and list them");
 }

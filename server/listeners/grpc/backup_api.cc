@@ -13,9 +13,11 @@ namespace {
 namespace v1 = varve::v1;
 
 CreateRestorePointRequest Read(const v1::CreateRestorePointRequest& in) {
-  return {in.adopt_store(), in.drop_branch()};
+  return {in.adopt_store(), in.drop_branch(), in.drop_generation(), in.force()};
 }
-ListRestorePointsRequest Read(const v1::ListRestorePointsRequest& in) { return {in.limit()}; }
+ListRestorePointsRequest Read(const v1::ListRestorePointsRequest& in) {
+  return {in.limit(), in.other_generations()};
+}
 VerifyRestorePointRequest Read(const v1::VerifyRestorePointRequest& in) {
   return {WallTime(in.time_ms())};
 }
@@ -29,7 +31,7 @@ RestoreTopicRequest Read(const v1::RestoreTopicRequest& in) {
     out.settings.push_back({setting.name(), setting.value()});
   if (in.offsets() != v1::RestoreTopicRequest::OFFSETS_UNSPECIFIED)
     out.offsets = in.offsets() == v1::RestoreTopicRequest::OFFSETS_RESTORE;
-  out.offset_gap = in.has_offset_gap() ? in.offset_gap() : kRandomOffsetGap;
+  out.offset_gap = in.offset_gap();
   return out;
 }
 RestoreQueueRequest Read(const v1::RestoreQueueRequest& in) {
@@ -72,6 +74,12 @@ void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
     v1::BackupBranch& added = *out->add_other_branches();
     added.set_id(branch.id);
     for (const WallTime time : branch.times) added.add_times_ms(time.value());
+  }
+  for (const BackupGenerationInfo& generation : in.other_generations) {
+    v1::BackupGeneration& added = *out->add_other_generations();
+    added.set_id(generation.id);
+    for (const WallTime time : generation.times) added.add_times_ms(time.value());
+    added.set_ancestor(generation.ancestor);
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/cluster/new_history.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/metadata_fold.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
@@ -26,7 +27,7 @@ absl::StatusOr<stored::ClusterValue> ReadClusterValue(const KeyedValues& metadat
 }
 
 int64_t FirstFencingId(const DirectoryId& directory, uint32_t number) {
-  return FirstRestoredProducerId(directory) + number * kFencingProducerIds;
+  return FirstProducerIdAfter(0, RandomWordOf(directory, 0)) + number * kFencingProducerIds;
 }
 
 // A rehearsal of a restore must not read from production unasked.
@@ -63,6 +64,10 @@ void Fence(ProducerPair next, TransactionalId* id) {
 }
 
 }  // namespace
+
+uint32_t FeatureLevelOf(const KeyedValues& metadata) {
+  return ReadClusterValue(metadata).value_or(stored::ClusterValue()).feature_level();
+}
 
 absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata) {
   TopicConfig defaults;
@@ -120,11 +125,8 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
   cluster.set_next_producer_id(FirstFencingId(directory, kTransactionsPartitions));
   std::vector<EntityChange> entities = {{ClusterKey(), cluster.SerializeAsString()}};
   for (const BrokerRecord& broker : next.brokers) entities.push_back(BrokerChange(broker));
-  if (!next.inherited.group_ids().empty()) {
-    stored::ObjectStoreValue store;
-    *store.mutable_inherited() = next.inherited;
-    entities.push_back({ObjectStoreKey(), store.SerializeAsString()});
-  }
+  if (next.store.ByteSizeLong() > 0)
+    entities.push_back({ObjectStoreKey(), next.store.SerializeAsString()});
   for (const TopicEntry& topic : topics) {
     entities.push_back(TopicChange(topic));
     for (uint32_t i = 0; i < topic.partitions.size(); ++i)

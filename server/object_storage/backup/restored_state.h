@@ -15,6 +15,7 @@
 namespace varve::server {
 
 absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata);
+uint32_t FeatureLevelOf(const KeyedValues& metadata);
 
 // Gives each partition one new replica on `broker`, which is that broker's replica of the metadata
 // log. The topic is promised its former replication factor, as far as `brokers` allow.
@@ -28,7 +29,7 @@ struct NewMetadata {
   Index last_index;
   WallTime time;
   std::vector<BrokerRecord> brokers = {};  // the others, whose directories hold shares
-  stored::InheritedHistoryValue inherited = {};
+  stored::ObjectStoreValue store = {};
 };
 absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicEntry>& topics,
                            const NewMetadata& next, LogTail* tail);

@@ -65,7 +65,8 @@ def test_counts_continue_across_the_gap_of_a_restore():
     need("javac")
     with tempfile.TemporaryDirectory() as store:
         backed_up = {"object_store.url": f"file://{store}", "backup.interval": "0s"}
-        for count, settings in enumerate((backed_up, {"restore": f"file://{store}"}), 1):
+        restored = {"restore": f"file://{store}", "restore.offset_gap": "random"}
+        for count, settings in enumerate((backed_up, restored), 1):
             with Cluster(1, settings) as cluster:
                 for topic in ("words", "counts") if count == 1 else ():
                     cluster.varve("topic", "create", topic)

@@ -122,6 +122,20 @@ TEST(CoreElectionTest, ARestartCampaignsInAHigherTermThanItsVote) {
   EXPECT_EQ(h.core.end().last_term, Term{5});
 }
 
+TEST(CoreElectionTest, OnlyALeaderOfALowerTermCampaignsForAGivenOne) {
+  CoreHarness h;
+  h.Step(Campaign{Term{500}});
+  EXPECT_EQ(h.core.role(), Role::kFollower);
+  h.Lead();
+  h.Step(Campaign{Term{500}});
+  EXPECT_EQ(h.core.role(), Role::kCandidate);
+  h.CompleteAll();
+  EXPECT_EQ(h.core.role(), Role::kLeader);
+  EXPECT_EQ(h.core.end().last_term, Term{500});
+  h.Step(Campaign{Term{500}});
+  EXPECT_EQ(h.core.role(), Role::kLeader);
+}
+
 TEST(CoreElectionTest, AFailedDiskEndsTheCandidacy) {
   CoreHarness h;
   h.Step(Tick{});

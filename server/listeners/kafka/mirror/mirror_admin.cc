@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/cluster/new_history.h"
 #include "server/listeners/kafka/mirror/inspection.h"
 #include "server/listeners/kafka/mirror/source_watch.h"
 #include "server/listeners/kafka/mirror/supervisor.h"
@@ -17,19 +18,14 @@ constexpr int64_t kFollowingLagMs = 5'000;
 constexpr Nanos kPromotePatience = 8 * kSecond;
 constexpr Nanos kLastLookPatience = 20 * kSecond;
 
-bool AwaitsOffsetGap(const TopicRef& topic) {
-  return topic->mirrored && topic->mirror->offset_gap() > 0;
-}
-
-// A restore's offset gap outlasts the mirror, so such a topic keeps a value that names no mirror.
-LocalCluster::TopicEdit DetachmentAt(const pb::Mirror& status) {
-  return [promote = PromotionAt(status)](const TopicEntry& topic, stored::TopicMirror& mirror) {
-    if (mirror.offset_gap() == 0) return false;
+// The new history outlasts the mirror, so a topic keeps a value that names no mirror.
+LocalCluster::TopicEdit DetachmentAfter(LocalCluster::TopicEdit promote) {
+  return [promote = std::move(promote)](const TopicEntry& topic, stored::TopicMirror& mirror) {
     promote(topic, mirror);
     mirror.clear_mirror();
     mirror.clear_source_topic_id();
     mirror.clear_promoted_ends();
-    return true;
+    return mirror.offset_gap() != 0 || mirror.first_term() != 0;
   };
 }
 
@@ -78,6 +74,13 @@ AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
   VARVE_CO_RETURN_IF_ERROR(rpc == Rpc::kListMirrors ? absl::OkStatus()
                                                     : local_.catalogue().RequireFeatureLevel(
                                                           kFeatureLevel9, "a mirror"));
+  // A controller of release 0.3.0 would ignore the gap.
+  if (pb::PromoteMirrorRequest promote;
+      rpc == Rpc::kPromoteMirror && promote.ParseFromString(request) && promote.offset_gap() != 0) {
+    VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
+    VARVE_CO_RETURN_IF_ERROR(
+        local_.catalogue().RequireFeatureLevel(kFeatureLevel10, "a promotion with an offset gap"));
+  }
   GroupId group = kMetadataGroup;
   if (rpc == Rpc::kVerifyMirror) {
     pb::VerifyMirrorRequest verify;
@@ -297,9 +300,11 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
   }
   VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(name, true));
   const std::vector<TopicRef> topics = local_.TopicsOf(name);
-  pb::Mirror status;
-  if (std::ranges::any_of(topics, AwaitsOffsetGap)) status = co_await local_.GatherStatus(name);
-  const LocalCluster::TopicEdit detach = DetachmentAt(status);
+  const pb::Mirror status = co_await local_.GatherStatus(name);
+  const Supervisor* supervisor = find_supervisor_(name);
+  if (supervisor == nullptr)
+    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  const LocalCluster::TopicEdit detach = DetachmentAfter(supervisor->PromotionAt(status, 0));
   VARVE_CO_RETURN_IF_ERROR(co_await local_.EditTopics(topics, detach));
   const LocalCluster::MirrorEdit remove = [](const MirrorRef&) { return MirrorRef(); };
   VARVE_CO_RETURN_IF_ERROR(co_await local_.ChangeMirror(name, remove));

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/text.h"
-#include "server/cluster/promotion_gap.h"
+#include "server/cluster/new_history.h"
 #include "server/listeners/kafka/mirror/acl_sync.h"
 #include "server/listeners/kafka/mirror/copier.h"
 #include "server/listeners/kafka/mirror/source_coordinators.h"
@@ -37,6 +37,13 @@ std::set<std::string> NamesOf(const std::vector<TopicRef>& topics) {
 Problem SourceProblem(const absl::Status& status) {
   return {ReasonOf(status) == Reason::MIRROR_REFUSED ? kSourceRecreated : kSourceUnavailable,
           std::string(MessageOf(status))};
+}
+
+std::map<PartitionName, int64_t> EndsIn(const pb::Mirror& status) {
+  std::map<PartitionName, int64_t> ends;
+  for (const pb::MirrorPartition& partition : status.partitions())
+    ends[{partition.topic(), partition.partition()}] = partition.end_offset();
+  return ends;
 }
 
 // A reason to wait that is no fault.
@@ -98,6 +105,16 @@ void ExplainForce(const std::vector<TopicRef>& topics, pb::Mirror* status, Probl
                            StrCat("offsets ", one.end_offset(), " to ", one.source_end_offset() - 1,
                                   " of partition ", one.partition(), " were not copied"),
                            one.topic(), false});
+}
+
+// An offset gap follows the end of the copy, which only a leader knows.
+void AddUnknownEnds(const std::vector<TopicRef>& topics, const pb::Mirror& status,
+                    Problems* problems) {
+  const std::map<PartitionName, int64_t> ends = EndsIn(status);
+  for (const TopicRef& topic : topics)
+    for (uint32_t i = 0; i < topic->partitions.size(); ++i)
+      if (!ends.contains({topic->name, i}))
+        problems->push_back(Waiting({topic->name, i}, "has no leader to place the offset gap"));
 }
 
 // Whether the promotion has left none of the topics that it selects in `mirrored`.
@@ -186,6 +203,9 @@ AsyncOr<SourceMetadata> Supervisor::ReadMetadata(const stored::MirrorValue& mirr
   VARVE_CO_ASSIGN_OR_RETURN(SourceMetadata metadata, co_await scope_->source.Metadata(all));
   if (const auto other = CheckSameCluster(mirror.source_cluster_id(), metadata))
     co_return MakeErrorText(Reason::MIRROR_REFUSED, other->message);
+  for (const auto& [name, topic] : metadata.topics)
+    for (const SourceRoute& route : topic.partitions)
+      source_epoch_ = std::max(source_epoch_, Term(std::max(route.leader_epoch, 0)));
   co_return metadata;
 }
 
@@ -261,6 +281,7 @@ std::shared_ptr<const Supervisor::Promotion> Supervisor::Promote(
     return promotion_;
   // The caller may have missed the reply of a promotion that has succeeded, with its warnings.
   if (promotion_ != nullptr && promotion_->request.topics() == request.topics() &&
+      promotion_->request.offset_gap() == request.offset_gap() &&
       HasSucceeded(*promotion_, MirroredTopics()))
     return promotion_;
   promotion_ = std::make_shared<Promotion>();
@@ -289,6 +310,7 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
   if (has_work && request.force()) {
     status = co_await local_.GatherStatus(request.name());
     ExplainForce(topics, &status, &problems);
+    if (request.offset_gap() != 0) AddUnknownEnds(topics, status, &problems);
   } else if (has_work) {
     if (mirror->paused())
       co_return MakeError(Reason::MIRROR_REFUSED,
@@ -304,11 +326,12 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
       problems.push_back(SourceProblem(metadata.status()));
     }
   } else {
-    problems.push_back({kNotChecked,
-                        "an earlier call has promoted the topics, and its warnings are not known "
-                        "any more; run 'varve mirror describe'",
-                        {},
-                        false});
+    problems.push_back(
+        {kNotChecked,
+         "an earlier call has promoted the topics and fixed their offset gap, and its "
+         "warnings are not known any more; run 'varve mirror describe'",
+         {},
+         false});
   }
   // The copies know why a partition has stopped, so their problems come first.
   for (const pb::MirrorProblem& problem : status.problems())
@@ -319,7 +342,7 @@ AsyncOr<pb::PromoteMirrorReply> Supervisor::Attempt(const pb::PromoteMirrorReque
     if (problem.topic.empty() || selected.Matches(problem.topic))
       AddToReply(ToMessage(problem), &reply);
   if (has_work && reply.waiting_for().empty())
-    VARVE_CO_RETURN_IF_ERROR(co_await MakeWritable(topics, status, whole_mirror));
+    VARVE_CO_RETURN_IF_ERROR(co_await MakeWritable(topics, status, request));
   if (reply.waiting_for().empty()) co_await local_.AwaitBrokers();
   for (const TopicRef& topic : local_.TopicsOf(request.name()))
     if (!topic->mirrored && selected.Matches(topic->name)) reply.add_topics(topic->name);
@@ -415,9 +438,11 @@ Async<pb::Mirror> Supervisor::Converge(const SourceMetadata& metadata,
 // The mirror changes first, so that it cannot create one of the topics again. After a crash in
 // between, the remaining topics are still copied, and the next attempt checks them again.
 Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics,
-                                             const pb::Mirror& status, bool whole_mirror) {
+                                             const pb::Mirror& status,
+                                             const pb::PromoteMirrorRequest& request) {
   const std::function<void(stored::MirrorValue&)> mark =
-      [whole_mirror, names = NamesOf(topics)](stored::MirrorValue& mirror) {
+      [whole_mirror = request.topics().empty(),
+       names = NamesOf(topics)](stored::MirrorValue& mirror) {
         std::set<std::string> all = names;
         all.insert(mirror.promoted_topics().begin(), mirror.promoted_topics().end());
         mirror.set_promoted(mirror.promoted() || whole_mirror);
@@ -425,17 +450,24 @@ Async<absl::Status> Supervisor::MakeWritable(const std::vector<TopicRef>& topics
         if (!mirror.promoted()) mirror.mutable_promoted_topics()->Add(all.begin(), all.end());
       };
   VARVE_CO_RETURN_IF_ERROR(co_await local_.EditMirror(scope_->spec.name(), mark));
-  const LocalCluster::TopicEdit promote = PromotionAt(status);
+  const LocalCluster::TopicEdit promote = PromotionAt(status, request.offset_gap());
   co_return co_await local_.EditTopics(topics, promote);
 }
 
-LocalCluster::TopicEdit PromotionAt(const pb::Mirror& status) {
-  const auto ends = std::make_shared<std::map<PartitionName, int64_t>>();
+LocalCluster::TopicEdit Supervisor::PromotionAt(const pb::Mirror& status, int64_t gap) const {
+  // A source must not make this cluster use up its terms.
+  Term used = std::min(source_epoch_, Term(kLastClockTerm));
   for (const pb::MirrorPartition& partition : status.partitions())
-    (*ends)[{partition.topic(), partition.partition()}] = partition.end_offset();
-  return [ends](const TopicEntry& topic, stored::TopicMirror& mirror) {
+    used = std::max(used, Term(partition.leader_epoch()));
+  Term term = FirstTermAfter(used, local_.runtime().clock.Wall());
+  gap = ChooseOffsetGap(gap, local_.catalogue().generation(), term.value());
+  if (local_.catalogue().feature_level() < kFeatureLevel10) term = Term{};
+  const auto ends = std::make_shared<std::map<PartitionName, int64_t>>(EndsIn(status));
+  return [ends, term, gap](const TopicEntry& topic, stored::TopicMirror& mirror) {
     if (mirror.promoted()) return true;
     mirror.set_promoted(true);
+    mirror.set_first_term(term.value());
+    mirror.set_offset_gap(mirror.offset_gap() + gap);
     mirror.clear_faults();
     mirror.clear_promoted_ends();
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {

@@ -34,6 +34,8 @@ class Supervisor {
   std::shared_ptr<const Promotion> Promote(const pb::PromoteMirrorRequest& request);
   // Adds its problems, and sets the state while every topic follows the source.
   void Describe(pb::Mirror* out) const;
+  // The edit that makes a topic writable, and begins its new history after the ends in `status`.
+  [[nodiscard]] LocalCluster::TopicEdit PromotionAt(const pb::Mirror& status, int64_t gap) const;
 
  private:
   // Problems that passed quickly, as during a leader change, are not reported.
@@ -66,7 +68,7 @@ class Supervisor {
   Async<pb::Mirror> Converge(const SourceMetadata& metadata, const std::vector<TopicRef>& topics,
                              Problems* problems);
   Async<absl::Status> MakeWritable(const std::vector<TopicRef>& topics, const pb::Mirror& status,
-                                   bool whole_mirror);
+                                   const pb::PromoteMirrorRequest& request);
   [[nodiscard]] std::vector<TopicRef> MirroredTopics() const;
 
   const std::unique_ptr<MirrorScope> scope_;
@@ -78,14 +80,12 @@ class Supervisor {
   std::map<PartitionName, Pace> paces_;
   std::optional<HiddenNames> hidden_;
   MonoTime hidden_due_;
+  Term source_epoch_;  // the highest that this controller has seen
   bool compared_topics_ = false;
   bool saw_groups_ = false;
   std::shared_ptr<Promotion> promotion_;
   Job job_;
 };
-
-// The edit that makes a topic writable after the ends of its partitions in `status`.
-LocalCluster::TopicEdit PromotionAt(const pb::Mirror& status);
 
 }  // namespace varve::server::mirror
 

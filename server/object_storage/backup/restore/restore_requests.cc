@@ -2,6 +2,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
+#include "server/cluster/new_history.h"
 
 namespace varve::server {
 namespace {
@@ -62,11 +63,9 @@ absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogu
   if (options.setting_names_size() > kMostRestoreSettings)
     return MakeError(Reason::INVALID_CONFIG, "a restore takes at most ", kMostRestoreSettings,
                      " settings");
-  if (options.offset_gap() < kRandomOffsetGap || options.offset_gap() > kMaxRestoreOffsetGap)
-    return MakeError(Reason::INVALID_REQUEST, "the offset gap must be from 0 to ",
-                     kMaxRestoreOffsetGap);
+  VARVE_RETURN_IF_ERROR(CheckOffsetGap(options.offset_gap()));
   if (SourceOf(call) == RestoreSource() && options.setting_names().empty() && !options.offsets() &&
-      options.offset_gap() <= 0)
+      options.offset_gap() == 0)
     return absl::OkStatus();
   return catalogue.RequireFeatureLevel(
       kFeatureLevel9, "a restore with another source, settings, offsets or an offset gap");

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "server/cluster/promotion_gap.h"
+#include "server/cluster/new_history.h"
 #include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
@@ -20,7 +20,9 @@ Offset EndInPoint(const TopicEntry& topic, size_t partition, const Manifest& poi
 }
 
 bool EndsBeforeClientOffsets(const TopicEntry& topic, size_t partition, const Manifest& point) {
-  return EndInPoint(topic, partition, point) < FirstClientOffset(topic, partition);
+  const auto& firsts = topic.mirror->first_client_offsets();
+  return std::cmp_less(partition, firsts.size()) &&
+         EndInPoint(topic, partition, point) < Offset(firsts[static_cast<int>(partition)]);
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/backup_service.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"
 #include "storage/data_directory.h"
@@ -97,9 +98,10 @@ absl::Status ShareExchange::Resume(RestorePlan* plan) const {
     if (std::ranges::count(saved.shares(), share.node(), &stored::RestoreShare::node) == 0)
       *saved.add_shares() = share;
   if (saved.offset_gap() != plan->offset_gap())
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "this restore has begun with restore.offset_gap=", saved.offset_gap(),
-                     ": keep that, or empty the data directories");
+    return MakeError(
+        Reason::CONFIG_FILE_INVALID, "this restore has begun with restore.offset_gap=",
+        saved.offset_gap() > kMaxRestoreOffsetGap ? "random" : StrCat(saved.offset_gap()),
+        ": keep that, or empty the data directories");
   saved.set_term(plan->term());
   saved.set_defers_history(saved.defers_history() || plan->defers_history());
   *plan = std::move(saved);

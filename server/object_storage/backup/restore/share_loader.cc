@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/new_history.h"
 #include "server/cluster/topic_settings.h"
-#include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/history_copy.h"
 #include "server/object_storage/backup/restore/restored_mirrors.h"
 #include "server/object_storage/backup/restore/restored_policies.h"
@@ -19,25 +19,20 @@ DirectoryId DirectoryIdIn(std::string_view bytes) {
   return id;
 }
 
-void ReportGap(const RestoreOptions& options, const TopicEntry& topic, int64_t gap,
-               const RestoredGaps& gaps) {
-  std::map<PartitionId, Offset> starts;
-  for (uint32_t i = 0; i < topic.partitions.size(); ++i)
-    if (const auto at = gaps.find({topic.id, PartitionId(i)}); at != gaps.end())
-      starts[PartitionId(i)] = at->second.first;
-  options.warn("new records follow an offset gap",
-               MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, starts)));
+// An extent of release 0.2.0 does not say where it ends.
+std::optional<Offset> EndOf(const stored::LogImage* image) {
+  if (image == nullptr) return Offset{};
+  if (image->extents().empty()) return Offset(image->cut().start_offset());
+  const stored::LogExtent& last = *image->extents().rbegin();
+  if (!last.has_next_offset() || last.last_index() != image->cut().last_index())
+    return std::nullopt;
+  return Offset(last.next_offset());
 }
 
 // A mirrored topic has the offsets of its source until its promotion.
 int64_t GapOf(const TopicEntry& topic, const RestorePlan& plan, const Manifest& point) {
   if (IsInternalTopic(topic.name) || topic.mirrored) return 0;
   return WithPendingGap(plan.offset_gap(), topic, point);
-}
-
-void ReportPendingGap(const RestoreOptions& options, const TopicEntry& topic, int64_t gap) {
-  options.warn("new records follow an offset gap once the topic is promoted",
-               MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, GapNotice(topic.name, gap, {})));
 }
 
 }  // namespace
@@ -89,8 +84,7 @@ uint64_t ShareLoader::ReplicatedBytes() const {
   return bytes;
 }
 
-// A stale partition that was never uploaded has no image, and begins like a new one on the first
-// broker.
+// A stale partition that was never uploaded has no image, and begins empty on the first broker.
 void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
                        ObjectStore::Done done) {
   generation_ = DirectoryIdIn(plan.generation());
@@ -102,7 +96,7 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   share->set_has_read_point(true);
   const std::map<GroupId, NodeId> nodes = NodesOfLogs(point_, plan);
   const std::map<GroupId, std::string> names = PartitionNames(point_);
-  // Without a gap, such a partition repeats its offsets and epochs, so its groups must begin at 0.
+  // Without a gap, such a partition repeats its offsets, so its groups must begin at 0.
   // Only the first broker has a topic without any image among `topics_`.
   const absl::StatusOr<std::vector<TopicEntry>> all = state_.Topics();
   if (!all.ok()) return done(all.status());
@@ -116,18 +110,17 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
       PartitionPlacement& placement = topic.partitions[i];
       const auto node = nodes.find(placement.group);
       if (node == nodes.end()) {
-        if (gap > 0 && NodeId(plan.shares(0).node()) == self_.node)
+        if (!IsInternalTopic(topic.name) && NodeId(plan.shares(0).node()) == self_.node)
           jobs_.Add(placement.group,
                     LogLoader::AsJob(
                         loader_, LoadOfGapAlone(placement.group, placement.founders.front(), gap)));
         continue;
       }
       placement.founders.front().node = placement.replicas.front().replica.node = node->second;
-      NoteGap({topic.id, PartitionId(i)}, *FindImage(point_, placement.group), gap);
+      if (const auto end = EndOf(FindImage(point_, placement.group)); end && gap > 0)
+        gaps_[{topic.id, PartitionId(i)}] = {*end, *end + gap};
       if (node->second == self_.node) AddLog(placement, names.at(placement.group), gap, share);
     }
-    if (gap > 0 && NodeId(plan.shares(0).node()) == self_.node)
-      ReportGap(options_, topic, gap, gaps_);
   }
   NoteProgress(0);
   jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
@@ -135,31 +128,51 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   });
 }
 
-// An extent of release 0.2.0 does not say where it ends.
-void ShareLoader::NoteGap(TopicPartition partition, const stored::LogImage& image, int64_t gap) {
-  if (gap == 0 || image.extents().empty()) return;
-  const stored::LogExtent& last = *image.extents().rbegin();
-  if (last.has_next_offset() && last.last_index() == image.cut().last_index())
-    gaps_[partition] = {Offset(last.next_offset()), Offset(last.next_offset()) + gap};
+// Records the offset gap in the topics' metadata, and tells the operator where the partitions end.
+void ShareLoader::RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topics) const {
+  const auto report = [this](const std::string& what, const std::string& text) {
+    options_.warn(what, MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, text));
+  };
+  const uint32_t level = FeatureLevelOf(state_.metadata());
+  for (TopicEntry& topic : *topics) {
+    if (IsInternalTopic(topic.name)) continue;
+    const int64_t gap = WithPendingGap(planned_gap, topic, point_);
+    std::map<PartitionId, Offset> ends;
+    for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+      const std::optional<Offset> end = EndOf(FindImage(point_, topic.partitions[i].group));
+      if (end) ends[PartitionId(i)] = *end;
+      if (end && !topic.mirrored) topic.RecordGap(i, *end, gap, level);
+    }
+    RecordPendingGap(planned_gap, point_, &topic);
+    const char* const when = topic.mirrored ? " once the topic is promoted" : "";
+    report(gap == 0 ? "a topic is restored" : StrCat("new records follow an offset gap", when),
+           DescribeEnds(topic.name, ends, gap));
+  }
+  report("check the consumers", DescribeRisk(planned_gap, "restore.offset_gap=random"));
 }
 
 void ShareLoader::AddLog(const PartitionPlacement& placement, const std::string& name, int64_t gap,
                          stored::RestoreShare* share) {
   const GroupId group = placement.group;
-  LogLoad load{.group = group,
-               .replica = placement.founders.front(),
-               .image = FindImage(point_, group),
-               .report_loss = AboutPartition(LossesOf(group), name),
-               .report_placeholder = AboutPartition(
-                   [this, group](const std::string& loss) { losses_.Note(group, loss); }, name),
-               .on_loaded = [this](uint64_t bytes) { NoteProgress(bytes); },
-               .on_complete =
-                   [share, group](WallTime time) {
-                     share->add_loaded_group_ids(group.value());
-                     share->add_loaded_times_ms(time.value());
-                   },
-               .before_install = [this, group] { return losses_.Save(group); },
-               .offset_gap = gap};
+  LogLoad load{
+      .group = group,
+      .replica = placement.founders.front(),
+      .image = FindImage(point_, group),
+      .report_loss = AboutPartition(LossesOf(group), name),
+      .report_placeholder = AboutPartition(
+          [this, group](const std::string& loss) { earlier_losses_.Note(group, loss); }, name),
+      .on_loaded = [this](uint64_t bytes) { NoteProgress(bytes); },
+      .on_complete =
+          [share, group](WallTime time) {
+            share->add_loaded_group_ids(group.value());
+            share->add_loaded_times_ms(time.value());
+          },
+      .before_install =
+          [this, group] {
+            VARVE_RETURN_IF_ERROR(earlier_losses_.Save(group));
+            return losses_.Save(group);
+          },
+      .offset_gap = gap};
   total_bytes_ += loader_.defers_archive ? ImageBytes(*load.image) : HistoryBytes(*load.image);
   PlanTail(&load);
   loaded_.push_back(group);
@@ -222,11 +235,16 @@ NewMetadata ShareLoader::DescribeCluster(const RestorePlan& plan) const {
     broker.metadata_epoch = self_.epoch;
     broker.joined = parts_.clock.Wall();
   }
-  next.inherited.set_store_url(loader_.store.url());
-  next.inherited.set_point_key(plan.point_key());
+  stored::InheritedHistoryValue& inherited = *next.store.mutable_inherited();
+  inherited.set_store_url(loader_.store.url());
+  inherited.set_point_key(plan.point_key());
   for (const auto& [group, node] : NodesOfLogs(point_, plan))
     if (plan.defers_history() && FindImage(point_, group)->cut().archive_bytes() > 0)
-      next.inherited.add_group_ids(group.value());
+      inherited.add_group_ids(group.value());
+  if (inherited.group_ids().empty()) next.store.clear_inherited();
+  // The metadata has this value from feature level 9 on, and brokers of that level preserve it.
+  if (point_.has_lineage())
+    *next.store.mutable_origin() = OriginAfterRestore(point_, parts_.clock.Wall());
   return next;
 }
 
@@ -241,11 +259,7 @@ void ShareLoader::LoadMetadata(const RestorePlan& plan, ObjectStore::Done done) 
         placement.created = time->second;
   LogLoad load{kMetadataGroup, self_, FindImage(point_, kMetadataGroup), /*copies_entries=*/false};
   std::vector<TopicEntry> topics = topics_;
-  for (TopicEntry& topic : topics) {
-    if (topic.mirrored && plan.offset_gap() > 0)
-      ReportPendingGap(options_, topic, WithPendingGap(plan.offset_gap(), topic, point_));
-    RecordPendingGap(plan.offset_gap(), point_, &topic);
-  }
+  RecordEnds(plan.offset_gap(), &topics);
   load.add_tail = [this, topics = std::move(topics), next = DescribeCluster(plan)](
                       LogTail& tail, const LoadedImage& /*loaded*/) {
     return WriteMetadata(state_.metadata(), topics, next, &tail);
@@ -263,17 +277,15 @@ LossReport ShareLoader::LossesOf(GroupId group) {
 
 absl::Status ShareLoader::ReportLosses() {
   VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> losses, losses_.Read(loaded_));
-  for (const std::string& loss : losses) {
-    if (options_.accept_loss) {
-      options_.accept_loss(loss);
-    } else if (loss.ends_with(StrCat("(", kLostBeforePoint, ")"))) {
-      if (options_.report_placeholder) options_.report_placeholder(loss);
-    } else {
-      return MakeError(Reason::CONFIG_FILE_INVALID,
-                       "an earlier run of this restore has accepted a loss (", loss,
-                       "): set restore.accept_loss=true again, or empty ", parts_.path);
-    }
-  }
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> earlier, earlier_losses_.Read(loaded_));
+  if (!losses.empty() && !options_.accept_loss)
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "an earlier run of this restore has accepted a loss (", losses.front(),
+                     "): set restore.accept_loss=true again, or empty ", parts_.path);
+  for (const std::string& loss : losses) options_.accept_loss(loss);
+  if (const auto& report =
+          options_.accept_loss ? options_.accept_loss : options_.report_placeholder)
+    for (const std::string& loss : earlier) report(loss);
   return absl::OkStatus();
 }
 

@@ -38,7 +38,7 @@ class ShareLoader {
 
  private:
   absl::Status FindTopics(const std::set<std::string>& omitted);
-  void NoteGap(TopicPartition partition, const stored::LogImage& image, int64_t gap);
+  void RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topics) const;
   void AddLog(const PartitionPlacement& placement, const std::string& name, int64_t gap,
               stored::RestoreShare* share);
   void PlanTail(LogLoad* load) const;
@@ -50,7 +50,9 @@ class ShareLoader {
   const RestoreOptions& options_;
   const Manifest& point_;
   const ReplicaId self_;  // in the metadata log
-  AcceptedLosses losses_{parts_.files, parts_.path};
+  AcceptedLosses losses_{parts_.files, parts_.path, ".txt"};
+  // What the cluster had lost before the point. No restore needs permission for that.
+  AcceptedLosses earlier_losses_{parts_.files, parts_.path, ".earlier.txt"};
   PointState state_;
   LoaderParts loader_;
   DirectoryId generation_;

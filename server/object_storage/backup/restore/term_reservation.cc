@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "server/cluster/restored_terms.h"
+#include "server/cluster/new_history.h"
 
 namespace varve::server {
 
@@ -59,10 +59,10 @@ void TermReservation::Choose() {
   // Two restores that have seen each other must not make the same choice again.
   uint64_t skipped = attempts_ == 0 ? 0 : options_.terms * (owner.bytes[attempts_] % 8);
   // A clock that may be right gets no random part, because that could give a later restore the
-  // lower term. The random offset gap tells the records of two such restores apart.
+  // lower term. A clock that is plainly wrong may show the same time after each boot.
   constexpr int64_t kMostSkewMs = 60'000;
   if (ClockInTerms(clock_.Wall()) == 0 || clock_.Wall() < options_.point_time - kMostSkewMs)
-    skipped += RandomTermsToSkip(owner);
+    skipped += RandomWordOf(owner, 1) >> 44;
   const uint64_t first = std::min(next.term.value() + skipped, kMaxTerm.value() - options_.terms);
   claim_ = {first, first + options_.terms, ClockInTerms(clock_.Wall()), owner};
   serves_from_ = clock_.Now() + next.wait;

@@ -4,14 +4,13 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 #include "common/log/archive_state.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_lineage.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
-#include "server/object_storage/backup/restore/gap_notice.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/object_storage/backup/restore/restored_mirrors.h"
 #include "server/object_storage/backup/restore/share_plan.h"
@@ -67,6 +66,9 @@ void TopicRestore::Run(std::optional<Manifest> point, Reply<stored::BackupAnswer
 
 void TopicRestore::ReadState(Manifest point) {
   point_ = std::move(point);
+  const absl::Status admitted =
+      source_.Admit(point_, [this](std::string text) { answer_.add_warnings(std::move(text)); });
+  if (!admitted.ok()) return Then([] {})(admitted);
   source_.store().Watch(NameOf(point_));
   jobs_.emplace(parts_.home, PartitionNames(point_));
   state_.emplace(source_.store(), parts_.home, point_, report_loss_).Read(Then([this] {
@@ -78,9 +80,10 @@ void TopicRestore::ReadState(Manifest point) {
 absl::Status TopicRestore::FindTopic() {
   VARVE_ASSIGN_OR_RETURN(const std::vector<TopicEntry> topics, state_->Topics(call_.topic()));
   if (topics.empty())
-    return MakeError(Reason::UNKNOWN_TOPIC, "restore point ",
-                     FormatPointTime(WallTime(point_.time_ms())), " has no topic \"", call_.topic(),
-                     "\"");
+    return WithAdvice(MakeError(Reason::UNKNOWN_TOPIC, "restore point ",
+                                FormatPointTime(WallTime(point_.time_ms())), " has no topic \"",
+                                call_.topic(), "\""),
+                      "Check its name, or name a time at which it existed with --point.");
   topic_ = topics.front();
   topic_.name = call_.new_name();
   uint64_t local_bytes = 0;
@@ -97,13 +100,13 @@ absl::Status TopicRestore::FindTopic() {
   VARVE_RETURN_IF_ERROR(ChangeSettings());
   const uint64_t usable = UsableBytes(parts_.free_bytes());
   if (local_bytes <= usable) return absl::OkStatus();
-  absl::Status why = MakeErrorText(
-      Reason::INVALID_REQUEST,
-      MessageOf(LackOfSpace("the topic", local_bytes,
-                            StrCat("the controller, node ", parts_.directory.identity().node, ","),
-                            usable)));
-  SetErrorDetail("advice", "Free space on that broker, or enlarge its disk.", &why);
-  return why;
+  return WithAdvice(
+      MakeErrorText(
+          Reason::INVALID_REQUEST,
+          MessageOf(LackOfSpace(
+              "the topic", local_bytes,
+              StrCat("the controller, node ", parts_.directory.identity().node, ","), usable))),
+      "Free space on that broker, or enlarge its disk.");
 }
 
 absl::Status TopicRestore::ChangeSettings() {
@@ -124,7 +127,8 @@ bool TopicRestore::SetsOffsets() const {
 
 // The groups of another cluster are not this one's, unless the request says so.
 void TopicRestore::ReadOffsets() {
-  if (!SetsOffsets() || (source_.foreign() && !call_.restore().offsets())) return ReserveGroups();
+  if (!SetsOffsets() || (source_.IsForeign(point_) && !call_.restore().offsets()))
+    return ReserveGroups();
   TopicEntry original = topic_;
   original.name = call_.topic();
   offsets_.Read(source_.store(), point_, original, state_->markers(), report_loss_,
@@ -162,11 +166,10 @@ void TopicRestore::ReserveTerms(ReplicaId broker, GroupId first) {
 // No consumer has a position under a new name. A mirrored topic gets its gap at once, because it
 // returns without its mirror, and so is writable.
 int64_t TopicRestore::OffsetGap(GroupId first) const {
-  if (call_.restore().offset_gap() != kRandomOffsetGap) return call_.restore().offset_gap();
-  if (call_.topic() != call_.new_name() || parts_.catalogue.feature_level() < kFeatureLevel9)
-    return 0;
-  const uint64_t salt = first.value() ^ (terms_->term().value() << 32);
-  return ChooseOffsetGap(parts_.catalogue.generation(), salt);
+  const int64_t asked = call_.restore().offset_gap();
+  if (asked == kRandomOffsetGap && call_.topic() != call_.new_name()) return 0;
+  return ChooseOffsetGap(asked, parts_.catalogue.generation(),
+                         first.value() ^ (terms_->term().value() << 32));
 }
 
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
@@ -182,7 +185,6 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
-    if (load.image == nullptr && gap == 0) continue;
     if (load.image == nullptr) load = LoadOfGapAlone(load.group, load.replica, gap);
     load.offset_gap = gap;
     PlanLoad(i, source, &load);
@@ -229,11 +231,15 @@ void TopicRestore::CommitOffsets() {
     answer_.add_warnings(
         "all restored records are older than the topic's retention.ms, which deletes them now; to "
         "read them, restore the topic with --set retention.ms=unlimited");
-  if (const int64_t gap = bounds_.empty() ? 0 : bounds_.front().gap; gap > 0) {
-    std::map<PartitionId, Offset> starts;
-    for (uint32_t i = 0; i < bounds_.size(); ++i) starts[PartitionId(i)] = bounds_[i].end;
-    answer_.add_warnings(GapNotice(topic_.name, gap, starts));
+  const int64_t gap = bounds_.empty() ? 0 : bounds_.front().gap;
+  std::map<PartitionId, Offset> ends;
+  for (uint32_t i = 0; i < bounds_.size(); ++i) {
+    ends[PartitionId(i)] = bounds_[i].end;
+    topic_.RecordGap(i, bounds_[i].end, gap, parts_.catalogue.feature_level());
   }
+  answer_.add_warnings(DescribeEnds(topic_.name, ends, gap));
+  if (gap > 0 || call_.topic() == call_.new_name())
+    answer_.add_warnings(DescribeRisk(gap, "--offset-gap random"));
   if (!SetsOffsets()) return Create();
   if (parts_.catalogue.feature_level() < kFeatureLevel9) {
     answer_.add_warnings(
@@ -252,7 +258,9 @@ void TopicRestore::CommitOffsets() {
 void TopicRestore::Create() {
   // Another controller's collector may have taken the copied segments for those of a deleted topic.
   if (TierSettingsOf(topic_.config).enabled && ControllerTerm(parts_.view) != controller_term_)
-    return Finish(MakeError(Reason::NOT_LEADER, "the controller changed during the restore"));
+    return Finish(
+        WithAdvice(MakeError(Reason::NOT_LEADER, "the controller changed during the restore"),
+                   "Repeat the command."));
   Controller::TopicDone next = lifetime_.GuardOn(
       parts_.home, [this](const absl::StatusOr<TopicRef>& topic) { Finish(topic.status()); });
   parts_.host.ShardOf(kMetadataGroup)
@@ -271,7 +279,11 @@ void TopicRestore::Finish(const absl::Status& status) {
   if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
     for (const GroupId group : created_)
       parts_.host.Remove(group, ReplicaEpoch(UINT32_MAX), [](const absl::Status&) {});
-  std::exchange(reply_, nullptr)(PointSource::Explain(status));
+  std::exchange(reply_, nullptr)(
+      ReasonOf(status) == Reason::TOPIC_EXISTS
+          ? WithAdvice(status,
+                       "Restore it under another name with --as, or delete the topic first.")
+          : PointSource::Explain(status));
 }
 
 }  // namespace varve::server

@@ -9,7 +9,7 @@
 #include "common/base/error_detail.h"
 #include "server/api/share_group_service.h"
 #include "server/api/status_messages.h"
-#include "server/cluster/restored_terms.h"
+#include "server/cluster/new_history.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
@@ -162,14 +162,15 @@ TEST_F(RestoreInvariantsTest, NoTwoClustersHandOutTheSameIdentity) {
 }
 
 TEST(RestoredTermTest, RisesWithTheClockAndLeavesRoomForElections) {
-  const RestoredTerm first = ChooseRestoredTerm(Term(7), kToday);
+  const RestoredTerm first = ChooseRestoredTerm(Term(7), {}, kToday);
   const WallTime later = kToday + first.wait / kMillisecond;
-  EXPECT_GT(ChooseRestoredTerm(Term(7), later).term, first.term + 3);
-  const RestoredTerm second = ChooseRestoredTerm(first.term + 3, later);
+  EXPECT_GT(ChooseRestoredTerm(Term(7), {}, later).term, first.term + 3);
+  const RestoredTerm second = ChooseRestoredTerm(first.term + 3, {}, later);
   EXPECT_GT(second.term, first.term + 3 + kTermsLeftForLostElections);
-  EXPECT_GT(ChooseRestoredTerm(Term(7), later + second.wait / kMillisecond).term, second.term + 3);
+  EXPECT_GT(ChooseRestoredTerm(Term(7), {}, later + second.wait / kMillisecond).term,
+            second.term + 3);
   for (int64_t years = -60; years < 200; ++years) {
-    const RestoredTerm next = ChooseRestoredTerm(first.term, kToday + years * kYearMs);
+    const RestoredTerm next = ChooseRestoredTerm(first.term, {}, kToday + years * kYearMs);
     EXPECT_GT(next.term, first.term + kTermsLeftForLostElections);
     EXPECT_LT(next.term, kMaxTerm - 1'000'000);
     EXPECT_LE(next.wait, 18 * kSecond);
@@ -367,7 +368,9 @@ TEST_F(RestoreInvariantsTest, AShareGroupBeginsAnewInAPartitionThatRepeatsItsOff
   options.offset_gap = 0;
   options.choice.time = first.Backup().value().time;
   TieredCluster& restored = Restore(first.bucket().objects(), options, 3);
-  ASSERT_EQ(restored.Write({"alone", "new"}).value().base_offset, Offset(0));
+  const ProduceResult written = restored.Write({"alone", "new"}).value();
+  EXPECT_EQ(written.base_offset, Offset(0));
+  EXPECT_GT(written.leader_epoch, Term(kTermsSkippedWithoutClock));
   const ReadShareStateRequest request{"s",
                                       {{{altered->results[0].topic, PartitionId(0)}, Term(1)}}};
   const auto read = restored.Await<ReadShareStateReply>(

@@ -9,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/murmur2.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/broker_watch.h"
 #include "server/object_storage/backup/restore/queue_progress.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
@@ -178,6 +179,8 @@ TEST_F(RestorePartsTest, TheClusterServesItsHistoryBeforeItHasCopiedIt) {
   cluster.sim.node(0).Start();
   ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
   EXPECT_EQ(cluster.Values("t"), values);
+  EXPECT_THAT(Text(cluster.Backup({.drop_generation = old, .force = true}).status()),
+              HasSubstr("still copying"));
   cluster.bucket().faults() = {};
   ASSERT_TRUE(cluster.sim.scheduler.RunUntil(
       [&] { return cluster.sim.node(0).broker().catalogue().inherited_history() == nullptr; },
@@ -209,6 +212,41 @@ TEST_F(RestorePartsTest, NoPointIsCompleteWhileAnObjectOfTheSourceCannotBeCopied
   EXPECT_TRUE(cluster.Backup().value().complete);
   EXPECT_EQ(cluster.Verify().status(), absl::OkStatus());
   EXPECT_EQ(cluster.sim.node(0).broker().backup().health().value().archive_failure, "");
+}
+
+TEST_F(RestorePartsTest, NothingFailsWhileTheHistoryIsBeingCopied) {
+  const StoredObjects objects = BackUpHistory();
+  const WallTime now = clusters_.back().Wall();
+  const BackupOptions options{.interval = 2 * kSecond, .verify_period = 10 * kSecond};
+  TieredCluster& cluster = clusters_.emplace_back(2, 1, options, RestoreOptions(), objects);
+  cluster.sim.scheduler.SetWall(now);
+  cluster.bucket().faults().archive_put_delay = 60 * kSecond;
+  ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
+  Broker& broker = cluster.sim.node(0).broker();
+  const auto expect_no_failure = [&] {
+    BrokerSight sight;
+    broker.backup().Describe(sight);
+    EXPECT_EQ(sight.backup_failing + sight.backup_late + sight.backup_damaged +
+                  sight.backup_unverified + sight.archive_failing,
+              "");
+  };
+  EXPECT_THAT(cluster.Backup().value().stale_partitions, ElementsAre(HasSubstr("being copied")));
+  EXPECT_FALSE(cluster.Verify().value().complete);
+  for (int i = 0; i < 30; ++i) {
+    cluster.RunFor(kSecond);
+    expect_no_failure();
+  }
+  ASSERT_NE(broker.catalogue().inherited_history(), nullptr);
+  for (const RestorePointInfo& point : cluster.Points()) EXPECT_FALSE(point.complete);
+  EXPECT_LT(cluster.Wall() - broker.backup().health().value().safe_until, 10'000);
+  cluster.bucket().faults() = {};
+  for (int i = 0; i < 100 && broker.catalogue().inherited_history() != nullptr; ++i) {
+    cluster.RunFor(kSecond);
+    expect_no_failure();
+  }
+  EXPECT_TRUE(cluster.Backup().value().complete);
+  EXPECT_THAT(cluster.Listing().damaged, IsEmpty());
+  expect_no_failure();
 }
 
 TEST_F(RestorePartsTest, ASecondDisasterBeforeTheCopyNamesWhereTheHistoryIs) {
@@ -396,7 +434,7 @@ TEST_F(RestorePartsTest, SettingsActBeforeRetentionDoes) {
   BackUp(cluster);
   cluster.RunFor(60 * kSecond);
   EXPECT_THAT(RestoreTopic(cluster, {"t", "emptied"}).value().warnings,
-              ElementsAre(HasSubstr("--set")));
+              ElementsAre(HasSubstr("--set"), HasSubstr("partition 0 ends at offset 2;")));
   EXPECT_EQ(ReasonOf(RestoreTopic(cluster,
                                   {.topic = "t", .new_name = "u", .settings = {{"retention", "1"}}})
                          .status()),
@@ -405,7 +443,7 @@ TEST_F(RestorePartsTest, SettingsActBeforeRetentionDoes) {
       RestoreTopic(cluster, {.topic = "t", .new_name = "u", .settings = {{"retention.ms", "-1"}}})
           .value()
           .warnings,
-      IsEmpty());
+      ElementsAre(HasSubstr("without a gap")));
   cluster.RunFor(60 * kSecond);
   EXPECT_THAT(cluster.Values("u"), ElementsAre("a0", "a1"));
 }

@@ -6,6 +6,7 @@
 #include "common/record/record_batch_thin.h"
 #include "server/cluster/topic_settings.h"
 #include "tests/server/listeners/kafka/mirror/mirror_fixture.h"
+#include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -86,7 +87,7 @@ TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
   ASSERT_TRUE(
       Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>()).ok());
   RestartCopy();
-  EXPECT_EQ(CopyOf("t")->mirror, nullptr);
+  EXPECT_EQ(CopyOf("t")->mirror->mirror(), "");
   EXPECT_EQ(Conditions(), "");
 }
 

@@ -36,6 +36,13 @@ TEST(MirrorFormatTest, TheSamplesOfLevel9Open) {
             topic->mirror->DebugString());
 }
 
+TEST(MirrorFormatTest, ThePromotionAndTheRecoveryKeepTheirTerms) {
+  const auto topic = ReadTopicValue({}, absl::HexStringToBytes("0a017418012003f20106180140a08d06"));
+  EXPECT_EQ(topic.value()->mirror->first_term(), 100'000u);
+  const auto placement = ReadPartitionValue(absl::HexStringToBytes("0880081204080110019803a08d06"));
+  EXPECT_EQ(placement.value().recovery_term, Term(100'000));
+}
+
 class SourceLoginTest : public ::testing::Test {
  protected:
   absl::StatusOr<SourceLogin> Load(const std::string& text, const std::string& name = "k") {
