@@ -31,15 +31,23 @@ struct RestorePointInfo {
 struct CreateRestorePointRequest {
   bool adopt_store = false;
   std::string drop_branch = {};
+  std::string drop_generation = {};
+  bool force = false;
   std::vector<std::string> required_features = {};
 };
 struct ListRestorePointsRequest {
   uint32_t limit = 0;
+  bool other_generations = false;
   std::vector<std::string> required_features = {};
 };
 struct BackupBranchInfo {
   std::string id;
   std::vector<WallTime> times;
+};
+struct BackupGenerationInfo {
+  std::string id;
+  std::vector<WallTime> times;
+  bool ancestor = false;
 };
 struct ListRestorePointsReply {
   std::vector<RestorePointInfo> points;
@@ -51,6 +59,7 @@ struct ListRestorePointsReply {
   std::vector<WallTime> unchecked = {};
   std::string unchecked_cause = {};
   std::vector<std::string> lost_records = {};
+  std::vector<BackupGenerationInfo> other_generations = {};
 };
 struct VerifyRestorePointRequest {
   WallTime time;

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
 
@@ -36,6 +37,22 @@ bool PartitionPlacement::MayBeOn(NodeId node) const {
   return OnNode(node) != nullptr ||
          std::any_of(leaving.begin(), leaving.end(),
                      [node](const PlacedReplica& placed) { return placed.replica.node == node; });
+}
+
+UnusedOffsets TopicEntry::GapsOf(size_t partition) const {
+  UnusedOffsets gaps = partitions[partition].gaps;
+  const auto i = static_cast<int>(partition);
+  if (mirror == nullptr || mirrored || i >= mirror->first_client_offsets_size()) return gaps;
+  const int64_t to = mirror->first_client_offsets(i);
+  const int64_t copied = i < mirror->promoted_ends_size() ? mirror->promoted_ends(i) : -1;
+  gaps.Add({Offset(copied >= 0 ? copied : to - mirror->offset_gap()), Offset(to)});
+  return gaps;
+}
+
+void TopicEntry::RecordGap(size_t partition, Offset end, int64_t size, uint32_t feature_level) {
+  UnusedOffsets gaps = GapsOf(partition).Below(end);
+  gaps.Add({end, end + size});
+  partitions[partition].gaps = feature_level >= kFeatureLevel10 ? gaps : UnusedOffsets();
 }
 
 std::string FoldedTopicName(std::string_view name) {
@@ -143,9 +160,16 @@ std::shared_ptr<const InheritedHistory> Catalogue::inherited_history() const {
   return inherited_history_;
 }
 
-void Catalogue::SetInheritedHistory(std::shared_ptr<const InheritedHistory> history) {
+std::shared_ptr<const varve::state::v1::BackupOrigin> Catalogue::origin() const {
+  const std::shared_lock lock(mutex_);
+  return origin_;
+}
+
+void Catalogue::SetRestoreSource(std::shared_ptr<const InheritedHistory> history,
+                                 std::shared_ptr<const varve::state::v1::BackupOrigin> origin) {
   const std::unique_lock lock(mutex_);
   inherited_history_ = std::move(history);
+  origin_ = std::move(origin);
 }
 
 void Catalogue::SetGeneration(DirectoryId generation) {

@@ -18,11 +18,13 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "common/log/unused_offsets.h"
 #include "server/api/feature_level.h"
 #include "server/api/messages.h"
 #include "server/api/rebalance_messages.h"
 
 namespace varve::state::v1 {
+class BackupOrigin;
 class MirrorValue;
 }  // namespace varve::state::v1
 
@@ -49,6 +51,8 @@ struct PartitionPlacement {
   // An operator gave up the replicas up to this epoch, except the only founder; 0: never.
   ReplicaEpoch abandoned_through{};
   MoveReason move_reason = MoveReason::kOther;  // of the move in progress; stored from level 10 on
+  UnusedOffsets gaps = {};                      // stored from level 10 on; see TopicEntry::GapsOf
+  Term recovery_term = {};  // the least term since the latest recovery; stored from level 10 on
   [[nodiscard]] bool IsAbandoned(ReplicaId replica) const {
     return replica.epoch <= abandoned_through && !founders.empty() && replica != founders.front();
   }
@@ -85,6 +89,10 @@ struct TopicEntry {
   [[nodiscard]] uint32_t final_replication_factor() const {
     return std::max({replication_factor, promised_replication_factor, wanted_replication_factor});
   }
+  // The offsets of a partition that no record may get, including the gap of a promoted mirror.
+  [[nodiscard]] UnusedOffsets GapsOf(size_t partition) const;
+  // Call when the partition's log begins a new history at `end`, even if `size` is 0.
+  void RecordGap(size_t partition, Offset end, int64_t size, uint32_t feature_level);
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
 using MirrorRef = std::shared_ptr<const varve::state::v1::MirrorValue>;
@@ -169,7 +177,10 @@ class Catalogue {
   void PutMirror(const std::string& name, MirrorRef mirror);
   // Null if there is none.
   [[nodiscard]] std::shared_ptr<const InheritedHistory> inherited_history() const;
-  void SetInheritedHistory(std::shared_ptr<const InheritedHistory> history);
+  // Null unless the cluster is known to have begun with a restore.
+  [[nodiscard]] std::shared_ptr<const varve::state::v1::BackupOrigin> origin() const;
+  void SetRestoreSource(std::shared_ptr<const InheritedHistory> history,
+                        std::shared_ptr<const varve::state::v1::BackupOrigin> origin);
 
   // Around the changes of one entry.
   void BeginChange();
@@ -195,6 +206,7 @@ class Catalogue {
   DirectoryId generation_;
   TopicConfig topic_defaults_;
   std::shared_ptr<const InheritedHistory> inherited_history_;
+  std::shared_ptr<const varve::state::v1::BackupOrigin> origin_;
   std::atomic<uint32_t> store_token_{0};
   bool changing_ = true;
   std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};

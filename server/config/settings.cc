@@ -413,6 +413,14 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Maximum bytes per second that this broker fetches or serves for replicas that "
                     "are moving or have lost their data. It must exceed the write rate of those "
                     "partitions, or they never catch up. 0: no limit."},
+    {.key = "max_clock_step",
+     .type = SettingType::kDuration,
+     .initial = "72h",
+     .min = 60 * kS,
+     .max = 3650 * 24 * 3600 * kS,
+     .description = "A step of the wall clock or a downtime of up to this length counts as the age "
+                    "of data, and a larger one does not. If all clocks are wrong by that much, "
+                    "data may be deleted that much early. Give every broker the same value."},
     {.key = "producers.id_expiration",
      .type = SettingType::kDuration,
      .initial = "168h",
@@ -512,16 +520,16 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "restore.url",
      .type = SettingType::kText,
      .description = "Object store from which a new cluster is restored; --restore=URL is short for "
-                    "it. It is only read, with the other object_store settings. Give it to every "
-                    "broker, and remove it when the restore has finished."},
+                    "it. It is only read, with the other object_store settings. Give every broker "
+                    "the same restore settings, and remove them when the restore has finished."},
     {.key = "restore.point",
      .type = SettingType::kText,
      .description = "The newest restore point at or before this time is restored, such as "
                     "2026-03-01T12:00:00Z. Empty means the newest of all."},
     {.key = "restore.generation",
      .type = SettingType::kText,
-     .description = "Which backup is restored, if the store holds those of several clusters. The "
-                    "error without it lists them."},
+     .description = "Which backup is restored, if the store holds those of several clusters and "
+                    "restore.point does not choose one. The error without it lists them."},
     {.key = "restore.branch",
      .type = SettingType::kText,
      .description = "Which history is restored, if several copies of one cluster have written to "
@@ -537,10 +545,10 @@ constexpr auto kSettings = std::to_array<Setting>({
                     "logs each loss, with the partition and its offsets."},
     {.key = "restore.offset_gap",
      .type = SettingType::kText,
-     .initial = "random",
+     .initial = "0",
      .description =
-         "Offsets that each restored partition leaves unused, so that consumers without leader "
-         "epochs skip no new record: `random`, or a number from 0 to 1000000000."},
+         "Offsets that each restored partition leaves unused, so that consumers that store their "
+         "offsets elsewhere skip no new record: a number from 0 to 1000000000, or `random`."},
     {.key = "restore.check_space",
      .type = SettingType::kFlag,
      .initial = "true",

@@ -190,8 +190,9 @@ absl::Status MetadataFold::ReadObjectStore(std::string_view value) {
   catalogue_.SetStoreToken(store.token());
   InheritedHistory history{store.inherited().store_url(), store.inherited().point_key(), {}};
   for (const uint64_t group : store.inherited().group_ids()) history.groups.emplace(group);
-  catalogue_.SetInheritedHistory(
-      store.has_inherited() ? std::make_shared<InheritedHistory>(std::move(history)) : nullptr);
+  catalogue_.SetRestoreSource(
+      store.has_inherited() ? std::make_shared<InheritedHistory>(std::move(history)) : nullptr,
+      store.has_origin() ? std::make_shared<state::BackupOrigin>(store.origin()) : nullptr);
   return absl::OkStatus();
 }
 

@@ -15,7 +15,7 @@
 #include "common/base/text.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/audit/point_verifier.h"
-#include "server/object_storage/backup/lineage.h"
+#include "server/object_storage/backup/point_finder.h"
 #include "server/object_storage/s3/open_object_store.h"
 #include "server/process/point_queues.h"
 
@@ -124,8 +124,6 @@ class Tool {
   absl::Status CheckNotExpired(const PointName& point);
 
  private:
-  using Generations = std::map<DirectoryId, std::vector<Branch>>;
-
   // Runs `start(reply)` and waits for the reply. With a total, it reports the bytes that are read.
   template <class T, class Start>
   absl::StatusOr<T> Await(Start start, uint64_t total = 0) {
@@ -146,8 +144,6 @@ class Tool {
     } while (result.wait_for(kProgressInterval) == std::future_status::timeout);
     return result.get();
   }
-  // Those that have points; only the wanted one unless that is empty.
-  absl::StatusOr<Generations> FindGenerations(const DirectoryId& wanted);
 
   std::ostream& out_;
   const std::unique_ptr<Executor> home_ = ThreadExecutor("backup");
@@ -156,31 +152,16 @@ class Tool {
   BranchFinder branches_{calls_};
 };
 
-absl::StatusOr<Tool::Generations> Tool::FindGenerations(const DirectoryId& wanted) {
-  VARVE_ASSIGN_OR_RETURN(const auto ids, Await<std::vector<DirectoryId>>([this](auto reply) {
-                           calls_.ListGenerations(std::move(reply));
-                         }));
-  Generations generations;
-  for (const DirectoryId& id : ids) {
-    if (!wanted.empty() && id != wanted) continue;
-    VARVE_ASSIGN_OR_RETURN(const auto points, Await<std::vector<PointName>>([&](auto reply) {
-                             calls_.ListPoints(id, std::move(reply));
-                           }));
-    if (points.empty()) continue;
-    VARVE_ASSIGN_OR_RETURN(generations[id], Await<std::vector<Branch>>([&](auto reply) {
-                             branches_.Run(points, points, std::move(reply));
-                           }));
-  }
-  if (generations.empty() && !wanted.empty())
-    return MakeError(Reason::INVALID_REQUEST, store_.url(), " has no restore point of generation ",
-                     wanted.ToString());
-  return generations;
-}
-
 absl::StatusOr<Json> Tool::List(const DirectoryId& generation) {
-  VARVE_ASSIGN_OR_RETURN(const Generations generations, FindGenerations(generation));
+  VARVE_ASSIGN_OR_RETURN(const auto generations, Await<std::vector<Generation>>([this](auto reply) {
+                           ReadGenerations(calls_, /*origins=*/false, std::move(reply));
+                         }));
   Json listed = Json::array();
-  for (const auto& [id, branches] : generations) {
+  for (const Generation& one : generations) {
+    if (one.points.empty() || (!generation.empty() && one.id != generation)) continue;
+    VARVE_ASSIGN_OR_RETURN(const auto branches, Await<std::vector<Branch>>([&](auto reply) {
+                             branches_.Run(one.points, one.points, std::move(reply));
+                           }));
     std::map<RoundId, Json> by_round;
     for (const Branch& branch : branches) {
       for (const PointName& point : branch.points) {
@@ -191,35 +172,21 @@ absl::StatusOr<Json> Tool::List(const DirectoryId& generation) {
     }
     Json points = Json::array();
     for (auto at = by_round.rbegin(); at != by_round.rend(); ++at) points.push_back(at->second);
-    listed.push_back({{"generation", id.ToString()}, {"points", std::move(points)}});
+    listed.push_back({{"generation", one.id.ToString()}, {"points", std::move(points)}});
   }
+  if (listed.empty() && !generation.empty())
+    return WithAdvice(MakeError(Reason::INVALID_REQUEST, store_.url(),
+                                " has no restore point of generation ", generation.ToString()),
+                      "Leave --generation out to list all of them.");
   return Json{{"store_url", store_.url()}, {"generations", std::move(listed)}};
 }
 
-// Like a restore, it never chooses between two generations or branches.
 absl::StatusOr<Manifest> Tool::ReadPoint(const DirectoryId& generation, WallTime time) {
-  VARVE_ASSIGN_OR_RETURN(const Generations generations, FindGenerations(generation));
-  if (generations.empty())
-    return MakeError(Reason::INVALID_REQUEST, store_.url(), " has no restore point");
-  if (generations.size() > 1) {
-    std::string ids;
-    for (const auto& [id, unused] : generations) ids += (ids.empty() ? "" : ", ") + id.ToString();
-    return MakeError(Reason::INVALID_REQUEST, store_.url(),
-                     " has the backups of several clusters: set --generation to one of ", ids);
-  }
-  const std::vector<Branch>& branches = generations.begin()->second;
-  std::map<RoundId, PointName> candidates;
-  for (const Branch& branch : branches)
-    if (const auto found = FindPoint(branch.points, time); found.ok())
-      candidates.emplace(found->round, *found);
-  if (std::ranges::any_of(candidates, [&](const auto& one) { return one.second.time == time; }))
-    std::erase_if(candidates, [&](const auto& one) { return one.second.time != time; });
-  if (candidates.empty()) return FindPoint(branches.front().points, time).status();
-  if (candidates.size() > 1)
-    return MakeError(Reason::INVALID_REQUEST, "the backup has the branches ",
-                     DescribeBranches(branches), ": set --point to the exact time of a point");
-  return Await<Manifest>(
-      [&](auto reply) { calls_.ReadManifest(candidates.begin()->second, std::move(reply)); });
+  PointFinder finder(store_, *home_, {generation, time},
+                     {Reason::INVALID_REQUEST, "--", /*strict=*/false});
+  VARVE_ASSIGN_OR_RETURN(const PointName point,
+                         Await<PointName>([&](auto reply) { finder.Run(std::move(reply)); }));
+  return Await<Manifest>([&](auto reply) { calls_.ReadManifest(point, std::move(reply)); });
 }
 
 // The topics come from the manifest, so they are shown even if the queues cannot be read.
@@ -263,8 +230,9 @@ absl::Status Tool::CheckNotExpired(const PointName& point) {
       [&](auto reply) { calls_.ListPoints(point.generation, std::move(reply)); });
   if (!points.ok() || points->empty() || std::ranges::count(*points, point) > 0)
     return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, "restore point ", FormatPointTime(point.time),
-                   " has expired while it was read: choose a newer one");
+  return WithAdvice(MakeError(Reason::INVALID_REQUEST, "restore point ",
+                              FormatPointTime(point.time), " has expired while it was read"),
+                    "Choose a newer one with --point.");
 }
 
 absl::StatusOr<Json> Run(const std::vector<std::string>& arguments,

@@ -23,6 +23,7 @@ std::string ChangeDetails(const struct SetBrokerDutyRequest& request);
 std::string ChangeDetails(const struct RebalanceRequest& request);
 std::string ChangeDetails(const struct PinPartitionsRequest& request);
 std::string ChangeDetails(const struct AbortInPartitionRequest& request);
+std::string ChangeDetails(const struct CreateRestorePointRequest& request);
 std::string ChangeDetails(const struct DeleteRecordsReply& reply);
 std::string ChangeDetails(const struct ResetOffsetsReply& reply);
 std::string ChangeDetails(const struct CommitOffsetsReply& reply);

@@ -2,6 +2,7 @@
 import contextlib
 import http.client
 import json
+import pathlib
 import re
 
 import pytest
@@ -118,6 +119,11 @@ def test_grpc(secured, cluster):
     audit.call("Rebalance", "the cluster")
     secured.create_topic("saved")
     audit.call("CreateRestorePoint", "the cluster")
+    earlier = "e5b9b10f-ed12-29b5-b571-21b525ea6ef0"
+    folder = pathlib.Path(secured[1].settings["object_store.url"].removeprefix("file://"), "backup", earlier)
+    folder.mkdir()
+    (folder / "identity").write_text("varve backup\n")
+    audit.run("CreateRestorePoint", f'drop generation "{earlier}"', f"backup drop-generation {earlier} --yes")
     audit.call("RestoreTopic", 'topic "saved", topic "copy"', topic="saved", new_name="copy")
     audit.call("CreateMirror", cluster.bootstrap, spec={"name": "m", "servers": [cluster.bootstrap], "topics": "none"})
     for method in ("PauseMirror", "ResumeMirror", "PromoteMirror", "DeleteMirror"):

@@ -22,36 +22,17 @@ namespace {
 
 struct PointOptions {
   std::string point;
-  std::string branch;
+  std::string dropped;  // a branch or a generation
   bool yes = false;
   bool dry_run = false;
+  bool force = false;
 };
 
-// These calls take as long as the data does.
-Result<Client> ConnectPatiently(GlobalOptions global) {
-  if (!global.timeout_given) global.timeout = std::chrono::hours(1);
-  return Connect(global);
-}
-
-// 0 if the option is not given.
-Result<int64_t> ParsePoint(const std::string& point) {
-  const Result<int64_t> time = point.empty() ? Result<int64_t>(0) : ParseTime(point);
-  if (!time.ok()) return InContext("--point", time.status());
-  if (!point.empty() && *time <= 0)
-    return UsageError("--point must be after 1970", "See 'varve backup list'.");
-  return *time;
-}
-
-// An unreachable cluster is reported within the usual time.
 template <class Call>
 Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::string& point,
                                     Call call) {
   const Result<int64_t> time = ParsePoint(point);
   if (!time.ok()) return time.status();
-  const Result<Client> probe = Connect(global);
-  if (!probe.ok()) return probe.status();
-  if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
-    return listed.status();
   const Result<Client> client = ConnectPatiently(global);
   if (!client.ok()) return client.status();
   BackupAdmin admin(*client);
@@ -98,6 +79,34 @@ void NoteBackupState(const GlobalOptions& global, const BackupReport& report) {
                    : "some points cannot be checked: " + EscapeText(report.unchecked_cause));
 }
 
+// Adds a row for each point, and returns their names.
+std::vector<std::string> AddPointRows(const std::vector<int64_t>& times, const std::string& state,
+                                      Table* table) {
+  std::vector<std::string> names;
+  for (const int64_t time : times) table->AddRow({names.emplace_back(FormatTime(time)), state});
+  return names;
+}
+
+// The cluster's own points are worth showing even if the others cannot be listed.
+nlohmann::ordered_json ListOtherGenerations(const GlobalOptions& global, const Client& client,
+                                            Table* table) {
+  nlohmann::ordered_json json = nlohmann::ordered_json::array();
+  const Result<std::vector<BackupGeneration>> others = BackupAdmin(client).ListOtherGenerations();
+  if (!others.ok()) {
+    Note(global, "other generations are not shown: " + EscapeText(others.status().message()));
+    return nullptr;
+  }
+  for (const BackupGeneration& other : *others) {
+    const std::string state =
+        (other.ancestor ? "in earlier generation " : "in generation ") + EscapeText(other.id);
+    if (other.times_ms.empty()) Note(global, "the store has objects but no point " + state);
+    json.push_back({{"id", other.id},
+                    {"ancestor", other.ancestor},
+                    {"points", AddPointRows(other.times_ms, state, table)}});
+  }
+  return json;
+}
+
 CommandEnd ListRestorePoints(const GlobalOptions& global) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
@@ -119,19 +128,19 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
     table.AddRow({FormatTime(point.time_ms), state});
   }
   nlohmann::ordered_json branches = nlohmann::ordered_json::array();
-  for (const BackupBranch& branch : report->other_branches) {
-    std::vector<std::string> times;
-    for (const int64_t time : branch.times_ms)
-      table.AddRow({times.emplace_back(FormatTime(time)), "in branch " + EscapeText(branch.id)});
-    branches.push_back({{"id", branch.id}, {"points", times}});
-  }
+  for (const BackupBranch& branch : report->other_branches)
+    branches.push_back(
+        {{"id", branch.id},
+         {"points", AddPointRows(branch.times_ms, "in branch " + EscapeText(branch.id), &table)}});
+  const nlohmann::ordered_json generations = ListOtherGenerations(global, *client, &table);
   if (global.output != OutputFormat::kTable)
     return WriteOut(DumpBackupJson({{"store_url", backup->store_url},
                                     {"generation", backup->generation},
                                     {"failure", backup->failure},
                                     {"points", points},
                                     {"other_branches", branches},
-                                    {"lost_records", report->lost_records}}));
+                                    {"lost_records", report->lost_records},
+                                    {"other_generations", generations}}));
   if (backup->store_url.empty()) {
     Note(global, "there is no backup, because object_store.url is not set");
     return Status();
@@ -140,34 +149,47 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
   return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& id) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
-  if (!report.ok()) return report.status();
-  for (const BackupBranch& branch : report->other_branches) {
-    if (branch.id != id) continue;
-    std::vector<std::string> times;
-    Table table({{"BRANCH"}, {"WOULD DELETE"}});
-    for (const int64_t time : branch.times_ms)
-      table.AddRow({EscapeText(id), times.emplace_back(FormatTime(time))});
-    return WriteOut(global.output == OutputFormat::kTable
-                        ? table.Render(UseColour(STDOUT_FILENO))
-                        : DumpBackupJson({{"id", id}, {"points", times}}));
-  }
-  return UsageError("the store has no other branch " + ShellQuote(id), "See 'varve backup list'.");
+template <class Other>
+CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& kind, const std::string& id,
+                       const std::vector<Other>& others) {
+  const auto found = std::ranges::find(others, id, &Other::id);
+  if (found == others.end())
+    return UsageError("the store has no other " + kind + " " + ShellQuote(id),
+                      "See 'varve backup list'.");
+  std::vector<std::string> times;
+  Table table({{kind == "branch" ? "BRANCH" : "GENERATION"}, {"WOULD DELETE"}});
+  for (const int64_t time : found->times_ms)
+    table.AddRow({EscapeText(id), times.emplace_back(FormatTime(time))});
+  return WriteOut(global.output == OutputFormat::kTable
+                      ? table.Render(UseColour(STDOUT_FILENO))
+                      : DumpBackupJson({{"id", id}, {"points", times}}));
 }
 
-CommandEnd DropBranch(const GlobalOptions& global, const PointOptions& options) {
-  if (options.dry_run) return PreviewDrop(global, options.branch);
+// `kind` is "branch" or "generation".
+CommandEnd Drop(const GlobalOptions& global, const std::string& kind, const PointOptions& options) {
+  const bool branch = kind == "branch";
+  if (options.dry_run) {
+    const Result<Client> client = Connect(global);
+    if (!client.ok()) return client.status();
+    if (branch) {
+      const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
+      return report.ok() ? PreviewDrop(global, kind, options.dropped, report->other_branches)
+                         : CommandEnd(report.status());
+    }
+    const auto others = BackupAdmin(*client).ListOtherGenerations();
+    return others.ok() ? PreviewDrop(global, kind, options.dropped, *others)
+                       : CommandEnd(others.status());
+  }
   if (!options.yes) {
-    const Status status =
-        ConfirmDeletion("Delete the restore points of branch " + ShellQuote(options.branch) + "?",
-                        "dropping a branch deletes its restore points");
+    const std::string what = branch ? "restore points" : "restore points and remote segments";
+    const Status status = ConfirmDeletion(
+        "Delete the " + what + " of " + kind + " " + ShellQuote(options.dropped) + "?",
+        "dropping a " + kind + " deletes its " + what);
     if (!status.ok()) return status;
   }
   const auto drop = [&](BackupAdmin& admin, int64_t /*time*/) {
-    return admin.DropBranch(options.branch);
+    return branch ? admin.DropBranch(options.dropped)
+                  : admin.DropGeneration(options.dropped, options.force);
   };
   return ShowRestorePoint(global, CallAboutPoint(global, "", drop));
 }
@@ -238,20 +260,46 @@ void AddStoreCommands(CLI::App& backup, CommandContext& context) {
                             {"varve backup adopt", "varve backup adopt -o json"}),
                 context, options,
                 [](BackupAdmin& admin, int64_t /*time*/) { return admin.AdoptStore(); });
-  CLI::App* drop = AddCommand(
-      backup, "drop-branch", "Delete the restore points of another copy of the cluster",
-      {"varve backup drop-branch 1a2b3c4d --dry-run", "varve backup drop-branch 1a2b3c4d --yes"});
-  drop->add_option("ID", options->branch, "The branch, as 'varve backup list' shows it")
-      ->required();
-  drop->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
-  drop->add_flag("--dry-run", options->dry_run, "Show the points, and delete nothing");
-  AddCommonOptions(*drop, context.options, {"table", "json"});
-  drop->callback([&context, options] {
-    context.action = [&context, options] { return DropBranch(context.options, *options); };
-  });
+  const auto add_drop = [&](const std::string& kind, const char* description,
+                            const std::string& id) {
+    const std::string example = "varve backup drop-" + kind + " " + id;
+    CLI::App* drop = AddCommand(backup, "drop-" + kind, description,
+                                {(example + " --dry-run").c_str(), (example + " --yes").c_str()});
+    drop->add_option("ID", options->dropped, "The " + kind + ", as 'varve backup list' shows it")
+        ->required();
+    drop->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+    drop->add_flag("--dry-run", options->dry_run, "Show the points, and delete nothing");
+    AddCommonOptions(*drop, context.options, {"table", "json"});
+    drop->callback([&context, kind, options] {
+      context.action = [&context, kind, options] { return Drop(context.options, kind, *options); };
+    });
+    return drop;
+  };
+  add_drop("branch", "Delete the restore points of another copy of the cluster", "1a2b3c4d");
+  add_drop("generation", "Delete the backup and the remote segments of an earlier cluster",
+           "e5b9b10f-ed12-29b5-b571-21b525ea6ef0")
+      ->add_flag("--force", options->force,
+                 "Delete it although it seems to be in use, or this cluster has no complete point");
 }
 
 }  // namespace
+
+Result<int64_t> ParsePoint(const std::string& point) {
+  if (point.empty()) return int64_t{0};
+  const Result<int64_t> time = ParseTime(point);
+  if (!time.ok()) return InContext("--point", time.status());
+  if (*time <= 0) return UsageError("--point must be after 1970", "See 'varve backup list'.");
+  return *time;
+}
+
+Result<Client> ConnectPatiently(GlobalOptions global) {
+  const Result<Client> probe = Connect(global);
+  if (!probe.ok()) return probe.status();
+  if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
+    return listed.status();
+  if (!global.timeout_given) global.timeout = std::chrono::hours(1);
+  return Connect(global);
+}
 
 void AddBackupCommands(CLI::App& root, CommandContext& context) {
   CLI::App* backup = root.add_subcommand("backup", "Make, list, show and verify restore points");

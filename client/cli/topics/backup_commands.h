@@ -8,6 +8,12 @@ namespace varve::cli {
 
 void AddBackupCommands(CLI::App& root, CommandContext& context);
 
+// The value of --point; 0 if the option is not given.
+Result<int64_t> ParsePoint(const std::string& point);
+// For calls that take as long as their data does. An unreachable cluster is reported in the usual
+// time.
+Result<Client> ConnectPatiently(GlobalOptions global);
+
 }  // namespace varve::cli
 
 #endif  // VARVE_CLIENT_CLI_TOPICS_BACKUP_COMMANDS_H_

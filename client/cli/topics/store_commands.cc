@@ -218,7 +218,8 @@ CLI::Option* AddStoreOptions(CLI::App& command, StoreOptions& options) {
   const auto add = [&](const char* name, std::string& target, const char* description) {
     command.add_option(name, target, description)->needs(store);
   };
-  add("--generation", options.generation, "The backup of this cluster, if the store has several");
+  add("--generation", options.generation,
+      "The backup of this cluster, if --point does not choose it");
   add("--endpoint", options.endpoint, "The S3 server, as in object_store.endpoint");
   add("--region", options.region, "The bucket's region, as in object_store.region");
   add("--broker-config", options.config, "Take the settings object_store.* from this file");

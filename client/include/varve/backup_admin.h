@@ -38,6 +38,13 @@ struct BackupBranch {
   std::vector<int64_t> times_ms;  // the newest first
 };
 
+// The backup of another cluster in the same store. Its points have not been checked.
+struct BackupGeneration {
+  std::string id;
+  std::vector<int64_t> times_ms;  // the newest first
+  bool ancestor = false;          // this cluster is known to descend from it through restores
+};
+
 struct BackupReport {
   BackupDescription backup;
   std::vector<int64_t> damaged_times_ms;  // the points that need a missing or damaged object
@@ -60,7 +67,7 @@ struct TopicToRestore {
 // Another backup than the cluster's own.
 struct RestoreSource {
   std::string store_url = {};   // empty: object_store.url; else one of the setting restore.sources
-  std::string generation = {};  // empty: the cluster's own, or the only one in another store
+  std::string generation = {};  // empty: the time chooses; else the cluster's own or the only one
   std::string branch = {};      // if several copies of one cluster have written to it
 };
 
@@ -69,10 +76,10 @@ struct TopicRestoreOptions {
   bool accept_loss = false;  // Leaves out the records whose objects are missing or damaged.
   std::vector<std::pair<std::string, std::string>> settings = {};  // replace those of the point
   // Whether consumer groups get their offsets of the point. By default they do if the topic keeps
-  // its name and comes from the cluster's own backup.
+  // its name and comes from the backup of this cluster or of one of its ancestors.
   std::optional<bool> offsets = {};
-  // New records begin so many offsets after the restored ones. Unset: the broker chooses a gap that
-  // keeps consumers from skipping them.
+  // New records begin so many offsets after the restored ones. Unset: 0. With -1 the broker chooses
+  // a large random gap, which protects consumers that store their offsets elsewhere.
   std::optional<int64_t> offset_gap = {};
 };
 
@@ -100,7 +107,7 @@ struct RestoredQueue {
 };
 
 // Thread-safe. All calls block, for at most ClientOptions::request_timeout, which should be long
-// for a large backup. All but the listing fail with INVALID_CONFIG if the cluster has no object
+// for a large backup. All but the listings fail with INVALID_CONFIG if the cluster has no object
 // store or cannot use it. Listing requires kDescribe on the cluster, and all other calls kAlter.
 class VARVE_API BackupAdmin {
  public:
@@ -112,6 +119,11 @@ class VARVE_API BackupAdmin {
   Result<RestorePoint> AdoptStore();
   // The same, after deleting the points that only this other branch has.
   Result<RestorePoint> DropBranch(const std::string& id);
+  // The same, after deleting all objects of another generation. Without `force`, it refuses one
+  // that another cluster seems to use, and any while this cluster has no complete point.
+  Result<RestorePoint> DropGeneration(const std::string& id, bool force = false);
+  // The one with the newest point comes first.
+  Result<std::vector<BackupGeneration>> ListOtherGenerations();
   // `limit` 0: all.
   Result<BackupDescription> ListRestorePoints(uint32_t limit = 0);
   Result<BackupReport> DescribeBackup(uint32_t limit = 0);

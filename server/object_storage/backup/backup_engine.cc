@@ -5,11 +5,12 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_outcome.h"
 #include "common/base/text.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/audit/point_reports.h"
+#include "server/object_storage/backup/generation_drop.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/partition/leader_call.h"
 
@@ -54,14 +55,14 @@ BackupReply WithoutVainRetries(BackupReply reply) {
   };
 }
 
-// Only its exact time selects a point of another branch.
-absl::StatusOr<PointName> ChoosePoint(const StoreInventory& inventory, WallTime time) {
-  absl::StatusOr<PointName> own = FindPoint(inventory.points(), time);
-  if (own.ok() && own->time == time) return own;
-  for (const Branch& branch : inventory.other_branches())
-    for (const PointName& point : branch.points)
-      if (point.time == time) return point;
-  return own;
+// The audit log leaves out an error that says that nothing has changed.
+absl::Status PartlyDone(absl::Status why) {
+  KeepUnknownOutcome("UNKNOWN", &why);
+  return why;
+}
+
+size_t MostListedPoints(uint32_t limit) {
+  return limit == 0 ? kMostListedPoints : std::min<size_t>(limit, kMostListedPoints);
 }
 
 }  // namespace
@@ -184,6 +185,8 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
             if (!point.ok()) return reply(point.status());
             reply(SummaryOfNewPoint(**point, leader_->inventory()));
           });
+    case stored::BackupCall::KIND_DROP_GENERATION:
+      return DropThenCreatePoint(call, std::move(reply));
     case stored::BackupCall::KIND_LIST:
       return List(call, std::move(reply));
     case stored::BackupCall::KIND_VERIFY:
@@ -204,9 +207,7 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
 
 // Clients also ask for a single point to learn whether the cluster answers, so that waits less.
 void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
-  const size_t most = call.most_points() == 0
-                          ? kMostListedPoints
-                          : std::min<size_t>(call.most_points(), kMostListedPoints);
+  const size_t most = MostListedPoints(call.most_points());
   const Nanos limit = std::clamp<Nanos>(call.limit_ns(), 0, 24 * 3600 * kSecond);
   const MonoTime until =
       parts_.clock.Now() +
@@ -231,21 +232,81 @@ void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
       });
 }
 
+void BackupEngine::ListOtherGenerations(uint32_t limit, Reply<ListRestorePointsReply> reply) {
+  ReadGenerations(
+      calls_, /*origins=*/false,
+      [this, limit,
+       reply = std::move(reply)](const absl::StatusOr<std::vector<Generation>>& all) mutable {
+        if (!all.ok()) return reply(FinalStoreError(all.status(), "the store cannot be listed"));
+        const Generation own = OwnGeneration(parts_.catalogue);
+        ListRestorePointsReply out{{}, parts_.options.store->url(), own.id.ToString(), ""};
+        size_t left = MostListedPoints(limit);
+        for (const Generation& one : *all) {
+          if (one.id == own.id) continue;
+          out.other_generations.push_back({one.id.ToString(), {}, own.DescendsFrom(one.id)});
+          for (auto at = one.points.rbegin(); at != one.points.rend() && left > 0; ++at, --left)
+            out.other_generations.back().times.push_back(at->time);
+        }
+        reply(std::move(out));
+      });
+}
+
+void BackupEngine::DropThenCreatePoint(const stored::BackupCall& call, BackupReply reply) {
+  leader_->AwaitInventory([this, call,
+                           reply = std::move(reply)](const absl::Status& known) mutable {
+    if (!known.ok()) return reply(known);
+    if (topic_restore_ != nullptr)
+      return reply(MakeError(Reason::OVERLOADED, "a topic is being restored"));
+    auto next = [this, done = std::move(reply)](const absl::Status& status) mutable {
+      if (StoreFaultOf(status) != StoreFault::kNone)
+        return done(PartlyDone(
+            FinalStoreError(status, "the deletion has stopped, and continues when you repeat it")));
+      if (!status.ok()) return done(status);
+      stored::BackupCall create;
+      create.set_kind(stored::BackupCall::KIND_CREATE);
+      ServeAsController(
+          create, [answer = std::move(done)](absl::StatusOr<stored::BackupAnswer> point) mutable {
+            if (point.ok()) return answer(std::move(point));
+            answer(PartlyDone(FinalStoreError(
+                point.status(), "the generation is deleted, but no new point was made")));
+          });
+    };
+    DropGeneration(parts_, calls_, call, leader_->inventory().newest_sound().has_value(),
+                   std::move(next));
+  });
+}
+
+void BackupEngine::FindPointOf(const stored::BackupCall& call, Reply<PointName> reply) {
+  leader_->AwaitInventory(
+      [this, call, reply = std::move(reply)](const absl::Status& known) mutable {
+        if (!known.ok()) return reply(known);
+        const Generation own = OwnGeneration(parts_.catalogue);
+        const auto finder =
+            finders_.emplace(finders_.end(), *parts_.options.store, parts_.home,
+                             PointChoice{call.point_ms() == 0 ? own.id : DirectoryId(),
+                                         WantedTime(call, leader_->head(), parts_.catalogue)},
+                             PointCaller{Reason::INVALID_REQUEST, "--", /*strict=*/false, own,
+                                         leader_->inventory().points()});
+        finder->Run(lifetime_.GuardOn(parts_.home, [this, finder, done = std::move(reply)](
+                                                       absl::StatusOr<PointName> point) mutable {
+          finders_.erase(finder);
+          done(std::move(point));
+        }));
+      });
+}
+
 void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply) {
-  auto read = [this, call, reply = std::move(reply)](const absl::Status& status) mutable {
-    if (!status.ok()) return reply(status);
-    const auto point =
-        ChoosePoint(leader_->inventory(), WantedTime(call, leader_->head(), parts_.catalogue));
-    if (!point.ok()) return reply(point.status());
-    calls_.ReadManifest(*point, [this, name = *point, done = std::move(reply)](
-                                    absl::StatusOr<Manifest> manifest) mutable {
-      if (!BarsRestore(manifest.status())) return done(std::move(manifest));
-      NoteVerification(
-          name, {{GroupId{}, manifest.status()}},
-          [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
-    });
-  };
-  leader_->AwaitInventory(std::move(read));
+  FindPointOf(
+      call, [this, reply = std::move(reply)](const absl::StatusOr<PointName>& point) mutable {
+        if (!point.ok()) return reply(point.status());
+        calls_.ReadManifest(*point, [this, name = *point, done = std::move(reply)](
+                                        absl::StatusOr<Manifest> manifest) mutable {
+          if (!BarsRestore(manifest.status())) return done(std::move(manifest));
+          NoteVerification(
+              name, {{GroupId{}, manifest.status()}},
+              [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
+        });
+      });
 }
 
 void BackupEngine::Verify(Manifest point, BackupReply reply) {
@@ -257,8 +318,7 @@ void BackupEngine::Verify(Manifest point, BackupReply reply) {
                   const absl::StatusOr<std::vector<std::string>>& losses) mutable {
     const std::unique_ptr<PointVerifier> done = std::move(verification_);
     std::map<GroupId, absl::Status> errors = done->damaged();
-    if (BarsRestore(losses.status()) &&
-        (errors.empty() || ReasonOf(losses.status()) != Reason::DATA_LOSS))
+    if (BarsRestore(losses.status()) && ReasonOf(losses.status()) != Reason::DATA_LOSS)
       errors.insert_or_assign(GroupId{}, losses.status());
     if (!losses.ok() && errors.empty()) return reply(losses.status());
     using Outcome = absl::StatusOr<stored::BackupAnswer>;
@@ -273,6 +333,7 @@ void BackupEngine::Verify(Manifest point, BackupReply reply) {
 // Every object is missing from a directory that is not mounted, and none of them is damaged.
 void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors,
                                     Task done) {
+  if (point.generation != parts_.catalogue.generation()) return done();
   auto note = [this, point, errors = std::move(errors),
                done = std::move(done)](const absl::StatusOr<ObjectPart>& identity) mutable {
     const bool refused =
@@ -295,7 +356,8 @@ void BackupEngine::RestoreTopic(std::optional<Manifest> point, const stored::Bac
                                             absl::StatusOr<stored::BackupAnswer> answer) mutable {
     topic_restore_.reset();
     const absl::Status why = answer.status();
-    if (!IsUnreadable(why) || KeyNamedIn(why, name.generation).empty())
+    if (!IsUnreadable(why) ||
+        ObjectKeyOf(why).find(name.generation.ToString()) == std::string::npos)
       return reply(std::move(answer));
     NoteVerification(name, {{GroupId{}, why}},
                      [why, done = std::move(reply)]() mutable { done(why); });

@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
 
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -29,6 +30,8 @@ class BackupEngine {
   // Sends the call to the controller, and again while there is none and the caller waits.
   void AskController(stored::BackupCall call, const RequestContext& caller,
                      Reply<stored::BackupAnswer> reply);
+  // Leaves out this cluster's own. They share the `limit` on their points.
+  void ListOtherGenerations(uint32_t limit, Reply<ListRestorePointsReply> reply);
   void RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
                     Reply<RestorePointInfo> reply);
 
@@ -41,6 +44,8 @@ class BackupEngine {
   void Audit(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void ServeAsController(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void List(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  void DropThenCreatePoint(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  void FindPointOf(const stored::BackupCall& call, Reply<PointName> reply);
   // Reads the manifest that the call names.
   void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
   void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
@@ -52,6 +57,7 @@ class BackupEngine {
   const BackupParts parts_;
   BackupStatus& status_;
   StoreCalls calls_;
+  std::list<PointFinder> finders_;
   CutTaker cuts_;
   std::unique_ptr<Uploader> uploader_;
   Reply<stored::BackupAnswer> upload_reply_;

@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
@@ -30,6 +29,16 @@ constexpr int kManifestsPerAttempt = 8;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
+}
+
+// The copy after a restore is no failure; HistoryCopy reports it if it does not advance.
+std::string DescribeLack(const Manifest& point) {
+  const auto lacks = [](const stored::StalePartition& stale) { return !stale.awaits_copy(); };
+  const auto first = std::ranges::find_if(point.stale(), lacks);
+  if (first == point.stale().end()) return "";
+  return StrCat("the newest restore point lacks records of ",
+                std::ranges::count_if(point.stale(), lacks), " partition(s), such as ",
+                first->name(), ": ", first->cause());
 }
 
 // Without a complete point: the newest that may prove complete, or else the oldest of all. A new
@@ -101,7 +110,7 @@ void BackupLeader::CheckPoints(Nanos patience, Reply<bool> reply) {
       AddReader(patience, [current, reply = std::move(reply)](const absl::Status& status) mutable {
         status.ok() ? reply(*current) : reply(status);
       });
-  checker_.Check({[current] { *current = true; }, answer});
+  checker_.Check({[current] { *current = true; }, [answer](bool /*checked*/) { answer(); }});
 }
 
 std::function<void()> BackupLeader::AddReader(Nanos patience, ObjectStore::Done done) {
@@ -125,10 +134,9 @@ void BackupLeader::NoteVerification(const PointName& point,
   if (errors.empty()) memory_.SetRefusedRead("");
   for (const auto& [group, error] : errors) {
     if (!IsUnreadable(error)) memory_.SetRefusedRead(MessageOf(error));
-    const std::string key = KeyNamedIn(error, generation_);
-    *memory_.NoteDamage(key.empty() ? PointKey(point) : key).mutable_point() =
-        StoredRound(point.round);
-    if (chain_ && !GroupOfArchiveKey(generation_, key)) chain_->Distrust(group);
+    stored::StoreDamage& damage = memory_.NoteFailedRead(error, PointKey(point));
+    *damage.mutable_point() = StoredRound(point.round);
+    if (chain_ && !UploadOfKey(generation_, damage.key())) chain_->Distrust(group);
   }
   if (!errors.empty()) next_point_at_ = parts_.clock.Now();
   inventory_.Judge();
@@ -138,7 +146,7 @@ void BackupLeader::NoteVerification(const PointName& point,
   memory_.Save([this, answer, round = point.round, passed = errors.empty()](const absl::Status&) {
     if (memory_.damage().empty()) return answer();
     if (passed) return checker_.Recheck(round, answer);
-    checker_.Check({answer, answer});
+    checker_.Check({answer, [answer](bool /*checked*/) { answer(); }});
     if (!busy_) EndAttempt(kLongestPause);
   });
 }
@@ -219,8 +227,10 @@ void BackupLeader::DropBranch(Waiter& waiter) {
                                });
   PointDone done = std::move(waiter.done);
   served_.erase(served_.begin() + (&waiter - served_.data()));
-  done(MakeError(Reason::INVALID_REQUEST, "the store has no other branch ", QuoteText(id),
-                 others.empty() ? "" : "; it has ", DescribeBranches(others)));
+  done(
+      WithAdvice(MakeError(Reason::INVALID_REQUEST, "the store has no other branch ", QuoteText(id),
+                           others.empty() ? "" : "; it has ", DescribeBranches(others)),
+                 kSeeBackupList));
   OnSurvey();
 }
 
@@ -321,11 +331,7 @@ void BackupLeader::OnPublished(const absl::StatusOr<PointPublisher::Outcome>& ou
   last_stored_ = NameOf(point);
   failures_ = 0;
   store_full_ = false;
-  point_failure_ =
-      point.stale().empty()
-          ? ""
-          : StrCat("the newest restore point lacks records of ", point.stale_size(),
-                   " partition(s), such as ", point.stale(0).name(), ": ", point.stale(0).cause());
+  point_failure_ = DescribeLack(point);
   ShowHealth();
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(&point);
   next_point_at_ = cut_at_ + parts_.options.interval;
@@ -411,7 +417,13 @@ std::string BackupLeader::FindFailure() const {
 void BackupLeader::ShowHealth() {
   const std::optional<WallTime> sound = inventory_.newest_sound();
   health_.has_point = sound.has_value();
-  if (sound) {
+  const bool awaits_copy =
+      !inventory_.points().empty() && inventory_.points().back() == NameOf(head()) &&
+      !head().stale().empty() && DescribeLack(head()).empty() && inventory_.newest_damage().empty();
+  if (awaits_copy && history_.failure().empty()) {
+    // The source of the restore has the rest of this point, so the backup is not late.
+    health_.safe_until = NameOf(head()).time;
+  } else if (sound) {
     health_.safe_until = *sound;
   } else if (const std::optional<WallTime> latest = LatestPossiblySound(inventory_)) {
     health_.safe_until = std::min(health_.safe_until, *latest);

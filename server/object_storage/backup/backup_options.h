@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_OPTIONS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_OPTIONS_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <string>
@@ -39,6 +40,10 @@ struct BackupOptions {
   // Opens another store for reading, which then lives as long as `store`. Thread-safe; may be
   // empty.
   std::function<absl::StatusOr<ObjectStore*>(const std::string& url)> open_source = {};
+
+  // A running cluster that has made no point for this time is late.
+  [[nodiscard]] Nanos late_after() const { return std::max(5 * interval, kLeastLate); }
+  static constexpr Nanos kLeastLate = 300 * kSecond;
 };
 
 }  // namespace varve::server

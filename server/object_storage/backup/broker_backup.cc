@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "common/base/error.h"
@@ -18,15 +19,24 @@ static RequestScope ScopeOf(const VerifyRestorePointRequest& /*request*/) { retu
 
 namespace {
 
-constexpr size_t kMostBranchIdBytes = 64;
-constexpr int kLateIntervals = 5;
-constexpr Nanos kLeastLate = 300 * kSecond;
+constexpr size_t kMostDroppedIdBytes = 64;
 
 stored::BackupCall CallOfKind(stored::BackupCall::Kind kind, WallTime time = {}) {
   stored::BackupCall call;
   call.set_kind(kind);
   call.set_point_ms(time.value());
   return call;
+}
+
+absl::Status CheckPreparation(const CreateRestorePointRequest& request,
+                              const Catalogue& catalogue) {
+  const bool drops = !request.drop_generation.empty();
+  if (int{request.adopt_store} + int{!request.drop_branch.empty()} + int{drops} > 1)
+    return MakeError(Reason::INVALID_REQUEST,
+                     "give only one of adopt_store, drop_branch and drop_generation");
+  if (drops) return catalogue.RequireFeatureLevel(kFeatureLevel10, "deleting a generation");
+  return request.force ? MakeError(Reason::INVALID_REQUEST, "force requires drop_generation")
+                       : absl::OkStatus();
 }
 
 std::vector<RestorePointInfo> PointsIn(const stored::BackupAnswer& answer) {
@@ -56,7 +66,7 @@ void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
   if (health.damaged_objects > 0)
     sight.backup_damaged =
         StrCat(health.damaged_objects, " object(s) cannot be read, such as ", health.damaged_key);
-  const Nanos allowed = std::max(parts.options.verify_period, kLeastLate);
+  const Nanos allowed = std::max(parts.options.verify_period, BackupOptions::kLeastLate);
   if (!health.verified_since ||
       parts.clock.Wall() - *health.verified_since <= allowed / kMillisecond)
     return;
@@ -93,8 +103,9 @@ void BrokerBackup::Stop(Task done) {
 
 absl::Status BrokerBackup::CheckEnabled() const {
   if (parts_.options.store == nullptr)
-    return MakeError(Reason::INVALID_CONFIG, "node ", parts_.directory.identity().node,
-                     " makes no backup, because object_store.url is not set");
+    return WithAdvice(MakeError(Reason::INVALID_CONFIG, "node ", parts_.directory.identity().node,
+                                " makes no backup, because object_store.url is not set"),
+                      "Set it on every broker, and restart them.");
   return parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a backup");
 }
 
@@ -123,9 +134,8 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
   sight.backup_failing = health->failure;
   sight.archive_failing = health->archive_failure;
   DescribeVerification(*health, parts_, sight);
-  const Nanos allowed = std::max(kLateIntervals * parts_.options.interval, kLeastLate);
   if (parts_.options.interval == 0 ||
-      parts_.clock.Wall() - health->safe_until <= allowed / kMillisecond)
+      parts_.clock.Wall() - health->safe_until <= parts_.options.late_after() / kMillisecond)
     return;
   sight.backup_late = StrCat(health->has_point ? "the newest complete restore point is from "
                                                : "no complete restore point is known since ",
@@ -140,6 +150,8 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
   absl::Status valid = CheckEnabled();
   if (call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC)
     valid.Update(CheckTopicRestore(call, parts_.catalogue));
+  if constexpr (std::is_same_v<Request, CreateRestorePointRequest>)
+    valid.Update(CheckPreparation(request, parts_.catalogue));
   parts_.home.Post([weak = engine_, valid, pending, call, convert, context] {
     if (!valid.ok()) return pending->Answer(valid);
     const auto engine = weak.lock();
@@ -158,17 +170,26 @@ void BrokerBackup::CreateRestorePoint(RequestContext context, CreateRestorePoint
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_CREATE);
   if (!request.drop_branch.empty()) call.set_kind(stored::BackupCall::KIND_DROP_BRANCH);
   if (request.adopt_store) call.set_kind(stored::BackupCall::KIND_ADOPT_STORE);
-  call.set_branch(request.drop_branch.substr(0, kMostBranchIdBytes));
+  if (!request.drop_generation.empty()) call.set_kind(stored::BackupCall::KIND_DROP_GENERATION);
+  call.set_generation(request.drop_generation.substr(0, kMostDroppedIdBytes));
+  call.set_force(request.force);
+  call.set_branch(request.drop_branch.substr(0, kMostDroppedIdBytes));
   Ask(context, Rpc::kCreateRestorePoint, request, call, std::move(reply), &OnlyPointIn);
 }
 
 void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
                                      Reply<ListRestorePointsReply> reply) {
-  if (parts_.options.store == nullptr) {
-    if (auto pending =
-            admission_.Admit(context, Rpc::kListRestorePoints, request, std::move(reply)))
-      parts_.home.Post([pending] { pending->Answer(ListRestorePointsReply{}); });
-    return;
+  if (parts_.options.store == nullptr || request.other_generations) {
+    const auto pending =
+        admission_.Admit(context, Rpc::kListRestorePoints, request, std::move(reply));
+    if (!pending) return;
+    return parts_.home.Post([weak = engine_, pending, limit = request.limit] {
+      const auto engine = weak.lock();
+      if (engine == nullptr) return pending->Answer(ListRestorePointsReply{});
+      engine->ListOtherGenerations(limit, [pending](absl::StatusOr<ListRestorePointsReply> listed) {
+        pending->Answer(std::move(listed));
+      });
+    });
   }
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_LIST);
   call.set_most_points(request.limit);

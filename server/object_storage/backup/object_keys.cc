@@ -49,6 +49,9 @@ std::string PacksPrefix(const DirectoryId& generation) {
 std::string PointsPrefix(const DirectoryId& generation) {
   return GenerationPrefix(generation) + "points/";
 }
+std::string QueueRestoresPrefix(const DirectoryId& generation) {
+  return StrCat("restores/queues/", generation.ToString(), "/");
+}
 
 std::string PackKey(const DirectoryId& generation, RoundId round, uint32_t node, uint32_t number) {
   return StrCat(PacksPrefix(generation), RoundText(round), KeyHex(node, 8), "-", KeyHex(number, 8));

@@ -32,6 +32,7 @@ inline constexpr std::string_view kBackupPrefix = "backup/";
 std::string GenerationPrefix(const DirectoryId& generation);
 std::string PacksPrefix(const DirectoryId& generation);
 std::string PointsPrefix(const DirectoryId& generation);
+std::string QueueRestoresPrefix(const DirectoryId& generation);
 
 // Keys of one kind sort by their round.
 std::string PackKey(const DirectoryId& generation, RoundId round, uint32_t node, uint32_t number);

@@ -1,47 +1,71 @@
 #include "server/object_storage/backup/point_finder.h"
 
+#include <algorithm>
+#include <map>
 #include <utility>
 
-#include "common/base/error.h"
-
 namespace varve::server {
+namespace {
+
+constexpr size_t kMostNamedGenerations = 20;
+
+std::string DescribeGenerations(const std::vector<Generation>& generations) {
+  std::string text;
+  for (size_t i = 0; i < std::min(generations.size(), kMostNamedGenerations); ++i)
+    text += StrCat(i == 0 ? "" : ", ", generations[i].id.ToString(), " (",
+                   generations[i].origin.ancestors().empty() ? "" : "a restored cluster, ",
+                   FormatPointTime(generations[i].points.front().time), " to ",
+                   FormatPointTime(generations[i].newest()), ")");
+  return generations.size() > kMostNamedGenerations ? text + ", and older ones" : text;
+}
+
+}  // namespace
 
 void PointFinder::Run(Reply<PointName> reply) {
   reply_ = std::move(reply);
-  calls_.ListGenerations([this](absl::StatusOr<std::vector<DirectoryId>> generations) {
-    if (!generations.ok()) return reply_(generations.status());
-    unlisted_ = *std::move(generations);
-    ListNext();
-  });
+  if (caller_.own_branch && choice_.generation == caller_.own.id)
+    return reply_(ChooseAmong(*caller_.own_branch));
+  ReadGenerations(calls_, /*origins=*/choice_.generation.empty(),
+                  [this](absl::StatusOr<std::vector<Generation>> generations) {
+                    generations.ok() ? OnGenerations(*std::move(generations))
+                                     : reply_(generations.status());
+                  });
 }
 
-void PointFinder::ListNext() {
-  if (unlisted_.empty()) return ChooseGeneration();
-  calls_.ListPoints(unlisted_.back(), [this](absl::StatusOr<std::vector<PointName>> points) {
-    if (!points.ok()) return reply_(points.status());
-    if (!points->empty()) points_[unlisted_.back()] = *std::move(points);
-    unlisted_.pop_back();
-    ListNext();
-  });
+absl::Status PointFinder::Refuse(const std::string& why) const {
+  return WithAdvice(MakeErrorText(caller_.reason, why),
+                    StrCat("See 'varve backup list --store ", url_, "'."));
 }
 
-void PointFinder::ChooseGeneration() {
-  if (points_.empty())
-    return reply_(MakeError(Reason::CONFIG_FILE_INVALID, url_, " has no restore point"));
-  const bool only = choice_.generation.empty() && points_.size() == 1;
-  if (const auto at = only ? points_.begin() : points_.find(choice_.generation);
-      at != points_.end())
-    return branches_.Run(
-        at->second, at->second, [this](const absl::StatusOr<std::vector<Branch>>& branches) {
-          branches.ok() ? reply_(ChooseBranch(*branches)) : reply_(branches.status());
-        });
-  std::string choices;
-  for (const auto& [generation, points] : points_)
-    choices += StrCat(choices.empty() ? "" : ", ", generation.ToString(), " (",
-                      FormatPointTime(points.front().time), " to ",
-                      FormatPointTime(points.back().time), ")");
-  reply_(MakeError(Reason::CONFIG_FILE_INVALID, "set restore.generation to one of the backups in ",
-                   url_, ": ", choices));
+void PointFinder::OnGenerations(std::vector<Generation> generations) {
+  std::erase_if(generations, [](const Generation& one) { return one.points.empty(); });
+  if (generations.empty())
+    return reply_(
+        WithAdvice(MakeError(caller_.reason, url_, " has no restore point"),
+                   "Check that the URL is the object_store.url of the cluster that made "
+                   "the backup. On a running cluster, 'varve backup now' makes a point."));
+  const auto named = std::ranges::find(generations, choice_.generation, &Generation::id);
+  const Generation* chosen = named == generations.end() ? nullptr : &*named;
+  if (choice_.generation.empty()) chosen = ChooseGeneration(generations, choice_.time, caller_.own);
+  if (chosen == nullptr)
+    return reply_(Refuse(StrCat(
+        "set ", caller_.prefix, "generation to one of the backups in ", url_, ": ",
+        DescribeGenerations(generations),
+        choice_.generation.empty()
+            ? StrCat("; or set ", caller_.prefix, "point to a time at which only one made points")
+            : "")));
+  if (caller_.own_branch && chosen->id == caller_.own.id) {
+    // Only its exact time selects a point of another branch.
+    const auto exact = std::ranges::find(chosen->points, choice_.time, &PointName::time);
+    const bool foreign =
+        exact != chosen->points.end() &&
+        std::ranges::count(*caller_.own_branch, exact->time, &PointName::time) == 0;
+    return foreign ? reply_(*exact) : reply_(ChooseAmong(*caller_.own_branch));
+  }
+  branches_.Run(chosen->points, chosen->points,
+                [this](const absl::StatusOr<std::vector<Branch>>& branches) {
+                  branches.ok() ? reply_(ChooseBranch(*branches)) : reply_(branches.status());
+                });
 }
 
 // No choice is needed for a time before the fork, or for the exact time of a point.
@@ -49,8 +73,7 @@ absl::StatusOr<PointName> PointFinder::ChooseBranch(const std::vector<Branch>& b
   if (!choice_.branch.empty()) {
     if (const Branch* chosen = FindBranch(branches, choice_.branch))
       return ChooseAmong(chosen->points);
-    return MakeError(Reason::CONFIG_FILE_INVALID, "restore.branch must be one of ",
-                     DescribeBranches(branches));
+    return Refuse(StrCat(caller_.prefix, "branch must be one of ", DescribeBranches(branches)));
   }
   std::map<RoundId, const Branch*> candidates;
   for (const Branch& branch : branches) {
@@ -61,25 +84,28 @@ absl::StatusOr<PointName> PointFinder::ChooseBranch(const std::vector<Branch>& b
   if (candidates.size() <= 1)
     return ChooseAmong(candidates.empty() ? branches.front().points
                                           : candidates.begin()->second->points);
-  return MakeError(Reason::CONFIG_FILE_INVALID, "several copies of the cluster have written to ",
-                   url_, ", as after a start from disk images: set restore.branch to one of ",
-                   DescribeBranches(branches));
+  return Refuse(StrCat("several copies of the cluster have written to ", url_,
+                       ", as after a start from disk images: set ", caller_.prefix,
+                       caller_.strict ? "branch to" : "point to the exact time of a point in",
+                       " one of ", DescribeBranches(branches)));
 }
 
 absl::StatusOr<PointName> PointFinder::ChooseAmong(const std::vector<PointName>& points) const {
   const absl::StatusOr<PointName> found = FindPoint(points, choice_.time);
-  if (!found.ok())
-    return MakeError(Reason::CONFIG_FILE_INVALID, "restore.point: ", MessageOf(found.status()));
-  if (found->complete || found->time == choice_.time) return *found;
+  if (points.empty())
+    return WithAdvice(
+        found.status(),
+        "Run 'varve backup now', or name a point of an earlier generation with --point.");
+  if (!found.ok()) return Refuse(StrCat(caller_.prefix, "point: ", MessageOf(found.status())));
+  if (found->complete || found->time == choice_.time || !caller_.strict) return *found;
   std::string complete;
   for (const PointName& point : points)
     if (point.complete && point.round < found->round)
       complete = StrCat(", or to ", FormatPointTime(point.time), " for the last complete point");
-  return MakeError(
-      Reason::CONFIG_FILE_INVALID,
+  return Refuse(StrCat(
       "the restore point is partial, so transactions may be split, or remote segments may be "
-      "missing: set restore.point to ",
-      FormatPointTime(found->time), " to accept that", complete);
+      "missing: set ",
+      caller_.prefix, "point to ", FormatPointTime(found->time), " to accept that", complete));
 }
 
 }  // namespace varve::server

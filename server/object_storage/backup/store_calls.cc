@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/object_storage/archive/object_scan.h"
 
 namespace varve::server {
 namespace {
@@ -12,22 +13,12 @@ namespace {
 constexpr size_t kDeletionsAtOnce = 8;
 constexpr size_t kManifestPieceBytes = size_t{8} << 20;
 
-// The usual advice for DATA_LOSS is about a data directory.
-absl::Status WithManifestAdvice(absl::Status why) {
-  if (ReasonOf(why) == Reason::DATA_LOSS)
-    SetErrorDetail(
-        "advice", "Put the object back into the object store, or use another restore point.", &why);
-  return why;
-}
-
 }  // namespace
 
-struct StoreCalls::Listing {
-  std::string prefix;
-  std::string before;
-  Reply<std::vector<std::string>> reply;
-  std::vector<std::string> keys = {};
-};
+absl::Status WithAdvice(absl::Status why, std::string_view advice) {
+  SetErrorDetail("advice", advice, &why);
+  return why;
+}
 
 struct StoreCalls::Reading {
   std::string key;
@@ -46,26 +37,14 @@ struct StoreCalls::Deletion {
   absl::Status status;
 };
 
-void StoreCalls::ListKeys(std::string prefix, std::string before,
+void StoreCalls::ListKeys(const std::string& prefix, std::string before,
                           Reply<std::vector<std::string>> reply) {
-  ListOn(
-      std::make_unique<Listing>(Listing{std::move(prefix), std::move(before), std::move(reply)}));
-}
-
-void StoreCalls::ListOn(std::unique_ptr<Listing> listing) {
-  ObjectQuery query{listing->prefix, listing->keys.empty() ? "" : listing->keys.back()};
-  query.long_page = true;
-  auto take = [this, listing = std::move(listing)](absl::StatusOr<ObjectPage> page) mutable {
-    if (!page.ok()) return listing->reply(page.status());
-    for (ObjectInfo& object : page->objects) {
-      if (!listing->before.empty() && object.key >= listing->before)
-        return listing->reply(std::move(listing->keys));
-      listing->keys.push_back(std::move(object.key));
-    }
-    if (page->more) return ListOn(std::move(listing));
-    listing->reply(std::move(listing->keys));
-  };
-  store_.List(std::move(query), home_, lifetime_.Guard(std::move(take)));
+  const auto keys = std::make_shared<std::vector<std::string>>();
+  const auto visit = [keys](const ObjectInfo& object) { keys->push_back(object.key); };
+  ScanObjects(store_, home_, lifetime_, {prefix, {prefix}, visit, std::move(before)},
+              [keys, reply = std::move(reply)](const absl::StatusOr<int>& scanned) mutable {
+                scanned.ok() ? reply(std::move(*keys)) : reply(scanned.status());
+              });
 }
 
 void StoreCalls::ListPoints(const DirectoryId& generation, Reply<std::vector<PointName>> reply) {
@@ -105,13 +84,11 @@ void StoreCalls::ListGenerationsFrom(std::string after, std::vector<DirectoryId>
 void StoreCalls::ReadManifest(const PointName& point, Reply<Manifest> reply) {
   auto decode = [point,
                  reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return reply(WithManifestAdvice(bytes.status()));
+    if (!bytes.ok()) return reply(bytes.status());
     absl::StatusOr<Manifest> manifest = DecodeManifest(bytes->view());
     if (manifest.ok() && NameOf(*manifest) != point)
       manifest = MakeError(Reason::DATA_LOSS, "it is the manifest of another restore point");
-    if (!manifest.ok())
-      return reply(
-          WithManifestAdvice(AddContext(manifest.status(), StrCat("object ", PointKey(point)))));
+    if (!manifest.ok()) return reply(AboutObject(PointKey(point), manifest.status()));
     reply(std::move(manifest));
   };
   ReadOn(std::make_unique<Reading>(
@@ -135,10 +112,9 @@ void StoreCalls::ReadOn(std::unique_ptr<Reading> reading) {
   std::string key = reading->key;
   auto take = [this, reading = std::move(reading)](absl::StatusOr<ObjectPart> part) mutable {
     const auto refuse = [&](std::string_view why) {
-      reading->reply(MakeError(Reason::DATA_LOSS, "object ", reading->key, " ", why));
+      reading->reply(ObjectError(ObjectState::kDamaged, reading->key, why));
     };
-    if (absl::IsNotFound(part.status())) return refuse("is missing");
-    if (!part.ok()) return reading->reply(part.status());
+    if (!part.ok()) return reading->reply(AboutObject(reading->key, part.status()));
     if (std::exchange(reading->whole, false)) reading->left = part->object_size;
     if (reading->left > kMaxManifestBytes) return refuse("is too large");
     if (part->bytes.empty() || part->bytes.size() > reading->left ||
@@ -159,6 +135,25 @@ void StoreCalls::DeleteKeys(std::vector<std::string> keys, ObjectStore::Done don
   deletion->keys = std::move(keys);
   deletion->done = std::move(done);
   home_.Post(lifetime_.Guard([this, deletion] { DeleteOn(deletion); }));
+}
+
+void StoreCalls::DeleteFolders(std::vector<ObjectQuery> folders, ObjectStore::Done done) {
+  if (folders.empty()) return done(absl::OkStatus());
+  ObjectQuery query = folders.front();
+  query.long_page = true;
+  auto take = [this, folders = std::move(folders),
+               done = std::move(done)](absl::StatusOr<ObjectPage> page) mutable {
+    if (!page.ok()) return done(page.status());
+    std::vector<std::string> keys;
+    for (ObjectInfo& object : page->objects) keys.push_back(std::move(object.key));
+    if (!keys.empty()) folders.front().start_after = keys.back();
+    if (!page->more) folders.erase(folders.begin());
+    DeleteKeys(std::move(keys), [this, left = std::move(folders),
+                                 next = std::move(done)](const absl::Status& status) mutable {
+      status.ok() ? DeleteFolders(std::move(left), std::move(next)) : next(status);
+    });
+  };
+  store_.List(std::move(query), home_, lifetime_.Guard(std::move(take)));
 }
 
 void StoreCalls::DeleteOn(const std::shared_ptr<Deletion>& deletion) {

@@ -4,29 +4,29 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/api/backup_service.h"
+#include "server/cluster/new_history.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"
-#include "server/object_storage/backup/restore/source_age.h"
-#include "server/partition/clock_from_logs.h"
+#include "server/object_storage/backup/restore/restore_settings.h"
+#include "server/partition/clock_watch.h"
 
 namespace varve::server {
 namespace {
+
+// Retention would delete much of an older restore point before anybody has looked at it.
+constexpr int64_t kOldPointMs = int64_t{3600} * 1000;
 
 absl::Status CheckOmitted(const std::set<std::string>& names, const Manifest& point) {
   for (const std::string& name : names) {
     const bool known = std::any_of(point.topics().begin(), point.topics().end(),
                                    [&](const auto& topic) { return topic.name() == name; });
     if (!known || IsInternalTopic(name))
-      return MakeError(Reason::CONFIG_FILE_INVALID, "restore.without_topics: \"", name,
-                       known ? "\" cannot be left out" : "\" is not in the restore point");
+      return WithAdvice(
+          MakeError(Reason::CONFIG_FILE_INVALID, "restore.without_topics: \"", name,
+                    known ? "\" cannot be left out" : "\" is not in the restore point"),
+          "Remove that name. 'varve backup show --store URL' lists the topics.");
   }
   return absl::OkStatus();
-}
-
-bool HasRemoteSegments(const Manifest& point) {
-  return std::ranges::any_of(
-      point.logs(), [](const stored::LogImage& image) { return image.cut().archive_bytes() > 0; });
 }
 
 }  // namespace
@@ -49,6 +49,21 @@ auto ClusterRestore::Then(Step step) {
   return [this, step](const absl::Status& status) { status.ok() ? step() : done_(status); };
 }
 
+absl::Status ClusterRestore::CheckDirectory(const std::optional<RestoreMarker>& marker,
+                                            bool joins) const {
+  if (!source_) return absl::OkStatus();
+  if (!marker && !parts_.directory.groups().empty())
+    return WithAdvice(
+        MakeError(Reason::CONFIG_FILE_INVALID, "restore requires an empty data directory, and ",
+                  parts_.path, " holds a cluster"),
+        kKeepOrRestoreAnew);
+  if (joins && (!marker || marker->unfinished))
+    options_.warn(std::string(kSettingsLeftOver),
+                  MakeError(Reason::CONFIG_FILE_INVALID, "this broker joins a running cluster. ",
+                            kKeepOrRestoreAnew));
+  return ReconcileRestoreSettings(parts_, options_, marker);
+}
+
 void ClusterRestore::Run(const Formed* formed, ObjectStore::Done done) {
   done_ = std::move(done);
   const auto read = ReadRestoreMarker(parts_.files, parts_.path);
@@ -56,32 +71,23 @@ void ClusterRestore::Run(const Formed* formed, ObjectStore::Done done) {
   const RestoreMarker marker = read->value_or(RestoreMarker());
   const bool follows = formed != nullptr && formed->loads_share;
   const bool joins = formed != nullptr && !formed->founds && !follows;
+  if (const absl::Status usable = CheckDirectory(*read, joins); !usable.ok()) return done_(usable);
   // The cluster has begun to run, which it does only after this directory has reported its share.
   if (marker.unfinished && joins && formed->metadata_epoch == ReplicaEpoch(1))
-    return Finish(marker.unfinished->time, /*has_logs=*/true);
+    return Finish(marker.unfinished->time);
   if (marker.unfinished && (joins || !source_))
     return done_(MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
                            " holds an unfinished restore: start with --restore to continue it, or "
                            "empty the directory"));
   ApplyPause(marker);
   if (!source_ || (read->has_value() && !marker.unfinished)) return done_(absl::OkStatus());
-  if (!marker.unfinished && !parts_.directory.groups().empty())
-    return done_(MakeError(Reason::CONFIG_FILE_INVALID,
-                           "restore requires an empty data directory, and ", parts_.path,
-                           " holds a cluster"));
-  // The point only decides about the pause. A broker that is replaced much later may not find it.
-  if (joins)
-    return FindSourceAge(calls_.emplace(*options_.store, parts_.home), options_.choice,
-                         parts_.directory.identity().cluster, parts_.clock.Wall(),
-                         [this](WallTime time) { Finish(time, /*has_logs=*/false); });
+  // It learns of the pause from the heartbeats of the other brokers.
+  if (joins) return done_(WriteRestoreMarker(parts_.files, parts_.path, {}));
   calls_.emplace(*source_, parts_.home);
   share_ = exchange_.OwnShare();
   point_time_ = marker.unfinished.value_or(PointName{{}, {}, parts_.clock.Wall()}).time;
   if (follows) return Follow();
-  if (formed != nullptr) {
-    without_restore_ = formed->without_restore;
-    with_restore_ = formed->with_restore;
-  }
+  if (formed != nullptr) with_restore_ = formed->with_restore;
   if (marker.unfinished) return Lead(*marker.unfinished);
   finder_->Run([this](const absl::StatusOr<PointName>& point) {
     point.ok() ? Lead(*point) : done_(point.status());
@@ -103,12 +109,6 @@ void ClusterRestore::ReadPoint(const PointName& point, Task next) {
 // --- The first broker
 
 void ClusterRestore::Lead(const PointName& point) {
-  const PointChoice& choice = options_.choice;
-  if ((choice.time != WallTime{} && choice.time < point.time) ||
-      (!choice.generation.empty() && choice.generation != point.generation))
-    return done_(MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
-                           " holds a part of restore point ", FormatPointTime(point.time),
-                           ": empty it to restore another one"));
   ReadPoint(point, [this, point] {
     absl::Status status = CheckPoint();
     if (status.ok()) status = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
@@ -122,13 +122,7 @@ absl::Status ClusterRestore::CheckPoint() const {
     return MakeError(Reason::CONFIG_FILE_INVALID,
                      "a restored cluster needs a new id, which keeps the former brokers out: "
                      "change or remove cluster_id, and empty the data directory");
-  VARVE_RETURN_IF_ERROR(CheckOmitted(options_.without_topics, point_));
-  // Each broker pauses retention by itself, so one that knows nothing of the restore would not.
-  if (without_restore_.empty() || parts_.clock.Wall() - WallTime(point_.time_ms()) <= kOldPointMs)
-    return absl::OkStatus();
-  return MakeError(Reason::CONFIG_FILE_INVALID, "node ", without_restore_.front(),
-                   " was started without --restore, so its retention would delete the old records "
-                   "of this restore point at once: give every broker the same restore settings");
+  return CheckOmitted(options_.without_topics, point_);
 }
 
 // An earlier restore may have written to the new cluster's store, which need not work yet. Only a
@@ -159,14 +153,15 @@ void ClusterRestore::GatherShares() {
   plan_.set_generation(StoredId(parts_.directory.identity().directory));
   plan_.set_point_key(PointKey(NameOf(point_)));
   plan_.set_term(terms_->term().value());
-  plan_.set_offset_gap(options_.offset_gap == kRandomOffsetGap
-                           ? ChooseOffsetGap(parts_.directory.identity().directory, 0)
-                           : options_.offset_gap);
+  plan_.set_offset_gap(
+      ChooseOffsetGap(options_.offset_gap, parts_.directory.identity().directory, 0));
   // To accept a loss, the restore must read every object before it writes the list that names them.
   plan_.set_defers_history(point_.has_lineage() && !options_.accept_loss);
   *plan_.add_shares() = share_;
   for (const NodeId node : with_restore_) plan_.add_shares()->set_node(node.value());
   if (const absl::Status resumed = exchange_.Resume(&plan_); !resumed.ok()) return done_(resumed);
+  const std::vector<std::string> settings = RestoreSettingsOf(options_);
+  plan_.mutable_settings()->Assign(settings.begin(), settings.end());
   // An earlier run's assignment may name a damaged topic that is now left out.
   const auto assign = [this, nodes = plan_.nodes()] {
     *plan_.mutable_nodes() = nodes;
@@ -208,8 +203,7 @@ void ClusterRestore::LoadMetadata() {
   if (const absl::Status saved = exchange_.Save(plan_); !saved.ok()) return done_(saved);
   loader_->LoadMetadata(plan_, Then([this] {
                           const absl::Status reported = loader_->ReportLosses();
-                          reported.ok() ? Finish(WallTime(point_.time_ms()), /*has_logs=*/true)
-                                        : done_(reported);
+                          reported.ok() ? Finish(WallTime(point_.time_ms())) : done_(reported);
                         }));
 }
 
@@ -226,11 +220,13 @@ bool ClusterRestore::TakeAnswers(const ShareExchange::Answers& answers) {
     const auto listed = std::ranges::find(answer.brokers, self.node, &BrokerInfo::node);
     if (answer.cluster != self.cluster || listed == answer.brokers.end()) continue;
     if (listed->directory != self.directory) {
-      done_(MakeError(Reason::FOREIGN_DIRECTORY,
-                      "the cluster has started with another data directory of node ", self.node,
-                      ", which holds its share of the restore"));
+      done_(WithAdvice(
+          MakeError(Reason::FOREIGN_DIRECTORY,
+                    "the cluster has started with another data directory of node ", self.node,
+                    ", which holds its share of the restore"),
+          "Start this broker on that directory. If it is lost, restore the whole cluster again."));
     } else {
-      Finish(point_time_, /*has_logs=*/true);
+      Finish(point_time_);
     }
     return true;
   }
@@ -242,6 +238,10 @@ bool ClusterRestore::TakeAnswers(const ShareExchange::Answers& answers) {
   if (plans && plan.cluster_id() != StoredId(self.cluster)) {
     done_(MakeError(Reason::FOREIGN_DIRECTORY, "node ", first, " has begun another restore: empty ",
                     parts_.path));
+    return true;
+  }
+  if (const absl::Status agreed = CheckSettingsAgainstPlan(options_, plan); !agreed.ok()) {
+    done_(agreed);
     return true;
   }
   if (!plans || plan.nodes().empty() || std::ranges::equal(plan.nodes(), plan_.nodes())) {
@@ -275,17 +275,14 @@ void ClusterRestore::LoadShare() {
 
 // --- The end
 
-void ClusterRestore::Finish(WallTime point_time, bool has_logs) {
-  const WallTime now = parts_.clock.Wall();
-  const RestoreMarker marker{std::nullopt,
-                             now - point_time > kOldPointMs ? now + kRestorePauseMs : WallTime{}};
+// The point lacks a history below feature level 10, and the dates in it are then believed.
+void ClusterRestore::Finish(WallTime point_time) {
+  ByteReader history(point_.clock_history());
+  parts_.clock_watch.Resume(point_time, ClockHistory::Decode(&history));
+  const WallTime now = parts_.clock_watch.BestWall();
+  const RestoreMarker marker{
+      std::nullopt, now - point_time > kOldPointMs ? now + ClockWatch::kPauseMs : WallTime{}};
   ApplyPause(marker);
-  // The brokers that join later learn of the unproven time with the first heartbeat.
-  if (has_logs) {
-    ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
-    // They may be older than any log shows.
-    if (HasRemoteSegments(point_)) parts_.clock_watch.DoubtThePast();
-  }
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
   if (!written.ok() || !terms_) return done_(written);
   exchange_.Forget();
@@ -301,11 +298,8 @@ void ClusterRestore::Finish(WallTime point_time, bool has_logs) {
 }
 
 void ClusterRestore::ApplyPause(const RestoreMarker& marker) {
-  if (marker.paused_until <= parts_.clock.Wall()) return;
-  parts_.clock_watch.PauseUntil(
-      marker.paused_until,
-      StrCat("the cluster was restored from an old point, so the pause lasts until ",
-             FormatPointTime(marker.paused_until)));
+  if (marker.paused_until > WallTime{})
+    parts_.clock_watch.NoteRestore(marker.paused_until - ClockWatch::kPauseMs);
 }
 
 }  // namespace varve::server

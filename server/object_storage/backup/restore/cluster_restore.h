@@ -35,6 +35,7 @@ class ClusterRestore {
   // Wraps the next step so that an error ends the restore instead.
   template <class Step>
   auto Then(Step step);
+  absl::Status CheckDirectory(const std::optional<RestoreMarker>& marker, bool joins) const;
   void ReadPoint(const PointName& point, Task next);
 
   // The steps of the first broker.
@@ -52,14 +53,13 @@ class ClusterRestore {
   bool TakeAnswers(const ShareExchange::Answers& answers);
   void LoadShare();
 
-  void Finish(WallTime point_time, bool has_logs);
+  void Finish(WallTime point_time);
   void ApplyPause(const RestoreMarker& marker);
 
   const RestoreParts parts_;
   const RestoreOptions options_;
   ObjectStore::Done done_;
   std::vector<NodeId> with_restore_;  // the other seeds, on the first broker
-  std::vector<NodeId> without_restore_;
   std::optional<SourceStore> source_;
   std::optional<SourceStore> own_store_;
   std::optional<PointFinder> finder_;

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_replace.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/text.h"
 #include "server/cluster/catalogue.h"
 
@@ -39,31 +39,45 @@ absl::Status PointSource::Open() {
     const std::vector<std::string>& allowed = parts_.options.restore_sources;
     const auto listed = std::ranges::find(allowed, url, WithoutEndSlashes);
     if (listed == allowed.end())
-      return MakeError(Reason::INVALID_CONFIG,
-                       "the broker setting restore.sources does not list the store ",
-                       QuoteText(source_.store_url));
+      return WithAdvice(MakeError(Reason::INVALID_CONFIG,
+                                  "the broker setting restore.sources does not list the store ",
+                                  QuoteText(source_.store_url)),
+                        "Add it there on every broker, and restart them.");
     VARVE_ASSIGN_OR_RETURN(store, OpenSource(parts_.options, *listed));
   }
-  const DirectoryId own = parts_.catalogue.generation();
-  if (store == parts_.options.store) choice_.generation = own;
+  if (store == parts_.options.store) caller_.own = OwnGeneration(parts_.catalogue);
   if (!source_.generation.empty() && !DirectoryId::Parse(source_.generation, &choice_.generation))
     return MakeError(Reason::INVALID_REQUEST,
                      "the generation must be an id as 'varve backup list' shows it");
   choice_.branch = absl::AsciiStrToLower(source_.branch);
-  foreign_ = choice_.generation != own;
   store_.emplace(*store, parts_.home, parts_.clock, kRequestStorePatience);
   calls_.emplace(*store_, parts_.home);
-  return foreign_
-             ? parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a restore from another backup")
-             : absl::OkStatus();
+  return absl::OkStatus();
+}
+
+bool PointSource::IsForeign(const Manifest& point) const {
+  const Generation own = OwnGeneration(parts_.catalogue);
+  return NameOf(point).generation != own.id && !own.DescendsFrom(NameOf(point).generation);
+}
+
+absl::Status PointSource::Admit(const Manifest& point,
+                                const std::function<void(std::string)>& warn) const {
+  const DirectoryId generation = NameOf(point).generation;
+  if (generation == parts_.catalogue.generation()) return absl::OkStatus();
+  if (source_ == RestoreSource())
+    warn(StrCat("the point belongs to generation ", generation.ToString(),
+                IsForeign(point) ? ", which is not known to be an ancestor of this cluster"
+                                 : ", from which this cluster was restored"));
+  return parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a restore from another backup");
 }
 
 void PointSource::Find(WallTime time, std::string topic, Reply<Manifest> reply) {
   choice_.time = time;
-  finder_.emplace(*store_, parts_.home, choice_)
+  finder_.emplace(*store_, parts_.home, choice_, caller_)
       .Run([this, time, topic = std::move(topic),
             reply = std::move(reply)](const absl::StatusOr<PointName>& name) mutable {
         if (!name.ok()) return reply(name.status());
+        choice_.generation = name->generation;
         store_->Watch(*name);
         calls_->ReadManifest(*name, [this, time, topic, done = std::move(reply)](
                                         absl::StatusOr<Manifest> point) mutable {
@@ -82,14 +96,10 @@ void PointSource::OnManifest(WallTime time, const std::string& topic,
   last == WallTime{} ? reply(std::move(point)) : Find(last, topic, std::move(reply));
 }
 
-// PointFinder names the settings of a cluster's restore.
+// The usual advice for DATA_LOSS is about a data directory.
 absl::Status PointSource::Explain(const absl::Status& status) {
-  if (ReasonOf(status) == Reason::CONFIG_FILE_INVALID)
-    return MakeErrorText(
-        Reason::INVALID_CONFIG,
-        absl::StrReplaceAll(std::string(MessageOf(status)), {{"restore.generation", "--generation"},
-                                                             {"restore.branch", "--branch"},
-                                                             {"restore.point", "--point"}}));
+  if (ReasonOf(status) == Reason::DATA_LOSS && ErrorDetail("advice", status).empty())
+    return WithAdvice(status, kPutObjectBack);
   if (StoreFaultOf(status) == StoreFault::kNone || IsUnreadable(status)) return status;
   return FinalStoreError(status, "the restore has failed");
 }

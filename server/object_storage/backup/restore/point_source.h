@@ -26,8 +26,11 @@ class PointSource {
 
   // The other methods require that this has succeeded.
   absl::Status Open();
-  // Whether the backup is another cluster's.
-  [[nodiscard]] bool foreign() const { return foreign_; }
+  // Whether the point is neither this cluster's nor one of its ancestors'.
+  [[nodiscard]] bool IsForeign(const Manifest& point) const;
+  // Checks that this cluster can take the point. It adds a warning that names the point's
+  // generation if that is another one and the request did not name it.
+  absl::Status Admit(const Manifest& point, const std::function<void(std::string)>& warn) const;
   [[nodiscard]] SourceStore& store() { return *store_; }
   // Reads the newest point at or before `time`, and watches it. For time 0 and a `topic` that has
   // been deleted, it reads the last point that has the topic.
@@ -42,7 +45,7 @@ class PointSource {
 
   const BackupParts& parts_;
   const RestoreSource source_;
-  bool foreign_ = false;
+  PointCaller caller_{Reason::INVALID_CONFIG, "--"};
   PointChoice choice_;
   std::optional<SourceStore> store_;
   std::optional<StoreCalls> calls_;

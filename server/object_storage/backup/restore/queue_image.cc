@@ -78,10 +78,12 @@ void QueueImage::FindDefinition(uint32_t tried) {
     return ReadChunkKeys();
   }
   if (tried == kQueuesPartitions)
-    return done_(MakeError(Reason::UNKNOWN_QUEUE, "restore point ",
-                           FormatPointTime(WallTime(point_.time_ms())), " has no queue ",
-                           QuoteText(queue_), " in virtual host ", QuoteText(virtual_host_),
-                           "; name a point before its deletion with --point"));
+    return done_(
+        WithAdvice(MakeError(Reason::UNKNOWN_QUEUE, "restore point ",
+                             FormatPointTime(WallTime(point_.time_ms())), " has no queue ",
+                             QuoteText(queue_), " in virtual host ", QuoteText(virtual_host_),
+                             "; name a point before its deletion with --point"),
+                   kSeeBackupList));
   group_ = kFirstQueuesPartition +
            (PartitionForKey(queue_, kQueuesPartitions) + tried) % kQueuesPartitions;
   const auto take = [this](const std::vector<Entry>& entries) {

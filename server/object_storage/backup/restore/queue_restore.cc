@@ -1,11 +1,11 @@
 #include "server/object_storage/backup/restore/queue_restore.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 #include <vector>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 #include "server/api/queue_service.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/cluster/catalogue.h"
@@ -90,7 +90,7 @@ void QueueRestore::Run(Reply<RestorePointInfo> reply) {
 
 // The id of a queue is never used again.
 std::string QueueRestore::ProgressKey(const DescribeQueueReply& queue) const {
-  return StrCat("restores/queues/", parts_.catalogue.generation().ToString(), "/", queue.info.id());
+  return StrCat(QueueRestoresPrefix(parts_.catalogue.generation()), queue.info.id());
 }
 
 // A queue that never had a message may be that of a restore which has recorded nothing yet. A
@@ -123,13 +123,10 @@ absl::Status QueueRestore::Connect() {
 }
 
 absl::Status QueueRestore::Exists() const {
-  absl::Status why =
-      MakeError(Reason::ALREADY_EXISTS, "queue ", QuoteText(name_), " exists already");
-  SetErrorDetail("advice",
-                 "Restore it under another name with --as, and move its messages with 'varve queue "
-                 "redrive --to'.",
-                 &why);
-  return why;
+  return WithAdvice(
+      MakeError(Reason::ALREADY_EXISTS, "queue ", QuoteText(name_), " exists already"),
+      "Restore it under another name with --as, and move its messages with 'varve queue redrive "
+      "--to'.");
 }
 
 // A newer point may have the partly restored queue, so a repeated request keeps its point.
@@ -138,9 +135,12 @@ void QueueRestore::ReadPoint() {
   source_.Find(time, "", [this](absl::StatusOr<Manifest> point) {
     if (!point.ok()) return Finish(point.status());
     if (recorded_ && point->time_ms() != progress_.point_ms)
-      return Finish(MakeError(Reason::INVALID_REQUEST,
-                              "the restore of this queue began with point ",
-                              FormatPointTime(WallTime(progress_.point_ms)), ", which is gone"));
+      return Finish(WithAdvice(
+          MakeError(Reason::INVALID_REQUEST, "the restore of this queue began with point ",
+                    FormatPointTime(WallTime(progress_.point_ms)), ", which is gone"),
+          "Restore another point with --as NEW."));
+    const absl::Status admitted = source_.Admit(*point, std::bind_front(&QueueRestore::Warn, this));
+    if (!admitted.ok()) return Finish(admitted);
     progress_.point_ms = point->time_ms();
     point_ = *std::move(point);
     image_ =
@@ -308,27 +308,15 @@ void QueueRestore::Warn(std::string warning) {
 
 // The operator must learn that a part of the queue exists, so no client may repeat the request.
 void QueueRestore::Finish(const absl::Status& status) {
-  if (!status.ok() && stored_name_.empty()) {
-    absl::Status why = PointSource::Explain(status);
-    if (ReasonOf(why) == Reason::DATA_LOSS && ErrorDetail("advice", why).empty())
-      SetErrorDetail("advice",
-                     "Put the object back into the object store, or use another restore point.",
-                     &why);
-    return reply_(why);
-  }
-  if (!status.ok()) {
-    absl::Status why =
+  if (!status.ok() && stored_name_.empty()) return reply_(PointSource::Explain(status));
+  if (!status.ok())
+    return reply_(WithAdvice(
         MakeError(Reason::QUEUE_PRECONDITION_FAILED, "the restore has stopped after ",
-                  progress_.stored, " messages: ", MessageOf(status));
-    SetErrorDetail(
-        "advice",
+                  progress_.stored, " messages: ", MessageOf(status)),
         recorded_
             ? "Remove the cause and repeat the command, which adds the other messages."
             : StrCat("Remove the cause, delete the new queue, and restore it again with --point ",
-                     FormatPointTime(WallTime(progress_.point_ms)), "."),
-        &why);
-    return reply_(why);
-  }
+                     FormatPointTime(WallTime(progress_.point_ms)), ".")));
   info_.time = WallTime(point_.time_ms());
   for (const stored::StalePartition& stale : point_.stale())
     if (GroupId(stale.group_id()) == image_->group())

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
+#include "server/object_storage/backup/store_calls.h"
 
 namespace varve::server {
 namespace {
@@ -19,13 +19,11 @@ absl::Status JudgeRemains(const std::string& url, const PointName& point, const 
                       StrCat(url, " no longer has the backup ", point.generation.ToString(),
                              ": it was deleted, or the directory is not mounted"));
   if (page.objects.front().key == PointKey(point)) return absl::OkStatus();
-  absl::Status expired = MakeError(Reason::INVALID_CONFIG, "restore point ",
-                                   FormatPointTime(point.time), " has expired during the restore");
-  SetErrorDetail("advice",
-                 "Begin again with a newer point, and first raise backup.retention in the cluster "
-                 "that makes this backup.",
-                 &expired);
-  return expired;
+  return WithAdvice(
+      MakeError(Reason::INVALID_CONFIG, "restore point ", FormatPointTime(point.time),
+                " has expired during the restore"),
+      "Begin again with a newer point, and first raise backup.retention in the cluster "
+      "that makes this backup.");
 }
 
 }  // namespace

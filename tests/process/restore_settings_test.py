@@ -1,0 +1,124 @@
+"""Restore settings that cannot take effect, and the generations that restores leave in a store."""
+import shutil
+
+import pytest
+
+NO_EFFECT = "the restore settings have no effect"
+
+
+@pytest.fixture
+def backup(make_cluster, tmp_path):
+    """The store's URL, and the points after a good and after a bad record."""
+    (tmp_path / "store").mkdir()
+    url = f"file://{tmp_path}/store"
+    live = make_cluster(1, {"object_store.url": url, "backup.interval": "0s"})
+    live.create_topic("orders")
+    live.varve("queue", "create", "jobs")
+    points = []
+    for value in ("good", "bad"):
+        live.api.produce("orders", [value])
+        live.varve("queue", "send", "jobs", value)
+        points.append(live.cli.json("backup", "now")["point"])
+    live.close()
+    return url, *points
+
+
+def values(cluster, topic="orders"):
+    return [value for _, value in cluster.api.read(topic)]
+
+
+def refusal(broker):
+    broker.launch()
+    assert broker.await_exit() == 78
+    return broker.log().splitlines()[-1]
+
+
+def test_a_restored_directory_restarts_only_with_the_same_settings_or_none(make_cluster, backup):
+    url, good, _ = backup
+    cluster = make_cluster(1, {"restore": url})
+    broker = cluster[1]
+    assert NO_EFFECT not in broker.log()
+    broker.restart()
+    assert NO_EFFECT in broker.log()
+    broker.stop()
+    for name, value in {"point": good, "without_topics": "orders", "offset_gap": 5, "accept_loss": True}.items():
+        cluster.configure({f"restore.{name}": value})
+        assert "was restored with other settings" in refusal(broker)
+        cluster.configure({f"restore.{name}": None})
+    cluster.configure({"restore": None})
+    cluster.start()
+    assert values(cluster) == ["good", "bad"]
+
+    # Release 0.3.0 did not record the settings.
+    broker.stop()
+    (broker.data_dir / "restore-settings").unlink()
+    warnings = broker.log().count(NO_EFFECT)
+    cluster.configure({"restore": url, "restore.point": good})
+    cluster.start()
+    assert broker.log().count(NO_EFFECT) == warnings + 1
+
+
+def test_a_second_attempt_does_not_keep_its_point_against_the_settings(make_cluster, backup, tmp_path):
+    url, good, bad = backup
+    packs = {path: path.read_bytes() for path in tmp_path.glob("store/backup/*/packs/*")}
+    for path, data in packs.items():
+        if b"good" in data:
+            path.unlink()
+    cluster = make_cluster(1, {"restore": url, "restore.point": good}, start=False)
+    assert "is missing" in refusal(cluster[1])
+    for path, data in packs.items():
+        path.write_bytes(data)
+    for point in (bad, None):
+        cluster.configure({"restore.point": point})
+        assert f"holds a part of restore point {good}" in refusal(cluster[1])
+    cluster.configure({"restore.point": good})
+    cluster.start()
+    assert values(cluster) == ["good"]
+
+
+def test_only_the_first_broker_chooses_and_a_replaced_one_joins(make_cluster, backup):
+    url, good, _ = backup
+    cluster = make_cluster(3, {"restore": url}, start=False)
+    cluster[2].settings["restore.point"] = good
+    for node in (1, 3):
+        cluster[node].launch()
+    assert f"restore.point={good} has no effect" in refusal(cluster[2])
+    del cluster[2].settings["restore.point"]
+    cluster[2].launch()
+    for broker in cluster:
+        broker.await_ready()
+    assert values(cluster) == ["good", "bad"]
+
+    cluster.cli.await_success("doctor")
+    cluster[3].stop()
+    shutil.rmtree(cluster[3].data_dir)
+    cluster[3].launch()
+    cluster[3].await_log(NO_EFFECT)
+
+
+def test_the_commands_reach_an_earlier_generation_until_it_is_dropped(make_cluster, backup, tmp_path):
+    url, good, bad = backup
+    cluster = make_cluster(1, {"restore": url, "object_store.url": url, "backup.interval": "0s"})
+    own = cluster.cli.json("backup", "now")["point"]
+    listing = cluster.cli.json("backup", "list")
+    [earlier] = listing["other_generations"]
+    assert [point["point"] for point in listing["points"]] == [own]
+    assert earlier["ancestor"] and earlier["points"] == [bad, good]
+    assert f"in earlier generation {earlier['id']}" in cluster.varve("backup", "list")
+
+    cluster.varve("topic", "restore", "orders", "--as", "old", "--point", good)
+    assert values(cluster, "old") == ["good"]
+    assert cluster.cli.json("queue", "restore", "jobs", "--as", "old", "--point", good)["messages"] == 1
+    assert cluster.cli.json("backup", "verify", "--point", good)["complete"]
+    assert cluster.cli.json("backup", "show", "--store", url, "--point", "2999-01-01")["point"] == own
+    unclear = cluster.cli.attempt("backup", "show", "--store", url)
+    assert unclear.returncode == 2 and "--generation" in unclear.stderr and earlier["id"] in unclear.stderr
+
+    drop = ("backup", "drop-generation", earlier["id"])
+    assert good in cluster.varve(*drop, "--dry-run")
+    assert "--yes" in cluster.cli.attempt(*drop).stderr
+    assert "--force" in cluster.cli.attempt(*drop, "--yes").stderr
+    cluster.varve(*drop, "--yes", "--force")
+    assert not [path for path in tmp_path.glob(f"store/*/{earlier['id']}/**/*") if path.is_file()]
+    assert cluster.cli.json("backup", "list")["other_generations"] == []
+    assert values(make_cluster(1, {"restore": url})) == ["good", "bad"]
