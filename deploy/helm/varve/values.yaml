@@ -47,6 +47,7 @@ restore:
   url: ""
   # If empty, the newest point of the only backup in the store is restored.
   point: ""
+  # Required if the store has several backups and the point does not choose one.
   generation: ""
 
 serviceAccount:
