@@ -4,10 +4,13 @@
 #include <string>
 #include <system_error>
 
+#include "absl/strings/cord.h"
 #include "common/base/error.h"
 #include "common/env/file_error.h"
 
 namespace varve {
+
+constexpr std::string_view kReadOnlyUrl = "varve.internal/read_only";
 
 absl::Status FileError(std::string_view call, std::string_view path, int error) {
   const std::string text = StrCat(call, " \"", path, "\": ", std::generic_category().message(error),
@@ -20,8 +23,14 @@ absl::Status FileError(std::string_view call, std::string_view path, int error) 
     case EIO:
       return MakeError(Reason::DISK_FAILED, text);
     default:
-      return absl::Status(absl::ErrnoToStatusCode(error), text);
+      absl::Status status(absl::ErrnoToStatusCode(error), text);
+      if (error == EROFS) status.SetPayload(ToAbsl(kReadOnlyUrl), absl::Cord());
+      return status;
   }
+}
+
+bool IsReadOnlyFileSystem(const absl::Status& status) {
+  return status.GetPayload(ToAbsl(kReadOnlyUrl)).has_value();
 }
 
 absl::StatusOr<std::string> ReadWholeFile(FileSystem& files, const std::string& path,

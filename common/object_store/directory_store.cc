@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cerrno>
 #include <charconv>
 #include <utility>
 #include <vector>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/env/file_error.h"
 
 namespace varve {
 namespace {
@@ -25,7 +25,7 @@ std::string_view FolderOfKey(std::string_view key) {
 }
 
 std::string_view AdviceForDenial(const absl::Status& status) {
-  if (MessageOf(status).ends_with(StrCat("(errno ", EROFS, ")")))
+  if (IsReadOnlyFileSystem(status))
     return "; mount the directory writable, and under systemd name it in the unit's "
            "ReadWritePaths=";
   return "; the directory must belong to the broker's user, with the same user id on all hosts";

@@ -4,25 +4,27 @@
 
 #include <deque>
 #include <functional>
+#include <list>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "server/object_storage/archive/archive_check.h"
+#include "server/object_storage/archive/archive_parts.h"
+#include "server/partition/archive.h"
 #include "server/partition/shard_timer.h"
+#include "varve/state/v1/backup.pb.h"
 
 namespace varve::server {
 
-struct ArchiveFindings {
-  std::vector<SegmentFault> faults;
-  // What the checks before evictions have found since the last audit. Older points may need these.
-  std::vector<SegmentFault> earlier;
-  SegmentLosses losses = {};
-  bool overdue = false;  // these are the findings of an earlier audit, if there was one
-};
+// Controllers of release 0.3.0 recognise a hidden fault by this end of its cause.
+inline constexpr std::string_view kHiddenFaultSuffix = "cannot be read";
+
+// Its findings name the first fault of each log among its evicted records, and the first among its
+// local ones. It also has the losses.
+using ArchiveFindings = varve::state::v1::BackupAnswer;
 
 // Confined to the archive's executor.
 class ArchiveAuditor {
@@ -32,47 +34,50 @@ class ArchiveAuditor {
 
   // `found` is called for each fault of an audit.
   ArchiveAuditor(const ArchiveParts& parts, std::function<void(const SegmentFault&)> found)
-      : parts_(parts),
-        found_(std::move(found)),
-        verifier_(parts.store, parts.home),
-        timer_(parts.home, parts.clock) {}
+      : parts_(parts), found_(std::move(found)) {}
 
   // As Archive::Check.
   void Check(ArchivedRange range, Reply<std::optional<SegmentFault>> reply);
   // Takes the error of a read. The next audit reads the object that it names.
   void Suspect(const absl::Status& error);
-  // Audits run one after another. `unreadable`: the keys that a verification found damaged.
-  void Audit(std::vector<ArchivedRange> ranges, std::set<std::string> unreadable,
+  // Audits the whole lists of the ranges. Audits run one after another. `damaged`: the keys that a
+  // verification could not read.
+  void Audit(std::vector<ArchivedRange> ranges, std::set<std::string> damaged,
              Reply<ArchiveFindings> reply);
 
  private:
+  struct Eviction {
+    ArchivedRange range;
+    Reply<std::optional<SegmentFault>> reply;
+  };
   struct Request {
     std::vector<ArchivedRange> ranges;
     Reply<ArchiveFindings> reply;
   };
 
-  void AddSuspect(const std::string& key);
+  [[nodiscard]] std::string identity_key() const;
+  void BeginChecks();
+  std::optional<SegmentFault> NoteFirstFault(const ArchiveCheck& check, const ArchivedRange& range);
   void BeginAudit();
-  void EndAudit(const absl::StatusOr<std::vector<SegmentFault>>& faults);
+  void EndAudit(const std::vector<ArchivedRange>& ranges, const absl::Status& status);
+  void NoteAudit(const std::vector<ArchivedRange>& ranges);
   void AnswerOverdue();
   ArchiveFindings TakeFindings();
 
   const ArchiveParts& parts_;
   const std::function<void(const SegmentFault&)> found_;
-  SegmentVerifier verifier_;
-  std::set<std::string> unreadable_;
-  std::set<std::string> suspects_;          // keys
+  ColdProbe probe_{parts_.store, parts_.home, &parts_.clock};
+  std::set<std::string> damaged_;
+  std::set<std::string> suspects_;
   std::set<std::string> audited_suspects_;  // by the audit in flight
-  std::map<uint64_t, ArchiveCheck> checks_;
-  uint64_t last_check_ = 0;
-  std::map<GroupId, SegmentFault> earlier_;
+  std::deque<Eviction> evictions_;          // that wait for a check
+  std::list<ArchiveCheck> checks_;
+  std::map<GroupId, varve::state::v1::SegmentFinding> earlier_;
   std::deque<Request> requests_;  // unless the audit is overdue, the first one is being served
-  std::unique_ptr<ArchiveCheck> audit_;
-  bool overdue_ = false;
-  ArchiveCheck::Pages pages_;
-  std::vector<SegmentFault> faults_;  // of the latest audit that ended
-  SegmentLosses losses_;              // the same
-  ShardTimer timer_;
+  RowContents contents_;
+  std::optional<ArchiveCheck> audit_;
+  ArchiveFindings findings_;  // of the latest audit that ended
+  ShardTimer timer_{parts_.home, parts_.clock};
 };
 
 }  // namespace varve::server

@@ -3,129 +3,173 @@
 #include <algorithm>
 #include <bit>
 #include <charconv>
+#include <functional>
 
 #include "common/base/error.h"
-#include "server/cluster/catalogue.h"
-#include "server/object_storage/archive/download_cache.h"
+#include "server/object_storage/archive/object_scan.h"
 
 namespace varve::server {
 namespace {
 
-// Up to so many uploads of one log are listed one by one, since the log may have far more.
+constexpr size_t kArchiveReadsAtOnce = 8;
+constexpr size_t kArchiveBytesAtOnce = size_t{12} << 20;
+// Up to so many single rows are listed one by one, since their log may have far more.
 constexpr size_t kMostSeparateListings = 32;
+
+// What the sizes in a listing say about the node.
+absl::Status CheckListedSizes(const ArchivePlace& place, const ArchiveCheck::Node& node) {
+  if (node.object_bytes < node.row.object_bytes)
+    return ObjectError(ObjectState::kMissing, RowKey(place, node.row),
+                       node.object_bytes == 0 ? "is missing" : "is cut off");
+  if (node.row.level > 0 || node.part_bytes >= node.row.bytes) return absl::OkStatus();
+  const auto part = static_cast<uint32_t>(std::countr_one(node.parts_seen));
+  return ObjectError(ObjectState::kMissing, PartKey(place, node.row.id, part),
+                     part == 0 ? "is missing" : "is missing, or an earlier part is cut off");
+}
 
 }  // namespace
 
-ArchiveCheck::ArchiveCheck(const ArchiveParts& parts, std::vector<ArchivedRange> ranges,
-                           std::set<std::string> unreadable, Pages known)
-    : parts_(parts),
-      generation_(parts.catalogue.generation()),
-      ranges_(std::move(ranges)),
-      unreadable_(std::move(unreadable)),
-      known_(std::move(known)) {
-  std::ranges::sort(ranges_, {}, &ArchivedRange::group);
+ArchiveCheck::ArchiveCheck(ObjectStore& store, Executor& home, const DirectoryId& generation,
+                           Options options)
+    : home_(home),
+      store_(store),
+      generation_(generation),
+      options_(std::move(options)),
+      known_(options_.known != nullptr ? *options_.known : own_contents_) {
+  for (const std::string& key : options_.suspects)
+    if (const auto id = UploadOfKey(generation_, key)) suspect_uploads_.insert(*id);
 }
 
-ArchivePlace ArchiveCheck::PlaceOf(const Node& node) const {
-  return {generation_, ranges_[node.range].group};
+void ArchiveCheck::AddList(GroupId group, const ArchiveList& list) {
+  has_lists_ = true;
+  NoteLosses(group, GapsOf(list), list.start);
+  for (const ArchiveRow& row : list.rows) AddRow(group, row, {list.start, list.end()});
 }
 
-void ArchiveCheck::ReadBack(SegmentVerifier& verifier, std::optional<std::set<std::string>> keys) {
-  verifier_ = &verifier;
-  verified_keys_ = std::move(keys);
+void ArchiveCheck::AddRow(GroupId group, const ArchiveRow& row, OffsetRange wanted) {
+  unvisited_.push_back({group, row, wanted});
 }
 
-void ArchiveCheck::Run(Reply<std::vector<SegmentFault>> reply) {
-  reply_ = std::move(reply);
-  for (size_t i = ranges_.size(); i-- > 0;) {
-    NoteLosses(i, GapsOf(*ranges_[i].list));
-    Push(ranges_[i].list->rows, i, std::nullopt);
+void ArchiveCheck::Run(ObjectStore::Done done) {
+  done_ = std::move(done);
+  home_.Post(lifetime_.Guard([this] { Advance(); }));
+}
+
+// --- Reads
+
+// Parts go before further rows, so that few indexes are in memory.
+void ArchiveCheck::Advance() {
+  while (in_flight_ < kArchiveReadsAtOnce && held_bytes_ < kArchiveBytesAtOnce) {
+    if (!unread_.empty()) {
+      ++in_flight_;
+      held_bytes_ += unread_.front().bytes;
+      Read(unread_.front());
+      unread_.pop_front();
+    } else if (!awaits_page_ && !unvisited_.empty()) {
+      Node next = std::move(unvisited_.front());
+      unvisited_.pop_front();
+      Visit(std::move(next));
+    } else {
+      break;
+    }
   }
-  Walk();
+  if (in_flight_ == 0) options_.lists ? List() : Confirm();
 }
 
-void ArchiveCheck::Push(const std::vector<ArchiveRow>& rows, size_t range,
-                        std::optional<size_t> page) {
-  for (auto row = rows.rbegin(); row != rows.rend(); ++row)
-    if (row->span.next_offset > ranges_[range].from && row->span.base_offset < ranges_[range].end)
-      unvisited_.push_back({*row, range, page});
+// The lists of several restore points share rows, and an older one wants more of a page.
+void ArchiveCheck::Visit(Node next) {
+  const auto [at, added] = node_of_.try_emplace({next.group, next.row.id}, nodes_.size());
+  if (!added && nodes_[at->second].wanted.from <= next.wanted.from) return;
+  Node& node = added ? nodes_.emplace_back(next) : nodes_[at->second];
+  node.wanted = next.wanted;
+  const bool must_read =
+      added && (options_.reads == Reads::kAll || suspect_uploads_.contains(at->first));
+  const bool has_content =
+      node.row.level > 0 || (node.row.has_losses && options_.reads != Reads::kPages);
+  if (const auto known = known_.find(at->first); known != known_.end() && !must_read)
+    return Expand(at->second, known->second);
+  if (!must_read && !(added && has_content)) return;
+  awaits_page_ = node.row.level > 0;
+  unread_.push_back({at->second, RowKey(PlaceOf(node), node.row), node.row.object_bytes});
 }
 
-void ArchiveCheck::Walk() {
-  while (!unvisited_.empty()) {
-    const Node& node = nodes_.emplace_back(std::move(unvisited_.back()));
-    unvisited_.pop_back();
-    const Upload upload{PlaceOf(node).group, node.row.id};
-    node_of_[upload] = nodes_.size() - 1;
-    if (node.row.level == 0 && !node.row.has_losses) continue;
-    auto page = known_.extract(upload);
-    if (page.empty())
-      return parts_.store.Get(
-          RowKey(PlaceOf(node), node.row), {0, node.row.object_bytes}, parts_.home,
-          lifetime_.Guard([this](const absl::StatusOr<ObjectPart>& object) { OnObject(object); }));
-    AddPage(std::move(page.mapped()));
+void ArchiveCheck::Read(const Object& object) {
+  auto take = [this, object](absl::StatusOr<ObjectPart> part) {
+    const absl::StatusOr<SharedBytes> got = WholeRangeOf(object.key, object.bytes, std::move(part));
+    if (!got.ok()) return OnChecked(object, {}, got.status());
+    OnChecked(object, *got, AboutObject(object.key, Check(object, got->view())));
+  };
+  store_.Get(object.key, {0, object.bytes}, home_, lifetime_.Guard(std::move(take)));
+}
+
+absl::Status ArchiveCheck::Check(const Object& object, std::string_view bytes) {
+  if (object.index != nullptr) {
+    const std::vector<ArchiveBlock>& blocks = object.index->blocks;
+    for (size_t i = object.first_block; i < blocks.size() && blocks[i].part == object.part; ++i)
+      VARVE_RETURN_IF_ERROR(
+          VerifyArchiveBlock(blocks[i], bytes.substr(blocks[i].position, blocks[i].bytes)));
+    return absl::OkStatus();
   }
-  Verify();
-}
-
-void ArchiveCheck::OnObject(const absl::StatusOr<ObjectPart>& object) {
-  Node& node = nodes_.back();
-  const std::string key = RowKey(PlaceOf(node), node.row);
-  const absl::StatusOr<SharedBytes> bytes = WholeRangeOf(key, {0, node.row.object_bytes}, object);
-  const absl::Status status = bytes.ok() ? OpenLastNode(bytes->view()) : bytes.status();
-  if (!status.ok() && !IsUnreadable(status)) return Finish(status);
-  if (!status.ok()) node.unusable = key;
-  Walk();
-}
-
-absl::Status ArchiveCheck::OpenLastNode(std::string_view bytes) {
-  const Node& node = nodes_.back();
+  const Node& node = nodes_[object.node];
+  RowContent content;
   if (node.row.level == 0) {
-    VARVE_ASSIGN_OR_RETURN(const SegmentIndex index, DecodeSegmentIndex(node.row, bytes));
-    NoteLosses(node.range, index.lost);
+    VARVE_ASSIGN_OR_RETURN(SegmentIndex index, DecodeSegmentIndex(node.row, bytes));
+    content.lost = index.lost;
+    QueueParts(object.node, std::make_shared<const SegmentIndex>(std::move(index)));
+    if (!node.row.has_losses) return absl::OkStatus();
   } else {
-    VARVE_ASSIGN_OR_RETURN(std::vector<ArchiveRow> rows, DecodeArchivePage(node.row, bytes));
-    AddPage(std::move(rows));
+    VARVE_ASSIGN_OR_RETURN(content.rows, DecodeArchivePage(node.row, bytes));
+    content.lost = GapsAmong(content.rows, {node.row.span.base_offset, node.row.span.next_offset});
   }
+  Expand(object.node, known_[{node.group, node.row.id}] = std::move(content));
   return absl::OkStatus();
 }
 
-void ArchiveCheck::AddPage(std::vector<ArchiveRow> rows) {
-  const Node& node = nodes_.back();
-  NoteLosses(node.range, GapsAmong(rows, {node.row.span.base_offset, node.row.span.next_offset}));
-  Push(pages_[{PlaceOf(node).group, node.row.id}] = std::move(rows), node.range, nodes_.size() - 1);
-}
-
-void ArchiveCheck::NoteLosses(size_t range, const std::vector<OffsetRange>& lost) {
-  const ArchivedRange& wanted = ranges_[range];
-  for (const OffsetRange& offsets : lost)
-    if (offsets.to > wanted.from)
-      losses_[wanted.group].push_back({std::max(offsets.from, wanted.from), offsets.to});
-}
-
-// Reading takes long, so the listing comes last.
-void ArchiveCheck::Verify() {
-  std::vector<SegmentVerifier::Segment> segments;
-  if (verified_keys_) {
-    for (const std::string& key : *verified_keys_)
-      if (const Node* node = NodeOf(key); node != nullptr && node->row.level == 0)
-        segments.push_back({PlaceOf(*node), node->row, key});
-  } else {
-    for (const Node& node : nodes_)
-      if (node.row.level == 0) segments.push_back({PlaceOf(node), node.row});
+void ArchiveCheck::QueueParts(size_t node, const std::shared_ptr<const SegmentIndex>& index) {
+  const std::vector<ArchiveBlock>& blocks = index->blocks;
+  for (size_t first = 0, i = 0; i < blocks.size(); ++i) {
+    if (blocks[i].position == 0) first = i;
+    if (i + 1 < blocks.size() && blocks[i + 1].part == blocks[i].part) continue;
+    std::string key = PartKey(PlaceOf(nodes_[node]), nodes_[node].row.id, blocks[i].part);
+    if (options_.reads == Reads::kAll || options_.suspects.contains(key))
+      unread_.push_back({node, std::move(key), size_t{blocks[i].position} + blocks[i].bytes, index,
+                         blocks[i].part, first});
   }
-  if (verifier_ == nullptr || segments.empty()) return List();
-  verifier_->Verify(std::move(segments),
-                    lifetime_.Guard([this](absl::StatusOr<SegmentVerifier::Outcome> outcome) {
-                      if (!outcome.ok()) return Finish(outcome.status());
-                      read_back_ = *std::move(outcome);
-                      List();
-                    }));
 }
+
+void ArchiveCheck::Expand(size_t node, const RowContent& content) {
+  const GroupId group = nodes_[node].group;
+  const OffsetRange wanted = nodes_[node].wanted;
+  NoteLosses(group, content.lost, wanted.from);
+  for (auto row = content.rows.rbegin(); row != content.rows.rend(); ++row)
+    if (row->span.next_offset > wanted.from && row->span.base_offset < wanted.to)
+      unvisited_.push_front({group, *row, wanted, node});
+}
+
+void ArchiveCheck::NoteLosses(GroupId group, const std::vector<OffsetRange>& lost, Offset from) {
+  for (const OffsetRange& offsets : lost)
+    if (offsets.to > from) losses_.insert({group, std::max(offsets.from, from), offsets.to});
+}
+
+void ArchiveCheck::OnChecked(const Object& object, const SharedBytes& /*bytes*/,
+                             const absl::Status& status) {
+  if (!IsUnreadable(status) || options_.identity_key.empty()) return EndRead(object, status);
+  nodes_[object.node].fault.Update(status);
+  EndRead(object, absl::OkStatus());
+}
+
+void ArchiveCheck::EndRead(const Object& object, const absl::Status& status) {
+  --in_flight_;
+  held_bytes_ -= object.bytes;
+  if (nodes_[object.node].row.level > 0) awaits_page_ = false;
+  status.ok() ? Advance() : Finish(status);
+}
+
+// --- The listing
 
 void ArchiveCheck::List() {
-  const bool is_part = ranges_.size() == 1 && ranges_[0].from > ranges_[0].list->start;
-  if (is_part && !nodes_.empty() && nodes_.size() <= kMostSeparateListings) {
+  if (nodes_.empty()) return Confirm();
+  if (!has_lists_ && options_.reads == Reads::kAll && nodes_.size() <= kMostSeparateListings) {
     for (const Node& node : nodes_) {
       const std::string stem = UploadStem(PlaceOf(node), node.row.id);
       Scan(stem, {stem});
@@ -133,109 +177,92 @@ void ArchiveCheck::List() {
     return;
   }
   std::vector<std::string> folders;
-  folders.reserve(ranges_.size());
-  for (const ArchivedRange& range : ranges_)
-    folders.push_back(ArchivePrefix(ArchivePlace{generation_, range.group}));
+  std::optional<GroupId> previous;
+  for (const auto& [id, node] : node_of_)
+    if (std::exchange(previous, id.first) != id.first)
+      folders.push_back(ArchivePrefix(PlaceOf(nodes_[node])));
   std::string root = folders.size() == 1 ? folders.front() : ArchivePrefix(generation_);
   Scan(std::move(root), std::move(folders));
 }
 
 void ArchiveCheck::Scan(std::string root, std::vector<std::string> prefixes) {
-  ++scanning_;
-  scans_.emplace_back(parts_.store, parts_.home, std::move(root))
-      .Run(
-          std::move(prefixes), [this](const ObjectInfo& object) { Note(object); },
-          [this](const absl::Status& status) {
-            scan_status_.Update(status);
-            if (--scanning_ > 0) return;
-            scan_status_.ok() ? Judge() : Finish(scan_status_);
-          });
+  auto end = [this](const absl::StatusOr<int>& scanned) {
+    if (!scanned.ok()) return Finish(scanned.status());
+    if (--in_flight_ > 0) return;
+    if (options_.probe == nullptr) return Judge(listed_cold_);
+    options_.probe->Run(std::move(listed_cold_),
+                        lifetime_.Guard(std::bind_front(&ArchiveCheck::Judge, this)));
+  };
+  ++in_flight_;
+  ScanObjects(store_, home_, lifetime_,
+              {std::move(root), std::move(prefixes), std::bind_front(&ArchiveCheck::Note, this)},
+              end);
 }
 
 ArchiveCheck::Node* ArchiveCheck::NodeOf(const std::string& key) {
-  const GroupId group = GroupOfArchiveKey(generation_, key).value_or(GroupId{});
-  const std::optional<ArchiveId> id = IdOfArchiveKey({generation_, group}, key);
-  const auto at = id ? node_of_.find({group, *id}) : node_of_.end();
+  const std::optional<UploadId> id = UploadOfKey(generation_, key);
+  const auto at = id ? node_of_.find(*id) : node_of_.end();
   return at == node_of_.end() ? nullptr : &nodes_[at->second];
 }
 
 void ArchiveCheck::Note(const ObjectInfo& object) {
-  Node* const found = NodeOf(object.key);
-  if (found == nullptr) return;
-  Node& node = *found;
+  Node* const node = NodeOf(object.key);
+  if (node == nullptr) return;
   const std::string_view suffix = std::string_view(object.key).substr(object.key.rfind('.') + 1);
   uint32_t part = 0;
   std::from_chars(suffix.data(), suffix.data() + suffix.size(), part);
-  if (object.key == RowKey(PlaceOf(node), node.row)) {
-    node.object_bytes = object.size;
-  } else if (object.key == PartKey(PlaceOf(node), node.row.id, part)) {
-    node.part_bytes += object.size;
-    if (part < 64) node.parts_seen |= uint64_t{1} << part;
+  if (object.key == RowKey(PlaceOf(*node), node->row)) {
+    node->object_bytes = object.size;
+  } else if (object.key == PartKey(PlaceOf(*node), node->row.id, part)) {
+    node->part_bytes += object.size;
+    if (part < 64) node->parts_seen |= uint64_t{1} << part;
   } else {
     return;
   }
-  if (!object.frozen && !unreadable_.contains(object.key) && !damaged().contains(object.key))
-    return;
-  node.unusable = object.key;
-  node.frozen = object.frozen;
+  if (object.frozen) listed_cold_.insert(object.key);
+  if (options_.damaged.contains(object.key))
+    node->fault.Update(ObjectError(ObjectState::kDamaged, object.key, "has failed a check"));
 }
 
-std::optional<SegmentFault> ArchiveCheck::FaultOf(const Node& node) const {
-  const ArchivePlace place = PlaceOf(node);
-  SegmentFault fault{place.group, node.row, {}, {}, node.row, {}};
-  std::string_view what;
-  if (node.object_bytes < node.row.object_bytes) {
-    fault.key = RowKey(place, node.row);
-    what = node.object_bytes == 0 ? "is missing" : "is cut off";
-  } else if (!node.unusable.empty()) {
-    fault.key = node.unusable;
-    what = node.frozen ? std::string_view("is in an archive storage class") : kUnreadableObject;
-  } else if (node.row.level == 0 && node.part_bytes < node.row.bytes) {
-    const auto part = static_cast<uint32_t>(std::countr_one(node.parts_seen));
-    fault.key = PartKey(place, node.row.id, part);
-    what = part == 0 ? "is missing" : "is missing, or an earlier part is cut off";
-  } else {
-    return std::nullopt;
+// What the listing shows comes first, because the next listing also shows when it is repaired.
+void ArchiveCheck::Judge(const absl::StatusOr<std::set<std::string>>& cold) {
+  if (!cold.ok()) return Finish(cold.status());
+  for (Node& node : nodes_) {
+    const absl::Status listed = CheckListedSizes(PlaceOf(node), node);
+    if (listed.ok() && node.row.level == 0 && ObjectStateOf(node.fault) == ObjectState::kMissing)
+      return Finish(MakeError(Reason::OFFSET_NOT_AVAILABLE, "object ", ObjectKeyOf(node.fault),
+                              " was missing for a moment"));
+    if (!listed.ok()) node.fault = listed;
+    node.hidden = listed.ok() && !node.fault.ok();
   }
-  fault.cause = StrCat("object ", fault.key, " of the remote records from offset ",
-                       node.row.span.base_offset, " to ", node.row.span.next_offset - 1, " ", what);
-  const ArchiveList& list = *ranges_[node.range].list;
-  fault.local = std::max(node.row.span.base_offset, list.start) >= list.local_start;
-  return fault;
-}
-
-void ArchiveCheck::Locate(const Node& node, SegmentFault* fault) const {
-  for (std::optional<size_t> page = node.page; page; page = nodes_[*page].page) {
-    const std::vector<ArchiveRow>& rows = pages_.at({fault->group, nodes_[*page].row.id});
-    fault->before.insert(fault->before.begin(), rows.begin(),
-                         std::ranges::find(rows, fault->listed));
-    fault->listed = nodes_[*page].row;
-  }
-}
-
-// A directory that is not mounted lacks every object, and has lost none.
-void ArchiveCheck::Judge() {
-  std::vector<SegmentFault> faults;
-  for (const Node& node : nodes_) {
-    std::optional<SegmentFault> fault = FaultOf(node);
-    if (!fault || (!faults.empty() && faults.back().group == fault->group &&
-                   faults.back().local == fault->local))
+  for (const std::string& key : *cold) {
+    Node& node = *NodeOf(key);
+    if (ObjectStateOf(node.fault) == ObjectState::kMissing ||
+        (node.hidden && ObjectKeyOf(node.fault) != key))
       continue;
-    Locate(node, &*fault);
-    faults.push_back(*std::move(fault));
+    node.fault = ObjectError(ObjectState::kCold, key, "is in an archive storage class");
+    node.hidden = false;
   }
-  if (faults.empty() && !read_back_.missing.ok()) return Finish(read_back_.missing);
-  if (faults.empty()) return Finish(faults);
-  parts_.store.Get(IdentityKey(generation_, parts_.catalogue.store_token()), {0, 1}, parts_.home,
-                   lifetime_.Guard([this, faults](const absl::StatusOr<ObjectPart>& identity) {
-                     if (identity.ok()) return Finish(faults);
-                     Finish(absl::IsNotFound(identity.status()) ? ForeignStore(parts_.store)
-                                                                : identity.status());
-                   }));
+  Confirm();
 }
 
-void ArchiveCheck::Finish(absl::StatusOr<std::vector<SegmentFault>> outcome) {
-  std::exchange(reply_, nullptr)(std::move(outcome));
+// A directory that is not mounted lacks every object, and has lost none. A restore knows no
+// identity object, but its store explains a missing object when that is read.
+void ArchiveCheck::Confirm() {
+  const auto faulty = std::ranges::find_if(nodes_, [](const Node& one) { return !one.fault.ok(); });
+  if (faulty == nodes_.end()) return Finish(absl::OkStatus());
+  if (!options_.identity_key.empty())
+    return CheckOwnStore(store_, options_.identity_key, home_,
+                         lifetime_.Guard([this](const absl::Status& own) { Finish(own); }));
+  auto take = [this, fault = faulty->fault](const absl::StatusOr<ObjectPart>& object) {
+    Finish(object.ok() || absl::IsNotFound(object.status()) ? fault : object.status());
+  };
+  store_.Get(ObjectKeyOf(faulty->fault), {0, 1}, home_, lifetime_.Guard(std::move(take)));
+}
+
+void ArchiveCheck::Finish(absl::Status status) {
+  lifetime_.Renew();
+  std::exchange(done_, nullptr)(std::move(status));
 }
 
 }  // namespace varve::server

@@ -1,9 +1,10 @@
-// ArchiveCheck: finds the archived segments that the store cannot serve.
+// ArchiveCheck: enumerates the objects that archive lists name, and lists or reads them.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_CHECK_H_
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_CHECK_H_
 
-#include <list>
+#include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -11,92 +12,129 @@
 #include <vector>
 
 #include "server/object_storage/archive/archive_objects.h"
-#include "server/object_storage/archive/archive_parts.h"
-#include "server/object_storage/archive/object_scan.h"
-#include "server/object_storage/archive/segment_verifier.h"
-#include "server/partition/archive.h"
+#include "server/object_storage/archive/cold_probe.h"
 
 namespace varve::server {
 
-// The cause of a fault ends with this text if a listing cannot show the fault.
-inline constexpr std::string_view kUnreadableObject = "cannot be read";
+// What a page says, or an index that lists lost batches. These objects never change.
+struct RowContent {
+  std::vector<ArchiveRow> rows;
+  std::vector<OffsetRange> lost;
+};
+using RowContents = std::map<UploadId, RowContent>;
 
-// The offsets of each log that its segments lack, because they were lost before the upload.
-using SegmentLosses = std::map<GroupId, std::vector<OffsetRange>>;
+// Offsets that the segments of a log lack, because they were lost before the upload.
+struct SegmentLoss {
+  GroupId group;
+  Offset from;
+  Offset to;
+  auto operator<=>(const SegmentLoss&) const = default;
+};
 
-// Compares listings with the sizes in the rows, so it finds objects that are missing, cut off or in
-// an archive storage class. It reads pages, the indexes that list lost batches, and what ReadBack
-// asks for. Confined to the archive's executor.
+// Every check of remote segments is one of these. Confined to `home`. It runs once, holds about
+// 12 MiB of objects, and abandons its work when it is destroyed.
 class ArchiveCheck {
  public:
-  using Upload = std::pair<GroupId, ArchiveId>;
-  using Pages = std::map<Upload, std::vector<ArchiveRow>>;
-
-  // The ranges are of different logs. `unreadable`: keys whose content is known to be damaged.
-  // `known`: pages that need not be read.
-  ArchiveCheck(const ArchiveParts& parts, std::vector<ArchivedRange> ranges,
-               std::set<std::string> unreadable, Pages known = {});
-
-  // Makes the check read these objects too, or all objects if no keys are given.
-  void ReadBack(SegmentVerifier& verifier, std::optional<std::set<std::string>> keys);
-  // Answers with the first fault of each log among its evicted records, and the first among its
-  // local ones. A store that is not the cluster's own is an error. `reply` never runs within the
-  // call, and may destroy the check.
-  void Run(Reply<std::vector<SegmentFault>> reply);
-  // The pages that the ranges name.
-  Pages TakePages() { return std::move(pages_); }
-  [[nodiscard]] const SegmentLosses& losses() const { return losses_; }
-  // The keys that were read back, and are damaged.
-  [[nodiscard]] const std::set<std::string>& damaged() const { return read_back_.damaged; }
-
- private:
-  // A row, and what the listing shows of its objects.
+  enum class Reads : uint8_t {
+    kPages,
+    kLosses,  // the pages, and the indexes that list lost batches
+    kAll,
+  };
+  // What the pointers refer to must outlive the check.
+  struct Options {
+    Reads reads = Reads::kLosses;
+    // Compares a listing with the sizes in the rows. It comes last, because reading takes long.
+    bool lists = false;
+    // Without it, an object in an archive storage class is a fault even while it can be read.
+    ColdProbe* probe = nullptr;
+    // If set, the faults go into the nodes, provided that the store has this identity object.
+    // Otherwise the first fault is the result.
+    std::string identity_key = {};
+    std::set<std::string> suspects = {};  // keys that are read in any case
+    std::set<std::string> damaged = {};   // keys that are faults without a read
+    RowContents* known = nullptr;         // what need not be read again; the check adds to it
+  };
   struct Node {
+    GroupId group;
     ArchiveRow row;
-    size_t range = 0;
+    OffsetRange wanted;               // the other rows of a page may be deleted already
     std::optional<size_t> page = {};  // the node that holds this one
+    absl::Status fault = {};          // it names an object; see ObjectStateOf
+    bool hidden = false;              // a listing does not show the fault
+    // What the listing shows.
     uint64_t object_bytes = 0;
     uint64_t part_bytes = 0;
-    uint64_t parts_seen = 0;    // a bit for each of the first 64
-    std::string unusable = {};  // a key
-    bool frozen = false;
+    uint64_t parts_seen = 0;  // a bit for each of the first 64
   };
 
-  void Push(const std::vector<ArchiveRow>& rows, size_t range, std::optional<size_t> page);
-  void Walk();
-  void OnObject(const absl::StatusOr<ObjectPart>& object);
-  absl::Status OpenLastNode(std::string_view bytes);
-  void AddPage(std::vector<ArchiveRow> rows);
-  void NoteLosses(size_t range, const std::vector<OffsetRange>& lost);
-  void Verify();
+  ArchiveCheck(ObjectStore& store, Executor& home, const DirectoryId& generation, Options options);
+  virtual ~ArchiveCheck() = default;
+
+  void AddList(GroupId group, const ArchiveList& list);
+  // Adds the row, and those rows within it that have wanted offsets.
+  void AddRow(GroupId group, const ArchiveRow& row, OffsetRange wanted);
+  // `done` never runs within the call, and may destroy the check.
+  void Run(ObjectStore::Done done);
+
+  // In the order in which they were added, and a page before its rows.
+  [[nodiscard]] const std::vector<Node>& nodes() const { return nodes_; }
+  [[nodiscard]] bool Has(const UploadId& id) const { return node_of_.contains(id); }
+  [[nodiscard]] const RowContents& contents() const { return known_; }
+  [[nodiscard]] const std::set<SegmentLoss>& losses() const { return losses_; }
+
+ protected:
+  struct Object {
+    size_t node = 0;
+    std::string key;
+    size_t bytes = 0;
+    std::shared_ptr<const SegmentIndex> index = {};  // only for a part
+    uint32_t part = 0;
+    size_t first_block = 0;
+  };
+
+  // A copy overrides these two steps. Each read must lead to one call of EndRead.
+  virtual void Read(const Object& object);
+  virtual void OnChecked(const Object& object, const SharedBytes& bytes,
+                         const absl::Status& status);
+  // An error ends the check.
+  void EndRead(const Object& object, const absl::Status& status);
+
+  Executor& home_;
+  Lifetime lifetime_;
+
+ private:
+  void Advance();
+  void Visit(Node next);
+  absl::Status Check(const Object& object, std::string_view bytes);
+  void QueueParts(size_t node, const std::shared_ptr<const SegmentIndex>& index);
+  void Expand(size_t node, const RowContent& content);
+  void NoteLosses(GroupId group, const std::vector<OffsetRange>& lost, Offset from);
   void List();
   void Scan(std::string root, std::vector<std::string> prefixes);
   Node* NodeOf(const std::string& key);
   void Note(const ObjectInfo& object);
-  void Judge();
-  [[nodiscard]] std::optional<SegmentFault> FaultOf(const Node& node) const;
-  void Locate(const Node& node, SegmentFault* fault) const;
-  [[nodiscard]] ArchivePlace PlaceOf(const Node& node) const;
-  void Finish(absl::StatusOr<std::vector<SegmentFault>> outcome);
+  void Judge(const absl::StatusOr<std::set<std::string>>& cold);
+  void Confirm();
+  void Finish(absl::Status status);
+  [[nodiscard]] ArchivePlace PlaceOf(const Node& node) const { return {generation_, node.group}; }
 
-  const ArchiveParts& parts_;
+  ObjectStore& store_;
   const DirectoryId generation_;
-  std::vector<ArchivedRange> ranges_;
-  const std::set<std::string> unreadable_;
-  SegmentVerifier* verifier_ = nullptr;
-  std::optional<std::set<std::string>> verified_keys_;
-  SegmentVerifier::Outcome read_back_;
-  Pages known_;
-  Pages pages_;
-  SegmentLosses losses_;
-  Reply<std::vector<SegmentFault>> reply_;
-  std::vector<Node> unvisited_;  // the next one last
-  std::vector<Node> nodes_;      // by log and offset, and a page before its rows
-  std::map<Upload, size_t> node_of_;
-  std::list<ObjectScan> scans_;
-  size_t scanning_ = 0;
-  absl::Status scan_status_;
-  Lifetime lifetime_;
+  const Options options_;
+  std::set<UploadId> suspect_uploads_;
+  RowContents own_contents_;
+  RowContents& known_;
+  ObjectStore::Done done_;
+  bool has_lists_ = false;
+  std::deque<Node> unvisited_;
+  std::vector<Node> nodes_;
+  std::map<UploadId, size_t> node_of_;
+  std::set<SegmentLoss> losses_;
+  std::deque<Object> unread_;
+  bool awaits_page_ = false;
+  size_t in_flight_ = 0;  // reads, and later scans
+  size_t held_bytes_ = 0;
+  std::set<std::string> listed_cold_;
 };
 
 }  // namespace varve::server

@@ -166,8 +166,13 @@ absl::Status ForeignStore(const ObjectStore& store) {
                    "for good, run 'varve backup adopt'");
 }
 
-bool IsUnreadable(const absl::Status& status) {
-  return ReasonOf(status) == Reason::DATA_LOSS || StoreFaultOf(status) == StoreFault::kFrozen;
+void CheckOwnStore(ObjectStore& store, std::string identity_key, Executor& home,
+                   ObjectStore::Done done) {
+  store.Get(std::move(identity_key), {0, 1}, home,
+            [foreign = ForeignStore(store),
+             done = std::move(done)](const absl::StatusOr<ObjectPart>& part) mutable {
+              done(absl::IsNotFound(part.status()) ? foreign : part.status());
+            });
 }
 
 absl::Status EmptiedStore(const ObjectStore& store) {
@@ -199,6 +204,12 @@ std::optional<ArchiveId> IdOfArchiveKey(const ArchivePlace& place, std::string_v
                      static_cast<uint32_t>(HexAt(key, at + 35, 8))};
   if (id.created < WallTime{} || !key.starts_with(UploadStem(place, id))) return std::nullopt;
   return id;
+}
+
+std::optional<UploadId> UploadOfKey(const DirectoryId& generation, std::string_view key) {
+  const GroupId group = GroupOfArchiveKey(generation, key).value_or(GroupId{});
+  const std::optional<ArchiveId> id = IdOfArchiveKey({generation, group}, key);
+  return id ? std::optional(UploadId(group, *id)) : std::nullopt;
 }
 
 size_t SegmentIndex::BlockOf(Offset offset) const {

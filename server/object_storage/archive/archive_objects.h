@@ -1,5 +1,6 @@
 // The keys and bytes of archived segments (docs/internals/formats.md, "Archived segments"). All
-// functions are pure. The decoders take untrusted bytes, and fail with DATA_LOSS or NEWER_FORMAT.
+// functions but CheckOwnStore are pure. The decoders take untrusted bytes, and fail with DATA_LOSS
+// or NEWER_FORMAT.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_OBJECTS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_OBJECTS_H_
 
@@ -11,7 +12,8 @@
 
 #include "common/log/archive_list.h"
 #include "common/log/entry.h"
-#include "common/object_store/object_store.h"
+#include "common/log/unused_offsets.h"
+#include "common/object_store/object_state.h"
 
 namespace varve::server {
 
@@ -26,6 +28,9 @@ struct ArchivePlace {
   GroupId group;
 };
 
+// A page, or a segment with its index and parts.
+using UploadId = std::pair<GroupId, ArchiveId>;
+
 std::string ArchivePrefix(const DirectoryId& generation);
 std::string ArchivePrefix(const ArchivePlace& place);
 // The controller writes this object, so a broker that finds it sees the cluster's own store.
@@ -33,8 +38,9 @@ std::string ArchivePrefix(const ArchivePlace& place);
 std::string IdentityKey(const DirectoryId& generation, uint32_t token = 0);
 // The error for a store without it.
 absl::Status ForeignStore(const ObjectStore& store);
-// Whether the error of a read says that the object is damaged or in an archive storage class.
-bool IsUnreadable(const absl::Status& status);
+// Reads the identity object. `done` gets OK, ForeignStore or the error of the store.
+void CheckOwnStore(ObjectStore& store, std::string identity_key, Executor& home,
+                   ObjectStore::Done done);
 // The error for a store that has nothing of a partition with archived segments.
 absl::Status EmptiedStore(const ObjectStore& store);
 // The keys of all objects of one upload begin with this text.
@@ -46,6 +52,7 @@ std::string GarbageKey(const ArchivePlace& place);
 // These return nullopt for a key of another form.
 std::optional<GroupId> GroupOfArchiveKey(const DirectoryId& generation, std::string_view key);
 std::optional<ArchiveId> IdOfArchiveKey(const ArchivePlace& place, std::string_view key);
+std::optional<UploadId> UploadOfKey(const DirectoryId& generation, std::string_view key);
 
 // Consecutive entry frames within one part.
 struct ArchiveBlock {
@@ -53,12 +60,6 @@ struct ArchiveBlock {
   uint32_t part = 0;
   uint32_t position = 0;
   uint32_t bytes = 0;
-};
-
-// The offsets [from, to).
-struct OffsetRange {
-  Offset from;
-  Offset to;
 };
 
 // Every list ascends. The blocks have no gaps, neither in their offsets nor within a part.

@@ -9,6 +9,7 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/cluster/catalogue.h"
+#include "server/partition/client_errors.h"
 
 namespace varve::server {
 namespace {
@@ -35,8 +36,8 @@ absl::Status ArchiveGap(Offset from, Offset next) {
 // Tells the operator how far to trim in order to give the row up.
 absl::Status WithEndOf(const ArchiveRow& row, const absl::Status& why) {
   if (ReasonOf(why) != Reason::DATA_LOSS) return why;
-  return MakeError(Reason::DATA_LOSS, MessageOf(why), "; the next segment begins at offset ",
-                   row.span.next_offset);
+  return WithMessage(
+      why, StrCat(MessageOf(why), "; the next segment begins at offset ", row.span.next_offset));
 }
 
 // Describes the entries as the derived state did while they were local.
@@ -227,8 +228,8 @@ absl::StatusOr<std::vector<Entry>> ArchiveReader::Decode(const std::string& part
                             std::max(range.from, block.span.base_offset), range.end, max_bytes);
   if (entries.ok()) return entries;
   cache_.Forget(part, block.position);
-  return MakeError(Reason::DATA_LOSS, "object ", part,
-                   " is damaged: ", MessageOf(entries.status()));
+  return ObjectError(ObjectState::kDamaged, part,
+                     StrCat("is damaged: ", MessageOf(entries.status())));
 }
 
 // --- Reads

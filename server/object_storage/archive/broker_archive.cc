@@ -17,27 +17,19 @@ constexpr Nanos kArchiveReportInterval = 10 * kSecond;
 // The disk is low when less than this is free, and less than a quarter of it.
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
 
-// The usual advice for DATA_LOSS is about the data directory, which does not have these records.
+// Later restore points must not rely on an object that a consumer cannot read.
 template <class T>
-Reply<T> WithReadersAdvice(Reply<T> reply) {
-  return [reply = std::move(reply)](absl::StatusOr<T> result) mutable {
+Reply<T> Watched(ArchiveAuditor& auditor, Reply<T> reply) {
+  return [&auditor, reply = std::move(reply)](absl::StatusOr<T> result) mutable {
     if (ReasonOf(result.status()) != Reason::DATA_LOSS) return reply(std::move(result));
     absl::Status why = result.status();
+    auditor.Suspect(why);
     SetErrorDetail(
         "advice",
         "If 'varve doctor' names an object, put it back into the object store. Otherwise "
         "continue after the lost offsets. See docs/operations/tiered-storage.md.",
         &why);
     reply(why);
-  };
-}
-
-// Later restore points would otherwise rely on an object that a consumer cannot read.
-template <class T>
-Reply<T> Watched(ArchiveAuditor& auditor, Reply<T> reply) {
-  return [&auditor, reply = std::move(reply)](absl::StatusOr<T> result) mutable {
-    auditor.Suspect(result.status());
-    reply(std::move(result));
   };
 }
 
@@ -113,7 +105,7 @@ void BrokerArchive::Poll(Engine& engine) {
 }
 
 void BrokerArchive::Read(ArchivedRange range, size_t max_bytes, Reply<ArchivedEntries> reply) {
-  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
+  reply = OnShard(range.group, std::move(reply), parts_.metrics.reads_failed);
   Post([range = std::move(range), max_bytes, reply = std::move(reply)](Engine& engine) mutable {
     engine.reader.Read(range, max_bytes, Watched(engine.auditor, std::move(reply)));
   });
@@ -125,7 +117,7 @@ void BrokerArchive::Prefetch(ArchivedRange range) {
 
 void BrokerArchive::Find(ArchivedRange range, ArchiveQuery query,
                          Reply<std::optional<OffsetMatch>> reply) {
-  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
+  reply = OnShard(range.group, std::move(reply), parts_.metrics.reads_failed);
   Post([range = std::move(range), query, reply = std::move(reply)](Engine& engine) mutable {
     engine.reader.Find(std::move(range), query, Watched(engine.auditor, std::move(reply)));
   });

@@ -21,7 +21,7 @@ absl::StatusOr<DownloadedRef> DecodeDownload(const Download& download,
   if (!part.ok() && !absl::IsNotFound(part.status()))
     return MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, MessageOf(part.status()));
   VARVE_ASSIGN_OR_RETURN(SharedBytes bytes,
-                         WholeRangeOf(download.key, download.range, std::move(part)));
+                         WholeRangeOf(download.key, download.range.length, std::move(part)));
   auto out = std::make_shared<Downloaded>();
   out->position = download.range.position;
   const auto decode = [&]() -> absl::Status {
@@ -34,21 +34,11 @@ absl::StatusOr<DownloadedRef> DecodeDownload(const Download& download,
     }
     return absl::OkStatus();
   };
-  VARVE_RETURN_IF_ERROR(AddContext(decode(), StrCat("object ", download.key)));
+  VARVE_RETURN_IF_ERROR(AboutObject(download.key, decode()));
   return DownloadedRef(std::move(out));
 }
 
 }  // namespace
-
-absl::StatusOr<SharedBytes> WholeRangeOf(const std::string& key, ObjectRange range,
-                                         absl::StatusOr<ObjectPart> part) {
-  if (absl::IsNotFound(part.status()))
-    return MakeError(Reason::DATA_LOSS, "object ", key, " is missing");
-  VARVE_RETURN_IF_ERROR(part.status());
-  if (part->bytes.size() != range.length)
-    return MakeError(Reason::DATA_LOSS, "object ", key, " is cut off");
-  return std::move(part->bytes);
-}
 
 DownloadCache::Items::iterator DownloadCache::Find(const std::string& key, uint64_t position) {
   auto at = items_.upper_bound({key, position});

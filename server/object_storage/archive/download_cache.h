@@ -97,10 +97,6 @@ class DownloadCache {
   Lifetime lifetime_;
 };
 
-// The bytes of a Get that must yield all of `range`. DATA_LOSS names a missing or short object.
-absl::StatusOr<SharedBytes> WholeRangeOf(const std::string& key, ObjectRange range,
-                                         absl::StatusOr<ObjectPart> part);
-
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_DOWNLOAD_CACHE_H_

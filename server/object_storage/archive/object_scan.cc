@@ -1,37 +1,49 @@
 #include "server/object_storage/archive/object_scan.h"
 
 #include <algorithm>
+#include <memory>
+#include <utility>
 
 namespace varve::server {
+namespace {
 
-void ObjectScan::Run(std::vector<std::string> prefixes, Visit visit, ObjectStore::Done done) {
-  prefixes_ = std::move(prefixes);
-  next_ = 0;
-  requests_ = 0;
-  visit_ = std::move(visit);
-  done_ = std::move(done);
-  if (!prefixes_.empty()) return ListAfter("");
-  home_.Post(lifetime_.Guard([this] { OnPage(ObjectPage()); }));
+struct RunningScan : ObjectScan {
+  ObjectStore& store;
+  Executor& home;
+  const Lifetime& owner;
+  Reply<int> reply;
+  size_t next = 0;  // the first prefix that may have further objects
+  int requests = 0;
+};
+
+void ScanAfter(const std::shared_ptr<RunningScan>& scan, const std::string& key) {
+  auto take = [scan](const absl::StatusOr<ObjectPage>& page) {
+    if (!page.ok()) return scan->reply(page.status());
+    const std::vector<std::string>& prefixes = scan->prefixes;
+    for (const ObjectInfo& object : page->objects) {
+      while (scan->next < prefixes.size() && prefixes[scan->next] < object.key &&
+             !object.key.starts_with(prefixes[scan->next]))
+        ++scan->next;
+      if (scan->next == prefixes.size() || (!scan->before.empty() && object.key >= scan->before))
+        return scan->reply(scan->requests);
+      if (object.key.starts_with(prefixes[scan->next])) scan->visit(object);
+    }
+    page->more ? ScanAfter(scan, page->objects.back().key) : scan->reply(scan->requests);
+  };
+  const std::string& prefix = scan->prefixes[scan->next];
+  const std::string skipped = prefix == scan->root ? "" : prefix.substr(0, prefix.size() - 1);
+  ++scan->requests;
+  scan->store.List({.prefix = scan->root, .start_after = std::max(key, skipped), .long_page = true},
+                   scan->home, scan->owner.Guard(std::move(take)));
 }
 
-void ObjectScan::ListAfter(const std::string& key) {
-  const std::string& prefix = prefixes_[next_];
-  const std::string before = prefix == root_ ? "" : prefix.substr(0, prefix.size() - 1);
-  ++requests_;
-  store_.List({.prefix = root_, .start_after = std::max(key, before), .long_page = true}, home_,
-              lifetime_.Guard([this](const absl::StatusOr<ObjectPage>& page) { OnPage(page); }));
-}
+}  // namespace
 
-void ObjectScan::OnPage(const absl::StatusOr<ObjectPage>& page) {
-  if (!page.ok()) return std::exchange(done_, nullptr)(page.status());
-  for (const ObjectInfo& object : page->objects) {
-    while (next_ < prefixes_.size() && prefixes_[next_] < object.key &&
-           !object.key.starts_with(prefixes_[next_]))
-      ++next_;
-    if (next_ < prefixes_.size() && object.key.starts_with(prefixes_[next_])) visit_(object);
-  }
-  if (page->more && next_ < prefixes_.size()) return ListAfter(page->objects.back().key);
-  std::exchange(done_, nullptr)(absl::OkStatus());
+void ScanObjects(ObjectStore& store, Executor& home, const Lifetime& owner, ObjectScan scan,
+                 Reply<int> reply) {
+  ScanAfter(std::make_shared<RunningScan>(
+                RunningScan{std::move(scan), store, home, owner, std::move(reply)}),
+            "");
 }
 
 }  // namespace varve::server

@@ -13,30 +13,6 @@ namespace {
 
 constexpr Nanos kAuditTimeout = ArchiveAuditor::kPatience + 10 * kSecond;
 
-void AddFinding(const SegmentFault& fault, bool earlier, stored::BackupAnswer* answer) {
-  stored::SegmentFinding& finding = *answer->add_findings();
-  finding.set_group_id(fault.group.value());
-  finding.set_key(fault.key);
-  finding.set_cause(fault.cause);
-  finding.set_created_ms(fault.row.id.created.value());
-  finding.set_local(fault.local);
-  finding.set_earlier(earlier);
-}
-
-void AddRemoteLoss(GroupId group, OffsetRange offsets, stored::BackupAnswer* answer) {
-  stored::RemoteLoss& loss = *answer->add_remote_losses();
-  loss.set_group_id(group.value());
-  loss.mutable_offsets()->set_first(offsets.from.value());
-  loss.mutable_offsets()->set_next(offsets.to.value());
-}
-
-void AddAuditAnswer(const stored::BackupAnswer& answer, SegmentFindings* all) {
-  all->faults.insert(all->faults.end(), answer.findings().begin(), answer.findings().end());
-  all->losses.insert(all->losses.end(), answer.remote_losses().begin(),
-                     answer.remote_losses().end());
-  all->overdue = all->overdue || answer.audit_overdue();
-}
-
 }  // namespace
 
 ArchivedRange WholeArchiveOf(const Partition& partition) {
@@ -46,23 +22,14 @@ ArchivedRange WholeArchiveOf(const Partition& partition) {
 
 void AuditArchives(const BackupParts& parts, const stored::BackupCall& call,
                    std::vector<ArchivedRange> ranges, Reply<stored::BackupAnswer> reply) {
-  // These segments are not all in the store yet, and NoteUncopiedHistory makes the point say so.
+  // These segments are not all in the store yet, and the point says so.
   if (const auto inherited = parts.catalogue.inherited_history())
     std::erase_if(ranges, [&](const ArchivedRange& range) {
       return inherited->groups.contains(range.group);
     });
-  parts.archive->Audit(
-      std::move(ranges), {call.unreadable_keys().begin(), call.unreadable_keys().end()},
-      [reply = std::move(reply)](const absl::StatusOr<ArchiveFindings>& findings) mutable {
-        if (!findings.ok()) return reply(findings.status());
-        stored::BackupAnswer answer;
-        for (const SegmentFault& fault : findings->faults) AddFinding(fault, false, &answer);
-        for (const SegmentFault& fault : findings->earlier) AddFinding(fault, true, &answer);
-        for (const auto& [group, lost] : findings->losses)
-          for (const OffsetRange& offsets : lost) AddRemoteLoss(group, offsets, &answer);
-        answer.set_audit_overdue(findings->overdue);
-        reply(std::move(answer));
-      });
+  parts.archive->Audit(std::move(ranges),
+                       {call.unreadable_keys().begin(), call.unreadable_keys().end()},
+                       std::move(reply));
 }
 
 void AuditLedArchives(const BackupParts& parts, const stored::BackupCall& call,
@@ -84,12 +51,12 @@ void AuditLedArchives(const BackupParts& parts, const stored::BackupCall& call,
 }
 
 void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId round,
-                  const std::vector<std::string>& unreadable, Reply<SegmentFindings> reply) {
-  if (nodes.empty()) return reply(SegmentFindings());
+                  const std::vector<std::string>& unreadable, Reply<stored::BackupAnswer> reply) {
+  if (nodes.empty()) return reply(stored::BackupAnswer());
   struct Answers {
     size_t awaited = 0;
-    Reply<SegmentFindings> reply;
-    SegmentFindings findings;
+    Reply<stored::BackupAnswer> reply;
+    stored::BackupAnswer findings;
     absl::Status status;
   };
   const auto answers = std::make_shared<Answers>();
@@ -104,7 +71,7 @@ void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId
     call(node, audit, kAuditTimeout,
          [answers, node, round](const absl::StatusOr<stored::BackupAnswer>& answer) {
            if (answer.ok()) {
-             AddAuditAnswer(*answer, &answers->findings);
+             answers->findings.MergeFrom(*answer);
            } else if (round != RoundId{}) {
              answers->status.Update(AddContext(answer.status(), StrCat("node ", node)));
            }

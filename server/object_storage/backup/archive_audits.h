@@ -13,13 +13,6 @@ namespace varve::server {
 
 class Partition;
 
-// What the audits of several brokers have found.
-struct SegmentFindings {
-  std::vector<stored::SegmentFinding> faults;
-  std::vector<stored::RemoteLoss> losses;
-  bool overdue = false;  // an audit has not ended, so there may be more
-};
-
 // The whole list of a partition that has one.
 ArchivedRange WholeArchiveOf(const Partition& partition);
 
@@ -31,9 +24,10 @@ void AuditLedArchives(const BackupParts& parts, const stored::BackupCall& call,
                       Reply<stored::BackupAnswer> reply);
 
 // Has the brokers audit the lists that they noted in the round, and fails if one of them does. With
-// round 0 they audit their present lists, and errors are ignored. `reply` may run within the call.
+// round 0 they audit their present lists, and errors are ignored. The answers are merged. `reply`
+// may run within the call.
 void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId round,
-                  const std::vector<std::string>& unreadable, Reply<SegmentFindings> reply);
+                  const std::vector<std::string>& unreadable, Reply<stored::BackupAnswer> reply);
 
 }  // namespace varve::server
 

@@ -103,7 +103,8 @@ void ArchiveCollector::AskLeader() {
   const GroupId group = turn_.place.group;
   const std::optional<Catalogue::GroupAt> at = parts_.catalogue.FindPlacement(group);
   if (!at) return ConfirmDeleted();
-  turn_.recovered_at = LeastTermAfterRecovery(at->placement().abandoned_through);
+  turn_.recovered_at = std::max(LeastTermAfterRecovery(at->placement().abandoned_through),
+                                at->placement().recovery_term);
   if (const int64_t ms = EffectiveSetting("retention.ms", at->topic->config); ms != kUnlimited)
     turn_.expired_before = parts_.host.clock_watch().TimeForLimit(ms) - ms;
   const auto leader = parts_.view.LeaderOf(group);
@@ -118,10 +119,11 @@ void ArchiveCollector::AskLeader() {
     if (!list.ok()) return EndTurn(list.status());
     turn_.first_unsettled =
         ArchiveId{Term(answer->archive().term()), answer->archive().sequence(), WallTime{}, 0};
-    turn_.walk =
-        std::make_unique<ArchiveWalk>(parts_.home, *list, ArchiveSite{&store_, turn_.place});
-    turn_.audit = std::make_unique<UploadAudit>(parts_, call_, node, turn_.place, *list);
-    WalkOn();
+    turn_.audit = std::make_unique<UploadAudit>(parts_, call_, node, turn_.place, list->start);
+    turn_.walk = std::make_unique<ArchiveCheck>(store_, parts_.home, generation_,
+                                                ArchiveCheck::Options{ArchiveCheck::Reads::kPages});
+    turn_.walk->AddList(turn_.place.group, *list);
+    turn_.walk->Run([this](const absl::Status& status) { OnWalked(status); });
   };
   call_(leader->node, call, kDescribeArchiveTimeout, lifetime_.Guard(take));
 }
@@ -142,17 +144,13 @@ void ArchiveCollector::ConfirmDeleted() {
   });
 }
 
-void ArchiveCollector::WalkOn() {
-  turn_.walk->Next([this](const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
-    if (!step.ok()) return EndTurn(step.status());
-    if (const auto& next = *step) {
-      turn_.named.push_back(next->row.id);
-      turn_.audit->AddNamed(next->row);
-      return WalkOn();
-    }
-    std::ranges::sort(turn_.named);
-    ReadNotes();
-  });
+void ArchiveCollector::OnWalked(const absl::Status& status) {
+  if (!status.ok()) return EndTurn(status);
+  const std::unique_ptr<ArchiveCheck> walk = std::move(turn_.walk);
+  for (const ArchiveCheck::Node& node : walk->nodes()) turn_.named.push_back(node.row.id);
+  std::ranges::sort(turn_.named);
+  turn_.audit->SetNamed(turn_.named, walk->losses());
+  ReadNotes();
 }
 
 // Notes that are lost or damaged are made again, which only delays the deletion.

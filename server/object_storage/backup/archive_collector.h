@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "server/object_storage/archive/archive_check.h"
 #include "server/object_storage/backup/archive_guard.h"
-#include "server/object_storage/backup/archive_walk.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/backup_round.h"
 #include "server/object_storage/backup/store_calls.h"
@@ -64,7 +64,7 @@ class ArchiveCollector {
     ArchivePlace place;
     // The uploads from this one on may still be committed. None: the partition was deleted.
     std::optional<ArchiveId> first_unsettled;
-    std::unique_ptr<ArchiveWalk> walk;
+    std::unique_ptr<ArchiveCheck> walk;
     std::unique_ptr<UploadAudit> audit;  // null if the partition was deleted
     std::vector<ArchiveId> named;
     WallTime answered;
@@ -80,7 +80,7 @@ class ArchiveCollector {
   void NextPartition();
   void AskLeader();
   void ConfirmDeleted();
-  void WalkOn();
+  void OnWalked(const absl::Status& status);
   void ReadNotes();
   void ListOn(std::string after);
   // Whether the object is to be deleted now. If it is unneeded but stays, it is noted.

@@ -1,146 +1,155 @@
 #include "server/object_storage/backup/archive_copy.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/object_storage/archive/download_cache.h"
 
 namespace varve::server {
-namespace {
 
-constexpr size_t kArchiveCallsAtOnce = 8;
-constexpr size_t kArchiveBytesAtOnce = size_t{12} << 20;
-
-}  // namespace
-
-void ArchiveCopy::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  Advance();
+ArchiveCopy::ArchiveCopy(Executor& home, const ArchiveList& list, const ArchiveSite& source,
+                         const ArchiveSite& target, Progress progress, LossReport accept_loss)
+    : ArchiveCheck(source.store, home, source.place.generation, {.reads = Reads::kAll}),
+      source_(source.place.group),
+      target_(target),
+      progress_(std::move(progress)),
+      accept_loss_(std::move(accept_loss)),
+      list_(list) {
+  AddList(source_, list);
 }
 
-void ArchiveCopy::Advance() {
-  while (!parts_.empty() && calls_ < kArchiveCallsAtOnce && held_bytes_ < kArchiveBytesAtOnce) {
-    BeginPart(parts_.front());
-    parts_.pop_front();
+void ArchiveCopy::Copy(ObjectStore::Done done) {
+  Run([this, done = std::move(done)](const absl::Status& status) mutable {
+    if (status.ok() && accept_loss_)
+      for (ArchiveRow& row : list_.rows) Rewrite(&row);
+    StorePatches(std::move(done), status);
+  });
+}
+
+std::string ArchiveCopy::TargetKey(const Object& object) const {
+  const ArchiveRow& row = nodes()[object.node].row;
+  return object.index ? PartKey(target_.place, row.id, object.part) : RowKey(target_.place, row);
+}
+
+void ArchiveCopy::Read(const Object& object) {
+  if (object.index == nullptr) return ArchiveCheck::Read(object);
+  auto take = [this, object](const absl::StatusOr<ObjectPart>& copy) {
+    if (!copy.ok() || copy->object_size != object.bytes) return ArchiveCheck::Read(object);
+    if (progress_) progress_(object.bytes);
+    EndRead(object, absl::OkStatus());
+  };
+  target_.store.Get(TargetKey(object), {0, 1}, home_, lifetime_.Guard(std::move(take)));
+}
+
+void ArchiveCopy::OnChecked(const Object& object, const SharedBytes& bytes,
+                            const absl::Status& status) {
+  const ArchiveRow& row = nodes()[object.node].row;
+  SharedBytes stored = bytes;
+  if (!status.ok()) {
+    if (!accept_loss_ || ReasonOf(status) != Reason::DATA_LOSS) return EndRead(object, status);
+    if (object.index == nullptr) {
+      lost_.insert(row.id);
+      ReportLoss({row.span.base_offset, row.span.next_offset}, status);
+      return EndRead(object, absl::OkStatus());
+    }
+    stored = SharedBytes::Take(PatchPart(object, bytes.view(), status));
   }
-  if (!parts_.empty() || walking_ || calls_ >= kArchiveCallsAtOnce) return;
-  if (walked_) {
-    if (calls_ == 0) StorePatches();
-    return;
-  }
-  walking_ = true;
-  ++calls_;
-  walk_.Next(lifetime_.Guard(
-      [this, row = walk_.upcoming()](const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
-        OnStep(row, step);
-      }));
+  if (progress_ && object.index != nullptr) progress_(object.bytes);
+  target_.store.Put(
+      TargetKey(object), BytesSource(std::move(stored)), home_,
+      lifetime_.Guard([this, object](const absl::Status& put) { EndRead(object, put); }));
 }
 
 // They replace copied objects, so they come when all of those are stored.
-void ArchiveCopy::StorePatches() {
-  if (patcher_ && patcher_->has_losses()) {
-    absl::StatusOr<ArchiveList> list = patcher_->Finish(&patches_);
-    if (!list.ok()) return std::exchange(done_, nullptr)(list.status());
-    list_ = *std::move(list);
-    patcher_.reset();
-  }
-  if (patches_.empty()) return std::exchange(done_, nullptr)(absl::OkStatus());
+void ArchiveCopy::StorePatches(ObjectStore::Done done, const absl::Status& status) {
+  if (!status.ok() || patches_.empty()) return done(status);
   auto patch = patches_.extract(patches_.begin());
-  ++calls_;
-  Store(patch.key(), SharedBytes::Take(std::move(patch.mapped())), 0);
+  target_.store.Put(
+      patch.key(), BytesSource(SharedBytes::Take(std::move(patch.mapped()))), home_,
+      lifetime_.Guard([this, done = std::move(done)](const absl::Status& put) mutable {
+        StorePatches(std::move(done), put);
+      }));
 }
 
-bool ArchiveCopy::Accepts(const absl::Status& status) const {
-  return patcher_ && ReasonOf(status) == Reason::DATA_LOSS;
+// --- Accepted losses
+
+void ArchiveCopy::ReportLoss(OffsetRange lost, const absl::Status& why) const {
+  if (lost.to > list_.start)
+    accept_loss_(LostOffsets(std::max(lost.from, list_.start), lost.to, why));
 }
 
-void ArchiveCopy::FailRow(const ArchiveRow& row, const absl::Status& status) {
-  if (!Accepts(status)) return EndCall(status, 0);
-  patcher_->NoteLostRow(row, status);
-  EndCall(absl::OkStatus(), 0);
+std::string ArchiveCopy::FillerOf(ArchiveBlock* block) const {
+  EntryHeader range;
+  range.group = target_.place.group;
+  range.first_index = range.last_index = Index(1);
+  range.term = block->span.last_term;
+  range.base_offset = block->span.base_offset;
+  range.last_offset = block->span.next_offset - 1;
+  range.append_time = block->span.max_append_time;
+  std::string frames;
+  for (const Entry& entry : FillerEntries(range)) frames += entry.frame.view();
+  block->span.max_record_time = WallTime(-1);
+  block->bytes = static_cast<uint32_t>(frames.size());
+  return frames;
 }
 
-void ArchiveCopy::OnStep(const ArchiveRow& row,
-                         const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
-  walking_ = false;
-  if (!step.ok()) return FailRow(row, step.status());
-  const std::optional<ArchiveWalk::Step>& next = *step;
-  walked_ = !next;
-  if (!next) return EndCall(absl::OkStatus(), 0);
-  if (row.level > 0 && patcher_) patcher_->NotePage(row, next->page);
-  if (row.level > 0) return Store(RowKey(target_.place, row), next->page, 0);
-  source_.store->Get(RowKey(source_.place, row), {0, row.object_bytes}, home_,
-                     lifetime_.Guard([this, row](const absl::StatusOr<ObjectPart>& index) {
-                       const absl::Status status = OnIndex(row, index);
-                       if (!status.ok()) return FailRow(row, status);
-                       Store(RowKey(target_.place, row), index->bytes, 0);
-                     }));
-  Advance();
-}
-
-absl::Status ArchiveCopy::OnIndex(const ArchiveRow& row, absl::StatusOr<ObjectPart> object) {
-  const std::string key = RowKey(source_.place, row);
-  VARVE_ASSIGN_OR_RETURN(const SharedBytes bytes,
-                         WholeRangeOf(key, {0, row.object_bytes}, std::move(object)));
-  const absl::StatusOr<SegmentIndex> index = DecodeSegmentIndex(row, bytes.view());
-  if (!index.ok()) return AddContext(index.status(), StrCat("object ", key));
-  const auto shared = patcher_ ? std::make_shared<const SegmentIndex>(*index) : nullptr;
-  for (const ArchiveBlock& block : index->blocks) {
-    if (block.position == 0) parts_.push_back({row.id, {}, shared});
-    parts_.back().blocks.push_back(block);
+std::string ArchiveCopy::PatchPart(const Object& part, std::string_view bytes,
+                                   const absl::Status& why) {
+  const ArchiveId& id = nodes()[part.node].row.id;
+  std::string out;
+  std::vector<OffsetRange> missing;
+  for (ArchiveBlock& block : patched_.try_emplace(id, *part.index).first->second.blocks) {
+    if (block.part != part.part) continue;
+    const std::string_view frames =
+        bytes.empty() ? bytes : bytes.substr(block.position, block.bytes);
+    block.position = static_cast<uint32_t>(out.size());
+    if (VerifyArchiveBlock(block, frames).ok()) {
+      out += frames;
+      continue;
+    }
+    out += FillerOf(&block);
+    if (missing.empty() || missing.back().to != block.span.base_offset)
+      missing.push_back({block.span.base_offset, {}});
+    missing.back().to = block.span.next_offset;
   }
-  return absl::OkStatus();
+  for (const OffsetRange& range : missing) ReportLoss(range, why);
+  return out;
 }
 
-void ArchiveCopy::BeginPart(const Part& part) {
-  ++calls_;
-  held_bytes_ += part.bytes();
-  if (target_.store == nullptr) return ReadPart(part);
-  target_.store->Get(PartKey(target_.place, part.id, part.number()), {0, 1}, home_,
-                     lifetime_.Guard([this, part](const absl::StatusOr<ObjectPart>& copy) {
-                       if (!copy.ok() || copy->object_size != part.bytes()) return ReadPart(part);
-                       if (progress_) progress_(part.bytes());
-                       EndCall(absl::OkStatus(), part.bytes());
-                     }));
+void ArchiveCopy::Rewrite(ArchiveRow* row) {
+  const ArchiveRow old = *row;
+  if (lost_.contains(old.id)) {
+    *row = ReplaceLost(old);
+  } else if (old.level == 0) {
+    if (const auto index = patched_.find(old.id); index != patched_.end())
+      patches_[RowKey(target_.place, old)] = EncodeSegmentIndex(old.id, index->second, row);
+  } else if (const auto page = contents().find({source_, old.id}); page != contents().end()) {
+    std::vector<ArchiveRow> rows = page->second.rows;
+    for (ArchiveRow& each : rows) Rewrite(&each);
+    if (rows != page->second.rows)
+      patches_[RowKey(target_.place, old)] = EncodeArchivePage(old.id, rows, row);
+  }
 }
 
-void ArchiveCopy::ReadPart(const Part& part) {
-  const std::string key = PartKey(source_.place, part.id, part.number());
-  const ObjectRange range{0, part.bytes()};
-  auto take = [this, part, key, range](absl::StatusOr<ObjectPart> object) {
-    absl::StatusOr<SharedBytes> bytes = WholeRangeOf(key, range, std::move(object));
-    absl::Status status = bytes.status();
-    for (const ArchiveBlock& block : part.blocks) {
-      if (!status.ok()) break;
-      status = VerifyArchiveBlock(block, bytes->view().substr(block.position, block.bytes));
-      if (!status.ok()) status = AddContext(status, StrCat("object ", key));
-    }
-    if (Accepts(status)) {
-      bytes = SharedBytes::Take(patcher_->PatchPart(part.id, *part.index, part.number(),
-                                                    bytes.ok() ? bytes->view() : std::string_view(),
-                                                    status));
-    } else if (!status.ok()) {
-      return EndCall(status, part.bytes());
-    }
-    if (progress_) progress_(part.bytes());
-    Store(PartKey(target_.place, part.id, part.number()), *bytes, part.bytes());
+// A page lists rows of the level below, so a lost page becomes a chain of pages with one row each.
+ArchiveRow ArchiveCopy::ReplaceLost(const ArchiveRow& lost) {
+  const auto id_at = [&lost](uint8_t level) {
+    ArchiveId id = lost.id;
+    id.salt += static_cast<uint32_t>(lost.level - level);
+    return id;
   };
-  source_.store->Get(key, range, home_, lifetime_.Guard(std::move(take)));
-}
-
-void ArchiveCopy::Store(std::string key, SharedBytes bytes, size_t held) {
-  if (target_.store == nullptr) return EndCall(absl::OkStatus(), held);
-  target_.store->Put(
-      std::move(key), BytesSource(std::move(bytes)), home_,
-      lifetime_.Guard([this, held](const absl::Status& status) { EndCall(status, held); }));
-}
-
-void ArchiveCopy::EndCall(const absl::Status& status, size_t held) {
-  --calls_;
-  held_bytes_ -= held;
-  if (status.ok()) return Advance();
-  lifetime_.Renew();
-  std::exchange(done_, nullptr)(status);
+  SegmentIndex index;
+  index.blocks.push_back({lost.span});
+  patches_[PartKey(target_.place, id_at(0), 0)] = FillerOf(&index.blocks.front());
+  ArchiveRow row;
+  std::string bytes = EncodeSegmentIndex(id_at(0), index, &row);
+  while (row.level < lost.level) {
+    patches_[RowKey(target_.place, row)] = bytes;
+    const std::vector<ArchiveRow> below = {row};
+    bytes = EncodeArchivePage(id_at(static_cast<uint8_t>(row.level + 1)), below, &row);
+  }
+  patches_[RowKey(target_.place, row)] = std::move(bytes);
+  return row;
 }
 
 }  // namespace varve::server

@@ -36,6 +36,7 @@ struct RoundResult {
   bool behind = false;                     // the time for uploads was too short
   std::set<NodeId> archiving;              // the leaders of logs with archived segments
   std::map<GroupId, std::string> lacking;  // logs that name a segment which the store has lost
+  std::set<GroupId> awaiting_copy;         // those of them that only wait for a HistoryCopy
 };
 
 // Confined to the backup's executor. It advances `images` as uploads become durable, also if the

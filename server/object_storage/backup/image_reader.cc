@@ -32,9 +32,18 @@ absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* v
   return absl::OkStatus();
 }
 
+absl::Status DecodeImageState(const stored::LogImage& image, std::string_view bytes,
+                              StateItems* items) {
+  VARVE_ASSIGN_OR_RETURN(const StateSummary state, DecodeState(bytes, items));
+  if (state.at.group == GroupId(image.cut().group_id()) &&
+      state.at.index == Index(image.state_index()))
+    return absl::OkStatus();
+  return MakeError(Reason::DATA_LOSS, "it holds the state of another log");
+}
+
 ImageReader::ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
                          const stored::LogImage& image)
-    : store_(store), calls_(store, home), home_(home), generation_(generation), image_(image) {}
+    : calls_(store, home), home_(home), generation_(generation), image_(image) {}
 
 void ImageReader::ReadState(Reply<std::string> reply) {
   ReadAhead();
@@ -53,15 +62,11 @@ void ImageReader::ReadState(Reply<std::string> reply) {
 absl::StatusOr<std::string> ImageReader::VerifyState(const absl::StatusOr<SharedBytes>& bytes) {
   VARVE_RETURN_IF_ERROR(bytes.status());
   StateItems items;
-  absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), &items);
-  if (summary.ok() && (summary->at.group != GroupId(image_.cut().group_id()) ||
-                       summary->at.index != Index(image_.state_index())))
-    summary = MakeError(Reason::DATA_LOSS, "it holds the state of another log");
-  if (!summary.ok())
-    return AddContext(summary.status(), StrCat("object ", PackKey(generation_, image_.state())));
+  VARVE_RETURN_IF_ERROR(AboutObject(PackKey(generation_, image_.state()),
+                                    DecodeImageState(image_, bytes->view(), &items)));
   for (const auto& [key, value] : items.table(StateSection::kArchive))
     archive_state_.Put(StateSection::kArchive, key, value);
-  state_index_ = summary->at.index;
+  state_index_ = Index(image_.state_index());
   return std::string(bytes->view());
 }
 
@@ -103,7 +108,7 @@ void ImageReader::Deliver() {
   absl::StatusOr<std::vector<Entry>> entries =
       bytes.ok() ? Decode(extent, *bytes) : absl::StatusOr<std::vector<Entry>>(bytes.status());
   if (bytes.ok() && !entries.ok())
-    entries = AddContext(entries.status(), StrCat("object ", PackKey(generation_, extent.slice())));
+    entries = AboutObject(PackKey(generation_, extent.slice()), entries.status());
   if (!Skips(entries.status())) return std::exchange(waiting_, nullptr)(std::move(entries));
   behind_gap_ = true;
   on_damage_(&extent, entries.status());
@@ -137,12 +142,11 @@ std::optional<ArchiveList> ImageReader::archived() const {
   return state ? std::optional(std::move(state->list)) : std::nullopt;
 }
 
-void ImageReader::CheckArchive(ObjectStore::Done done) {
-  const std::optional<ArchiveList> list = archived();
-  if (!list) return done(absl::OkStatus());
-  const ArchiveSite source{&store_, {generation_, GroupId(image_.cut().group_id())}};
-  archive_check_ = std::make_unique<ArchiveCopy>(home_, *list, source, ArchiveSite{});
-  archive_check_->Run(std::move(done));
+void ImageReader::SkipToState() {
+  while (next_ < image_.extents_size() &&
+         image_.extents(next_).last_index() <= image_.state_index())
+    requested_ = ++next_;
+  behind_gap_ = next_ > 0;
 }
 
 void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
@@ -156,8 +160,7 @@ void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
 void ImageReader::ReadRest(KeyedValues* values, ObjectStore::Done done) {
   Next([this, values,
         done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
-    if (!entries.ok()) return done(entries.status());
-    if (entries->empty()) return CheckArchive(std::move(done));
+    if (!entries.ok() || entries->empty()) return done(entries.status());
     const absl::Status applied =
         values != nullptr ? ApplyKeyedEntries(*entries, values) : absl::OkStatus();
     if (!applied.ok()) return done(applied);

@@ -8,7 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/archive_copy.h"
+#include "common/log/archive_list.h"
+#include "common/log/derived_state.h"
+#include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/backup/store_calls.h"
 
 namespace varve::server {
@@ -19,6 +21,10 @@ using KeyedValues = std::map<std::string, std::string>;
 // Applies the records of the entries. With `keeps`, it leaves the other keys out.
 absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* values,
                                const std::function<bool(std::string_view key)>& keeps = {});
+
+// Verifies that the untrusted bytes are the image's state. `items` may be null.
+absl::Status DecodeImageState(const stored::LogImage& image, std::string_view bytes,
+                              StateItems* items);
 
 // Confined to `home`, where the callbacks run, never from within a call. One call at a time. A
 // missing or damaged object is DATA_LOSS that names it, and never a shorter log.
@@ -39,8 +45,9 @@ class ImageReader {
   void Next(Reply<std::vector<Entry>> reply);
   // The archived segments that the log names. Requires that the state and all entries were read.
   [[nodiscard]] std::optional<ArchiveList> archived() const;
-  // Reads the whole image, with its archived segments. If `values` is not null, the records are
-  // applied to it.
+  // Makes ReadAll leave out the entries that the state covers, which is enough for archived().
+  void SkipToState();
+  // Reads the state and the entries. If `values` is not null, the records are applied to it.
   void ReadAll(KeyedValues* values, ObjectStore::Done done);
 
  private:
@@ -51,9 +58,7 @@ class ImageReader {
   absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
                                             const SharedBytes& bytes);
   void ReadRest(KeyedValues* values, ObjectStore::Done done);
-  void CheckArchive(ObjectStore::Done done);
 
-  ObjectStore& store_;
   StoreCalls calls_;
   Executor& home_;
   const DirectoryId generation_;
@@ -68,7 +73,6 @@ class ImageReader {
   Index state_index_;  // of the state that was read
   Reply<std::vector<Entry>> waiting_;
   StateItems archive_state_;
-  std::unique_ptr<ArchiveCopy> archive_check_;
   Lifetime lifetime_;
 };
 

@@ -11,6 +11,9 @@
 namespace varve::server {
 namespace {
 
+constexpr std::string_view kLostBeforePoint =
+    "they were damaged on every replica before the restore point";
+
 Configuration SoleVoter(ReplicaId replica) {
   Configuration alone;
   alone.voters = {replica};
@@ -176,31 +179,30 @@ void LogLoader::CopyArchive() {
   if (patched() && load_.image->cut().archive_bytes() > 0) ReportUnlistedArchive(list);
   if (!list) return AppendTail();
   if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
-  const ArchiveSite source{&parts_.store,
-                           {parts_.point.generation, GroupId(load_.image->cut().group_id())}};
-  const auto next = [this, list, source] { ReportRemoteLosses(*list, source); };
+  const ArchivePlace source{parts_.point.generation, GroupId(load_.image->cut().group_id())};
   if (parts_.defers_archive) {
-    presence_ = std::make_unique<ArchivePresence>(parts_.home, *list, source);
-    return presence_->Run(Then(next));
+    presence_ =
+        std::make_unique<ArchiveCheck>(parts_.store, parts_.home, source.generation,
+                                       ArchiveCheck::Options{.lists = true, .probe = &probe_});
+    presence_->AddList(source.group, *list);
+    return presence_->Run(Then([this] { EndArchive(presence_->losses()); }));
   }
   archive_ = std::make_unique<ArchiveCopy>(
-      parts_.home, *list, source,
-      ArchiveSite{parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded);
-  if (load_.report_loss) archive_->AcceptLoss(load_.report_loss);
-  archive_->Run(Then(next));
+      parts_.home, *list, ArchiveSite{parts_.store, source},
+      ArchiveSite{*parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded,
+      load_.report_loss);
+  archive_->Copy(Then([this] { EndArchive(archive_->losses()); }));
 }
 
-void LogLoader::ReportRemoteLosses(const ArchiveList& list, const ArchiveSite& source) {
-  if (!load_.report_placeholder) return AppendTail();
-  const auto report = [this](OffsetRange lost) {
-    load_.report_placeholder(
-        LostOffsets(lost.from, lost.to, MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
-  };
-  remote_losses_ = std::make_unique<RemoteLosses>(
-      parts_.home, list, source,
-      RemoteLosses::Options{Offset(load_.image->cut().start_offset()),
-                            /*skips_damage=*/load_.report_loss != nullptr, report});
-  remote_losses_->Run(Then([this] { AppendTail(); }));
+// The losses within the image have been reported already.
+void LogLoader::EndArchive(const std::set<SegmentLoss>& losses) {
+  for (const SegmentLoss& lost : losses) {
+    const Offset to = std::min(lost.to, Offset(load_.image->cut().start_offset()));
+    if (load_.report_placeholder && lost.from < to)
+      load_.report_placeholder(
+          LostOffsets(lost.from, to, MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
+  }
+  AppendTail();
 }
 
 void LogLoader::ReportUnlistedArchive(const std::optional<ArchiveList>& list) const {

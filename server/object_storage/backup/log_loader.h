@@ -10,20 +10,15 @@
 #include <vector>
 
 #include "common/log/derived_state.h"
+#include "server/object_storage/backup/archive_copy.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/log_tail.h"
 #include "server/object_storage/backup/partition_jobs.h"
-#include "server/object_storage/backup/restore/archive_presence.h"
 #include "server/object_storage/backup/restore/log_patcher.h"
-#include "server/object_storage/backup/restore/remote_losses.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
 
 namespace varve::server {
-
-// The cause in the line about a placeholder. No restore needs permission for this loss.
-inline constexpr std::string_view kLostBeforePoint =
-    "they were damaged on every replica before the restore point";
 
 // What a log holds behind its image.
 struct LoadedImage {
@@ -91,7 +86,7 @@ class LogLoader {
   void ReportTruncation();
   void CopyArchive();
   void ReportUnlistedArchive(const std::optional<ArchiveList>& list) const;
-  void ReportRemoteLosses(const ArchiveList& list, const ArchiveSite& source);
+  void EndArchive(const std::set<SegmentLoss>& losses);
   void AppendTail();
   absl::StatusOr<std::vector<Entry>> MakeTail();
   absl::Status StageState(const std::vector<Entry>& tail);
@@ -109,8 +104,8 @@ class LogLoader {
   ImageReader reader_;
   LogPatcher patcher_;
   std::unique_ptr<ArchiveCopy> archive_;
-  std::unique_ptr<ArchivePresence> presence_;
-  std::unique_ptr<RemoteLosses> remote_losses_;
+  ColdProbe probe_{parts_.store, parts_.home};
+  std::unique_ptr<ArchiveCheck> presence_;
   KeyedValues values_;
   absl::Status truncation_;  // why an internal log ends early
   bool state_lost_ = false;

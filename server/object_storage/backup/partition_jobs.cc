@@ -13,16 +13,6 @@ constexpr size_t kMostNamedPartitions = 20;
 
 }  // namespace
 
-void PartitionJobs::AddRead(ObjectStore& store, const DirectoryId& generation,
-                            const stored::LogImage& image, KeyedValues* values) {
-  Add(GroupId(image.cut().group_id()),
-      [this, &store, generation, &image, values](ObjectStore::Done done) -> std::shared_ptr<void> {
-        auto reader = std::make_shared<ImageReader>(store, home_, generation, image);
-        reader->ReadAll(values, std::move(done));
-        return reader;
-      });
-}
-
 void PartitionJobs::Run(ObjectStore::Done done) {
   done_ = std::move(done);
   home_.Post(lifetime_.Guard([this] { Advance(); }));
@@ -63,11 +53,11 @@ absl::Status PartitionJobs::Outcome() const {
     names += StrCat(names.empty() ? "" : ", ",
                     name != names_.end() ? name->second : StrCat("group ", group));
   }
-  absl::Status why = MakeError(Reason::DATA_LOSS, "the backup of ", names,
-                               " is damaged: ", MessageOf(damaged_.begin()->second));
+  absl::Status why =
+      AddContext(damaged_.begin()->second, StrCat("the backup of ", names, " is damaged"));
   SetErrorDetail("advice",
                  "Put the object back into the object store, use another restore point, or restore "
-                 "the rest by accepting the loss. See docs/operations/backup.md.",
+                 "the rest by accepting the loss. See docs/operations/backup-runbook.md.",
                  &why);
   return why;
 }

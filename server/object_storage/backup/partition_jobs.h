@@ -23,9 +23,6 @@ class PartitionJobs {
       : home_(home), names_(std::move(names)) {}
 
   void Add(GroupId group, Job job) { waiting_.emplace_back(group, std::move(job)); }
-  // Adds a job that reads the image as ImageReader::ReadAll does.
-  void AddRead(ObjectStore& store, const DirectoryId& generation, const stored::LogImage& image,
-               KeyedValues* values);
   // Runs the jobs that were added. When `done` runs, none is left; it may destroy this object.
   void Run(ObjectStore::Done done);
   [[nodiscard]] const std::map<GroupId, absl::Status>& damaged() const { return damaged_; }

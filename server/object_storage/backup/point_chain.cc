@@ -46,10 +46,12 @@ void PointChain::AddLogs(const RoundResult& result, Manifest* next) const {
       stale.set_group_id(id.value());
       stale.set_name(shown);
       stale.set_cause(cause);
+      return &stale;
     };
     if (gap == result.gaps.end() && image != images_.end()) {
       *next->add_logs() = image->second;
-      if (result.lacking.contains(group)) note_stale(result.lacking.at(group));
+      if (result.lacking.contains(group))
+        note_stale(result.lacking.at(group))->set_awaits_copy(result.awaiting_copy.contains(group));
       continue;
     }
     note_stale(gap != result.gaps.end() ? gap->second : "it was not uploaded");

@@ -4,23 +4,28 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/feature_level.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/backup/restore/history_copy.h"
+#include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
 namespace {
 
-PointLosses RemoteLossesOf(const Manifest& point, const SegmentFindings& findings) {
-  PointLosses losses;
-  if (findings.losses.empty()) return losses;
-  std::map<GroupId, std::string> names = PartitionNames(point);
-  const RoundId round = NameOf(point).round;
-  for (const stored::RemoteLoss& lost : findings.losses)
-    AddLoss({names[GroupId(lost.group_id())], Offset(lost.offsets().first()),
-             Offset(lost.offsets().next())},
-            {round, round}, &losses);
-  return losses;
+// The point is partial while it needs segments that only the source of a restore has.
+void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result) {
+  const std::shared_ptr<const InheritedHistory> history = catalogue.inherited_history();
+  if (history == nullptr) return;
+  const PointName source = ParsePointKey(history->point_key).value_or(PointName{});
+  const std::string cause = StrCat(
+      "its remote segments are still being copied after the restore, so keep the restored backup; "
+      "before you restore this point, copy the objects under ",
+      ArchivePrefix(source.generation), " in ", history->store_url, " to ",
+      ArchivePrefix(catalogue.generation()), " in this backup");
+  for (const GroupId group : history->groups) {
+    result->lacking.emplace(group, cause);
+    if (catalogue.feature_level() >= kFeatureLevel10) result->awaiting_copy.insert(group);
+  }
 }
 
 }  // namespace
@@ -31,20 +36,23 @@ void PointPublisher::Run(RoundResult result, bool may_repeat, Reply<Outcome> rep
   may_repeat_ = may_repeat;
   reply_ = std::move(reply);
   AskForAudits(call_, result_.archiving, memory_.last_round(), memory_.UnreadableKeys(),
-               lifetime_.Guard([this](const absl::StatusOr<SegmentFindings>& findings) {
-                 findings.ok() ? OnAudited(*findings) : Finish(findings.status());
+               lifetime_.Guard([this](const absl::StatusOr<stored::BackupAnswer>& audit) {
+                 audit.ok() ? OnAudited(*audit) : Finish(audit.status());
                }));
 }
 
-void PointPublisher::OnAudited(const SegmentFindings& findings) {
-  NoteFindings(findings, &memory_);
-  for (const stored::SegmentFinding& finding : findings.faults) inventory_.NoteFault(finding.key());
-  if (!findings.faults.empty()) inventory_.Judge();
-  for (const stored::SegmentFinding& finding : findings.faults) {
+void PointPublisher::OnAudited(const stored::BackupAnswer& audit) {
+  audit_ = audit;
+  NoteFindings(audit, &memory_);
+  for (const stored::SegmentFinding& finding : audit.findings())
+    inventory_.NoteFault(finding.key());
+  if (!audit.findings().empty()) inventory_.Judge();
+  for (const stored::SegmentFinding& finding : audit.findings()) {
     if (finding.earlier()) continue;
     if (finding.local() && may_repeat_) return Finish(Outcome::kRepeat);
-    result_.lacking.emplace(GroupId(finding.group_id()),
-                            finding.cause() + "; put it back, or trim the partition past it");
+    result_.lacking.emplace(
+        GroupId(finding.group_id()),
+        finding.cause() + "; make it readable again, or trim the partition past it");
   }
   const RoundId round = memory_.last_round();
   Manifest header;
@@ -53,9 +61,15 @@ void PointPublisher::OnAudited(const SegmentFindings& findings) {
   header.set_term(round.term);
   header.set_round(round.number);
   if (SaltOf(round) != 0) *header.mutable_lineage() = memory_.lineage();
+  if (const auto origin = parts_.catalogue.origin();
+      origin && parts_.catalogue.feature_level() >= kFeatureLevel10)
+    *header.mutable_origin() = *origin;
+  if (parts_.catalogue.feature_level() >= kFeatureLevel10) {
+    ByteWriter out(header.mutable_clock_history());
+    parts_.host.clock_watch().Report().history.Encode(&out);
+  }
   chain_.Advance(std::move(header), result_,
                  result_.time - parts_.options.retention / kMillisecond);
-  if (!findings.overdue) remote_losses_ = RemoteLossesOf(chain_.head(), findings);
   PackSizes needed = PacksOf(chain_.head());
   needed[memory_.identity_key()] = 0;
   inventory_.FindUnusable(
@@ -100,7 +114,7 @@ void PointPublisher::Confirm(uint64_t bytes) {
     if (!unusable->empty())
       return Finish(MakeError(Reason::UNAVAILABLE, parts_.options.store->url(),
                               " has lost the new object ", PointKey(name)));
-    inventory_.NoteStored(name, remote_losses_);
+    inventory_.NoteStored(chain_.head(), audit_);
     Finish(Outcome::kStored);
   };
   inventory_.FindUnusable({{memory_.identity_key(), 0}, {PointKey(name), bytes}},

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
 
 #include <cstdint>
-#include <optional>
 #include <set>
 #include <string>
 
@@ -35,7 +34,7 @@ class PointPublisher {
   void Run(RoundResult result, bool may_repeat, Reply<Outcome> reply);
 
  private:
-  void OnAudited(const SegmentFindings& findings);
+  void OnAudited(const stored::BackupAnswer& findings);
   void OnPacksChecked(const std::set<std::string>& unusable);
   void WriteManifest();
   void Confirm(uint64_t bytes);
@@ -48,7 +47,7 @@ class PointPublisher {
   PointChain& chain_;
   RoundResult result_;
   bool may_repeat_ = false;
-  std::optional<PointLosses> remote_losses_;  // none if an audit has not ended
+  stored::BackupAnswer audit_;
   Reply<Outcome> reply_;
   Lifetime lifetime_;
 };

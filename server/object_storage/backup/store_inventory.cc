@@ -6,7 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
-#include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/archive/object_scan.h"
 
 namespace varve::server {
 namespace {
@@ -37,9 +37,7 @@ StoreInventory::StoreInventory(const BackupParts& parts, const StoreMemory& memo
       memory_(memory),
       changed_(std::move(changed)),
       generation_(parts.catalogue.generation()),
-      calls_(*parts.options.store, parts.home),
-      survey_(*parts.options.store, parts.home, GenerationPrefix(generation_)),
-      check_(*parts.options.store, parts.home, GenerationPrefix(generation_)) {}
+      calls_(*parts.options.store, parts.home) {}
 
 void StoreInventory::Survey(int manifests, ObjectStore::Done done) {
   manifests_ = std::max(manifests_, manifests);
@@ -52,18 +50,28 @@ void StoreInventory::BeginSurvey() {
   manifests_left_ = std::exchange(manifests_, 0);
   listed_identities_.clear();
   listed_.clear();
+  listed_cold_.clear();
   unlisted_from_.reset();
   manifest_failure_ = absl::OkStatus();
   const auto visit = [this, identity = IdentityKey(generation_)](const ObjectInfo& object) {
     if (object.key.starts_with(identity)) listed_identities_[object.key] = !object.frozen;
     if (const auto point = ParsePointKey(object.key)) listed_.push_back(*point);
-    if (!object.frozen) sizes_[object.key] = object.size;
+    if (object.frozen) listed_cold_.insert(object.key);
+    sizes_[object.key] = object.size;
   };
-  survey_.Run({GenerationPrefix(generation_)}, visit,
-              [this](const absl::Status& status) { status.ok() ? OnListed() : EndSurvey(status); });
+  const std::string root = GenerationPrefix(generation_);
+  ScanObjects(*parts_.options.store, parts_.home, lifetime_, {root, {root}, visit},
+              [this](const absl::StatusOr<int>& requests) {
+                if (!requests.ok()) return EndSurvey(requests.status());
+                requests_ = *requests;
+                probe_.Run(std::move(listed_cold_),
+                           std::bind_front(&StoreInventory::OnListed, this));
+              });
 }
 
-void StoreInventory::OnListed() {
+void StoreInventory::OnListed(const absl::StatusOr<std::set<std::string>>& cold) {
+  if (!cold.ok()) return EndSurvey(cold.status());
+  for (const std::string& key : *cold) sizes_.erase(key);
   const std::vector<PointName> all = std::exchange(listed_, {});
   std::vector<PointName> foreign;
   for (const PointName& point : all)
@@ -73,7 +81,8 @@ void StoreInventory::OnListed() {
     listed_others_ = *std::move(branches);
     std::vector<PointName> unread;
     for (const PointName& point : listed_)
-      if (const std::string key = PointKey(point); sizes_.contains(key) && !needs_.contains(key))
+      if (const std::string key = PointKey(point);
+          sizes_.contains(key) && !needs_.listed().contains(key))
         unread.push_back(point);
     // Manifests that were damaged are tried again when the others have been read.
     std::stable_partition(unread.begin(), unread.end(), [this](const PointName& point) {
@@ -98,26 +107,13 @@ void StoreInventory::ReadManifests(std::vector<PointName> unread) {
       return ReadManifests({});
     }
     if (manifest.ok()) {
-      Note(*manifest, sizes_[PointKey(point)]);
+      needs_.NotePoint(*manifest, sizes_[PointKey(point)]);
       unreadable_.erase(point.round);
     } else {
       unreadable_.insert(point.round);
     }
     ReadManifests(std::move(unread));
   });
-}
-
-void StoreInventory::Note(const Manifest& point, uint64_t bytes) {
-  const PointName name = NameOf(point);
-  PackSizes objects = PacksOf(point);
-  objects[PointKey(name)] = bytes;
-  for (const auto& [key, size] : objects) {
-    Need& need = needs_.try_emplace(key, Need{size, {name.round, name.round}}).first->second;
-    need.bytes = std::max(need.bytes, size);
-    need.points.Add({name.round, name.round});
-  }
-  remote_.NotePoint(point);
-  AddLossesOf(point, &pack_losses_);
 }
 
 void StoreInventory::Apply() {
@@ -127,7 +123,7 @@ void StoreInventory::Apply() {
   for (const PointName& point : listed_) {
     const std::string key = PointKey(point);
     if (!sizes_.contains(key)) unreadable_.insert(point.round);
-    if (sizes_.contains(key) && needs_.contains(key)) unreadable_.erase(point.round);
+    if (sizes_.contains(key) && needs_.listed().contains(key)) unreadable_.erase(point.round);
   }
   for (const PointName& point : points_)
     if (unlisted(point.round) && (listed_.empty() || listed_.back().round < point.round))
@@ -136,27 +132,22 @@ void StoreInventory::Apply() {
   others_ = std::exchange(listed_others_, {});
   identities_ = listed_identities_;
   Prune();
-  for (auto& [key, need] : needs_) {
+  for (auto& [key, object] : needs_.listed()) {
     const auto size = sizes_.find(key);
-    need.usable =
-        unlisted(need.points.first) || (size != sizes_.end() && size->second >= need.bytes);
+    const bool usable =
+        unlisted(object.points.first) || (size != sizes_.end() && size->second >= object.bytes);
+    object.fault = usable ? "" : key;
   }
-  const int requests = survey_.requests();
   due_at_ = parts_.clock.Now() +
-            (requests > kCheapSurveyRequests ? requests * kSurveyPausePerRequest : 0);
+            (requests_ > kCheapSurveyRequests ? requests_ * kSurveyPausePerRequest : 0);
   surveyed_ = true;
   Judge();
 }
 
 // If a point comes back, its manifest is read again.
 void StoreInventory::Prune() {
-  const auto expired = [this](RoundId round) { return HasExpired(points_, {round, round}); };
-  std::erase_if(needs_,
-                [this](const auto& need) { return HasExpired(points_, need.second.points); });
-  std::erase_if(pack_losses_,
-                [this](const auto& lost) { return HasExpired(points_, lost.second); });
-  std::erase_if(unreadable_, expired);
-  remote_.Prune(points_);
+  std::erase_if(unreadable_, [this](RoundId round) { return HasExpired(points_, {round, round}); });
+  needs_.Prune(points_);
 }
 
 void StoreInventory::EndSurvey(const absl::Status& status) {
@@ -168,13 +159,9 @@ void StoreInventory::EndSurvey(const absl::Status& status) {
 }
 
 void StoreInventory::Judge() {
-  remote_.Propagate();
   JudgeDamage();
   JudgeChecks();
-  losses_ = pack_losses_;
-  remote_.AddLosses(&losses_);
-  for (const auto& [round, remote] : published_)
-    for (const auto& [lost, span] : remote) AddLoss(lost, span, &losses_);
+  losses_ = needs_.Losses();
   std::vector<RoundSpan> spans;
   spans.reserve(losses_.size());
   for (const auto& [lost, span] : losses_) spans.push_back(span);
@@ -188,10 +175,8 @@ void StoreInventory::JudgeDamage() {
     spans.push_back(span);
     if (!points_.empty() && span.Contains(points_.back().round)) newest_damage_ = key;
   };
-  for (const auto& [key, need] : needs_)
-    if (!need.usable) note(key, need.points);
-  for (const auto& [id, upload] : remote_.uploads())
-    if (!upload.fault.empty()) note(upload.fault, upload.points());
+  for (const NeededObject& object : needs_.Objects(/*only_faulty=*/true))
+    note(object.fault, object.points);
   for (const RoundId round : unreadable_)
     for (const PointName& point : PointsWithin(points_, {round, round}))
       note(PointKey(point), {round, round});
@@ -205,10 +190,10 @@ void StoreInventory::JudgeDamage() {
 void StoreInventory::JudgeChecks() {
   std::vector<RoundSpan> spans;
   for (const PointName& point : points_)
-    if (!needs_.contains(PointKey(point)) && !unreadable_.contains(point.round))
+    if (!needs_.listed().contains(PointKey(point)) && !unreadable_.contains(point.round))
       spans.push_back({point.round, point.round});
   unread_manifests_ = spans.size();
-  for (const auto& run : remote_.runs()) {
+  for (const auto& run : needs_.runs()) {
     if (run->checked) continue;
     if (run->others.empty()) {
       spans.push_back(run->points);
@@ -219,7 +204,7 @@ void StoreInventory::JudgeChecks() {
   }
   unchecked_ = RoundsIn(points_, std::move(spans));
   std::erase_if(unchecked_, [this](RoundId round) { return damaged_.contains(round); });
-  std::erase_if(published_, [this](const auto& one) { return !unchecked_.contains(one.first); });
+  std::erase_if(published_, [this](RoundId round) { return !unchecked_.contains(round); });
 }
 
 PointHealth StoreInventory::HealthOf(const PointName& point, RoundId published_after) const {
@@ -232,24 +217,8 @@ PointHealth StoreInventory::HealthOf(const PointName& point, RoundId published_a
   return lacking_.contains(point.round) ? PointHealth::kPartial : PointHealth::kComplete;
 }
 
-std::vector<NeededObject> StoreInventory::NeededObjects() const {
-  std::vector<NeededObject> objects;
-  objects.reserve(needs_.size() + remote_.uploads().size());
-  for (const auto& [key, need] : needs_) objects.push_back({key, need.bytes, need.points});
-  for (const auto& [id, upload] : remote_.uploads())
-    objects.push_back(remote_.ObjectOf(id.first, upload));
-  return objects;
-}
-
 std::optional<NeededObject> StoreInventory::FindObject(const std::string& key) const {
-  std::optional<NeededObject> object;
-  if (const auto need = needs_.find(key); need != needs_.end()) {
-    object = {key, need->second.bytes, need->second.points};
-  } else if (const RemoteNeeds::Upload* upload = remote_.Find(key)) {
-    object = remote_.ObjectOf(upload->first->group, *upload);
-  } else if (const std::optional<PointName> point = ParsePointKey(key)) {
-    object = {key, 0, {point->round, point->round}};
-  }
+  const std::optional<NeededObject> object = needs_.Find(key);
   return object && !PointsWithin(points_, object->points).empty() ? object : std::nullopt;
 }
 
@@ -269,49 +238,46 @@ bool StoreInventory::HasOutlived(const stored::StoreDamage& damage) const {
 }
 
 void StoreInventory::FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply) {
-  std::vector<std::string> keys;
-  keys.reserve(objects.size());
-  for (const auto& [key, size] : objects) keys.push_back(key);
-  const auto left = std::make_shared<PackSizes>(std::move(objects));
-  const std::vector<std::string> known = memory_.UnreadableKeys();
-  const auto visit = [left,
-                      unreadable = std::set(known.begin(), known.end())](const ObjectInfo& object) {
-    const auto at = left->find(object.key);
-    if (at != left->end() && object.size >= at->second && !object.frozen &&
-        !unreadable.contains(object.key))
-      left->erase(at);
+  const auto unusable = std::make_shared<std::set<std::string>>();
+  for (const auto& [key, size] : objects) unusable->insert(key);
+  for (const std::string& key : memory_.UnreadableKeys()) objects.erase(key);
+  auto visit = [unusable, sizes = std::move(objects)](const ObjectInfo& object) {
+    const auto at = sizes.find(object.key);
+    if (at != sizes.end() && object.size >= at->second && !object.frozen)
+      unusable->erase(object.key);
   };
-  check_.Run(std::move(keys), visit,
-             [this, left, reply = std::move(reply)](const absl::Status& status) mutable {
-               if (!status.ok()) return reply(status);
-               std::set<std::string> unusable;
-               for (const auto& [key, size] : *left) unusable.insert(key);
-               if (!unusable.empty()) due_at_ = parts_.clock.Now();
-               reply(std::move(unusable));
-             });
+  auto end = [this, unusable, reply = std::move(reply)](const absl::StatusOr<int>& scan) mutable {
+    if (!scan.ok()) return reply(scan.status());
+    if (!unusable->empty()) due_at_ = parts_.clock.Now();
+    reply(std::move(*unusable));
+  };
+  ScanObjects(
+      *parts_.options.store, parts_.home, lifetime_,
+      {GenerationPrefix(generation_), {unusable->begin(), unusable->end()}, std::move(visit)},
+      std::move(end));
 }
 
 void StoreInventory::NoteFault(const std::string& key) {
-  if (const RemoteNeeds::Upload* upload = remote_.Find(key))
-    remote_.uploads().at({upload->first->group, upload->row.id}).fault = key;
+  needs_.NoteFault(key);
   published_.clear();
 }
 
 void StoreInventory::NotePublishing(const Manifest& point, uint64_t bytes) {
-  Note(point, bytes);
+  needs_.NotePoint(point, bytes);
   if (!unlisted_from_) unlisted_from_ = NameOf(point).round;
 }
 
 // A survey may have begun, or even ended, while the manifest was on its way.
-void StoreInventory::NoteStored(const PointName& point, std::optional<PointLosses> remote) {
-  if (remote && point.complete)
-    for (auto& [id, upload] : remote_.uploads())
-      if (upload.points().last == point.round && !upload.must_open()) upload.fault.clear();
-  if (remote) published_[point.round] = *std::move(remote);
+void StoreInventory::NoteStored(const Manifest& manifest, const stored::BackupAnswer& audit) {
+  const PointName point = NameOf(manifest);
+  if (!audit.audit_overdue()) {
+    needs_.NoteAudit(manifest, audit);
+    published_.insert(point.round);
+  }
   if (!unlisted_from_) unlisted_from_ = point.round;
   if (points_.empty() || points_.back().round < point.round) points_.push_back(point);
-  if (const auto need = needs_.find(PointKey(point)); need != needs_.end())
-    need->second.usable = true;
+  if (const auto at = needs_.listed().find(PointKey(point)); at != needs_.listed().end())
+    at->second.fault.clear();
   Judge();
 }
 

@@ -9,8 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/archive/object_scan.h"
-#include "server/object_storage/backup/audit/remote_needs.h"
+#include "server/object_storage/backup/audit/point_needs.h"
 #include "server/object_storage/backup/store_memory.h"
 
 namespace varve::server {
@@ -57,14 +56,15 @@ class StoreInventory {
   // Why the last survey could not read a manifest that may be sound.
   [[nodiscard]] const absl::Status& manifest_failure() const { return manifest_failure_; }
 
-  [[nodiscard]] RemoteNeeds& remote() { return remote_; }
-  [[nodiscard]] std::vector<NeededObject> NeededObjects() const;
+  [[nodiscard]] PointNeeds& needs() { return needs_; }
+  [[nodiscard]] ColdProbe& probe() { return probe_; }
   // None unless a point is known to need the object. A part yields its segment.
   [[nodiscard]] std::optional<NeededObject> FindObject(const std::string& key) const;
   // Whether no point needs the damaged object any more, and no later one will.
   [[nodiscard]] bool HasOutlived(const stored::StoreDamage& damage) const;
 
-  // Answers with those of the objects that the store cannot serve now. One call at a time.
+  // Answers with those of the objects that a new point must not rely on. That includes one that was
+  // restored from an archive storage class, since such a copy expires.
   void FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply);
 
   void NoteIdentity(const std::string& key) { identities_[key] = true; }
@@ -72,24 +72,16 @@ class StoreInventory {
   void NoteFault(const std::string& key);
   // Call the first before the manifest is sent, and the second when it is stored.
   void NotePublishing(const Manifest& point, uint64_t bytes);
-  // `remote`: what the leaders' audit of the point's segments found; none if it has not ended.
-  void NoteStored(const PointName& point, std::optional<PointLosses> remote);
+  // `audit` is the leaders' audit of the point's remote segments.
+  void NoteStored(const Manifest& manifest, const stored::BackupAnswer& audit);
   void NoteExpired(const std::set<RoundId>& rounds);
   // Call it when the memory's damage or the remote needs have changed.
   void Judge();
 
  private:
-  // Each point is derived from the one before it, so consecutive points need an object.
-  struct Need {
-    uint64_t bytes = 0;
-    RoundSpan points;
-    bool usable = true;
-  };
-
   void BeginSurvey();
-  void OnListed();
+  void OnListed(const absl::StatusOr<std::set<std::string>>& cold);
   void ReadManifests(std::vector<PointName> unread);
-  void Note(const Manifest& point, uint64_t bytes);
   void Apply();
   void Prune();
   void EndSurvey(const absl::Status& status);
@@ -102,14 +94,15 @@ class StoreInventory {
   const DirectoryId generation_;
   StoreCalls calls_;
   BranchFinder finder_{calls_};
-  ObjectScan survey_;
-  ObjectScan check_;
+  ColdProbe probe_{*parts_.options.store, parts_.home, &parts_.clock};
   std::vector<ObjectStore::Done> served_;  // by the survey in flight
   std::vector<ObjectStore::Done> waiting_;
   int manifests_ = 0;  // for the next survey
   int manifests_left_ = 0;
   // Of the survey in flight.
   std::map<std::string, uint64_t> sizes_;  // without the objects that cannot be read
+  std::set<std::string> listed_cold_;
+  int requests_ = 0;
   Identities listed_identities_;
   std::vector<PointName> listed_;
   std::vector<Branch> listed_others_;
@@ -120,18 +113,17 @@ class StoreInventory {
   Identities identities_;
   std::vector<PointName> points_;
   std::vector<Branch> others_;
-  std::map<std::string, Need> needs_;
+  PointNeeds needs_{generation_};
   std::set<RoundId> unreadable_;  // manifests
   std::set<RoundId> damaged_;
   std::string newest_damage_;
-  RemoteNeeds remote_{generation_};
   absl::Status manifest_failure_;
   size_t unread_manifests_ = 0;
   std::set<RoundId> unchecked_;
-  std::map<RoundId, PointLosses> published_;  // until they are checked like the other points
-  PointLosses pack_losses_;
+  std::set<RoundId> published_;  // until they are checked like the other points
   PointLosses losses_;
   std::set<RoundId> lacking_;  // the points with losses
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -159,6 +159,17 @@ stored::StoreDamage& StoreMemory::NoteDamage(const std::string& key) {
   return added;
 }
 
+// An object with wrong bytes stays damaged after its return from an archive storage class.
+stored::StoreDamage& StoreMemory::NoteFailedRead(const absl::Status& why, std::string key) {
+  if (!ObjectKeyOf(why).empty()) key = ObjectKeyOf(why);
+  const auto known = std::ranges::find(damage(), key, &stored::StoreDamage::key);
+  const bool cold =
+      ObjectStateOf(why) == ObjectState::kCold && (known == damage().end() || known->cold());
+  stored::StoreDamage& noted = NoteDamage(key);
+  noted.set_cold(cold && parts_.catalogue.feature_level() >= kFeatureLevel10);
+  return noted;
+}
+
 void StoreMemory::SetRefusedRead(std::string_view error) {
   value_.set_refused_read(ToValidUtf8(error, kMostErrorBytes));
 }

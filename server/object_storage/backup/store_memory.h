@@ -45,6 +45,8 @@ class StoreMemory {
   [[nodiscard]] std::vector<std::string> UnreadableKeys() const;
   // For an object that could not be read. The result is valid until the damage changes again.
   stored::StoreDamage& NoteDamage(const std::string& key);
+  // The same for the object that the error names, or else for `key`.
+  stored::StoreDamage& NoteFailedRead(const absl::Status& why, std::string key);
   void ForgetDamage(const std::function<bool(const stored::StoreDamage&)>& is_past);
   // The points up to this round may need damaged objects that the list had no room for.
   [[nodiscard]] RoundId damage_forgotten_through() const {

@@ -40,21 +40,12 @@ void CheckHistory(PartitionHost& host, const stored::BackupCall& call,
 }
 
 UploadAudit::UploadAudit(const BackupParts& parts, CallBroker call, NodeId leader,
-                         const ArchivePlace& place, const ArchiveList& list)
-    : parts_(parts),
-      call_(std::move(call)),
-      leader_(leader),
-      place_(place),
-      start_(list.start),
-      local_start_(list.local_start),
-      covered_(list.start) {}
+                         const ArchivePlace& place, Offset start)
+    : parts_(parts), call_(std::move(call)), leader_(leader), place_(place), start_(start) {}
 
-void UploadAudit::AddNamed(const ArchiveRow& row) {
-  ArchiveId& newest = newest_named_[row.id.term];
-  newest = std::max(newest, row.id);
-  if (row.level > 0) return;
-  if (row.span.base_offset > covered_) gaps_.push_back({covered_, row.span.base_offset});
-  covered_ = row.span.next_offset;
+void UploadAudit::SetNamed(const std::vector<ArchiveId>& ids, std::set<SegmentLoss> gaps) {
+  for (const ArchiveId& id : ids) newest_named_[id.term] = id;
+  gaps_ = std::move(gaps);
 }
 
 // The log has seen all that a leader uploaded before one of its named uploads.
@@ -66,7 +57,6 @@ void UploadAudit::AddUnnamed(const ArchiveId& id) {
 
 void UploadAudit::Run(Reply<std::string> reply) {
   reply_ = std::move(reply);
-  if (covered_ < local_start_) gaps_.push_back({covered_, local_start_});
   Next();
 }
 
@@ -80,7 +70,7 @@ void UploadAudit::Next() {
       named != newest_named_.end() && named->second.salt != id.salt)
     return Report(id, "is from another leader of the same term");
   auto take = [this, id](const absl::StatusOr<ObjectPart>& index) {
-    if (absl::IsNotFound(index.status()) || IsUnreadable(index.status())) return Next();
+    if (IsUnreadable(AboutObject(IndexKey(place_, id), index.status()))) return Next();
     if (!index.ok()) return Finish(index.status());
     const absl::StatusOr<ArchiveSpan> span = SpanOfSegmentIndex(index->bytes.view());
     if (span.ok()) return Check(id, *span);
@@ -112,7 +102,7 @@ void UploadAudit::Check(const ArchiveId& id, const ArchiveSpan& span) {
 }
 
 bool UploadAudit::IsInGap(const ArchiveSpan& span) const {
-  return std::ranges::any_of(gaps_, [&](const OffsetRange& gap) {
+  return std::ranges::any_of(gaps_, [&](const SegmentLoss& gap) {
     return gap.from < span.next_offset && span.base_offset < gap.to;
   });
 }

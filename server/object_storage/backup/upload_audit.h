@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/archive/archive_check.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/backup_round.h"
 
@@ -24,13 +24,13 @@ void CheckHistory(PartitionHost& host, const stored::BackupCall& call,
 // that its own leaders made, and any other upload may be the only copy of its records.
 class UploadAudit {
  public:
-  // `list` is that of the broker `leader`.
+  // `start` is that of the list of the broker `leader`.
   UploadAudit(const BackupParts& parts, CallBroker call, NodeId leader, const ArchivePlace& place,
-              const ArchiveList& list);
+              Offset start);
 
-  // Takes every row of the list, also those within pages, in the order of their offsets.
-  void AddNamed(const ArchiveRow& row);
-  // Takes a segment that the list does not name and never will. Call it after AddNamed.
+  // Takes the ascending ids of all rows of the list, and the gaps between the rows.
+  void SetNamed(const std::vector<ArchiveId>& ids, std::set<SegmentLoss> gaps);
+  // Takes a segment that the list does not name and never will. Call it after SetNamed.
   void AddUnnamed(const ArchiveId& id);
   // Answers with what is wrong, or with an empty text. `reply` may run within the call. It gets
   // NOT_LEADER if the leader does not answer.
@@ -51,9 +51,7 @@ class UploadAudit {
   const NodeId leader_;
   const ArchivePlace place_;
   const Offset start_;
-  const Offset local_start_;
-  Offset covered_;                 // the end of the last named segment
-  std::vector<OffsetRange> gaps_;  // before it
+  std::set<SegmentLoss> gaps_;
   std::map<Term, ArchiveId> newest_named_;
   std::set<ArchiveId> unnamed_;
   std::set<Author> trimmed_;  // their remaining uploads lie before the log start

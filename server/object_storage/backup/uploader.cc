@@ -70,16 +70,10 @@ void Uploader::Run(Reply<stored::BackupAnswer> reply) {
     parts_.host.With(GroupId(each.cut().group_id()), [pinned](Partition* partition) {
       if (partition != nullptr) partition->pin().Set(pinned);
     });
-  parts_.options.store->Get(
-      IdentityKey(generation_, parts_.catalogue.store_token()), {0, 1}, parts_.home,
-      step_.Guard([this](const absl::StatusOr<ObjectPart>& part) { OnIdentity(part.status()); }));
-}
-
-// Packs in a store that the controller does not see would make restore points that cannot be read.
-void Uploader::OnIdentity(const absl::Status& status) {
-  if (absl::IsNotFound(status)) return Finish(ForeignStore(*parts_.options.store));
-  if (!status.ok()) return Finish(status);
-  BeginLog();
+  // Packs in a store that the controller does not see would make points that cannot be read.
+  CheckOwnStore(
+      *parts_.options.store, IdentityKey(generation_, parts_.catalogue.store_token()), parts_.home,
+      step_.Guard([this](const absl::Status& own) { own.ok() ? BeginLog() : Finish(own); }));
 }
 
 void Uploader::BeginLog() {

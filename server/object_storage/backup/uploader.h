@@ -30,7 +30,6 @@ class Uploader {
   // to `answer`. The log fails if that is an error, or never comes.
   template <class T, class Work, class Next>
   void AskLog(Work work, Next next);
-  void OnIdentity(const absl::Status& status);
   void BeginLog();
   void PlanLog();
   void LoadState();

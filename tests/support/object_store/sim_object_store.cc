@@ -19,7 +19,9 @@ class SimBucket::Connection final : public ObjectStore {
 
   void Put(std::string key, std::shared_ptr<ObjectSource> source, Executor& reply,
            Done done) override {
-    Run(reply, std::move(done), [this, key, source] { return bucket_.Put(key, *source); });
+    Run(
+        reply, std::move(done), [this, key, source] { return bucket_.Put(key, *source); },
+        key.ends_with(".0") ? bucket_.faults_.archive_put_delay : 0);
   }
   void Get(std::string key, ObjectRange range, Executor& reply, GetDone done) override {
     Run(reply, std::move(done), [this, key, range] { return bucket_.Get(key, range); });
@@ -34,10 +36,10 @@ class SimBucket::Connection final : public ObjectStore {
 
  private:
   template <class Callback, class Call>
-  void Run(Executor& reply, Callback done, Call call) {
+  void Run(Executor& reply, Callback done, Call call, Nanos added_delay = 0) {
     const Nanos half = bucket_.faults_.delay / 2;
     const MonoTime when =
-        bucket_.clock_.Now() + half +
+        bucket_.clock_.Now() + added_delay + half +
         static_cast<Nanos>(bucket_.random_->Below(static_cast<uint64_t>(half) + 1));
     const uint64_t id = ++last_call_;
     timers_[id] = executor_.RunAt(when, [this, id, &reply, done = std::move(done), call]() mutable {
@@ -123,7 +125,7 @@ absl::StatusOr<ObjectPart> SimBucket::Get(const std::string& key, ObjectRange ra
   VARVE_RETURN_IF_ERROR(Admit());
   const auto found = objects_.find(key);
   if (found == objects_.end()) return MissingObject(kSimUrl, key);
-  if (frozen_.contains(key))
+  if (frozen_.contains(key) && !thawed_.contains(key))
     return StoreError(StoreFault::kFrozen, StrCat("object ", key, " is in an archive class"));
   const std::string_view whole = found->second;
   const std::string_view part =

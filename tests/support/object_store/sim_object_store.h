@@ -20,6 +20,7 @@ struct SimStoreFaults {
   StoreFault fault = StoreFault::kUnreachable;  // of the calls that fail
   Nanos delay = 5 * kMillisecond;               // a call takes from half of this to all of it
   uint64_t fail_one_in = 0;                     // such a call has no effect
+  Nanos archive_put_delay = 0;  // is added for a Put of a remote segment's first part
   // Such a Put or Delete reports a timeout, and takes effect up to `late_by` afterwards.
   uint64_t late_put_one_in = 0;
   Nanos late_by = 10 * kSecond;
@@ -52,6 +53,8 @@ class SimBucket {
   std::map<std::string, std::string> Mount(std::map<std::string, std::string> other);
   // The keys in an archive storage class. They are listed and cannot be read, until they are put.
   std::set<std::string>& frozen() { return frozen_; }
+  // Those of them that were restored from there. They can be read, and are listed as before.
+  std::set<std::string>& thawed() { return thawed_; }
   uint64_t bytes();
 
  private:
@@ -75,6 +78,7 @@ class SimBucket {
   SimStoreCounts counts_;
   std::map<std::string, std::string> objects_;
   std::set<std::string> frozen_;
+  std::set<std::string> thawed_;
   std::map<std::string, WallTime> modified_;
   std::multimap<MonoTime, Change> late_;
 };

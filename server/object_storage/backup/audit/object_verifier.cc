@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/log/derived_state.h"
+#include "server/object_storage/backup/image_reader.h"
 
 namespace varve::server {
 namespace {
@@ -29,16 +29,6 @@ size_t StateBytesAt(std::string_view bytes) {
   return in.ok() ? in.position() : 0;
 }
 
-absl::Status SegmentStatusOf(const absl::StatusOr<SegmentVerifier::Outcome>& outcome,
-                             const DirectoryId& generation) {
-  VARVE_RETURN_IF_ERROR(outcome.status());
-  if (!outcome->damaged.empty())
-    return MakeError(Reason::DATA_LOSS, "object ", *outcome->damaged.begin(), " is damaged");
-  if (outcome->missing.ok()) return absl::OkStatus();
-  return MakeError(Reason::DATA_LOSS, "object ", KeyNamedIn(outcome->missing, generation),
-                   " is missing");
-}
-
 // A sound pack under the wrong key passes VerifyPack, but not this check.
 absl::Status CheckSlicesIn(const std::string& key, const SharedBytes& pack, const Manifest& point) {
   const DirectoryId generation = NameOf(point).generation;
@@ -51,12 +41,9 @@ absl::Status CheckSlicesIn(const std::string& key, const SharedBytes& pack, cons
       if (const stored::PackSlice& slice = extent.slice(); within(slice))
         VARVE_RETURN_IF_ERROR(
             DecodeExtent(group, extent, pack.Slice(slice.position(), slice.bytes())).status());
-    if (!image.has_state() || !within(image.state())) continue;
-    VARVE_ASSIGN_OR_RETURN(
-        const StateSummary state,
-        DecodeState(pack.view().substr(image.state().position(), image.state().bytes()), nullptr));
-    if (state.at.group != group || state.at.index != Index(image.state_index()))
-      return MakeError(Reason::DATA_LOSS, "it holds the state of another log");
+    if (const stored::PackSlice& slice = image.state(); image.has_state() && within(slice))
+      VARVE_RETURN_IF_ERROR(
+          DecodeImageState(image, pack.view().substr(slice.position(), slice.bytes()), nullptr));
   }
   return absl::OkStatus();
 }
@@ -80,11 +67,6 @@ absl::Status VerifyPack(std::string_view bytes) {
   return absl::OkStatus();
 }
 
-bool BarsRestore(const absl::Status& read) {
-  const StoreFault fault = StoreFaultOf(read);
-  return IsUnreadable(read) || fault == StoreFault::kAccess || fault == StoreFault::kRefused;
-}
-
 void ObjectVerifier::Verify(const NeededObject& object, const std::vector<PointName>& points,
                             ObjectStore::Done done) {
   if (const std::optional<PointName> point = ParsePointKey(object.key))
@@ -92,23 +74,19 @@ void ObjectVerifier::Verify(const NeededObject& object, const std::vector<PointN
         *point, [done = std::move(done)](const absl::StatusOr<Manifest>& manifest) mutable {
           done(manifest.status());
         });
-  if (object.row && object.row->level == 0)
-    return segments_.Verify({{object.place, *object.row}},
-                            [generation = object.place.generation, done = std::move(done)](
-                                const absl::StatusOr<SegmentVerifier::Outcome>& outcome) mutable {
-                              done(SegmentStatusOf(outcome, generation));
-                            });
-  if (!object.row) {
-    std::span<const PointName> users = PointsWithin(points, object.points);
-    users = users.first(std::min(users.size(), kMostManifestsPerPack));
-    return VerifyPackOf(object, {users.rbegin(), users.rend()}, std::move(done));
+  if (object.row) {
+    const auto check = checks_.emplace(checks_.end(), store_, home_, object.place.generation,
+                                       ArchiveCheck::Options{ArchiveCheck::Reads::kAll});
+    // The rows of a page are objects of their own, so none of them is wanted here.
+    check->AddRow(object.place.group, *object.row, {});
+    return check->Run([this, check, done = std::move(done)](const absl::Status& status) mutable {
+      checks_.erase(check);
+      done(status);
+    });
   }
-  auto check = [object, done = std::move(done)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return done(bytes.status());
-    const absl::Status status = DecodeArchivePage(*object.row, bytes->view()).status();
-    done(status.ok() ? status : AddContext(status, StrCat("object ", object.key)));
-  };
-  calls_.ReadPrefix(object.key, object.bytes, std::move(check));
+  std::span<const PointName> users = PointsWithin(points, object.points);
+  users = users.first(std::min(users.size(), kMostManifestsPerPack));
+  VerifyPackOf(object, {users.rbegin(), users.rend()}, std::move(done));
 }
 
 // Later points only drop slices of a pack, so the oldest manifest names all that are needed. One
@@ -135,8 +113,9 @@ void ObjectVerifier::VerifyPackOf(NeededObject pack, std::vector<PointName> user
     if (!bytes.ok()) return done(bytes.status());
     absl::Status status = VerifyPack(bytes->view());
     if (status.ok()) status = CheckSlicesIn(key, *bytes, manifest_);
-    if (status.ok()) return done(status);
-    done(MakeError(Reason::DATA_LOSS, "object ", key, ": ", MessageOf(status)));
+    done(status.ok()
+             ? status
+             : ObjectError(ObjectState::kDamaged, key, StrCat("is damaged: ", MessageOf(status))));
   };
   calls_.ReadPrefix(pack.key, pack.bytes, std::move(check));
 }

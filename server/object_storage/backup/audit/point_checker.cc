@@ -5,8 +5,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
-#include "server/object_storage/archive/archive_check.h"
+#include "server/object_storage/archive/archive_auditor.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
@@ -22,9 +23,10 @@ constexpr int kPausePerPassTime = 9;
 
 }  // namespace
 
-void NoteFindings(const SegmentFindings& findings, StoreMemory* memory) {
-  for (const stored::SegmentFinding& finding : findings.faults)
-    if (finding.cause().ends_with(kUnreadableObject)) memory->NoteDamage(finding.key());
+void NoteFindings(const stored::BackupAnswer& audit, StoreMemory* memory) {
+  for (const stored::SegmentFinding& found : audit.findings())
+    if (found.has_damaged() ? found.damaged() : found.cause().ends_with(kHiddenFaultSuffix))
+      memory->NoteDamage(found.key());
 }
 
 PointChecker::PointChecker(const BackupParts& parts, CallBroker call, StoreMemory& memory,
@@ -60,9 +62,26 @@ void PointChecker::OnSurvey(const absl::Status& status) {
   if (!status.ok()) return EndPass(status, false);
   if (!memory_.MayUse(inventory_.identities()))
     return EndPass(ForeignStore(*parts_.options.store), false);
-  if (std::ranges::all_of(served_, [](const Waiter& one) { return one.through.has_value(); }))
-    return AuditRemote();
-  AskLeaders([this] { AuditRemote(); });
+  ForgetThawed([this] {
+    if (std::ranges::all_of(served_, [](const Waiter& one) { return one.through.has_value(); }))
+      return PlanLists();
+    AskLeaders([this] { PlanLists(); });
+  });
+}
+
+// Some archive tiers do not show in a listing, so a read that failed there is remembered too.
+void PointChecker::ForgetThawed(Task next) {
+  std::set<std::string> keys;
+  for (const stored::StoreDamage& damage : memory_.damage())
+    if (damage.cold()) keys.insert(damage.key());
+  probe_.Run(keys, [this, keys, next = std::move(next)](
+                       const absl::StatusOr<std::set<std::string>>& cold) mutable {
+    if (!cold.ok()) return EndPass(cold.status(), false);
+    memory_.ForgetDamage([&](const stored::StoreDamage& one) {
+      return one.cold() && keys.contains(one.key()) && !cold->contains(one.key());
+    });
+    next();
+  });
 }
 
 void PointChecker::AskLeaders(Task done) {
@@ -74,32 +93,97 @@ void PointChecker::AskLeaders(Task done) {
   };
   parts_.home.RunAt(parts_.clock.Now() + kLeadersPatience, lifetime_.Guard(once));
   AskForAudits(call_, nodes, {}, memory_.UnreadableKeys(),
-               lifetime_.Guard([this, once](const absl::StatusOr<SegmentFindings>& findings) {
-                 if (!findings.ok() || findings->faults.empty()) return once();
-                 NoteFindings(*findings, &memory_);
+               lifetime_.Guard([this, once](const absl::StatusOr<stored::BackupAnswer>& audit) {
+                 if (!audit.ok() || audit->findings().empty()) return once();
+                 NoteFindings(*audit, &memory_);
                  if (!running_) due_at_ = {};
                  Publish(once);
                }));
 }
 
-void PointChecker::AuditRemote() {
-  audit_ =
-      std::make_unique<RemoteAudit>(*parts_.options.store, parts_.home, inventory_.remote(),
-                                    RemoteAudit::Options{inventory_.points(), inventory_.damaged(),
-                                                         kListsPerPass, memory_.identity_key()});
-  audit_->Run(lifetime_.GuardOn(parts_.home, [this](absl::StatusOr<RemoteAudit::Outcome> outcome) {
-    audit_.reset();
-    if (!outcome.ok()) return EndPass(outcome.status(), false);
+// The newest lists come first, and each is read from a sound point if possible.
+void PointChecker::PlanLists() {
+  unread_.clear();
+  lists_read_ = 0;
+  list_failure_ = absl::OkStatus();
+  for (const std::shared_ptr<PointNeeds::Run>& run : inventory_.needs().runs()) {
+    if (run->read) continue;
+    const PointName* source = nullptr;
+    for (const PointName& point : PointsWithin(inventory_.points(), run->points))
+      if (!run->others.contains(point.round) &&
+          (source == nullptr || IsDamaged(*source) || !IsDamaged(point)))
+        source = &point;
+    if (source != nullptr) unread_.emplace_back(*source, run);
+  }
+  std::ranges::stable_sort(unread_, {}, [](const auto& one) { return one.first.round; });
+  ReadNextList();
+}
+
+void PointChecker::ReadNextList() {
+  reader_.reset();
+  if (unread_.empty() || lists_read_ >= kListsPerPass || !list_failure_.ok())
+    return CheckSegments();
+  const auto& [point, run] = unread_.back();
+  if (NameOf(manifest_) != point)
+    return calls_.ReadManifest(point, [this](absl::StatusOr<Manifest> manifest) {
+      if (!manifest.ok()) return OnList(manifest.status());
+      manifest_ = *std::move(manifest);
+      ReadNextList();
+    });
+  auto end = lifetime_.GuardOn(parts_.home, [this](const absl::Status& read) { OnList(read); });
+  const stored::LogImage* image = FindImage(manifest_, run->group);
+  if (image == nullptr || PointNeeds::VersionOf(image->cut()) != run->version) {
+    run->others.insert(point.round);
+    return end(absl::OkStatus());
+  }
+  reader_.emplace(*parts_.options.store, parts_.home, point.generation, *image);
+  reader_->SkipToState();
+  reader_->ReadAll(nullptr, std::move(end));
+}
+
+void PointChecker::OnList(const absl::Status& status) {
+  const auto [point, run] = std::move(unread_.back());
+  unread_.pop_back();
+  if (status.ok() && !run->expired) {
+    if (reader_) inventory_.needs().NoteList(run, reader_->archived().value_or(ArchiveList()));
+    ++lists_read_;
+  }
+  if (status.ok() || IsDamaged(point)) return ReadNextList();
+  if (!IsUnreadable(status) || ObjectKeyOf(status).empty()) {
+    list_failure_ = status;
+    return ReadNextList();
+  }
+  CheckOwnStore(*parts_.options.store, memory_.identity_key(), parts_.home,
+                lifetime_.Guard([this, status](const absl::Status& own) {
+                  if (!own.ok()) return EndPass(own, false);
+                  memory_.NoteFailedRead(status, "");
+                  inventory_.Judge();
+                  ++lists_read_;
+                  ReadNextList();
+                }));
+}
+
+void PointChecker::CheckSegments() {
+  manifest_ = Manifest();
+  segments_.emplace(*parts_.options.store, parts_.home, parts_.catalogue.generation(),
+                    ArchiveCheck::Options{.lists = true,
+                                          .probe = &inventory_.probe(),
+                                          .identity_key = memory_.identity_key(),
+                                          .known = &inventory_.needs().contents()});
+  inventory_.needs().AddRowsTo(&*segments_);
+  segments_->Run([this](const absl::Status& status) {
+    if (status.ok()) inventory_.needs().NoteChecked(*segments_);
+    segments_.reset();
+    if (!status.ok()) return EndPass(status, false);
     const size_t damaged = inventory_.damaged().size();
-    for (const std::string& key : outcome->unreadable) memory_.NoteDamage(key);
     inventory_.Judge();
-    const bool progressed = outcome->lists_read > 0 || inventory_.damaged().size() > damaged ||
+    const bool progressed = lists_read_ > 0 || inventory_.damaged().size() > damaged ||
                             inventory_.unread_manifests() != unread_manifests_;
-    outcome->stopped.Update(inventory_.manifest_failure());
-    failure_ = std::string(MessageOf(outcome->stopped));
+    list_failure_.Update(inventory_.manifest_failure());
+    failure_ = std::string(MessageOf(list_failure_));
     memory_.ForgetDamage(std::bind_front(&StoreInventory::HasOutlived, &inventory_));
     Publish([this, progressed] { EndPass(absl::OkStatus(), progressed); });
-  }));
+  });
 }
 
 void PointChecker::Publish(Task done) {
@@ -118,10 +202,12 @@ void PointChecker::EndPass(const absl::Status& status, bool progressed) {
       waiter.through = inventory_.points().empty() ? RoundId{} : inventory_.points().back().round;
       if (waiter.request.on_pass) waiter.request.on_pass();
     }
-    if (progressed && !unchecked.empty() && *unchecked.begin() <= waiter.through) {
+    const bool checked =
+        waiter.through && (unchecked.empty() || *unchecked.begin() > waiter.through);
+    if (progressed && !checked) {
       served_.push_back(std::move(waiter));
-    } else if (waiter.request.done) {
-      waiter.request.done();
+    } else {
+      waiter.request.done(checked);
     }
   }
   running_ = false;
@@ -131,7 +217,7 @@ void PointChecker::EndPass(const absl::Status& status, bool progressed) {
 // A pack may consist of valid entries and still fail a point, so only a point that needs it can
 // clear such a failure.
 void PointChecker::Recheck(RoundId verified, Task done) {
-  auto recheck = [this, verified, done = std::move(done)]() mutable {
+  auto recheck = [this, verified, done = std::move(done)](bool /*checked*/) mutable {
     std::vector<std::string> keys;
     for (const stored::StoreDamage& damage : memory_.damage()) {
       const std::optional<NeededObject> object = inventory_.FindObject(damage.key());

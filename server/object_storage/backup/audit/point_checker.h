@@ -10,26 +10,28 @@
 
 #include "server/object_storage/backup/archive_audits.h"
 #include "server/object_storage/backup/audit/object_verifier.h"
-#include "server/object_storage/backup/audit/remote_audit.h"
+#include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/store_inventory.h"
 
 namespace varve::server {
 
 // Remembers the findings that a listing of the store cannot show.
-void NoteFindings(const SegmentFindings& findings, StoreMemory* memory);
+void NoteFindings(const stored::BackupAnswer& audit, StoreMemory* memory);
 
 // Exists on the controller, confined to the backup's executor.
 //
-// A *pass* surveys the store, has the leaders read the objects that consumers failed at, and audits
-// the remote segments. It reads a limited number of manifests and lists, so a new controller of a
-// large store needs several passes. The results are in the inventory.
+// A *pass* surveys the store, has the leaders read the objects that consumers failed at, and looks
+// for the remote segments. It takes their lists from the points, so it also covers the segments
+// that a trim, retention or the deletion of a topic has dropped. It reads a limited number of
+// manifests and lists, so a new controller of a large store needs several passes. The results are
+// in the inventory.
 class PointChecker {
  public:
   struct Request {
     // Runs after a pass that began after the request, unless that pass fails.
     Task on_pass = {};
-    // Runs when the points of that pass are checked, or when no more of them can be.
-    Task done = {};
+    // Runs when the points of that pass are checked, or with false when no more of them can be.
+    absl::AnyInvocable<void(bool checked)> done;
   };
 
   // The references must outlive the checker. `changed` is called when the inventory has changed.
@@ -57,10 +59,17 @@ class PointChecker {
 
   void BeginPass();
   void OnSurvey(const absl::Status& status);
-  void AuditRemote();
+  void ForgetThawed(Task next);
+  void PlanLists();
+  void ReadNextList();
+  void OnList(const absl::Status& status);
+  void CheckSegments();
   void EndPass(const absl::Status& status, bool progressed);
   void RecheckNext(std::vector<std::string> keys, Task done);
   void Publish(Task done);
+  [[nodiscard]] bool IsDamaged(const PointName& point) const {
+    return inventory_.damaged().contains(point.round);
+  }
 
   const BackupParts& parts_;
   const CallBroker call_;
@@ -68,7 +77,15 @@ class PointChecker {
   StoreInventory& inventory_;
   const std::function<void()> changed_;
   ObjectVerifier verifier_;
-  std::unique_ptr<RemoteAudit> audit_;
+  StoreCalls calls_{*parts_.options.store, parts_.home};
+  ColdProbe probe_{*parts_.options.store, parts_.home};
+  // The runs to be read, each from one of its points. The next one is last.
+  std::vector<std::pair<PointName, std::shared_ptr<PointNeeds::Run>>> unread_;
+  size_t lists_read_ = 0;
+  absl::Status list_failure_;
+  Manifest manifest_;  // the latest that was read
+  std::optional<ImageReader> reader_;
+  std::optional<ArchiveCheck> segments_;
   bool running_ = false;
   size_t unread_manifests_ = 0;  // before the pass
   MonoTime pass_begun_;

@@ -2,43 +2,43 @@
 
 #include <utility>
 
-#include "common/base/error.h"
-
 namespace varve::server {
 
-PointVerifier::PointVerifier(ObjectStore& store, Executor& home, Manifest point)
-    : store_(store),
-      point_(std::move(point)),
-      jobs_(home, PartitionNames(point_)),
-      needs_(NameOf(point_).generation),
-      audit_(store, home, needs_, {.points = {NameOf(point_)}}) {}
+struct PointVerifier::LogCheck {
+  LogCheck(PointVerifier& owner, const DirectoryId& generation, const stored::LogImage& image)
+      : reader(owner.store_, owner.home_, generation, image),
+        archive(owner.store_, owner.home_, generation, {ArchiveCheck::Reads::kAll}) {}
+
+  ImageReader reader;
+  ArchiveCheck archive;
+};
 
 void PointVerifier::Run(Reply<std::vector<std::string>> reply) {
-  for (const stored::LogImage& image : point_.logs())
-    jobs_.AddRead(store_, needs_.generation(), image, nullptr);
+  AddLossesOf(point_, &losses_);
+  for (const stored::LogImage& image : point_.logs()) {
+    const GroupId group(image.cut().group_id());
+    jobs_.Add(group, [this, group, &image](ObjectStore::Done done) -> std::shared_ptr<void> {
+      auto log = std::make_shared<LogCheck>(*this, NameOf(point_).generation, image);
+      log->reader.ReadAll(nullptr, [this, group, &check = *log,
+                                    end = std::move(done)](const absl::Status& read) mutable {
+        read.ok() ? CheckArchive(group, check, std::move(end)) : end(read);
+      });
+      return log;
+    });
+  }
   jobs_.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
-    if (!status.ok()) return reply(status);
-    needs_.NotePoint(point_);
-    audit_.Run(
-        [this, done = std::move(reply)](const absl::StatusOr<RemoteAudit::Outcome>& audit) mutable {
-          done(LossesAfter(audit));
-        });
+    status.ok() ? reply(DescribeLosses(losses_)) : reply(status);
   });
 }
 
-absl::StatusOr<std::vector<std::string>> PointVerifier::LossesAfter(
-    const absl::StatusOr<RemoteAudit::Outcome>& audit) const {
-  VARVE_RETURN_IF_ERROR(audit.status());
-  VARVE_RETURN_IF_ERROR(audit->stopped);
-  std::string lost = audit->unreadable.empty() ? "" : *audit->unreadable.begin();
-  for (const auto& [id, upload] : needs_.uploads())
-    if (!upload.fault.empty()) lost = upload.fault;
-  if (!lost.empty())
-    return MakeError(Reason::DATA_LOSS, "object ", lost, " was lost during the verification");
-  PointLosses losses;
-  AddLossesOf(point_, &losses);
-  needs_.AddLosses(&losses);
-  return DescribeLosses(losses);
+void PointVerifier::CheckArchive(GroupId group, LogCheck& log, ObjectStore::Done done) {
+  if (const std::optional<ArchiveList> list = log.reader.archived())
+    log.archive.AddList(group, *list);
+  log.archive.Run([this, &log, done = std::move(done)](const absl::Status& status) mutable {
+    for (const SegmentLoss& lost : log.archive.losses())
+      AddLoss({names_[lost.group], lost.from, lost.to}, {}, &losses_);
+    done(status);
+  });
 }
 
 }  // namespace varve::server

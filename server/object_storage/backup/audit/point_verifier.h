@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/audit/remote_audit.h"
+#include "server/object_storage/backup/audit/point_needs.h"
 #include "server/object_storage/backup/partition_jobs.h"
 
 namespace varve::server {
@@ -14,7 +14,8 @@ namespace varve::server {
 // It needs no broker. Confined to `home`. Destroying it abandons the work.
 class PointVerifier {
  public:
-  PointVerifier(ObjectStore& store, Executor& home, Manifest point);
+  PointVerifier(ObjectStore& store, Executor& home, Manifest point)
+      : store_(store), home_(home), point_(std::move(point)) {}
 
   // Answers with the records that the cluster had lost before it made the point. DATA_LOSS names
   // the partitions that cannot be restored. `reply` may destroy the verifier.
@@ -23,14 +24,15 @@ class PointVerifier {
   [[nodiscard]] const std::map<GroupId, absl::Status>& damaged() const { return jobs_.damaged(); }
 
  private:
-  [[nodiscard]] absl::StatusOr<std::vector<std::string>> LossesAfter(
-      const absl::StatusOr<RemoteAudit::Outcome>& audit) const;
+  struct LogCheck;
+  void CheckArchive(GroupId group, LogCheck& log, ObjectStore::Done done);
 
   ObjectStore& store_;
+  Executor& home_;
   const Manifest point_;
-  PartitionJobs jobs_;
-  RemoteNeeds needs_;
-  RemoteAudit audit_;
+  std::map<GroupId, std::string> names_ = PartitionNames(point_);
+  PointLosses losses_;
+  PartitionJobs jobs_{home_, names_};
 };
 
 }  // namespace varve::server

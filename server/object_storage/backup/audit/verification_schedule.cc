@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/cluster/catalogue.h"
 
 namespace varve::server {
 namespace {
@@ -73,20 +72,13 @@ void VerificationSchedule::Review() {
       return timer_.Arm(VerificationStepOf(parts_.options), [this] { Review(); });
     state.set_begun_ms(now);
   }
-  const auto surveyed = std::make_shared<std::optional<RoundId>>();
-  const auto note = [this, surveyed] {
-    *surveyed = inventory_.points().empty() ? RoundId{} : inventory_.points().back().round;
-  };
-  checker_.Check({note, lifetime_.Guard([this, surveyed] {
-                    const std::set<RoundId>& unchecked = inventory_.unchecked();
-                    if (*surveyed && (unchecked.empty() || *unchecked.begin() > **surveyed))
-                      return Plan();
-                    Postpone(checker_.failure(), [this] { Review(); });
-                  })});
+  checker_.Check({.done = lifetime_.Guard([this](bool checked) {
+    checked ? Plan() : Postpone(checker_.failure(), [this] { Review(); });
+  })});
 }
 
 void VerificationSchedule::Plan() {
-  left_ = inventory_.NeededObjects();
+  left_ = inventory_.needs().Objects();
   std::erase_if(left_, [this](const NeededObject& object) {
     return object.key <= memory_.verification().last_key();
   });
@@ -109,20 +101,14 @@ void VerificationSchedule::ReadNext() {
 // The fault is the object's only if the store serves the identity object.
 void VerificationSchedule::OnFailedRead(const absl::Status& why) {
   if (!BarsRestore(why)) return Postpone(MessageOf(why), [this] { ReadNext(); });
-  auto take = [this, why](const absl::StatusOr<ObjectPart>& identity) {
-    if (!identity.ok()) {
-      const absl::Status cause = absl::IsNotFound(identity.status())
-                                     ? ForeignStore(*parts_.options.store)
-                                     : identity.status();
-      return Postpone(MessageOf(cause), [this] { ReadNext(); });
-    }
-    const std::string key = KeyNamedIn(why, parts_.catalogue.generation());
-    memory_.NoteDamage(key.empty() ? left_.back().key : key).set_scheduled(true);
+  auto take = [this, why](const absl::Status& own) {
+    if (!own.ok()) return Postpone(MessageOf(own), [this] { ReadNext(); });
+    memory_.NoteFailedRead(why, left_.back().key).set_scheduled(true);
     inventory_.Judge();
     Save();
     Advance();
   };
-  parts_.options.store->Get(memory_.identity_key(), {0, 1}, parts_.home, lifetime_.Guard(take));
+  CheckOwnStore(*parts_.options.store, memory_.identity_key(), parts_.home, lifetime_.Guard(take));
 }
 
 // The object gets its share of the time that is left.

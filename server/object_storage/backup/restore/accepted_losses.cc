@@ -8,7 +8,7 @@
 namespace varve::server {
 
 std::string AcceptedLosses::PathOf(GroupId group) const {
-  return JoinPath(path_, StrCat(group.value(), ".txt"));
+  return JoinPath(path_, StrCat(group.value(), suffix_));
 }
 
 void AcceptedLosses::Note(GroupId group, std::string loss) {

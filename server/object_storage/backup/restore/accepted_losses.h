@@ -16,8 +16,12 @@ namespace varve::server {
 // Not thread-safe, and it blocks. Each log that lacks something has a text file.
 class AcceptedLosses {
  public:
-  AcceptedLosses(FileSystem& files, const std::string& directory)
-      : files_(files), directory_(directory), path_(JoinPath(directory, "losses")) {}
+  // The names of the files end with `suffix`.
+  AcceptedLosses(FileSystem& files, const std::string& directory, std::string_view suffix)
+      : files_(files),
+        directory_(directory),
+        suffix_(suffix),
+        path_(JoinPath(directory, "losses")) {}
 
   void Note(GroupId group, std::string loss);
   // Replaces what an earlier run has saved of the log. It must precede the log's installation.
@@ -31,6 +35,7 @@ class AcceptedLosses {
 
   FileSystem& files_;
   const std::string directory_;
+  const std::string suffix_;
   const std::string path_;
   std::map<GroupId, std::string> unsaved_;
 };

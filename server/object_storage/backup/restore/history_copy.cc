@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/object_storage/backup/restore/source_store.h"
+#include "server/partition/client_errors.h"
 
 namespace varve::server {
 namespace {
@@ -14,35 +15,15 @@ namespace {
 constexpr Nanos kHistoryPassPause = 200 * kMillisecond;
 constexpr int kMostHistoryPauseDoublings = 10;
 constexpr Nanos kHistoryListTimeout = 10 * kSecond;
-// Manifests store this text around the place of the source.
-constexpr std::string_view kUncopiedHistory = "its remote segments are still being copied from ";
-constexpr std::string_view kKeepSource = " after the restore; keep that backup";
 
 }  // namespace
 
-void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result) {
-  const std::shared_ptr<const InheritedHistory> history = catalogue.inherited_history();
-  if (history == nullptr) return;
-  const PointName point = ParsePointKey(history->point_key).value_or(PointName{});
-  for (const GroupId group : history->groups)
-    result->lacking.emplace(group, StrCat(kUncopiedHistory, ArchivePrefix(point.generation), " in ",
-                                          history->store_url, kKeepSource));
-}
-
 absl::Status ExplainUncopiedHistory(const Manifest& point, const absl::Status& status) {
-  const std::string prefix = ArchivePrefix(NameOf(point).generation);
-  if (ReasonOf(status) != Reason::DATA_LOSS || MessageOf(status).find(prefix) == std::string::npos)
-    return status;
-  for (const stored::StalePartition& stale : point.stale()) {
-    std::string_view source = stale.cause();
-    if (!source.starts_with(kUncopiedHistory) || !source.ends_with(kKeepSource)) continue;
-    source.remove_prefix(kUncopiedHistory.size());
-    source.remove_suffix(kKeepSource.size());
-    return MakeError(
-        Reason::CONFIG_FILE_INVALID, MessageOf(status),
-        ". The point's cluster had not finished its own restore: copy the objects under ", source,
-        " to ", prefix, " in this backup, and start the broker again");
-  }
+  const auto upload = UploadOfKey(NameOf(point).generation, ObjectKeyOf(status));
+  for (const stored::StalePartition& stale : point.stale())
+    if (upload && GroupId(stale.group_id()) == upload->first)
+      return WithMessage(status, StrCat(MessageOf(status), ". The point says of ", stale.name(),
+                                        ": ", stale.cause()));
   return status;
 }
 
@@ -67,14 +48,13 @@ void HistoryCopy::BeginPass() {
 }
 
 void HistoryCopy::RequireOwnStore(Task next) {
-  parts_.own_store->Get(memory_.identity_key(), {0, 1}, parts_.home,
-                        lifetime_.Guard([this, next = std::move(next)](
-                                            const absl::StatusOr<ObjectPart>& identity) mutable {
-                          if (identity.ok()) return next();
-                          left_.clear();
-                          Fail(absl::IsNotFound(identity.status()) ? ForeignStore(*parts_.own_store)
-                                                                   : identity.status());
-                        }));
+  auto take = [this, next = std::move(next)](const absl::Status& own) mutable {
+    if (own.ok()) return next();
+    left_.clear();
+    Fail(own);
+  };
+  CheckOwnStore(*parts_.own_store, memory_.identity_key(), parts_.home,
+                lifetime_.Guard(std::move(take)));
 }
 
 // A partition without a leader waits for the next pass; other conditions report it.
@@ -105,9 +85,9 @@ void HistoryCopy::Copy(const stored::BackupAnswer& described) {
   if (!list.ok()) return Fail(list.status());
   const ArchivePlace place{parts_.catalogue.generation(), group_};
   copy_ =
-      std::make_unique<ArchiveCopy>(parts_.home, *list, ArchiveSite{parts_.options.store, place},
-                                    ArchiveSite{parts_.own_store, place});
-  copy_->Run([this](const absl::Status& status) { OnCopied(status); });
+      std::make_unique<ArchiveCopy>(parts_.home, *list, ArchiveSite{*parts_.options.store, place},
+                                    ArchiveSite{*parts_.own_store, place});
+  copy_->Copy([this](const absl::Status& status) { OnCopied(status); });
 }
 
 void HistoryCopy::OnCopied(const absl::Status& status) {

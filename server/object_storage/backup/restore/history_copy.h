@@ -14,9 +14,7 @@
 
 namespace varve::server {
 
-// Makes the round's point partial while it needs segments that only the restore's source has.
-void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result);
-// If a restore of such a point has missed a remote segment, says where that still is.
+// If a restore has missed a remote segment, adds why the point was partial for that partition.
 absl::Status ExplainUncopiedHistory(const Manifest& point, const absl::Status& status);
 
 // Runs on the controller, confined to the backup's executor. It copies what each partition's leader

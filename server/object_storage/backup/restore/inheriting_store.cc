@@ -45,8 +45,8 @@ void StoreWithInheritance::Get(std::string key, ObjectRange range, Executor& rep
   const std::shared_ptr<const InheritedHistory> history = catalogue_.inherited_history();
   if (history == nullptr) return options_.store->Get(std::move(key), range, reply, std::move(done));
   const DirectoryId generation = catalogue_.generation();
-  const GroupId group = GroupOfArchiveKey(generation, key).value_or(GroupId{});
-  if (!history->groups.contains(group) || !IdOfArchiveKey({generation, group}, key))
+  const std::optional<UploadId> upload = UploadOfKey(generation, key);
+  if (!upload || !history->groups.contains(upload->first))
     return options_.store->Get(std::move(key), range, reply, std::move(done));
   auto take = [this, history, name = key.substr(ArchivePrefix(generation).size()), range, &reply,
                done = std::move(done)](absl::StatusOr<ObjectPart> part) mutable {

@@ -17,24 +17,28 @@ TEST(ObjectScanTest, FindsEveryWantedObjectAndSkipsTheOtherPages) {
   for (int i = 10'000; i < 30'000; ++i) bucket.objects()[StrCat("root/", i)] = "x";
   bucket.objects().erase("root/11000");
   const std::unique_ptr<ObjectStore> store = bucket.Connect(*home);
-  ObjectScan scan(*store, *home, "root/");
+  const Lifetime lifetime;
+  int requests = 0;
   std::vector<std::string> found;
-  const auto run = [&](std::vector<std::string> prefixes) {
+  const auto run = [&](std::vector<std::string> prefixes, std::string before = "") {
     found.clear();
-    std::optional<absl::Status> outcome;
-    scan.Run(
-        std::move(prefixes), [&](const ObjectInfo& object) { found.push_back(object.key); },
-        [&](const absl::Status& status) { outcome = status; });
+    requests = 0;
+    const auto visit = [&](const ObjectInfo& object) { found.push_back(object.key); };
+    ScanObjects(*store, *home, lifetime, {"root/", std::move(prefixes), visit, std::move(before)},
+                [&](const absl::StatusOr<int>& made) { requests = made.value(); });
     scheduler.RunFor(kSecond);
-    EXPECT_EQ(outcome, absl::OkStatus());
+    EXPECT_GT(requests, 0);
   };
   run({"root/10000", "root/10999", "root/11000", "root/11001", "root/29999", "root/4"});
   EXPECT_THAT(found, testing::ElementsAre("root/10000", "root/10999", "root/11001", "root/29999"));
-  EXPECT_EQ(scan.requests(), 3);
+  EXPECT_EQ(requests, 3);
   run({"root/12", "root/2"});
   EXPECT_EQ(found.size(), 11'000);
   run({"root/"});
   EXPECT_EQ(found.size(), 19'999);
+  run({"root/"}, "root/10003");
+  EXPECT_EQ(found.size(), 3);
+  EXPECT_EQ(requests, 1);
 }
 
 }  // namespace

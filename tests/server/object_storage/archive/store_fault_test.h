@@ -51,6 +51,7 @@ class StoreFaultTest : public TieredTopicTest {
     options.choice = choice;
     restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
     restored_->bucket().frozen() = live_->bucket().frozen();
+    restored_->bucket().thawed() = live_->bucket().thawed();
     restored_->sim.scheduler.SetWall(live_->Wall());
     return restored_->AwaitStart();
   }

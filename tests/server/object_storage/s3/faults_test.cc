@@ -3,7 +3,9 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "common/env/file_error.h"
 #include "common/object_store/directory_store.h"
+#include "common/object_store/object_state.h"
 #include "server/object_storage/s3/s3_responses.h"
 #include "tests/support/object_store/sim_object_store.h"
 #include "tests/support/sim/sim_file_system.h"
@@ -32,6 +34,28 @@ TEST(S3ListingTest, SaysWhichStorageClassesCannotBeRead) {
                       name + "</StorageClass></Contents></ListBucketResult>");
     EXPECT_EQ(listing.value().objects.at(0).frozen, name == "GLACIER" || name == "DEEP_ARCHIVE");
   }
+}
+
+TEST(ObjectStateTest, TheKeyAndTheStateDoNotDependOnTheText) {
+  const std::pair<absl::Status, ObjectState> reads[] = {
+      {MissingObject("url", "other"), ObjectState::kMissing},
+      {MakeError(Reason::DATA_LOSS, "object other is missing"), ObjectState::kDamaged},
+      {StoreError(StoreFault::kFrozen, ""), ObjectState::kCold},
+      {StoreError(StoreFault::kAccess, ""), ObjectState::kRefused},
+      {StoreError(StoreFault::kBucket, "is missing"), ObjectState::kUnavailable},
+      {MakeError(Reason::NEWER_FORMAT, "is damaged"), ObjectState::kUnavailable}};
+  for (const auto& [read, state] : reads) {
+    const absl::Status error = AddContext(AboutObject("key", read), "object another");
+    EXPECT_EQ(ObjectStateOf(error), state) << error;
+    EXPECT_EQ(ObjectKeyOf(error), "key");
+    EXPECT_EQ(BarsRestore(error), state != ObjectState::kUnavailable);
+  }
+  EXPECT_EQ(ObjectKeyOf(MakeError(Reason::DATA_LOSS, "object key is missing")), "");
+}
+
+TEST(DirectoryStoreTest, TellsAReadOnlyMountFromALackOfPermission) {
+  EXPECT_TRUE(IsReadOnlyFileSystem(AddContext(FileError("open", "a", EROFS), "context")));
+  EXPECT_FALSE(IsReadOnlyFileSystem(FileError("open", "a", EACCES)));
 }
 
 TEST(FinalStoreErrorTest, BlamesTheSettingsOnlyForALastingFault) {
