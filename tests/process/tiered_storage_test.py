@@ -324,7 +324,8 @@ def test_a_backup_restores_a_tiered_topic_and_its_cluster(make_cluster, tmp_path
     live.close()
 
     former = list(tmp_path.glob("[ab]*/*"))
-    restored = make_cluster(1, settings_for(tmp_path) | {"restore": f"file://{tmp_path}", "restore.offset_gap": "random"})
+    restore = {"restore": f"file://{tmp_path}", "restore.offset_gap": "random"}
+    restored = make_cluster(1, settings_for(tmp_path) | restore)
     # The source is needed until the history has been copied, and points are partial until then.
     restored.cli.await_success("backup", "now")
     for generation in former:
