@@ -20,7 +20,6 @@
 #include "server/object_storage/backup/restore/inheriting_store.h"
 #include "server/object_storage/backup/restore/share_plan.h"
 #include "server/partition/clock_file.h"
-#include "server/partition/clock_from_logs.h"
 #include "server/security/broker_security.h"
 #include "server/service/first_admin.h"
 #include "server/service/local_group_service.h"
@@ -115,12 +114,11 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
 
 void Broker::ResumeClock() {
   ClockWatch& watch = host_->clock_watch();
+  watch.SetMaxStep(options_.max_clock_step);
   if (options_.suspended_time) watch.CountSuspension(options_.suspended_time);
-  clock_file_ = std::make_unique<ClockFile>(*files_, options_.directory.path,
-                                            *executors_.background, watch, options_.boot_id);
-  if (!clock_file_->resumed())
-    ResumeClockFromLogs(*directory_, *executors_.background, directory_->newest_append_time(),
-                        watch);
+  clock_file_ =
+      std::make_unique<ClockFile>(*files_, options_.directory.path, *executors_.background, watch,
+                                  options_.boot_id, directory_->newest_append_time());
 }
 
 // What this broker tells the controller and gets from it, wherever that is.
@@ -522,7 +520,10 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
 void Broker::NoteConditions() {
   if (catalogue_.feature_level() >= kFeatureLevel9) clock_file_->SaveIfDue();
   const bool paused = !host_->clock_watch().Check().empty();
-  if (std::exchange(deletion_was_paused_, paused) && !paused) host_->ReviewRetention();
+  // The timers of retention run on the monotonic clock, which misses steps and suspension.
+  const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;
+  const bool stepped = origin - std::exchange(clock_origin_, origin) > ClockWatch::kMostOffMs;
+  if ((std::exchange(deletion_was_paused_, paused) || stepped) && !paused) host_->ReviewRetention();
   if (clock_.Now() >= next_commit_record_) {
     constexpr Nanos kCommitRecordInterval = 300 * kSecond;
     // The first call has nothing to record yet.
@@ -561,7 +562,7 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
   share_delivery_->Stop();
-  clock_file_->Refresh();
+  clock_file_->SaveIfDue(/*closing=*/true);
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
     workers_.WhenIdle([this, done = std::move(done)]() mutable {

@@ -104,6 +104,8 @@ struct BrokerOptions {
   // A group that only Kafka clients have used is deleted after being idle for this long.
   Nanos offsets_retention = kDefaultOffsetsRetention;
   Nanos transactional_id_expiration = kDefaultTransactionalIdExpiration;
+  // A larger step of the wall clock, or a longer downtime, does not count as age.
+  Nanos max_clock_step = ClockWatch::kDefaultMaxStep;
   ClientLimitOptions client_limits;
   SecuritySettings security;
   ClusterEntry entry;
@@ -267,6 +269,7 @@ class Broker {
   std::unique_ptr<BrokerWatch> watch_;
   std::unique_ptr<ClockFile> clock_file_;
   bool deletion_was_paused_ = false;  // at the previous NoteConditions
+  WallTime clock_origin_;             // likewise: the wall clock less the monotonic clock
   MonoTime next_condition_count_;
   MonoTime next_commit_record_;
   // Touched on the metadata partition's shard only, except for ProducerIds::Take.

@@ -222,7 +222,7 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   note.peer_address = parts_.self.peer_address;
   note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;
-  note.clock = parts_.host.clock_watch().Record().report;
+  note.clock = parts_.host.clock_watch().Report();
   note.readiness = parts_.readiness.ReportFor(node);
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node);

@@ -166,12 +166,6 @@ class PartitionLog {
   // The segment that begins with this entry, divided at the rows of its index. Empty if there is no
   // such segment, or if it is damaged.
   [[nodiscard]] virtual std::vector<SegmentSpan> PartsOfSegment(Index first_index) const = 0;
-  // The append time of the first entry; 0 if there is none. Blocks; only for use at start-up.
-  [[nodiscard]] virtual WallTime FirstAppendTime() const = 0;
-  // The latest append time after which the log shows `age_ms` of appends, not counting any pause
-  // longer than `pause_ms`. The index is sparse, so slow writes count as pauses.
-  [[nodiscard]] virtual std::optional<WallTime> FindTimeOfAge(int64_t age_ms,
-                                                              int64_t pause_ms) const = 0;
 
   // Removes records that later ones of their key have made superfluous, from closed segments. One
   // pass at a time; those of a directory take turns. Errors: what a read or a staged log says; what

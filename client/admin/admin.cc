@@ -257,6 +257,15 @@ void Admin::DeleteRecordsAsync(const TopicPartition& partition, int64_t before,
               [deletion](const Status& status, const std::string&) { OnReply(deletion, status); });
 }
 
+void Admin::CountClockJumpsAsAgeAsync(Callback<std::string> done) {
+  wire::ConfirmClockRequest request;
+  request.set_count_as_age(true);
+  request.add_required_features("count_as_age");
+  Ask<wire::ConfirmClockReply>(
+      *core_, CallKind::kWrite, "/varve.v1.ClusterService/ConfirmClock", request, std::move(done),
+      [](const wire::ConfirmClockReply& reply) { return reply.paused_because(); });
+}
+
 void Admin::ConfirmClockAsync(Callback<std::string> done) {
   Ask<wire::ConfirmClockReply>(
       *core_, CallKind::kWrite, "/varve.v1.ClusterService/ConfirmClock",
@@ -359,6 +368,9 @@ Status Admin::KeepBroker(uint32_t node) {
 }
 Result<int64_t> Admin::DeleteRecords(const TopicPartition& partition, int64_t before) {
   return Await(*core_, *this, &Admin::DeleteRecordsAsync, partition, before);
+}
+Result<std::string> Admin::CountClockJumpsAsAge() {
+  return Await(*core_, *this, &Admin::CountClockJumpsAsAgeAsync);
 }
 Result<std::string> Admin::ConfirmClock() {
   return Await(*core_, *this, &Admin::ConfirmClockAsync);

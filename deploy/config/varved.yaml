@@ -166,6 +166,9 @@ log:
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
 
+# A step of the wall clock or a downtime of up to this length counts as the age of data.
+max_clock_step: 72h
+
 producers:
   # A partition forgets a producer that has not written to it for this time.
   id_expiration: 168h
@@ -206,7 +209,7 @@ object_store:
 # restore.branch: ""
 # restore.without_topics: []
 # restore.accept_loss: false
-# restore.offset_gap: random
+# restore.offset_gap: 0
 # restore.check_space: true
 
 # Other stores from which 'varve topic restore' and 'varve queue restore' may read.

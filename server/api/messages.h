@@ -393,6 +393,7 @@ struct GetClusterRequest {
 };
 struct ConfirmClockRequest {
   std::vector<std::string> required_features;
+  bool count_as_age = false;
 };
 struct ConfirmClockReply {
   std::string paused_because;  // empty: not paused

@@ -1,5 +1,5 @@
-// ClockHistory: the spans of a broker's time that may never have passed, and so must not count as
-// the age of anything (docs/internals/design-notes.md).
+// ClockHistory: the jumps of the wall clock that must not count as the age of anything
+// (docs/internals/design-notes.md).
 #ifndef VARVE_SERVER_CLUSTER_CLOCK_HISTORY_H_
 #define VARVE_SERVER_CLUSTER_CLOCK_HISTORY_H_
 
@@ -16,27 +16,31 @@ namespace varve::server {
 // The year 9999. A clock beyond it, or before 1970, is ignored.
 inline constexpr WallTime kLatestClockReading{253'402'300'799'999};
 
-// A pure value. Brokers keep it in their data directory, and send it with their heartbeats.
+// A pure value. Brokers keep it in their data directory and in restore points, and send it with
+// their heartbeats.
 class ClockHistory {
  public:
   static constexpr size_t kMaxLags = 16;
-  // Shorter downtime counts as elapsed without a witness.
-  static constexpr int64_t kLeastGapMs = 60'000;
+
+  ClockHistory() = default;
+  // Of a broker that knows nothing about earlier times.
+  explicit ClockHistory(WallTime watched_since) : watched_since_(watched_since) {}
 
   // How much younger than its date something may be, if it was written at `since` or later.
   [[nodiscard]] int64_t UnprovenMs(WallTime since) const;
+  // The end of the latest jump that counts; 0 if there is none.
+  [[nodiscard]] WallTime LatestJump() const;
 
-  // The broker's time was set forwards or backwards by `ms`, and is now `now`.
-  void NoteStep(int64_t ms, WallTime now);
-  // Until `until`, a broker may have dated things up to `ms` too early.
-  void NoteLag(WallTime until, int64_t ms);
-  // The broker cannot tell how much time passed between the two readings. `from` is 0 for a new
-  // data directory, which doubts no time and testifies to none.
-  void NoteGap(WallTime from, WallTime to);
-  // Adds the lags of a broker whose time agrees, and keeps only the gap that both have.
-  void Merge(const ClockHistory& other);
-  // Whether the broker has measured the time without a gap since then.
-  [[nodiscard]] bool WatchedSince(WallTime time) const { return !gap_ || gap_->to <= time; }
+  // The clock went from one reading to the other, forwards or backwards, and the broker cannot tell
+  // how much time passed.
+  void NoteJump(WallTime from, WallTime to);
+  // Adds the history of a broker whose clock agrees. The latest jump of either broker is dropped if
+  // the other one watched that time pass.
+  void Merge(ClockHistory other);
+  // Adds the history of a broker that dates records by a clock that is far behind.
+  void MergeSlow(ClockHistory other, WallTime its_clock, WallTime now);
+  // Lets the jumps of up to `max_ms`, and all that ended until `released_at`, count as age.
+  void Believe(int64_t max_ms, WallTime released_at);
 
   // Joins lags until the encoding fits, or one is left. That can only delay deletion.
   void ShortenTo(size_t bytes);
@@ -46,28 +50,31 @@ class ClockHistory {
   bool operator==(const ClockHistory&) const = default;
 
  private:
+  // What was written until `until` may be `ms` younger than its date.
   struct Lag {
     WallTime until;
     int64_t ms = 0;
     bool operator==(const Lag&) const = default;
   };
-  struct Gap {
-    WallTime from;
-    WallTime to;
-    bool operator==(const Gap&) const = default;
-  };
-  void JoinTwoLags();
+  [[nodiscard]] WallTime jumped_from() const { return watched_since_ - jump_ms_; }
   [[nodiscard]] int64_t LagSince(WallTime since) const;
-  [[nodiscard]] int64_t gap_ms() const;
+  void NoteLag(WallTime until, int64_t ms);
+  void JoinTwoLags();
+  void ShiftLags(int64_t ms, WallTime now);
+  void TurnJumpIntoLag();
 
-  std::vector<Lag> lags_;   // `until` ascends, and `ms` descends
-  std::optional<Gap> gap_;  // the latest one, which another broker may still testify to
+  std::vector<Lag> lags_;  // `until` ascends, and `ms` descends
+  WallTime watched_since_;
+  int64_t jump_ms_ = 0;  // ended at `watched_since_`; another broker may still disprove it
 };
 
-// What a broker tells the others about its time.
+// What a broker tells the others about its clock. Each of the last three is 0 for never.
 struct ClockReport {
-  WallTime time;  // differs from its wall clock while it doubts a jump
+  WallTime time;  // by which it dates records
   ClockHistory history = {};
+  WallTime restored_at = {};   // the cluster was restored from an old point
+  WallTime confirmed_at = {};  // an operator ended the pause of deletion
+  WallTime released_at = {};   // an operator let all jumps until then count as age
 };
 
 }  // namespace varve::server

@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr size_t kMaxNoteAddressBytes = 300;
-constexpr size_t kReadinessReportBytes = sizeof(uint8_t) + sizeof(uint64_t);
+constexpr size_t kBytesAfterClockHistory = sizeof(uint8_t) + 4 * sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(
@@ -51,7 +51,11 @@ void GetReports(ByteReader in, MarkNote* note) {
   const WallTime time{in.Get<int64_t>()};
   if (auto history = ClockHistory::Decode(&in)) note->clock = {time, *std::move(history)};
   const ReadinessReport readiness{in.Get<uint8_t>() != 0, Index{in.Get<uint64_t>()}};
-  if (note->clock && in.ok()) note->readiness = readiness;
+  if (!note->clock || !in.ok()) return;
+  note->readiness = readiness;
+  ClockReport& clock = *note->clock;
+  for (WallTime* event : {&clock.restored_at, &clock.confirmed_at, &clock.released_at})
+    *event = WallTime{in.Get<int64_t>()};
 }
 
 }  // namespace
@@ -79,10 +83,13 @@ std::string EncodeMarkNote(const MarkNote& note) {
   if (note.clock) {
     out.Put<int64_t>(note.clock->time.value());
     ClockHistory history = note.clock->history;
-    history.ShortenTo(raft::kMaxNoteBytes - bytes.size() - kReadinessReportBytes);
+    history.ShortenTo(raft::kMaxNoteBytes - bytes.size() - kBytesAfterClockHistory);
     history.Encode(&out);
     out.Put(static_cast<uint8_t>(note.readiness.hears_receiver));
     out.Put<uint64_t>(note.readiness.metadata.value());
+    const ClockReport& clock = *note.clock;
+    for (const WallTime event : {clock.restored_at, clock.confirmed_at, clock.released_at})
+      out.Put<int64_t>(event.value());
   }
   return bytes;
 }

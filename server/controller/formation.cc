@@ -232,9 +232,8 @@ void Formation::FoundUnlessCalled() {
   Formed formed;
   formed.founds = true;
   for (const auto& [node, answer] : answers_) {
-    if (!AwaitsRestore(*answer)) {
-      formed.without_restore.push_back(node);
-    } else if (options_.restores) {
+    if (!AwaitsRestore(*answer)) continue;
+    if (options_.restores) {
       formed.with_restore.push_back(node);
     } else {
       return std::exchange(done_, nullptr)(

@@ -63,8 +63,7 @@ struct Formed {
   ReplicaEpoch metadata_epoch{1};
   std::vector<BrokerInfo> known;  // those in the cluster, and the seeds
   uint64_t recovery_number = 0;   // of the cluster
-  // For a founder: the other seeds that were not told to restore a backup, and those that were.
-  std::vector<NodeId> without_restore = {};
+  // For a founder: the other seeds that were told to restore a backup.
   std::vector<NodeId> with_restore = {};
   // The first seed is restoring `cluster`, and this broker is to load a share before that runs.
   bool loads_share = false;

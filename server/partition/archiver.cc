@@ -8,7 +8,6 @@
 #include "server/api/defect.h"
 #include "server/partition/appender.h"
 #include "server/partition/archive_edits.h"
-#include "server/partition/clock_from_logs.h"
 
 namespace varve::server {
 namespace {
@@ -305,8 +304,7 @@ Offset Archiver::WantedLocalStart(Space space, const ArchiveList& list) {
                          bytes >= static_cast<uint64_t>(policy.local_retention_bytes);
     if (space == Space::kEnough && !surplus) {
       if (policy.local_retention_ms < 0) break;
-      const WallTime now = TimeForLimit(parts_.replica.log(), parts_.appender.clock_watch(),
-                                        policy.local_retention_ms);
+      const WallTime now = parts_.appender.clock_watch().TimeForLimit(policy.local_retention_ms);
       const int64_t age_ms = now - segments[i].max_append_time;
       if (age_ms < policy.local_retention_ms) {
         const int64_t wait_ms = std::min(policy.local_retention_ms - std::max<int64_t>(age_ms, 0),

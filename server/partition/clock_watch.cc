@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "absl/time/time.h"
 #include "common/base/error.h"
 #include "common/base/strings.h"
 
@@ -14,137 +15,91 @@ namespace {
 
 // Fewer have no median that could tell which of them is wrong.
 constexpr size_t kFewestToJudge = 3;
+// The year 2020. A clock that falls back before it was not set, as on a machine without a battery.
+constexpr WallTime kEarliestSetClock{1'577'836'800'000};
 
 bool IsClockReading(WallTime time) { return time >= WallTime{} && time <= kLatestClockReading; }
 
-bool HasDatedGap(const ClockHistory& history) {
-  ClockHistory without_gap = history;
-  without_gap.Merge(ClockHistory());
-  return history.UnprovenMs(WallTime{}) > without_gap.UnprovenMs(WallTime{});
-}
-
-// The doubts of a peer whose time is `behind_ms` behind, in this broker's time and as a history
-// that testifies to nothing. Rounding down keeps two brokers from raising each other's lags for
-// ever.
-ClockHistory LagsOf(ClockHistory peer, int64_t behind_ms) {
-  constexpr int64_t kUnit = ClockWatch::kMostDriftMs;
-  peer.NoteGap(WallTime{}, kLatestClockReading);
-  peer.NoteStep(behind_ms - (behind_ms % kUnit + kUnit) % kUnit, WallTime{});
-  peer.NoteGap(WallTime{}, kLatestClockReading);
-  return peer;
+std::string FormatClockReading(WallTime time) {
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(time.value()),
+                          absl::UTCTimeZone());
 }
 
 }  // namespace
 
-ClockWatch::ClockWatch(const Clock& clock, WallTime newest_append_time) : clock_(clock) {
-  ReadClocks();
-  boot_time_ = wall_ - uptime_ms_;
-  NoteGap(newest_append_time);
+ClockWatch::ClockWatch(const Clock& clock)
+    : clock_(clock), now_(clock.Now()), uptime_ms_(now_.value() / kMillisecond) {
+  own_.time = std::clamp(clock.Wall(), WallTime{}, kLatestClockReading);
+  own_.history = ClockHistory(own_.time);
 }
 
-// A process that is frozen between two readings must not take that for a jump.
-void ClockWatch::ReadClocks() {
-  const auto uptime_ms = [this] {
-    now_ = clock_.Now();
-    return (now_.value() + (suspended_ ? suspended_() : 0)) / kMillisecond;
-  };
-  uptime_ms_ = uptime_ms();
-  wall_ = clock_.Wall();
-  if (std::abs(wall_ - (boot_time_ + uptime_ms_) - jump_ms_) <= kMostOffMs) return;
-  for (int tries = 0; tries < 3; ++tries) {
-    const int64_t before = std::exchange(uptime_ms_, uptime_ms());
-    if (uptime_ms_ - before < kMostOffMs / 10) return;
-    wall_ = clock_.Wall();
-  }
+void ClockWatch::SetMaxStep(Nanos limit) {
+  std::lock_guard lock(mutex_);
+  max_step_ms_ = limit / kMillisecond;
+}
+
+void ClockWatch::CountSuspension(std::function<Nanos()> suspended) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  suspended_ = std::move(suspended);
+  uptime_ms_ = (now_.value() + suspended_()) / kMillisecond;
 }
 
 void ClockWatch::Look() {
   ReadClocks();
-  LookAtDrift();
   Judge();
-}
-
-// --- Restarts
-
-void ClockWatch::CountSuspension(std::function<Nanos()> suspended) {
-  std::lock_guard lock(mutex_);
-  const Nanos before = suspended_ ? suspended_() : 0;
-  suspended_ = std::move(suspended);
-  boot_time_ = boot_time_ - (suspended_() - before) / kMillisecond;
-}
-
-void ClockWatch::NoteGap(WallTime from) {
-  const WallTime to = boot_time_ + uptime_ms_;
-  history_.NoteGap(from, to);
-  if (from > WallTime{} && to - from > kMostGapMs)
-    Pause(StrCat("the wall clock at the start was ", (to - from) / 1000,
-                 " s beyond the last time that the data directory knows"));
-}
-
-void ClockWatch::Resume(const ClockRecord& record, bool same_boot) {
-  std::lock_guard lock(mutex_);
-  ReadClocks();
-  why_.clear();
-  jump_ms_ = 0;
-  history_ = record.report.history;
-  const WallTime last = record.report.time;
-  if (same_boot && uptime_ms_ >= record.uptime_ms) {
-    boot_time_ = last - record.uptime_ms;
-  } else {
-    // The jump may have been undone meanwhile. Take the earliest time that is possible.
-    const WallTime lower = wall_ - std::max<int64_t>(record.jump_ms, 0);
-    const WallTime upper = wall_ - std::min<int64_t>(record.jump_ms, 0);
-    const WallTime least = last - kMostDriftMs;
-    boot_time_ = (lower >= least ? lower : upper >= least ? upper : last) - uptime_ms_;
-    NoteGap(last);
-  }
-  LookAtDrift();
-}
-
-// A gap that began with the broker's own logs would refute the doubts of a peer with older ones.
-void ClockWatch::DoubtThePast() {
-  std::lock_guard lock(mutex_);
-  Look();
-  history_ = {};
-  history_.NoteGap(WallTime{1}, time());
-}
-
-ClockRecord ClockWatch::Record() {
-  std::lock_guard lock(mutex_);
-  Look();
-  return {uptime_ms_, jump_ms_, {time(), history_}};
 }
 
 // --- Jumps
 
-void ClockWatch::Pause(std::string why) {
-  why_ = std::move(why);
-  paused_at_ = now_;
+void ClockWatch::ReadClocks() {
+  now_ = clock_.Now();
+  const int64_t uptime_ms = (now_.value() + (suspended_ ? suspended_() : 0)) / kMillisecond;
+  const WallTime expected = own_.time + (uptime_ms - std::exchange(uptime_ms_, uptime_ms));
+  own_.time = std::clamp(clock_.Wall(), WallTime{}, kLatestClockReading);
+  // Records of 1970 would make the correction a jump, and so hold up deletion after every boot.
+  if (own_.time < kEarliestSetClock && expected >= kEarliestSetClock) own_.time = expected;
+  if (std::abs(own_.time - expected) <= max_step_ms_) return;
+  for (WallTime* event : {&own_.restored_at, &own_.confirmed_at, &own_.released_at})
+    *event = std::min(*event, own_.time);
+  own_.history.NoteJump(expected, own_.time);
+  own_.history.Believe(max_step_ms_, WallTime{});
 }
 
-void ClockWatch::FollowWallClock() {
-  const int64_t step_ms = wall_ - (boot_time_ + uptime_ms_);
-  if (std::exchange(jump_ms_, 0) != 0) why_.clear();
-  if (std::abs(step_ms) <= kMostOffMs) return;
-  boot_time_ = boot_time_ + step_ms;
-  history_.NoteStep(step_ms, wall_);
+void ClockWatch::Resume(WallTime last, const std::optional<ClockHistory>& history,
+                        std::optional<int64_t> uptime_ms) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  own_.time = std::clamp(last, WallTime{}, kLatestClockReading);
+  own_.history = history.value_or(ClockHistory(own_.time));
+  own_.history.Believe(max_step_ms_, WallTime{});
+  if (uptime_ms >= 0) uptime_ms_ = std::min(uptime_ms_, *uptime_ms);
+  ReadClocks();
 }
 
-void ClockWatch::LookAtDrift() {
-  const int64_t jump_ms = wall_ - (boot_time_ + uptime_ms_);
-  if (std::abs(jump_ms) <= kMostDriftMs) {
-    FollowWallClock();
-  } else if (std::abs(jump_ms - std::exchange(jump_ms_, jump_ms)) > kMostDriftMs) {
-    Pause(StrCat("the wall clock jumped ", jump_ms > 0 ? "ahead" : "back", " by ",
-                 (std::abs(jump_ms) + 500) / 1000, " s"));
-  }
-  if (why_.empty() || astray_since_ || now_ - paused_at_ < kLongestPause) return;
-  FollowWallClock();
-  why_.clear();
+ClockReport ClockWatch::Report(int64_t* uptime_ms) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  if (uptime_ms != nullptr) *uptime_ms = uptime_ms_;
+  return own_;
+}
+
+// --- The pause
+
+void ClockWatch::NoteRestore(WallTime restored_at) {
+  std::lock_guard lock(mutex_);
+  own_.restored_at = restored_at;
 }
 
 std::string ClockWatch::PauseReason() const {
-  return !forced_why_.empty() && wall_ < forced_until_ ? forced_why_ : why_;
+  const WallTime since = std::max(own_.time - kPauseMs, own_.confirmed_at);
+  if (own_.restored_at > since)
+    return StrCat("the cluster was restored from an old point, so the pause lasts until ",
+                  FormatClockReading(own_.restored_at + kPauseMs));
+  const WallTime jump = own_.history.LatestJump();
+  if (jump <= since) return "";
+  return StrCat("the wall clock jumped ahead by ", own_.history.UnprovenMs(jump - 1) / 3'600'000,
+                " h, or the cluster was down for that time, which is more than max_clock_step");
 }
 
 std::string ClockWatch::Check() {
@@ -159,55 +114,44 @@ std::string ClockWatch::WhyPaused() {
   return PauseReason();
 }
 
-void ClockWatch::PauseUntil(WallTime until, std::string why) {
-  std::lock_guard lock(mutex_);
-  forced_until_ = until;
-  forced_why_ = std::move(why);
-}
-
-// The operator's word does not outweigh the median.
-bool ClockWatch::Confirm() {
+bool ClockWatch::Confirm(bool count_as_age) {
   std::lock_guard lock(mutex_);
   Look();
-  const bool paused = !std::exchange(forced_why_, {}).empty() || !why_.empty();
-  if (astray_since_ && jump_ms_ != 0) return paused;
-  FollowWallClock();
-  why_.clear();
+  const bool paused = !PauseReason().empty();
+  own_.confirmed_at = std::max({own_.time, own_.restored_at, own_.history.LatestJump()});
+  if (count_as_age) own_.released_at = std::max(own_.time, own_.history.LatestJump());
+  own_.history.Believe(max_step_ms_, own_.released_at);
   return paused;
 }
 
 // --- Ages
 
-WallTime ClockWatch::BestTime() const {
-  const std::optional<Middle> lead = FindMiddle(/*of_wall_clocks=*/false);
-  return time() + (lead && std::abs(lead->nearer) > kMostOffMs ? lead->nearer : 0);
-}
-
 WallTime ClockWatch::BestWall() {
   std::lock_guard lock(mutex_);
   Look();
-  return BestTime();
+  return own_.time + median_lead_ms_;
 }
 
 WallTime ClockWatch::Stamp() {
   std::lock_guard lock(mutex_);
   Look();
-  return astray_since_ ? WallTime{} : time();
+  return astray_since_ ? WallTime{} : own_.time;
 }
 
-// What the median is ahead of this broker's time is unproven, too.
+// BestWall also jumps when the median moves far away from this clock.
 int64_t ClockWatch::UnprovenMs(WallTime since) {
   std::lock_guard lock(mutex_);
   Look();
-  const int64_t lead_ms = BestTime() - time();
-  return std::max<int64_t>(history_.UnprovenMs(since - lead_ms) + lead_ms, 0);
+  const int64_t lead_ms = std::abs(median_lead_ms_) > max_step_ms_ ? median_lead_ms_ : 0;
+  return std::max<int64_t>(own_.history.UnprovenMs(since - lead_ms) + lead_ms, 0);
 }
 
 WallTime ClockWatch::TimeForLimit(int64_t limit_ms) {
   std::lock_guard lock(mutex_);
   Look();
-  const WallTime since = time() - std::clamp<int64_t>(limit_ms, 0, kLatestClockReading.value());
-  return std::max(std::min(time() - history_.UnprovenMs(since), BestTime()), WallTime{});
+  const WallTime since = own_.time - std::clamp<int64_t>(limit_ms, 0, kLatestClockReading.value());
+  return std::max(own_.time - std::max(own_.history.UnprovenMs(since), -median_lead_ms_),
+                  WallTime{});
 }
 
 Nanos ClockWatch::Extend(Nanos limit) {
@@ -227,7 +171,7 @@ bool ClockWatch::MayBeHeldUp(NodeId node, WallTime its_clock) {
     contact.resumed = now_;
     contact.silence_ms += silence_ms;
   }
-  const int64_t behind_ms = wall_ - its_clock;
+  const int64_t behind_ms = own_.time - its_clock;
   return behind_ms > kMostOffMs && behind_ms <= contact.silence_ms + kMostOffMs;
 }
 
@@ -235,20 +179,14 @@ void ClockWatch::Hear(NodeId node, WallTime its_clock, const std::optional<Clock
   std::lock_guard lock(mutex_);
   if (!IsClockReading(its_clock) || (report && !IsClockReading(report->time)))
     return void(heard_.erase(node));
+  if (report && its_clock < kEarliestSetClock) its_clock = report->time;
   ReadClocks();
   if (MayBeHeldUp(node, its_clock)) return;
-  const auto [at, fresh] = heard_.try_emplace(node, Sample{its_clock, now_});
-  Sample& best = at->second;
+  Sample& best = heard_.try_emplace(node, Sample{its_clock, now_}).first->second;
   const bool more = its_clock - best.wall >= (now_ - best.at) / kMillisecond;
-  if (!fresh && (more || now_ - best.at > kSampleAge)) best = {its_clock, now_};
-  // The sample that stays may be from before a jump back, so it is compared and not the new one.
-  const int64_t jump_ms = report ? wall_ + LeadOf(best) - report->time : 0;
-  best.jump_ms = std::abs(jump_ms) > kMostDriftMs / 2 ? jump_ms : 0;
-  best.history = report ? report->history : ClockHistory();
-  best.has_history = report.has_value();
-  LookAtDrift();
+  if (more || now_ - best.at > kSampleAge) best = {its_clock, now_};
   Judge();
-  Learn(best);
+  Learn(report ? report->time : its_clock, report);
 }
 
 void ClockWatch::Forget(NodeId node) {
@@ -256,85 +194,47 @@ void ClockWatch::Forget(NodeId node) {
   heard_.erase(node);
 }
 
-// How far the peer's wall clock is ahead of this one.
-int64_t ClockWatch::LeadOf(const Sample& sample) const {
-  return sample.wall - wall_ + (now_ - sample.at) / kMillisecond;
-}
-
-// A peer whose time is behind dates records too early, unless a majority that agrees with this
-// clock stops it. Without that majority, a broker on a new disk also needs the doubts of such a
-// peer.
-void ClockWatch::Learn(const Sample& sample) {
-  const int64_t lead_ms = LeadOf(sample);
-  const int64_t behind_ms = sample.jump_ms - lead_ms - jump_ms_;
-  if (std::abs(behind_ms) <= kMostDriftMs) {
-    // An older release keeps no history, and so is no witness.
-    if (sample.has_history) history_.Merge(sample.history);
-    return;
+// A peer that is far behind dates records too early, unless a majority for this clock stops it.
+void ClockWatch::Learn(WallTime its_clock, std::optional<ClockReport> report) {
+  if (own_.time - its_clock > max_step_ms_ && !majority_agrees_) {
+    own_.history.MergeSlow(report ? report->history : ClockHistory(), its_clock, own_.time);
+  } else if (report && std::abs(own_.time - its_clock) <= max_step_ms_) {
+    const WallTime latest = own_.time + max_step_ms_;
+    own_.restored_at = std::max(own_.restored_at, std::min(report->restored_at, latest));
+    own_.confirmed_at = std::max(own_.confirmed_at, std::min(report->confirmed_at, latest));
+    own_.released_at = std::max(own_.released_at, std::min(report->released_at, latest));
+    for (ClockHistory* history : {&own_.history, &report->history})
+      history->Believe(max_step_ms_, own_.released_at);
+    own_.history.Merge(std::move(report->history));
   }
-  const std::optional<Middle> middle = FindMiddle(/*of_wall_clocks=*/true);
-  if (middle && middle->majority_agrees && std::abs(lead_ms) > kMostOffMs) return;
-  // A broker with a gap has a history of its own. It would get that gap back and add it again.
-  if (!HasDatedGap(history_)) history_.Merge(LagsOf(sample.history, behind_ms));
-  // The margins keep the history from changing with every heartbeat.
-  if (behind_ms > history_.UnprovenMs(time() + kMostOffMs))
-    history_.NoteLag(time() + 10 * kMostOffMs, behind_ms + kMostOffMs);
 }
 
-// How far the clocks in the middle are ahead of this one.
-std::optional<ClockWatch::Middle> ClockWatch::FindMiddle(bool of_wall_clocks) const {
-  if (heard_.size() + 1 < kFewestToJudge) return std::nullopt;
+// It takes more than half of the brokers to say that a clock is wrong.
+void ClockWatch::Judge() {
+  const bool judges = heard_.size() + 1 >= kFewestToJudge;
   absl::InlinedVector<int64_t, 8> leads{0};
   for (const auto& [node, sample] : heard_)
-    leads.push_back(LeadOf(sample) + (of_wall_clocks ? 0 : jump_ms_ - sample.jump_ms));
-  std::sort(leads.begin(), leads.end());
+    leads.push_back(sample.wall - own_.time + (now_ - sample.at) / kMillisecond);
+  std::ranges::sort(leads);
+  const auto agrees = [](int64_t lead) { return std::abs(lead) <= kMostOffMs; };
   const int64_t lower = leads[(leads.size() - 1) / 2];
   const int64_t upper = leads[leads.size() / 2];
-  const auto agreeing = static_cast<size_t>(
-      std::ranges::count_if(leads, [](int64_t lead) { return std::abs(lead) <= kMostOffMs; }));
-  return Middle{std::abs(lower) < std::abs(upper) ? lower : upper, 2 * agreeing > leads.size()};
-}
-
-// Clocks that share a wrong source jump together, so a peer that agrees must have seen no jump.
-bool ClockWatch::PeersConfirmJump() const {
-  const WallTime jumped_at = wall_ - (now_ - paused_at_) / kMillisecond;
-  return std::ranges::any_of(heard_, [&](const auto& heard) {
-    const Sample& sample = heard.second;
-    return std::abs(LeadOf(sample)) <= kMostOffMs && sample.jump_ms == 0 &&
-           sample.history.WatchedSince(jumped_at);
-  });
-}
-
-// It takes more than half of the brokers to say that a clock is wrong, and as many to say that it
-// is right after it jumped.
-void ClockWatch::Judge() {
-  const std::optional<Middle> lead = FindMiddle(/*of_wall_clocks=*/true);
-  if (lead && std::abs(lead->nearer) > kMostOffMs) {
-    lead_ms_ = lead->nearer;
+  const int64_t nearer = std::abs(lower) < std::abs(upper) ? lower : upper;
+  median_lead_ms_ = agrees(nearer) ? 0 : nearer;
+  majority_agrees_ = judges && 2 * std::ranges::count_if(leads, agrees) > std::ssize(leads);
+  if (median_lead_ms_ != 0) {
+    astray_by_ms_ = median_lead_ms_;
     if (!astray_since_) astray_since_ = now_;
     if (now_ - *astray_since_ >= kOffAfter) off_ = true;
-    return;
+  } else if (judges || !off_) {
+    off_ = false;
+    astray_since_.reset();
   }
-  const bool was_off = lead && std::exchange(off_, false);
-  if (!off_) astray_since_.reset();
-  if (why_.empty() || (lead && !lead->majority_agrees)) return;
-  if (jump_ms_ == 0) {
-    if (lead) why_.clear();
-    return;
-  }
-  if (!PeersConfirmJump()) return;
-  FollowWallClock();
-  // A clock that was off has dated nothing that the others do not know of.
-  if (was_off) {
-    history_ = {};
-    history_.NoteGap(WallTime{}, wall_);
-  }
-  for (const auto& [node, sample] : heard_) Learn(sample);
 }
 
 std::string ClockWatch::WhyAstray() const {
-  return StrCat("the wall clock is ", std::abs(lead_ms_), " ms ",
-                lead_ms_ < 0 ? "ahead of" : "behind", " the median of the brokers");
+  return StrCat("the wall clock is ", std::abs(astray_by_ms_), " ms ",
+                astray_by_ms_ < 0 ? "ahead of" : "behind", " the median of the brokers");
 }
 
 std::string ClockWatch::Off() {

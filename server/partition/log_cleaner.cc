@@ -8,14 +8,15 @@
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/partition/appender.h"
-#include "server/partition/clock_from_logs.h"
+#include "server/partition/clock_watch.h"
 
 namespace varve::server {
 namespace {
 
 constexpr int64_t kUnbounded = -1;
 constexpr int64_t kPausedReviewMs = 60'000;
-constexpr int64_t kLongestReviewMs = 365 * ClockWatch::kMostGapMs;
+constexpr int64_t kLongestReviewMs = int64_t{365} * 24 * 3600 * 1000;
+constexpr int64_t kMostFutureMs = 60'000;
 constexpr int64_t kShortestTieredSegmentMs = 1'000;
 // Keeps a refused trim or roll from being proposed again at once.
 constexpr int64_t kLeastReviewMs = 10;
@@ -46,7 +47,7 @@ LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWat
       trim_eraser_(replica, appender, policy_,
                    [this] { return compactor_.paused() || compactor_.compacting(); }) {
   appender_.SetSegmentBytes(policy_.segment_bytes);
-  appender_.SetFirstClientOffset(policy_.first_client_offset);
+  appender_.SetFirstClientOffset(policy_.gaps.end());
 }
 
 void LogCleaner::SetPolicy(const LogPolicy& policy) {
@@ -54,7 +55,7 @@ void LogCleaner::SetPolicy(const LogPolicy& policy) {
   if (policy_ == policy) return;
   policy_ = policy;
   appender_.SetSegmentBytes(policy_.segment_bytes);
-  appender_.SetFirstClientOffset(policy_.first_client_offset);
+  appender_.SetFirstClientOffset(policy_.gaps.end());
   compactor_.OnPolicyChanged();
   ReviewRetention();
 }
@@ -149,8 +150,7 @@ void LogCleaner::ReviewRetention() {
     return appender_.WantSegment();  // The new segment triggers another check.
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
-    const Offset from =
-        RetainedFrom(TimeForLimit(replica_.log(), clock_watch_, policy_.retention_ms));
+    const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
     if (from > replica_.log_start()) retention_trim_ = ProposeTrim(from);
   }
   ArmReview();
@@ -249,8 +249,25 @@ void LogCleaner::ArmReview() {
 // Append times never decrease within a log. Those of internal logs are not shown to clients.
 void LogCleaner::AddConditions(std::vector<Condition>* out) const {
   if (!replica_.serving() || replica_.group() < kFirstTopicGroup) return;
+  const WallTime now = clock_watch_.BestWall();
+  const WallTime proven = clock_watch_.TimeForLimit(policy_.retention_ms);
+  if (policy_.retention_ms != kUnbounded && now - proven > ClockWatch::kMostOffMs) {
+    const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
+    const auto kept_from = [&](WallTime time) {
+      const auto kept = std::ranges::find_if(segments, [&](const storage::SegmentSpan& segment) {
+        return time - segment.max_append_time < policy_.retention_ms;
+      });
+      return std::max(kept == segments.end() ? replica_.log().end().next_offset : kept->base_offset,
+                      replica_.log_start());
+    };
+    if (kept_from(now) > kept_from(proven))
+      out->push_back({ConditionCode::kDeletionOverdue, 0,
+                      StrCat("the records before offset ", kept_from(now), " are overdue, because ",
+                             (now - proven) / 3'600'000, " h do not count as their age"),
+                      NodeId{}, replica_.group()});
+  }
   const WallTime newest = replica_.log().end().append_time;
-  if (newest - clock_watch_.BestWall() <= ClockWatch::kMostDriftMs) return;
+  if (newest - now <= kMostFutureMs) return;
   const std::string date = absl::FormatTime(
       "%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(newest.value()), absl::UTCTimeZone());
   out->push_back({ConditionCode::kFutureAppendTimes, 0,

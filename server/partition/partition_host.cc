@@ -21,7 +21,7 @@ PartitionHost::PartitionHost(storage::DataDirectory& directory, std::vector<Exec
       catalogue_(catalogue),
       seed_(seed),
       requests_(requests != nullptr ? *requests : *shards.at(0)),
-      clock_watch_(clock, directory.newest_append_time()),
+      clock_watch_(clock),
       recovery_pace_(clock) {
   VARVE_CHECK(!shards.empty());
   shards.push_back(metadata != nullptr ? metadata : shards.front());

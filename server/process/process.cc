@@ -166,6 +166,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.backup.open_source = open_source_;
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
+  options.max_clock_step = config_.Number("max_clock_step");
   options.offsets_retention = config_.Number("kafka.offsets_retention");
   options.transactional_id_expiration = config_.Number("transactions.id_expiration");
   options.client_limits = {config_.Number("producers.id_expiration"), memory_.producers,

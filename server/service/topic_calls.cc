@@ -280,9 +280,9 @@ void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest requ
   if (!pending) return;
   ClockWatch& watch = parts_.host.clock_watch();
   ConfirmClockReply out{watch.Check()};
-  watch.Confirm();
-  // The other brokers contradict the operator.
-  const bool refused = !watch.WhyPaused().empty();
+  // The operator's word does not outweigh the median.
+  const bool refused = !watch.AdmitData().ok();
+  if (!refused) watch.Confirm(request.count_as_age);
   parts_.host.ReviewRetention();
   parts_.host.requests().Post([pending, refused, out = std::move(out)]() mutable {
     if (!refused) return pending->Answer(std::move(out));

@@ -71,9 +71,6 @@ class SegmentLog final : public PartitionLog {
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
   [[nodiscard]] std::vector<SegmentSpan> PartsOfSegment(Index first_index) const override;
-  [[nodiscard]] WallTime FirstAppendTime() const override;
-  [[nodiscard]] std::optional<WallTime> FindTimeOfAge(int64_t age_ms,
-                                                      int64_t pause_ms) const override;
 
   void Compact(const CompactionOptions& options, CompactionDone done) override;
   [[nodiscard]] Index consistent_from() const override { return files_->scalars.consistent_from; }

@@ -123,36 +123,4 @@ std::vector<SegmentSpan> SegmentLog::PartsOfSegment(Index first_index) const {
   return parts;
 }
 
-WallTime SegmentLog::FirstAppendTime() const {
-  std::unique_lock lock(files_->mutex);
-  if (files_->segments.empty()) return {};
-  const PlacedSegment first = files_->segments.front();
-  lock.unlock();
-  WallTime time;
-  first.segment
-      ->WalkHeaders(first.segment->Before(first.segment->first_index()), first.written_end,
-                    [&](const EntryHeader& header, uint64_t) {
-                      time = header.append_time;
-                      return time <= WallTime{};
-                    })
-      .IgnoreError();
-  return time;
-}
-
-std::optional<WallTime> SegmentLog::FindTimeOfAge(int64_t age_ms, int64_t pause_ms) const {
-  std::unique_lock lock(files_->mutex);
-  const std::vector<PlacedSegment> segments = files_->segments;
-  lock.unlock();
-  WallTime later;
-  for (auto placed = segments.rbegin(); placed != segments.rend(); ++placed) {
-    const std::vector<WallTime> times = placed->segment->IndexedAppendTimes();
-    for (auto time = times.rbegin(); time != times.rend() && *time > WallTime{}; ++time) {
-      const int64_t step_ms = std::exchange(later, *time) - *time;
-      if (step_ms > 0 && step_ms <= pause_ms) age_ms -= step_ms;
-      if (age_ms <= 0) return *time;
-    }
-  }
-  return std::nullopt;
-}
-
 }  // namespace varve::storage

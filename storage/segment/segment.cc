@@ -51,15 +51,6 @@ WallTime Segment::max_append_time() const {
   return max_append_time_;
 }
 
-std::vector<WallTime> Segment::IndexedAppendTimes() const {
-  std::lock_guard lock(mutex_);
-  std::vector<WallTime> times;
-  times.reserve(rows_.size() + 1);
-  for (const IndexRow& row : rows_) times.push_back(row.max_append_time);
-  times.push_back(max_append_time_);
-  return times;
-}
-
 std::vector<IndexRow> Segment::Rows() const {
   std::lock_guard lock(mutex_);
   return rows_;

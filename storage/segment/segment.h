@@ -73,8 +73,6 @@ class Segment {
   void Forget(uint64_t position);
   // Largest append time noted.
   [[nodiscard]] WallTime max_append_time() const;
-  // The largest append time before each row, and then max_append_time.
-  [[nodiscard]] std::vector<WallTime> IndexedAppendTimes() const;
   [[nodiscard]] std::vector<IndexRow> Rows() const;
   // Nearest row at or before what is sought; the segment's first frame when there is none.
   [[nodiscard]] WalkStart Before(Index index) const;

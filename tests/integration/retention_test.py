@@ -84,6 +84,7 @@ def main():
         varve(server, "topic", "delete-records", "t", "--before", "2001", "--yes", want=1)
         varve(server, "topic", "alter", "t", "--set", "retention.ms=1", want=2)
         varve(server, "broker", "confirm-clock")
+        varve(server, "broker", "confirm-clock", "--count-as-age")
         process.send_signal(signal.SIGTERM)
         assert process.wait(30) == 0
         process, server = start()

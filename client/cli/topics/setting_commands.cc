@@ -55,11 +55,13 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
   return PrintChangedTopic(global, *client, *altered);
 }
 
-CommandEnd ConfirmClock(const GlobalOptions& global) {
+CommandEnd ConfirmClock(const GlobalOptions& global, bool count_as_age) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<std::string> paused = Admin(*client).ConfirmClock();
+  const Result<std::string> paused =
+      count_as_age ? Admin(*client).CountClockJumpsAsAge() : Admin(*client).ConfirmClock();
   if (!paused.ok()) return paused.status();
+  if (count_as_age) Note(global, "the jumps of the clock count as age, so overdue data is deleted");
   Note(global, paused->empty() ? "deletion by age was not paused"
                                : "deletion by age resumes; it was paused because " + *paused);
   return Status();
@@ -148,10 +150,17 @@ void AddBrokerCommands(CLI::App& root, CommandContext& context) {
   AddBrokerMoves(*broker, context);
   CLI::App* command = AddCommand(
       *broker, "confirm-clock",
-      "Confirm that the broker's clock is correct, so that deletion by age resumes",
-      {"varve broker confirm-clock", "varve broker confirm-clock --server localhost:9640"});
+      "Confirm that the clock is correct, so that deletion by age resumes in the cluster",
+      {"varve broker confirm-clock", "varve broker confirm-clock --count-as-age"});
+  const auto count_as_age = std::make_shared<bool>(false);
+  command->add_flag("--count-as-age", *count_as_age,
+                    "The skipped time has really passed: delete what is overdue by its date");
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context] { context.action = [&] { return ConfirmClock(context.options); }; });
+  command->callback([&context, count_as_age] {
+    context.action = [&context, count_as_age] {
+      return ConfirmClock(context.options, *count_as_age);
+    };
+  });
 }
 
 }  // namespace varve::cli

@@ -160,9 +160,11 @@ class VARVE_API Admin {
   // Deletes the records below `before`, or all committed ones for -1; the new log start. Goes to
   // the partition's leader, as the brokers name it.
   Result<int64_t> DeleteRecords(const TopicPartition& partition, int64_t before);
-  // Why deletion by age was paused by the answering broker, which now trusts its clock; empty when
+  // Ends the pause of deletion by age in the whole cluster. Returns why it was paused; empty when
   // it was not.
   Result<std::string> ConfirmClock();
+  // The same, and the jumps of the clock so far count as age, so that overdue data is deleted.
+  Result<std::string> CountClockJumpsAsAge();
   // One answer for each query, in order. The end is that for readers of this isolation.
   Result<std::vector<OffsetAnswer>> ListOffsets(
       const std::vector<OffsetQuery>& queries, ReadIsolation isolation = ReadIsolation::kCommitted);
@@ -239,6 +241,7 @@ class VARVE_API Admin {
   void KeepBrokerAsync(uint32_t node, StatusCallback done);
   void DeleteRecordsAsync(const TopicPartition& partition, int64_t before, Callback<int64_t> done);
   void ConfirmClockAsync(Callback<std::string> done);
+  void CountClockJumpsAsAgeAsync(Callback<std::string> done);
   void ListOffsetsAsync(const std::vector<OffsetQuery>& queries,
                         Callback<std::vector<OffsetAnswer>> done,
                         ReadIsolation isolation = ReadIsolation::kCommitted);

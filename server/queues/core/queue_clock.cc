@@ -8,14 +8,20 @@ namespace varve::server::queues {
 void QueueClock::Start(const QueueTimes& times, const state::v1::QueueClockValue& stored) {
   started_at_ = times.now;
   ahead_ms_ = stored.ahead_ms();
-  const int64_t unproven_ms =
-      times.unproven_ms && stored.time_ms() != 0 ? times.unproven_ms(WallOf(stored.time_ms())) : 0;
-  start_ms_ = std::max(times.wall.value() + ahead_ms_ - unproven_ms, stored.time_ms());
+  time_ms_ = start_ms_ = stored.time_ms();
+  FollowWallClock(times);
   Set(times);
+}
+
+void QueueClock::FollowWallClock(const QueueTimes& times) {
+  const int64_t unproven_ms =
+      times.unproven_ms && time_ms_ != 0 ? times.unproven_ms(WallOf(time_ms_)) : 0;
+  start_ms_ += std::max<int64_t>(times.wall.value() + ahead_ms_ - unproven_ms - At(times.now), 0);
 }
 
 void QueueClock::Set(const QueueTimes& times) {
   times_ = times;
+  if (times.wall - WallOf(At(times.now)) > kToleranceMs) FollowWallClock(times);
   time_ms_ = At(times.now);
   const int64_t ahead_ms = time_ms_ - times.wall.value();
   if (std::abs(ahead_ms - ahead_ms_) > kToleranceMs) ahead_ms_ = ahead_ms;

@@ -17,10 +17,8 @@ struct QueueTimes {
   std::function<int64_t(WallTime)> unproven_ms = nullptr;
 };
 
-// Pure. It starts at the wall clock and then runs with the monotonic clock, so setting the wall
-// clock moves no timer. A new leader continues from the stored reading: the wall clock tells it how
-// much time has passed since then, as far as that is proven, and the result is never earlier than
-// that reading.
+// Pure. It follows the wall clock, with two exceptions: it never goes back, and it leaves out the
+// jumps that do not count as age. A new leader continues from the stored reading.
 class QueueClock {
  public:
   // A smaller difference from the wall clock is ignored, and the stored reading may be this old.
@@ -42,6 +40,8 @@ class QueueClock {
   void Save(state::v1::QueueClockValue* stored) const;
 
  private:
+  void FollowWallClock(const QueueTimes& times);
+
   QueueTimes times_;
   MonoTime started_at_;
   int64_t start_ms_ = 0;

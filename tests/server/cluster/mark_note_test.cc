@@ -79,7 +79,7 @@ TEST(MarkNoteTest, TheReadinessReportIsOptional) {
   note.readiness = {false, Index{77}};
   const std::string bytes = EncodeMarkNote(note);
   EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->readiness, note.readiness);
-  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 9), NodeId{1}, NodeId{2});
+  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 33), NodeId{1}, NodeId{2});
   EXPECT_TRUE(older->clock.has_value());
   EXPECT_EQ(older->readiness, ReadinessReport{});
 }

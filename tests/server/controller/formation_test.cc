@@ -125,7 +125,7 @@ TEST_F(FormationTest, NoEmptyClusterFormsIfAnySeedAwaitsARestore) {
             std::string::npos);
   Begin(1, {}, /*restores=*/true);
   ASSERT_TRUE(result->ok() && (*result)->founds);
-  EXPECT_EQ((*result)->without_restore, std::vector<NodeId>{NodeId(3)});
+  EXPECT_EQ((*result)->with_restore, std::vector<NodeId>{NodeId(2)});
 }
 
 TEST_F(FormationTest, TheFirstWaitsForThoseWhoDoNotAnswer) {

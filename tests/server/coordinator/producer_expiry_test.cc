@@ -101,7 +101,7 @@ TEST_F(ProducerExpiryTest, TheOldestMakeRoomButNobodyWhoIsAtWork) {
   broker.scheduler.RunFor(61 * kSecond);
   EXPECT_TRUE(Remembers(kRecent)) << "it may still retry";
 
-  broker.scheduler.StepWall(16 * kMinuteMs);
+  broker.scheduler.StepWall(8 * kDayMs);
   broker.scheduler.RunFor(61 * kSecond);
   EXPECT_TRUE(Remembers(kRecent)) << "by a clock that nobody trusts";
   ASSERT_TRUE(broker.broker().partitions().clock_watch().Confirm());

@@ -18,14 +18,18 @@ class MedianTest : public ::testing::Test {
     for (Nanos passed = 0; passed < span; passed += 100 * kMillisecond) {
       scheduler.RunFor(100 * kMillisecond);
       for (uint32_t node = 2; node <= others + 1; ++node)
-        watch.Hear(NodeId(node), scheduler.clock().Wall() - delay_ms);
+        Hear(watch, node, scheduler.clock().Wall() - delay_ms);
     }
+  }
+  // The peer has seen no jump.
+  static void Hear(ClockWatch& receiver, uint32_t node, WallTime time) {
+    receiver.Hear(NodeId(node), time, ClockReport{time});
   }
   [[nodiscard]] WallTime Stamp() { return watch.stamp_clock().Wall(); }
 
   SimScheduler scheduler{1};
   SkewedClock clock{scheduler.clock()};
-  ClockWatch watch{clock, WallTime{}};
+  ClockWatch watch{clock};
   uint32_t others = 2;
   int64_t delay_ms = 0;
 };
@@ -59,32 +63,34 @@ TEST_F(MedianTest, AStepStampsNothingAtOnceAndIsOffAfterASecond) {
     EXPECT_NE(watch.Off(), "");
     EXPECT_NE(watch.Check(), "");
     clock.Step(-step);
-    // The clocks part by over a minute when it is corrected, too: the median ends that pause.
+    // The correction is a jump too, which the other brokers disprove.
     Beat();
     EXPECT_EQ(watch.Off(), "");
     EXPECT_EQ(watch.Check(), "");
     EXPECT_EQ(Stamp(), clock.Wall());
+    EXPECT_EQ(watch.UnprovenMs(WallTime{1}), 0);
   }
 }
 
+// The two that are behind still take records.
 TEST_F(MedianTest, HalfOfTheBrokersDoNotConfirmAJump) {
   others = 3;
   Beat(kSecond);
   clock.Step(30 * kDayMs);
-  watch.Hear(NodeId(2), scheduler.clock().Wall() + 30 * kDayMs);
-  EXPECT_EQ(Stamp(), scheduler.clock().Wall()) << "nor do they say that it is wrong";
+  Hear(watch, 2, clock.Wall());
+  Hear(watch, 3, scheduler.clock().Wall());
+  EXPECT_EQ(Stamp(), clock.Wall()) << "nor do they say that it is wrong";
   EXPECT_NE(watch.Check(), "");
-  watch.Hear(NodeId(3), scheduler.clock().Wall() + 30 * kDayMs);
-  EXPECT_EQ(watch.Check(), "") << "three of four agree";
+  EXPECT_EQ(watch.UnprovenMs(clock.Wall() - 1), 30 * kDayMs);
 }
 
 TEST_F(MedianTest, AClockInTheMiddleDoesNotConfirmItsOwnJump) {
   Beat(kSecond);
   clock.Step(30 * kDayMs);
-  watch.Hear(NodeId(2), scheduler.clock().Wall() + 60 * kDayMs);
+  Hear(watch, 2, scheduler.clock().Wall() + 60 * kDayMs);
   EXPECT_NE(watch.Check(), "") << "no other broker agrees with it";
   scheduler.RunFor(ClockWatch::kSampleAge + kSecond);
-  watch.Hear(NodeId(2), clock.Wall());
+  Hear(watch, 2, clock.Wall());
   EXPECT_EQ(watch.Check(), "") << "two of three agree";
 }
 
@@ -130,13 +136,13 @@ TEST_F(MedianTest, OldHeartbeatsAfterAFreezeDoNotMakeTheClockOff) {
   EXPECT_EQ(watch.Check(), "");
 }
 
-TEST_F(MedianTest, ThePauseOfALongRestEndsWithTheMedian) {
-  ClockWatch rested(clock, clock.Wall() - 2 * kDayMs);
-  EXPECT_NE(rested.Check(), "");
-  rested.Hear(NodeId(2), clock.Wall());
-  EXPECT_NE(rested.Check(), "");
-  rested.Hear(NodeId(3), clock.Wall());
-  EXPECT_EQ(rested.Check(), "");
+TEST_F(MedianTest, ThePauseOfALongRestEndsWithABrokerThatKeptRunning) {
+  ClockWatch other(clock);
+  for (ClockWatch* rested : {&watch, &other}) rested->Resume(clock.Wall() - 7 * kDayMs, {});
+  watch.Hear(NodeId(2), clock.Wall(), other.Report());
+  EXPECT_NE(watch.Check(), "");
+  Hear(watch, 3, clock.Wall());
+  EXPECT_EQ(watch.Check(), "");
 }
 
 TEST_F(MedianTest, AHeartbeatOfNoTimeSaysNothing) {
@@ -258,14 +264,13 @@ TEST_F(ClockClusterTest, WhatABrokerGaveAwayIsNotHandedBackWhileItsClockIsOff) {
 }
 
 // The brokers may share a wrong source of time.
-TEST_F(ClockClusterTest, AJumpOfAllClocksDeletesAndMisdatesNothing) {
+TEST_F(ClockClusterTest, AJumpOfAllClocksDeletesNothing) {
   cluster.scheduler.StepWall(8 * kDayMs);
   ASSERT_TRUE(cluster.Append("t", 0, "young").ok());
   // Timers were set by the clock before the step.
   for (size_t i = 0; i < 3; ++i) cluster.node(i).broker().partitions().ReviewRetention();
   cluster.scheduler.RunFor(90 * kSecond);
   ExpectEverythingIsThere(31);
-  EXPECT_LT(NewestAhead(), -7 * kDayMs);
   // One confirmation is enough for all.
   cluster.node(0).broker().partitions().clock_watch().Confirm();
   cluster.scheduler.RunFor(kSecond);
@@ -277,8 +282,7 @@ TEST_F(ClockClusterTest, AJumpOfAllClocksDeletesAndMisdatesNothing) {
   ExpectEverythingIsThere(31);
 }
 
-// Two brokers have no median: a wrong time that is confirmed gets into the log, and stays its
-// newest.
+// Two brokers have no median: a wrong time gets into the log, and stays its newest.
 TEST_F(ClockClusterTest, ARecordFromTheFutureMakesNoOtherOneOld) {
   SimNode& away = cluster.node((leader + 1) % 3);
   away.Crash();

@@ -1,5 +1,5 @@
-// The invariant: whatever happens to the wall clocks, nothing is deleted before its age limit has
-// really passed. Only a minute of downtime or of disagreement between brokers is taken on trust.
+// The invariant: whatever jumps the wall clocks make, nothing is deleted before its age limit has
+// really passed. Steps and downtimes of up to three days are believed.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -12,13 +12,16 @@
 #include "server/partition/clock_file.h"
 #include "tests/server/queues/service/queue_client.h"
 #include "tests/support/server/sim_cluster.h"
+#include "tests/support/server/sim_suspension.h"
 
 namespace varve::server {
 namespace {
 
 constexpr int64_t kOneHourMs = 3'600'000;
+constexpr int64_t kFiveDaysMs = kOneHourMs * 24 * 5;
 constexpr int64_t kThirtyDaysMs = kOneHourMs * 24 * 30;
 constexpr int64_t kWrongClockRetentionMs = 90'000;
+constexpr int64_t kAgeToleranceMs = 5'000;
 
 // Brokers with a topic whose every record is watched.
 class WrongClockWorld {
@@ -55,8 +58,8 @@ class WrongClockWorld {
   void SetError(size_t n, int64_t ms) {
     cluster.node(n).StepWall(ms - std::exchange(errors_ms_[n], ms));
   }
-  void Confirm(size_t n) {
-    cluster.Ask(n, &BrokerService::ConfirmClock, ConfirmClockRequest{}).IgnoreError();
+  bool Confirm(size_t n, bool count_as_age = false) {
+    return cluster.Ask(n, &BrokerService::ConfirmClock, ConfirmClockRequest{{}, count_as_age}).ok();
   }
   bool Reports(ConditionCode code) {
     for (size_t n = 0; n < cluster.size(); ++n) {
@@ -97,7 +100,7 @@ class WrongClockWorld {
         for (auto at = kept.begin(); at != kept.end() && at->first < replica->log_start();
              at = kept.erase(at))
           EXPECT_GE((cluster.scheduler.Now() - at->second) / kMillisecond,
-                    kWrongClockRetentionMs - ClockWatch::kMostDriftMs)
+                    kWrongClockRetentionMs - kAgeToleranceMs)
               << "offset " << at->first << " was deleted early";
       });
     }
@@ -112,7 +115,7 @@ INSTANTIATE_TEST_SUITE_P(, WrongClockStormTest,
 
 TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
   constexpr std::array<int64_t, 6> kErrorsMs = {
-      0, 0, 2 * kOneHourMs, -kOneHourMs, kThirtyDaysMs, -kThirtyDaysMs};
+      0, 0, 2 * kFiveDaysMs, -kFiveDaysMs, kThirtyDaysMs, -kThirtyDaysMs};
   const auto [brokers, number] = GetParam();
   const uint64_t seed = 100 * brokers + static_cast<uint64_t>(number);
   const auto random = SeededRandom(seed);
@@ -130,7 +133,7 @@ TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
     const uint64_t action = random->Next() % 8;
     SCOPED_TRACE(testing::Message() << "step " << step << ", action " << action);
     for (size_t n = first; n < end && action < 5; ++n)
-      action < 3 ? world.SetError(n, error_ms) : world.Confirm(n);
+      action < 3 ? world.SetError(n, error_ms) : void(world.Confirm(n));
     if (action >= 5)
       world.Restart(first, end, action > 5, action == 7 ? std::optional(error_ms) : std::nullopt);
     world.Write();
@@ -150,20 +153,96 @@ TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
   EXPECT_TRUE(world.kept.empty()) << "retention does not resume";
 }
 
-TEST(WrongClockTest, AJumpDatesNoRecordEvenAfterARestartOrAReboot) {
-  for (const int64_t jump_ms : {kThirtyDaysMs, -kThirtyDaysMs}) {
-    WrongClockWorld world(1, 1);
-    world.SetError(0, jump_ms);
-    for (const bool reboot : {false, true}) {
-      world.Pass(2);
-      world.Restart(0, 1, reboot, std::nullopt);
-      world.Write();
-      EXPECT_LT(std::abs(world.last_date - world.cluster.scheduler.clock().Wall()), 1'000);
-      EXPECT_TRUE(world.Reports(ConditionCode::kDeletionPaused));
-    }
-    world.SetError(0, 0);
-    EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+TEST(WrongClockTest, AJumpIsRememberedUntilItIsUndone) {
+  WrongClockWorld world(1, 1);
+  world.SetError(0, kThirtyDaysMs);
+  for (const bool reboot : {false, true}) {
+    world.Pass(2);
+    world.Restart(0, 1, reboot, std::nullopt);
+    EXPECT_TRUE(world.Reports(ConditionCode::kDeletionPaused));
   }
+  world.SetError(0, 0);
+  EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+  EXPECT_EQ(world.kept.size(), 1U);
+}
+
+TEST(WrongClockTest, RecordsAreDatedByTheWallClockRightAfterAStep) {
+  WrongClockWorld world(1, 1);
+  for (const int64_t error_ms : {int64_t{600'000}, kThirtyDaysMs}) {
+    world.SetError(0, error_ms);
+    world.Write();
+    EXPECT_LT(std::abs(world.last_date - world.cluster.scheduler.clock().Wall() - error_ms), 1'000);
+  }
+}
+
+TEST(WrongClockTest, ANightWithoutPowerCountsAsAge) {
+  for (const size_t brokers : {1U, 3U}) {
+    WrongClockWorld world(1, brokers);
+    {
+      SimQueueClient client(world.cluster, 0);
+      client.Declare("q", {{"x-message-ttl", "300000"}});
+      client.Publish("", "q", "task");
+    }
+    world.kept.clear();
+    world.Restart(0, brokers, /*reboot=*/true, 8 * kOneHourMs);
+    world.Pass(5);
+    EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+    EXPECT_EQ(world.ReadyMessages(), 0U);
+    EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
+  }
+}
+
+// One broker misses the release, and returns with its jump.
+TEST(WrongClockTest, OverdueRecordsAreReportedAndOneCommandReleasesThem) {
+  WrongClockWorld world(1, 3);
+  world.Restart(0, 3, /*reboot=*/true, kThirtyDaysMs);
+  world.Pass(3);
+  EXPECT_TRUE(world.Reports(ConditionCode::kDeletionOverdue));
+  ASSERT_TRUE(world.Confirm(0));
+  world.Pass(3);
+  EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+  EXPECT_TRUE(world.Reports(ConditionCode::kDeletionOverdue));
+  world.kept.clear();
+  world.cluster.node(2).Crash();
+  ASSERT_TRUE(world.Confirm(0, /*count_as_age=*/true));
+  world.cluster.node(2).Start();
+  ASSERT_TRUE(world.cluster.AwaitReady());
+  world.Pass(5);
+  for (size_t n = 0; n < 3; ++n)
+    EXPECT_EQ(world.cluster.node(n).broker().partitions().clock_watch().UnprovenMs(WallTime{1}), 0);
+  EXPECT_FALSE(world.Reports(ConditionCode::kDeletionOverdue));
+  EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
+}
+
+TEST(WrongClockTest, ABrokerWhoseClockIsOffReleasesNothing) {
+  WrongClockWorld world(1, 3);
+  world.SetError(0, kThirtyDaysMs);
+  EXPECT_FALSE(world.Confirm(0, /*count_as_age=*/true));
+}
+
+TEST(WrongClockTest, ABootIn1970DelaysAndDeletesNothing) {
+  for (const size_t brokers : {1U, 3U}) {
+    WrongClockWorld world(1, brokers);
+    const WallTime before = world.last_date;
+    world.Restart(0, brokers, /*reboot=*/true, -before.value());
+    world.Pass(5);
+    for (size_t n = 0; n < brokers; ++n)
+      EXPECT_GE(world.cluster.node(n).broker().partitions().clock_watch().BestWall(),
+                before - ClockFile::kSaveIntervalMs);
+    for (size_t n = 0; n < brokers; ++n) world.SetError(n, 0);
+    world.Pass(5);
+    EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+    EXPECT_EQ(world.kept.size(), 1U);
+  }
+}
+
+TEST(WrongClockTest, WhatANewClusterWroteIn1970IsNotOldAfterTheCorrection) {
+  SimScheduler scheduler(1);
+  const WallTime right = scheduler.clock().Wall();
+  scheduler.SetWall(WallTime{5'000});
+  ClockWatch watch(scheduler.clock());
+  scheduler.SetWall(right);
+  EXPECT_EQ(watch.TimeForLimit(kOneHourMs), WallTime{5'000});
 }
 
 TEST(WrongClockTest, FutureDatesAreReported) {
@@ -185,7 +264,11 @@ TEST(WrongClockTest, OnlyABrokerThatKeptRunningProvesDowntime) {
     return world.cluster.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1});
   };
   world.cluster.node(0).Crash();
-  world.Pass(70);
+  world.kept.clear();
+  for (const size_t n : {1U, 2U})
+    Suspend(world.cluster.node(n), world.cluster.node(n).broker(), kFiveDaysMs);
+  world.cluster.node(0).StepWall(kFiveDaysMs);
+  world.Pass(5);
   world.Restart(0, 1, /*reboot=*/true, std::nullopt);
   EXPECT_EQ(unproven_ms(), 0);
   world.Restart(0, 3, /*reboot=*/true, kThirtyDaysMs);
@@ -211,10 +294,10 @@ INSTANTIATE_TEST_SUITE_P(
                       NewDiskCase{{0, 0, -kThirtyDaysMs}, false},
                       NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}},
                       NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}, false},
-                      NewDiskCase{{kOneHourMs, kOneHourMs, 0}, false},
-                      NewDiskCase{{kThirtyDaysMs, 0, kOneHourMs}},
-                      NewDiskCase{{kOneHourMs, kThirtyDaysMs, 2 * kOneHourMs}, false},
-                      NewDiskCase{{kOneHourMs, kOneHourMs, 2 * kOneHourMs}, true, true}));
+                      NewDiskCase{{kFiveDaysMs, kFiveDaysMs, 0}, false},
+                      NewDiskCase{{kThirtyDaysMs, 0, kFiveDaysMs}},
+                      NewDiskCase{{kFiveDaysMs, kThirtyDaysMs, 2 * kFiveDaysMs}, false},
+                      NewDiskCase{{kFiveDaysMs, kFiveDaysMs, 2 * kFiveDaysMs}, true, true}));
 
 TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
   const NewDiskCase& given = GetParam();
@@ -242,9 +325,8 @@ TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
     ClockWatch& watch = world.cluster.node(n).broker().partitions().clock_watch();
     watch.Confirm();
     if (!watch.Check().empty()) continue;
-    EXPECT_LE(
-        watch.TimeForLimit(kWrongClockRetentionMs) - written,
-        (world.cluster.scheduler.Now() - written_at) / kMillisecond + ClockWatch::kMostDriftMs)
+    EXPECT_LE(watch.TimeForLimit(kWrongClockRetentionMs) - written,
+              (world.cluster.scheduler.Now() - written_at) / kMillisecond + kAgeToleranceMs)
         << "broker " << n;
   }
   world.Pass(3);
@@ -265,45 +347,52 @@ TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
 // The new broker's clock is the median, and it hears the faster peer first.
 TEST(WrongClockTest, ANewBrokerBetweenTwoClocksTakesOverTheDoubtsOfTheSlowerOne) {
   SimScheduler scheduler(1);
-  const WallTime now = scheduler.clock().Wall(), written = now - 2 * kOneHourMs;
-  ClockWatch watch(scheduler.clock(), WallTime{});
-  for (const WallTime time : {now + kOneHourMs, now - kOneHourMs}) {
+  const WallTime now = scheduler.clock().Wall(), written = now - 2 * kThirtyDaysMs;
+  ClockWatch watch(scheduler.clock());
+  for (const WallTime time : {now + kThirtyDaysMs, now - kThirtyDaysMs}) {
     ClockReport report{time};
-    report.history.NoteGap(written, time);
+    report.history.NoteJump(written, time);
     watch.Hear(NodeId(time > now ? 2 : 3), time, report);
   }
-  EXPECT_EQ(watch.Check(), "");
-  EXPECT_LE(watch.TimeForLimit(kWrongClockRetentionMs), written + ClockWatch::kMostDriftMs);
+  EXPECT_EQ(watch.AdmitData(), absl::OkStatus());
+  EXPECT_LE(watch.TimeForLimit(kWrongClockRetentionMs), written);
 }
 
 TEST(WrongClockTest, TwoBrokersThatDisagreeDoNotRaiseEachOthersDoubts) {
   SimScheduler slow(1), fast(2);
-  fast.SetWall(slow.clock().Wall() + kOneHourMs + 30'000);
+  fast.SetWall(slow.clock().Wall() + kFiveDaysMs);
   const WallTime begin = slow.clock().Wall();
-  ClockWatch first(slow.clock(), begin - kOneHourMs), second(fast.clock(), WallTime{});
+  ClockWatch first(slow.clock()), second(fast.clock());
+  first.Resume(begin - kFiveDaysMs, std::nullopt);
   for (int i = 0; i < 2'000; ++i) {
-    first.Hear(NodeId(2), fast.clock().Wall(), second.Record().report);
-    second.Hear(NodeId(1), slow.clock().Wall(), first.Record().report);
+    first.Hear(NodeId(2), fast.clock().Wall(), second.Report());
+    second.Hear(NodeId(1), slow.clock().Wall(), first.Report());
     for (SimScheduler* one : {&slow, &fast}) one->RunFor(100 * kMillisecond);
   }
   EXPECT_EQ(first.UnprovenMs(begin + 1), 0);
-  EXPECT_LE(first.UnprovenMs(begin - kOneHourMs), 2 * kOneHourMs);
-  EXPECT_GE(second.UnprovenMs(begin - kOneHourMs), 2 * kOneHourMs);
+  EXPECT_EQ(first.UnprovenMs(begin - kFiveDaysMs), kFiveDaysMs);
+  EXPECT_EQ(second.UnprovenMs(begin - kFiveDaysMs), 2 * kFiveDaysMs);
 }
 
-TEST(WrongClockTest, ALagWithinAGapEndsWithThatGap) {
-  ClockHistory history;
-  const WallTime end{2 * kThirtyDaysMs};
-  history.NoteGap(end - kThirtyDaysMs, end);
-  history.NoteLag(end, 5'000);
-  history.NoteGap(end + 1'000, end + kOneHourMs);
-  EXPECT_EQ(history.UnprovenMs(end + kOneHourMs), 0);
-  EXPECT_GE(history.UnprovenMs(end - 1), kThirtyDaysMs);
+// The brokers share a source of time, and follow it one after the other.
+TEST(WrongClockTest, AJumpOfAllClocksCountsOnceAndItsCorrectionUndoesIt) {
+  WrongClockWorld world(1, 3);
+  for (const int64_t error_ms : {kThirtyDaysMs, int64_t{0}}) {
+    for (size_t n = 0; n < 3; ++n) {
+      world.SetError(n, error_ms);
+      world.Pass(1);
+    }
+    world.Pass(4);
+    for (size_t n = 0; n < 3; ++n) {
+      ClockWatch& watch = world.cluster.node(n).broker().partitions().clock_watch();
+      EXPECT_LT(std::abs(watch.UnprovenMs(WallTime{1}) - error_ms), kAgeToleranceMs) << n;
+    }
+  }
 }
 
 TEST(WrongClockTest, LimitsAreExtendedUntilTheyHavePassedSinceTheJump) {
   SimScheduler scheduler(1);
-  ClockWatch watch(scheduler.clock(), WallTime{});
+  ClockWatch watch(scheduler.clock());
   scheduler.StepWall(kThirtyDaysMs);
   watch.Confirm();
   scheduler.RunFor(599 * kSecond);
@@ -315,9 +404,9 @@ TEST(WrongClockTest, LimitsAreExtendedUntilTheyHavePassedSinceTheJump) {
 
 TEST(WrongClockTest, TheOldestHeartbeatAfterAFreezeRaisesNoDoubt) {
   SimScheduler scheduler(1);
-  ClockWatch watch(scheduler.clock(), WallTime{});
+  ClockWatch watch(scheduler.clock());
   const WallTime before = scheduler.clock().Wall();
-  for (const Nanos frozen : {Nanos{0}, 300 * kSecond}) {
+  for (const Nanos frozen : {Nanos{0}, kFiveDaysMs * kMillisecond}) {
     scheduler.RunFor(frozen);
     for (const uint32_t node : {2U, 3U}) watch.Hear(NodeId(node), before);
     EXPECT_EQ(watch.Check(), "");
@@ -329,12 +418,14 @@ TEST(WrongClockTest, TheLargestNoteFitsAHeartbeatAndForgetsNoLag) {
   MarkNote note;
   note.peer_address = std::string(300, 'a');
   note.lag.resize(kMaxLagRanges);
-  note.clock = ClockReport{WallTime{1'000}};
-  for (int i = 1; i < 100; ++i) note.clock->history.NoteLag(WallTime{i}, 100 - i);
+  note.clock = ClockReport{WallTime{1'000}, {}, WallTime{1}, WallTime{2}, WallTime{3}};
+  for (int i = 1; i < 100; ++i)
+    note.clock->history.MergeSlow({}, WallTime{1'000 + 2 * i - 100}, WallTime{1'000 + i});
   const std::string bytes = EncodeMarkNote(note);
   EXPECT_LE(bytes.size(), raft::kMaxNoteBytes);
   const ClockReport read = DecodeMarkNote(bytes, NodeId{1}, NodeId{2}).value().clock.value();
-  for (int i = 1; i < 100; ++i) EXPECT_GE(read.history.UnprovenMs(WallTime{i - 1}), 100 - i);
+  for (int i = 1; i < 100; ++i) EXPECT_GE(read.history.UnprovenMs(WallTime{999 + i}), 100 - i);
+  EXPECT_EQ(read.released_at, WallTime{3});
 }
 
 // This file was written at feature level 9 and must never change.
@@ -344,15 +435,33 @@ TEST(WrongClockTest, TheStoredClockStaysReadable) {
       "c025d6cf8b010000804ddfcf8b0100000180d14ccf8b01000080ee360000000000dbecf239");
   const StoredClock stored = DecodeStoredClock(bytes).value();
   EXPECT_EQ(stored.boot_id, "boot");
-  EXPECT_EQ(stored.record.uptime_ms, 5'000);
-  EXPECT_EQ(stored.record.jump_ms, -120'000);
-  EXPECT_EQ(stored.record.report.time, WallTime{1'700'000'000'000});
-  EXPECT_EQ(stored.record.report.history.UnprovenMs(WallTime{1}), 600'000 + kOneHourMs);
-  EXPECT_EQ(EncodeStoredClock(stored), bytes);
+  EXPECT_EQ(stored.uptime_ms, 5'000);
+  EXPECT_EQ(stored.time, WallTime{1'700'000'000'000});
+  EXPECT_EQ(stored.history.UnprovenMs(WallTime{1}), 600'000 + kOneHourMs);
+  // The field at bytes 26 to 33 is no longer used, and the last four are the checksum.
+  const std::string again = EncodeStoredClock(stored);
+  EXPECT_EQ(again.substr(0, 26), bytes.substr(0, 26));
+  EXPECT_EQ(again.substr(34, again.size() - 38), bytes.substr(34, bytes.size() - 38));
   for (char& byte : bytes) {
     byte = static_cast<char>(~byte);
     EXPECT_FALSE(DecodeStoredClock(bytes).has_value());
     byte = static_cast<char>(~byte);
+  }
+}
+
+// Release 0.3.0 doubted every downtime, and all time before its first start.
+TEST(WrongClockTest, OnlyTheLargeDoubtsOfAnEarlierReleaseRemain) {
+  SimScheduler scheduler(1);
+  const WallTime now = scheduler.clock().Wall();
+  for (const int64_t doubt_ms : {8 * kOneHourMs, kThirtyDaysMs, now.value() - 1}) {
+    std::string bytes;
+    ByteWriter out(&bytes);
+    for (const WallTime time : {now - doubt_ms, now}) out.Put<int64_t>(time.value());
+    out.Put<uint8_t>(0);
+    ByteReader in(bytes);
+    ClockWatch watch(scheduler.clock());
+    watch.Resume(now, ClockHistory::Decode(&in).value());
+    EXPECT_EQ(watch.UnprovenMs(WallTime{1}), doubt_ms == kThirtyDaysMs ? doubt_ms : 0);
   }
 }
 

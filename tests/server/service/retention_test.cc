@@ -194,6 +194,19 @@ TEST_F(RetentionTest, AClockThatJumpsDeletesNothingUntilConfirmed) {
   EXPECT_EQ(Start(), Offset{11});
 }
 
+// A paused virtual machine misses the night on its monotonic clock, and so do its timers.
+TEST_F(RetentionTest, SmallStepsCountAsAge) {
+  Create({{"retention.ms", "172800000"}});
+  Append(5, 100);
+  for (int night = 0; night < 3; ++night) {
+    EXPECT_EQ(Start(), Offset{0});
+    broker.scheduler.StepWall(16 * 3'600'000);
+    broker.broker().NoteConditions();
+    broker.scheduler.RunFor(2 * kSecond);
+  }
+  EXPECT_EQ(Start(), Offset{5});
+}
+
 TEST_F(RetentionTest, ADayEndsThePause) {
   Create({{"retention.ms", "600000"}});
   Append(5, 100);
@@ -261,32 +274,32 @@ TEST(TopicSettings, EveryRowRoundTripsItsBounds) {
   }
 }
 
-TEST(ClockWatchTest, PausesWhenTheClockStartsFarAhead) {
+TEST(ClockWatchTest, PausesForADayAfterADowntimeAboveTheLimit) {
   SimScheduler scheduler(1);
   const WallTime now = scheduler.clock().Wall();
-  EXPECT_EQ(ClockWatch(scheduler.clock(), WallTime{}).Check(), "");
-  EXPECT_EQ(ClockWatch(scheduler.clock(), now - kDayMs).Check(), "");
-  ClockWatch watch(scheduler.clock(), now - kDayMs - 1000);
+  ClockWatch watch(scheduler.clock());
+  EXPECT_EQ(watch.Check(), "");
+  watch.Resume(now - 3 * kDayMs, std::nullopt);
+  EXPECT_EQ(watch.Check(), "");
+  watch.Resume(now - 3 * kDayMs - 1000, std::nullopt);
   EXPECT_NE(watch.Check(), "");
-  scheduler.RunFor(ClockWatch::kLongestPause - kSecond);
+  scheduler.RunFor(ClockWatch::kPauseMs * kMillisecond - kSecond);
   EXPECT_NE(watch.Check(), "");
   scheduler.RunFor(kSecond);
   EXPECT_EQ(watch.Check(), "");
 }
 
-TEST(ClockWatchTest, PausesWhenTheClocksPart) {
+TEST(ClockWatchTest, PausesAfterAStepAboveTheConfiguredLimit) {
   SimScheduler scheduler(1);
-  for (const int64_t step : {int64_t{61'000}, int64_t{-61'000}}) {
-    ClockWatch watch(scheduler.clock(), WallTime{});
-    scheduler.StepWall(step < 0 ? -59'000 : 59'000);
-    EXPECT_EQ(watch.Check(), "");
-    scheduler.StepWall(step);
-    EXPECT_NE(watch.Check(), "");
-    EXPECT_NE(watch.Check(), "");
-    EXPECT_TRUE(watch.Confirm());
-    EXPECT_EQ(watch.Check(), "");
-    EXPECT_FALSE(watch.Confirm());
-  }
+  ClockWatch watch(scheduler.clock());
+  watch.SetMaxStep(60 * kSecond);
+  scheduler.StepWall(59'000);
+  EXPECT_EQ(watch.Check(), "");
+  scheduler.StepWall(61'000);
+  EXPECT_NE(watch.Check(), "");
+  EXPECT_TRUE(watch.Confirm());
+  EXPECT_EQ(watch.Check(), "");
+  EXPECT_FALSE(watch.Confirm());
 }
 
 }  // namespace

@@ -266,7 +266,7 @@ absl::StatusOr<GetClusterRequest> FromProto(const v1::GetClusterRequest& in) {
 }
 
 absl::StatusOr<ConfirmClockRequest> FromProto(const v1::ConfirmClockRequest& in) {
-  return ConfirmClockRequest{Features(in.required_features())};
+  return ConfirmClockRequest{Features(in.required_features()), in.count_as_age()};
 }
 
 // --- Replies

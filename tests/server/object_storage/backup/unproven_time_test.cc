@@ -1,8 +1,9 @@
-// Without a clock file, as after a restore or an upgrade, a fast clock deletes nothing early.
+// After a restore or an upgrade, a jump of the clock deletes nothing early, and proven age stays.
 #include <gtest/gtest.h>
 
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/support/server/sim_suspension.h"
 
 namespace varve::server::unproven_time_test {
 
@@ -42,29 +43,36 @@ class UnprovenTimeTest : public testing::TestWithParam<size_t> {
     ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
     cluster.RunFor(5 * kSecond);
   }
-  void WriteSteadily(int records) {
-    for (int i = 0; i < records; ++i) {
-      ASSERT_TRUE(live_.Write({"busy", std::string(70'000, 'x')}).ok());
-      live_.RunFor(25 * kSecond);
-    }
-  }
 
   TieredCluster live_{1, GetParam(), {.interval = 0}};
 };
 INSTANTIATE_TEST_SUITE_P(, UnprovenTimeTest, testing::Values(1, 3));
 
-TEST_P(UnprovenTimeTest, TheTimeSinceARestorePointIsNoAge) {
+TEST_P(UnprovenTimeTest, AMonthSinceARestorePointIsNoAge) {
   ASSERT_TRUE(live_.Backup().ok());
-  for (const int64_t ahead_ms : {kMonthMs, int64_t{600'000}}) {
+  TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
+                         live_.bucket().objects());
+  restored.sim.scheduler.SetWall(live_.Wall() + kMonthMs);
+  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+  restored.RunFor(5 * kSecond);
+  for (size_t n = 0; n < GetParam(); ++n)
+    EXPECT_GE(restored.sim.node(n).broker().partitions().clock_watch().UnprovenMs(live_.Wall()),
+              kMonthMs);
+  ExpectRecordsToLastTheirRetention(restored);
+}
+
+TEST_P(UnprovenTimeTest, AgeFromBeforeARestoreStaysProven) {
+  ASSERT_EQ(live_.Alter("t", {{"retention.ms", StrCat(kMonthMs)}}), absl::OkStatus());
+  for (size_t n = 0; n < GetParam(); ++n)
+    Suspend(live_.sim.node(n), live_.sim.node(n).broker(), kMonthMs - 600'000);
+  live_.RunFor(5 * kSecond);
+  ASSERT_TRUE(live_.Backup().ok());
+  for (const int64_t later_ms : {0, 1'200'000}) {
     TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
                            live_.bucket().objects());
-    restored.sim.scheduler.SetWall(live_.Wall() + ahead_ms);
+    restored.sim.scheduler.SetWall(live_.Wall() + kMonthMs - 600'000 + later_ms);
     ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
-    restored.RunFor(5 * kSecond);
-    for (size_t n = 0; n < GetParam(); ++n)
-      EXPECT_GE(restored.sim.node(n).broker().partitions().clock_watch().UnprovenMs(live_.Wall()),
-                ahead_ms);
-    ExpectRecordsToLastTheirRetention(restored);
+    EXPECT_EQ(StartAfter(restored, 5 * kSecond) > Offset(0), later_ms > 0);
   }
 }
 
@@ -74,41 +82,12 @@ TEST_P(UnprovenTimeTest, AJumpBeforeTheLastStartIsNoAge) {
   EXPECT_EQ(StartAfter(live_, kSecond), Offset(0));
   ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
   ASSERT_TRUE(live_.Write({"other", "x"}).ok());
-  RestartWithoutClockFiles(live_, 0);
+  for (size_t n = 0; n < GetParam(); ++n) live_.sim.node(n).broker().NoteConditions();
+  live_.RunFor(kSecond);
+  for (size_t n = 0; n < GetParam(); ++n) live_.sim.node(n).Crash();
+  for (size_t n = 0; n < GetParam(); ++n) live_.sim.node(n).Start();
+  ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
   ExpectRecordsToLastTheirRetention(live_);
-}
-
-TEST_P(UnprovenTimeTest, AJumpOfLessThanADayBeforeTheLastStartIsNoAge) {
-  RestartWithoutClockFiles(live_, 600'000);
-  ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
-  ASSERT_TRUE(live_.Write({"other", "x"}).ok());
-  RestartWithoutClockFiles(live_, 0);
-  ExpectRecordsToLastTheirRetention(live_);
-}
-
-TEST_P(UnprovenTimeTest, SteadyWritesProveTheAgeOfTheirOwnLog) {
-  ASSERT_EQ(live_.CreateTopic("busy", {{"retention.ms", "150000"}}), absl::OkStatus());
-  WriteSteadily(5);
-  RestartWithoutClockFiles(live_, 0);
-  EXPECT_EQ(live_.Start("busy"), Offset(0));
-  WriteSteadily(4);
-  EXPECT_GT(live_.Start("busy"), Offset(0));
-  EXPECT_LE(live_.Start("busy"), Offset(4));
-}
-
-// The slow clock dates a record into the time that the writes of another topic cover.
-TEST_P(UnprovenTimeTest, SteadyWritesHideNoSlowClock) {
-  ASSERT_EQ(live_.CreateTopic("busy"), absl::OkStatus());
-  WriteSteadily(8);
-  RestartWithoutClockFiles(live_, -150'000);
-  ASSERT_EQ(live_.CreateTopic("young", {{"retention.ms", "120000"}}), absl::OkStatus());
-  const WallTime date = live_.Write({"young", "x"}).value().append_time;
-  RestartWithoutClockFiles(live_, 150'000);
-  ASSERT_GT(live_.Wall() - date, 120'000);
-  live_.RunFor(10 * kSecond);
-  EXPECT_EQ(live_.Start("young"), Offset(0));
-  live_.RunFor(150 * kSecond);
-  EXPECT_EQ(live_.Start("young"), Offset(1));
 }
 
 // As in an upgrade. Only the first broker has logs from before the jump.
@@ -128,7 +107,7 @@ TEST(UnprovenTimeOfPeersTest, NeitherYoungerLogsNorAnOlderReleaseRefuteAJump) {
       EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
       return cluster.sim.node(0).broker().partitions().clock_watch();
     };
-    const ClockReport report = restart(young, young.Wall()).Record().report;
+    const ClockReport report = restart(young, young.Wall()).Report();
     ClockWatch& watch = restart(old, young.Wall());
     watch.Hear(NodeId(2), young.Wall(), report);
     EXPECT_GE(watch.UnprovenMs(written), kMonthMs - 60'000);

@@ -188,7 +188,7 @@ class KeyedLogTest : public testing::Test {
   }
 
   storage::DirectoryHost host{3, WithoutCache()};
-  ClockWatch clock_watch{host.scheduler.clock(), WallTime{}};
+  ClockWatch clock_watch{host.scheduler.clock()};
   ClusterView view;
   const std::unique_ptr<storage::StateStore> store =
       storage::OpenMemoryStateStore(storage::NewMemoryStateDisk());

@@ -45,7 +45,14 @@ class QueueClockTest : public ::testing::TestWithParam<int64_t> {
       session_.Sync();
     }
   }
-  void Jump(int64_t ms) { host_.times.wall = host_.times.wall + ms; }
+  void Step(int64_t ms) { host_.times.wall = host_.times.wall + ms; }
+  // A step that does not count as age.
+  void Jump(int64_t ms) {
+    Step(ms);
+    host_.times.unproven_ms = [ms, end = host_.times.wall](WallTime since) {
+      return since < end ? std::max<int64_t>(ms, 0) : 0;
+    };
+  }
   void FailOver() {
     host_.Restart();
     session_.Sync();
@@ -82,7 +89,7 @@ TEST_P(QueueClockTest, TimersThatStartUnderAWrongClockEndInTime) {
 TEST_P(QueueClockTest, TimeWithoutALeaderCounts) {
   Jump(GetParam());
   StartTimers();
-  Jump(3'000);
+  Step(3'000);
   FailOver();
   ExpectTimersEndAfter(2'000);
 }
@@ -101,6 +108,12 @@ TEST_F(QueueClockTest, ALeaderContinuesAfterOneWhoseClockWasAhead) {
   Jump(-kMonthMs);
   FailOver();
   ExpectTimersEndAfter(5'000);
+}
+
+TEST_F(QueueClockTest, ASmallStepMovesTheTimers) {
+  StartTimers();
+  Step(3'000);
+  ExpectTimersEndAfter(2'000);
 }
 
 TEST_F(QueueClockTest, AnIdlePartitionWritesNothing) {
