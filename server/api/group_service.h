@@ -137,7 +137,7 @@ struct DescribedPartition {
   Nanos lag = 0;  // since the first of them was appended
   std::optional<PendingOffset> pending = {};
   // Of a share group, whose start offset is `committed`: the later records that it has finished.
-  int64_t completed = 0;
+  CompletedRecords completed = {};
 };
 struct DescribeGroupReply {
   GroupSummary summary;

@@ -13,6 +13,7 @@
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
+#include "common/log/unused_offsets.h"
 #include "server/api/broker_service.h"
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/external_addresses.h"
@@ -144,7 +145,8 @@ struct LookUpResult {
   // Of the first record at or behind the offset, for an offset or a time; absent: there is none.
   std::optional<WallTime> append_time;
   LogBounds bounds;
-  int64_t unused_offsets = 0;  // that restores have left behind the offset
+  int64_t unused_offsets = 0;  // from `offset` on
+  UnusedOffsets gaps = {};     // all below the high watermark; release 0.3.0 names none
 };
 struct LookUpReply {
   std::vector<LookUpResult> results;  // in order

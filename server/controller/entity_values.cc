@@ -130,6 +130,9 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
   for (const NodeId node : placement.moved_from) value.add_moved_from(node.value());
   if (placement.pinned.has_value()) value.set_pinned(*placement.pinned);
   value.set_abandoned_through(placement.abandoned_through.value());
+  value.set_recovery_term(placement.recovery_term.value());
+  for (const auto& [from, to] : placement.gaps.gaps())
+    for (const Offset bound : {from, to}) value.add_gaps(bound.value());
   value.set_move_reason(static_cast<state::MoveReason>(
       std::ranges::find(kStoredMoveReasons, placement.move_reason) - kStoredMoveReasons.begin()));
   return {PartitionKey(std::string(kNamespace), topic, partition), value.SerializeAsString()};
@@ -222,6 +225,9 @@ absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value) {
   for (const uint32_t node : in.moved_from()) out.moved_from.emplace_back(node);
   if (in.has_pinned()) out.pinned = in.pinned();
   out.abandoned_through = ReplicaEpoch(in.abandoned_through());
+  out.recovery_term = std::min(Term(in.recovery_term()), kMaxTerm);
+  for (int i = 1; i < in.gaps_size(); i += 2)
+    out.gaps.Add({Offset(in.gaps(i - 1)), Offset(in.gaps(i))});
   if (const auto reason = static_cast<size_t>(in.move_reason()); reason < kStoredMoveReasons.size())
     out.move_reason = kStoredMoveReasons[reason];
   out.founders = in.founders().empty() ? out.goal() : ReadReplicas(in.founders());

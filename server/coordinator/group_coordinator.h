@@ -49,7 +49,7 @@ struct CoordinatedGroup {
   size_t count = 1;  // One entry without a name stands for all unloaded groups.
   // Of a share group, `positions` has the start offsets, and this the finished records above them.
   bool share = false;
-  std::map<TopicPartition, int64_t> completed = {};
+  std::map<TopicPartition, CompletedRecords> completed = {};
 };
 
 // Confined to the partition's shard.

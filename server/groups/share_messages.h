@@ -32,15 +32,23 @@ struct StoredShareRange {
   bool operator==(const StoredShareRange&) const = default;
 };
 
+// The offsets that a share group has finished out of order, and the gaps that it has passed.
+struct CompletedRecords {
+  Offset start;  // of the group
+  int64_t count = 0;
+  Offset end = {};  // after the last of them
+};
+
 // The durable part of a group's window on a partition. The group has finished with all records
 // below `start`. A later record that no range covers is available and has not been delivered.
 struct ShareProgress {
-  // How many offsets at or above `start` are acknowledged or archived.
-  [[nodiscard]] int64_t completed() const {
-    int64_t count = 0;
+  // The offsets at or above `start` that are acknowledged or archived.
+  [[nodiscard]] CompletedRecords completed() const {
+    CompletedRecords out{start};
     for (const StoredShareRange& range : ranges)
-      if (range.state != StoredRecordState::kAvailable) count += range.last - range.first + 1;
-    return count;
+      if (range.state != StoredRecordState::kAvailable)
+        out = {start, out.count + (range.last - range.first + 1), range.last + 1};
+    return out;
   }
   bool operator==(const ShareProgress&) const = default;
 

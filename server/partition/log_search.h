@@ -9,6 +9,7 @@
 
 #include "server/partition/archive.h"
 #include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
 
 namespace varve::server {
 
@@ -20,8 +21,9 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
 bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term);
 // The first offset that was assigned after the log's latest restore, if the epochs show one.
 std::optional<Offset> FindLatestRestore(const std::vector<EpochStart>& epochs);
-// How many offsets from `from` on lie in the large gaps that restores leave.
-int64_t CountUnusedOffsets(const std::vector<EpochStart>& epochs, Offset from);
+// The recorded offset gaps, and those of restores below feature level 10, which the epochs show.
+UnusedOffsets FindOffsetGaps(const LogPolicy& policy, const std::vector<EpochStart>& epochs,
+                             Index consistent_from);
 // The error for archived records on a broker without an object store.
 absl::Status NoArchiveHere(const LocalReplica& replica);
 // What a client may learn of a failed read of the archive. The store's own error names its bucket,

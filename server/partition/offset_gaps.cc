@@ -1,7 +1,7 @@
 #include "server/partition/offset_gaps.h"
 
 #include <algorithm>
-#include <optional>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -49,21 +49,18 @@ bool HasRecordFrom(const std::vector<Entry>& entries, Offset from) {
                      [from](const Entry& entry) { return BatchHasRecordFrom(entry, from); });
 }
 
-void DropLeadingGap(Offset from, std::vector<Entry>* entries) {
-  if (entries->size() < 2) return;
-  const auto first = std::find_if(entries->begin(), entries->end(), [from](const Entry& entry) {
-    return BatchHasRecordFrom(entry, from);
-  });
-  if (first != entries->end()) entries->erase(entries->begin(), first);
+void DropEmptyBatches(Offset from, Markers markers, std::vector<Entry>* entries) {
+  const auto is_empty = [from](const Entry& entry) { return !BatchHasRecordFrom(entry, from); };
+  const auto last = std::prev(entries->end());
+  entries->erase(std::remove_if(entries->begin(), last, is_empty), last);
+  if (markers == Markers::kShownWithoutEmptyReads && !HasRecordFrom(*entries, Offset{}))
+    entries->clear();
 }
 
 void MarkRemovedEnd(Markers markers, std::vector<Entry>* entries) {
   if (markers != Markers::kShown &&
-      std::none_of(entries->begin(), entries->end(), HoldsTransactionalBatch)) {
-    if (markers == Markers::kShownWithoutEmptyReads && !HasRecordFrom(*entries, Offset{}))
-      entries->clear();
+      std::none_of(entries->begin(), entries->end(), HoldsTransactionalBatch))
     return;
-  }
   Entry& last = entries->back();
   if (BatchHasRecordFrom(last, last.header.last_offset)) return;
   Entry marker = MarkerAtEndOf(last);

@@ -25,9 +25,10 @@ bool HasRecordFrom(const std::vector<Entry>& entries, Offset from);
 // marker there. Older clients get less, as `markers` says.
 void MarkRemovedEnd(Markers markers, std::vector<Entry>* entries);
 
-// Removes the entries before the first that has a record or marker at `from` or later. sarama
-// advances by one offset for such an entry, and so can get beyond the end of the log.
-void DropLeadingGap(Offset from, std::vector<Entry>* entries);
+// Removes the entries that have no record or marker at `from` or later. sarama advances by one
+// offset for each, and kafka-go crashes at two in a row. The last entry, which must exist, stays if
+// `markers` allows it, because it leads the client across the gap.
+void DropEmptyBatches(Offset from, Markers markers, std::vector<Entry>* entries);
 
 }  // namespace varve::server
 

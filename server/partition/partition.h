@@ -228,6 +228,7 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] bool out_of_service() const;
   // As far as they are known: the last stable offset may be too high after a start (FindBounds).
   [[nodiscard]] LogBounds bounds() const;
+  [[nodiscard]] UnusedOffsets offset_gaps() const;  // below the high watermark
   [[nodiscard]] Offset log_start() const;
   // Whether that is final; see LocalReplica.
   [[nodiscard]] absl::StatusOr<bool> KnowsStart() const;
@@ -285,6 +286,7 @@ class Partition final : private raft::GroupListener {
   absl::Status CheckRoom();
   absl::Status CheckWriter(const AppendOptions& options) const;
   void CampaignFirst(int attempts);
+  void ReachLeastTerm();
   void OnStateChanged();
   void ApplyTierPolicy();
   void WriteCommitIndex();

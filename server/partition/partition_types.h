@@ -9,6 +9,7 @@
 #include "common/base/types.h"
 #include "common/log/config.h"
 #include "common/log/entry.h"
+#include "common/log/unused_offsets.h"
 #include "server/api/messages.h"
 
 namespace varve::server {
@@ -50,8 +51,12 @@ struct LogPolicy {
   double min_dirty_ratio = 0.5;        // or are this share of the closed segments
   TierPolicy tier = {};
   bool mirrored = false;  // only its mirror may append
-  // The lowest offset that a client's record may get. The leader leaves those below it unused.
-  Offset first_client_offset = {};
+  // The leader fills the log up to the end of these gaps before it appends a client's batch.
+  UnusedOffsets gaps = {};
+  // A leader of a lower term calls an election for this one (server/cluster/new_history.h).
+  Term least_term = {};
+  // A reader's leader epoch below this one may be that of a mirror's source.
+  Term first_own_term = {};
   bool operator==(const LogPolicy&) const = default;
 };
 

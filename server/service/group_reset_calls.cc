@@ -3,7 +3,6 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/cluster/promotion_gap.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
@@ -48,16 +47,13 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     for (size_t k = 0; k < places.size(); ++k) {
       if (!results[k].status.ok()) continue;
       DescribedPartition& partition = described.partitions[places[k]];
-      const auto& committed = partition.committed.committed;
-      const Lag lag =
-          LagOf(results[k], now, {committed ? committed->offset : Offset(0), partition.completed});
+      const Lag lag = LagOf(results[k], now, partition.completed);
       partition.lag_records = lag.records;
       partition.lag = lag.time;
     }
     pending->Answer(std::move(described));
   };
-  parts_.lookup.Find(items, kLookUpTimeout,
-                     CountingPromotionGaps(parts_.catalogue, items, std::move(add)));
+  parts_.lookup.Find(items, kLookUpTimeout, std::move(add));
 }
 
 // A reset on its way: what was committed, then where the positions lie, then the new offsets.
@@ -85,15 +81,16 @@ struct OffsetsReset {
       reply.results.push_back({item.topic, number, Offset(-1), Offset(-1), std::move(status)});
     }
   }
-  // What is to be looked up, once it is known what was committed.
+  // A shift needs only the log's bounds and gaps, which come with the highest offset.
   [[nodiscard]] Position PositionOf(size_t i) const {
-    if (const auto* shift = std::get_if<OffsetShift>(&to[i])) {
-      int64_t moved = 0;
-      if (__builtin_add_overflow(reply.results[i].former.value(), shift->records, &moved))
-        moved = shift->records < 0 ? 0 : INT64_MAX;
-      return Offset(std::max<int64_t>(0, moved));
-    }
-    return std::get<Position>(to[i]);
+    const auto* position = std::get_if<Position>(&to[i]);
+    return position != nullptr ? *position : Offset(INT64_MAX);
+  }
+  [[nodiscard]] Offset TargetOf(size_t i, const LookUpResult& found) const {
+    const auto* shift = std::get_if<OffsetShift>(&to[i]);
+    if (shift == nullptr) return found.offset;
+    const Offset former = std::max(reply.results[i].former, Offset{});
+    return std::max(found.gaps.Shift(former, shift->records, found.offset), found.bounds.log_start);
   }
 };
 
@@ -153,7 +150,8 @@ void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
                        for (size_t k = 0; k < places.size(); ++k) {
                          ResetOffsetsReply::Result& result = reset->reply.results[places[k]];
                          result.status = std::move(results[k].status);
-                         if (result.status.ok()) result.offset = results[k].offset;
+                         if (result.status.ok())
+                           result.offset = reset->TargetOf(places[k], results[k]);
                        }
                        if (reset->dry_run) return answer->Answer(std::move(reset->reply));
                        FinishReset(std::move(reset), std::move(answer));

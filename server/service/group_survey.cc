@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/promotion_gap.h"
 #include "server/coordinator/group_coordinator.h"
 
 namespace varve::server {
@@ -46,9 +45,9 @@ void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGrou
       if (!topic || !CheckPartition(*topic, partition.partition).ok()) continue;
       items.push_back({topic->partitions[partition.partition.value()].group, offset});
       const auto completed = group.completed.find(partition);
-      places.emplace_back(
-          groups.size() - 1,
-          CompletedRecords{offset, completed == group.completed.end() ? 0 : completed->second});
+      places.emplace_back(groups.size() - 1, completed == group.completed.end()
+                                                 ? CompletedRecords{}
+                                                 : completed->second);
     }
   }
   if (items.empty()) return take(coordinator, std::move(groups));
@@ -64,7 +63,7 @@ void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGrou
     }
     take(coordinator, std::move(groups));
   };
-  lookup_.Find(items, kSurveyTimeout, CountingPromotionGaps(catalogue_, items, std::move(add)));
+  lookup_.Find(items, kSurveyTimeout, std::move(add));
 }
 
 }  // namespace varve::server

@@ -8,7 +8,6 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/partition/log_search.h"
 #include "server/partition/offset_gaps.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/local_service.h"
@@ -124,7 +123,8 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   if (const auto* offset = std::get_if<Offset>(&position)) {
     result.offset = std::clamp(*offset, result.bounds.log_start, result.bounds.high_watermark);
     const Offset from = result.offset;
-    result.unused_offsets = CountUnusedOffsets(partition.core().log().epochs(), from);
+    result.gaps = partition.offset_gaps();
+    result.unused_offsets = result.gaps.Count({from, result.bounds.high_watermark});
     return AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
   }
   if (const auto* time = std::get_if<TimePosition>(&position); time != nullptr && item.by_timestamp)
@@ -145,8 +145,8 @@ Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
   // Retention may have removed them, and then they must not offset records that are waiting.
   const int64_t removed = std::max<int64_t>(0, result.offset - finished.start);
   const int64_t completed = std::max<int64_t>(0, finished.count - removed);
-  // A share group that has passed a restore's gap counts it as completed.
-  const int64_t unused = completed < result.unused_offsets ? result.unused_offsets : 0;
+  // The gaps that a share group has passed are among its completed offsets.
+  const int64_t unused = result.unused_offsets - result.gaps.Count({result.offset, finished.end});
   const int64_t records = result.bounds.high_watermark - result.offset - completed - unused;
   if (!result.append_time || (completed > 0 && records <= 0)) return {};
   return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};

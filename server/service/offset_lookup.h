@@ -8,6 +8,7 @@
 #include "absl/functional/any_invocable.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
+#include "server/groups/share_messages.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -17,13 +18,8 @@ struct LookUpGathering;
 // What lies between an offset and the high watermark. Nothing when no record does: whoever commits
 // the offset behind the last record of a transaction has its marker before it.
 struct Lag {
-  int64_t records = 0;  // all offsets count, also those of markers
+  int64_t records = 0;  // all offsets outside of gaps count, also those of markers
   Nanos time = 0;       // since the first of them was appended; 0: there is none
-};
-// The records that a share group has finished out of order, above its start offset.
-struct CompletedRecords {
-  Offset start;
-  int64_t count = 0;
 };
 // Of an offset that was looked up; the result is OK. The `finished` records do not count.
 Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished = {});

@@ -39,9 +39,12 @@ struct FetchPace {
 // The service takes 0 as its default; Kafka returns one batch.
 uint32_t FetchByteLimit(int32_t bytes) { return static_cast<uint32_t>(std::max(bytes, 1)); }
 
-// kafka-go (up to version 10 of Fetch) and kafka-python 2.0 (version 4) show markers as records.
-Markers MarkersFor(int version, Isolation isolation) {
-  if (version > 10 || isolation == Isolation::kReadCommitted) return Markers::kShown;
+// kafka-go (version 10 of Fetch, without a session) and kafka-python 2.0 (version 4) show markers
+// as records. After a response without any record, kafka-go returns to offset 1.
+Markers MarkersFor(int version, const wire::FetchRequest& request) {
+  if (version == 10 && request.session_epoch == -1) return Markers::kShownWithoutEmptyReads;
+  if (version > 10 || IsolationOfLevel(request.isolation_level) == Isolation::kReadCommitted)
+    return Markers::kShown;
   return version > 4 ? Markers::kShownWithTransactions : Markers::kShownWithoutEmptyReads;
 }
 
@@ -59,7 +62,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     FetchRequest fetch;
     fetch.max_bytes = FetchByteLimit(request.max_bytes);
     fetch.min_bytes = static_cast<uint32_t>(std::max(request.min_bytes, 0));
-    fetch.markers = MarkersFor(call_->version(), IsolationOfLevel(request.isolation_level));
+    fetch.markers = MarkersFor(call_->version(), request);
     if (const uint64_t rate = call_->QuotaRate(Traffic::kConsume); rate != 0) {
       fetch.max_bytes = static_cast<uint32_t>(std::min<uint64_t>(fetch.max_bytes, rate));
       fetch.min_bytes = std::min(fetch.min_bytes, fetch.max_bytes);

@@ -74,6 +74,8 @@ void ToProto(const LookUpReply& in, pb::LookUpReply* out) {
     to->set_offset(result.offset.value());
     if (result.append_time) to->set_append_time_ms(result.append_time->value());
     to->set_unused_offsets(result.unused_offsets);
+    for (const OffsetRange& gap : result.gaps.gaps())
+      for (const Offset bound : {gap.from, gap.to}) to->add_gaps(bound.value());
     to->set_log_start(result.bounds.log_start.value());
     to->set_high_watermark(result.bounds.high_watermark.value());
   }
@@ -90,6 +92,8 @@ absl::StatusOr<LookUpReply> FromProto(const pb::LookUpReply& in) {
     to.offset = Offset(result.offset());
     if (result.has_append_time_ms()) to.append_time = WallTime(result.append_time_ms());
     to.unused_offsets = result.unused_offsets();
+    for (int i = 1; i < result.gaps_size(); i += 2)
+      to.gaps.Add({Offset(result.gaps(i - 1)), Offset(result.gaps(i))});
     to.bounds = {Offset(result.log_start()), Offset(result.high_watermark()),
                  Offset(result.high_watermark())};
   }

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/promotion_gap.h"
 #include "server/queues/core/queue_problems.h"
 #include "server/service/offset_lookup.h"
 
@@ -36,8 +35,7 @@ void FeedMonitor::MeasureLag(const std::vector<LookUpItem>& cursors) {
       if (const auto self = weak.lock()) self->OnMeasured(cursors, results);
     });
   };
-  parts_.lookup.Find(cursors, kFeedLagPatience,
-                     CountingPromotionGaps(parts_.catalogue, cursors, std::move(take)));
+  parts_.lookup.Find(cursors, kFeedLagPatience, std::move(take));
 }
 
 void FeedMonitor::OnMeasured(const std::vector<LookUpItem>& cursors,

@@ -232,7 +232,8 @@ void TopicFeed::OnLocated(const TopicRef& topic, uint32_t partition, const LookU
   Source& source = sources_[partition];
   pb::QueueFeed feed;
   if (HasCursor(*topic, partition)) {
-    const int64_t lost = found.offset.value() - source.cursor->next_offset();
+    const Offset from(source.cursor->next_offset());
+    const int64_t lost = found.offset - from - found.gaps.Count({from, found.offset});
     feed.set_records_lost(static_cast<uint64_t>(std::max<int64_t>(lost, 0)));
   }
   Commit(topic, partition, found.offset.value(), std::move(feed));

@@ -299,16 +299,17 @@ void SharePartition::KeepOrDropRest() {
 
 void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
   partition.FindBounds(
-      Isolation::kReadUncommitted,
-      lifetime_.Guard([this, from](const absl::StatusOr<LogBounds>& bounds) {
+      Isolation::kReadUncommitted, lifetime_.Guard([this, from, gaps = partition.offset_gaps()](
+                                                       const absl::StatusOr<LogBounds>& bounds) {
         if (!bounds.ok()) return Close(bounds.status());
         if (bounds->log_start <= from)
           return Close(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the log has no offset ", from));
         reading_ = false;
-        const ShareProgress before = window_->Progress();
+        const CompletedRecords before = window_->Progress().completed();
         window_->SkipTo(bounds->log_start);
-        const ShareProgress after = window_->Progress();
-        const int64_t lost = after.start - before.start + after.completed() - before.completed();
+        const CompletedRecords after = window_->Progress().completed();
+        const int64_t lost = after.start - before.start + after.count - before.count -
+                             gaps.Count({std::max(before.start, before.end), bounds->log_start});
         if (lost > 0 && parts_.report_drop)
           parts_.report_drop({identity_.group, identity_.topic, identity_.partition.partition, from,
                               bounds->log_start - 1, lost, /*trimmed=*/true});

@@ -5,10 +5,12 @@
 #include <tuple>
 
 #include "common/base/limits.h"
+#include "common/record/record_batch_thin.h"
 #include "server/api/topology.h"
 #include "server/listeners/kafka/wire/delete_records.h"
 #include "server/listeners/kafka/wire/list_offsets.h"
 #include "server/listeners/kafka/wire/offset_for_leader_epoch.h"
+#include "server/partition/partition.h"
 #include "tests/support/server/kafka_records.h"
 #include "tests/support/server/sim_broker.h"
 #include "tests/support/server/transaction_cluster.h"
@@ -481,6 +483,43 @@ TEST_F(KafkaRecordsClusterTest, ConsumersAdvanceOverMarkersAndAbortedBatches) {
   EXPECT_EQ(ListOffsetAt(kafka, -1, false).offset, 6);
   EXPECT_EQ(ListOffsetAt(kafka, late, true).offset, -1);
   EXPECT_EQ(ListOffsetAt(kafka, late, false).offset, 5);
+}
+
+// kafka-go crashes at two empty batches in a row, returns to offset 1 after a response without any
+// record, and shows markers as records.
+TEST_F(KafkaRecordsClusterTest, EachClientGetsOnlyWhatItCanReadOfAGap) {
+  Start(1, {"t"});
+  KafkaConnection kafka(cluster_->scheduler, cluster_->node(0).broker().services());
+  const GroupId group = cluster_->node(0).broker().catalogue().Find("t")->partitions[0].group;
+  ASSERT_TRUE(cluster_->Append("t", 0, "old").ok());
+  cluster_->OnReplica(0, group, [](Partition* partition) {
+    for (int i = 0; i < 3; ++i)
+      partition->Append(FrameBuffer::Copy(EmptyRecordBatch(9)), 10,
+                        [](const absl::StatusOr<AppendOutcome>&) {});
+  });
+  cluster_->scheduler.RunFor(kSecond);
+  const auto fetch = [&](int64_t offset, bool committed, int32_t session_epoch, int16_t version) {
+    wire::FetchRequest request = FetchOf("t", offset, committed);
+    request.session_epoch = session_epoch;
+    std::string found;
+    for (const std::string& bytes : FetchedBatches(FetchOne(kafka, request, version))) {
+      const RecordBatchView batch = ViewOfBatch(bytes);
+      const char* kind = batch.record_count() == 0 ? "empty " : "record ";
+      found += StrCat(batch.is_control() ? "marker " : kind, batch.last_offset(), ";");
+    }
+    return found;
+  };
+  for (const bool committed : {false, true}) {
+    EXPECT_EQ(fetch(0, committed, -1, 10), "record 0;empty 30;");
+    for (const int64_t offset : {1, 15, 30, 31}) EXPECT_EQ(fetch(offset, committed, -1, 10), "");
+    EXPECT_EQ(fetch(1, committed, 0, 10), committed ? "marker 30;" : "empty 30;");
+    EXPECT_EQ(fetch(0, committed, -1, 11), "record 0;marker 30;");
+  }
+  ASSERT_TRUE(cluster_->Append("t", 0, "new").ok());
+  for (const int16_t version : {4, 10, 12}) {
+    EXPECT_EQ(fetch(0, false, -1, version), "record 0;record 31;");
+    EXPECT_EQ(fetch(15, true, -1, version), "record 31;");
+  }
 }
 
 TEST_F(KafkaRecordsClusterTest, AFollowerSendsClientsToTheLeader) {
