@@ -23,9 +23,11 @@ from varve_harness import Cluster, run, wait_for
 # kafka-python 2.0.2 knows no transactions. With any broker, it shows aborted records, and markers as records.
 OLD_CLIENT = "debian_kafka_python"
 CLIENTS = ["java", "confluent_kafka", "debian_confluent_kafka", "kafka_python", OLD_CLIENT, "aiokafka", "kafkajs",
-           "franz", "sarama"]
+           "franz", "sarama", "kafkago"]
+GO_CLIENTS = ("franz", "sarama", "kafkago")
+SHOWING_MARKERS = ("kafkago", OLD_CLIENT)
 # The Go clients tell no position. That of the old client stays before a removed end until a record follows.
-WITHOUT_POSITION = ("franz", "sarama", OLD_CLIENT)
+WITHOUT_POSITION = (*GO_CLIENTS, OLD_CLIENT)
 
 
 @pytest.fixture(scope="module")
@@ -41,7 +43,7 @@ def command_of(client, directory):
         return [*JAVA, "-cp", f"{directory}{os.pathsep}{java_classpath()}", "Follow"]
     if client == "kafkajs":
         return ["env", f"NODE_PATH={node_modules()}", "node", HERE / "node/with_kafkajs.js"]
-    if client in ("franz", "sarama"):
+    if client in GO_CLIENTS:
         return [go_program(client, directory)]
     library = client.removeprefix("debian_")
     return [python() if library == client else sys.executable, "-u", HERE / f"python/with_{library}.py"]
@@ -81,7 +83,7 @@ class Reader:
             shape, _ = STARTS[int(partition)]
             if value == "position":
                 positions[int(partition)] = int(offset)
-            elif value == VALUE or self.client != OLD_CLIENT or not shape.transactional:
+            elif value == VALUE or self.client not in SHOWING_MARKERS or not shape.transactional:
                 records[int(partition)].append(int(offset))
         return records, positions
 
@@ -127,31 +129,42 @@ def test_a_client_crosses_every_gap(make_cluster, programs, logs, client):
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_a_client_crosses_the_gap_of_a_restore(make_cluster, programs, tmp_path, client):
-    starts = (0, 2, 5)  # in the restored records, at their end, and where lost records were
-    command = command_of(client, programs)
+def test_a_client_crosses_the_gaps_of_restores(make_cluster, programs, tmp_path, client):
+    """Each partition has two records, a gap of many batches, and a gap of one batch."""
+    command, partitions = command_of(client, programs), range(6)
     cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
-    cluster.create_topic(gap_logs.TOPIC, len(starts))
-    for partition in range(len(starts)):
+    cluster.create_topic(gap_logs.TOPIC, len(partitions))
+    for partition in partitions:
         cluster.api.produce(gap_logs.TOPIC, [VALUE] * 2, partition)
-    cluster.varve("backup", "now")
-    cluster.varve("topic", "delete", gap_logs.TOPIC, "--yes")
-    cluster.varve("topic", "restore", gap_logs.TOPIC)
-    cases = [("read_uncommitted", 1)] + ([] if client == OLD_CLIENT else [("read_committed", 1 << 20)])
-    for isolation, size in cases:
-        before = [[offset for offset, _ in cluster.api.read(gap_logs.TOPIC, partition) if offset >= start]
-                  for partition, start in enumerate(starts)]
-        path = cluster.directory / isolation
-        with path.open("w") as output:
-            process = cluster.spawn([*command, cluster.bootstrap, "follow", isolation, size, *starts], stdout=output)
+    for gap in ("random", "1000"):
+        cluster.varve("backup", "now")
+        cluster.varve("topic", "delete", gap_logs.TOPIC, "--yes")
+        cluster.varve("topic", "restore", gap_logs.TOPIC, "--offset-gap", gap)
+    assert cluster.api.read(gap_logs.TOPIC, 0) == [(0, VALUE), (1, VALUE)]
+    end = cluster.api.offset(gap_logs.TOPIC, "end", 0)
+    assert end > 1 << 32
+    starts, outputs = (0, 1, 2, 5, end - 500, end), []
 
-        def read(path=path):
-            lines = [line.split() for line in path.read_text().split("\n")[:-1]]
-            return [[int(offset) for number, offset, value in lines if (int(number), value) == (partition, VALUE)]
-                    for partition in range(len(starts))]
+    def start_readers():
+        for isolation in ["read_uncommitted"] + ([] if client == OLD_CLIENT else ["read_committed"]):
+            outputs.append(cluster.directory / f"reader-{len(outputs)}")
+            size = 1 if len(outputs) in (1, 4) else 1 << 20
+            with outputs[-1].open("w") as output:
+                cluster.spawn([*command, cluster.bootstrap, "follow", isolation, size, *starts], stdout=output)
 
-        wait_for(lambda before=before: read() == before, "the records so far", pause=0.2)
-        after = [[*offsets, cluster.api.produce(gap_logs.TOPIC, [VALUE], partition).base_offset]
-                 for partition, offsets in enumerate(before)]
-        wait_for(lambda after=after: read() == after, "the new records", pause=0.2)
-        process.kill()
+    def read(path):
+        lines = [line.split() for line in path.read_text().split("\n")[:-1]]
+        return sorted((int(partition), int(offset)) for partition, offset, value in lines if value != "position")
+
+    def expect(*offsets):
+        wanted = [(partition, offset) for partition in partitions for offset in offsets if offset >= starts[partition]]
+        with contextlib.suppress(AssertionError):
+            wait_for(lambda: all(len(read(path)) >= len(wanted) for path in outputs), "the readers", 120, pause=0.2)
+        assert [read(path) for path in outputs] == [wanted] * len(outputs)
+
+    start_readers()
+    expect(0, 1)
+    for partition in partitions:
+        cluster.api.produce(gap_logs.TOPIC, [VALUE], partition)
+    start_readers()
+    expect(0, 1, end)

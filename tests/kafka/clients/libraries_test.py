@@ -13,7 +13,7 @@ from registry_clients import HERE, go_program, node_modules, python
 from kafka_cluster import Cluster, main, run, wait_for
 
 
-def scenario(*program):
+def scenario(*program, transacts=True):
     with Cluster(3) as cluster:
         def client(*arguments):
             return sorted(run([*program, cluster.bootstrap, *arguments]).split())
@@ -26,7 +26,13 @@ def scenario(*program):
         client("produce", *plain)
         assert stored("-f", "%v %k %h\n") == [f"{value} {value} origin=kafka" for value in plain]
 
-        client("transact", "committed-1", "aborted-2", "committed-3", "aborted-4")
+        values = ["committed-1", "aborted-2", "committed-3", "aborted-4"]
+        if transacts:
+            client("transact", *values)
+        else:
+            for value in values:
+                ending = ["--abort"] if value.startswith("aborted") else []
+                cluster.varve("produce", "events", value, "--transactional-id", "g", *ending)
         visible = ["committed-1", "committed-3", *plain]
         wait_for(lambda: stored() == visible, "the committed records")
         assert stored("--isolation", "uncommitted") == ["aborted-2", "aborted-4", *visible]
@@ -60,9 +66,9 @@ def read_across_gaps(cluster, client):
     assert client("consume", "1") == ["third"]
 
 
-def go_scenario(package):
+def go_scenario(package, **options):
     with tempfile.TemporaryDirectory() as directory:
-        scenario(go_program(package, directory))
+        scenario(go_program(package, directory), **options)
 
 
 def test_kafka_python():
@@ -88,6 +94,10 @@ def test_franz_go():
 
 def test_sarama():
     go_scenario("sarama")
+
+
+def test_kafka_go():
+    go_scenario("kafkago", transacts=False)
 
 
 main(globals())
