@@ -118,7 +118,8 @@ def test_the_commands_reach_an_earlier_generation_until_it_is_dropped(make_clust
     assert good in cluster.varve(*drop, "--dry-run")
     assert "--yes" in cluster.cli.attempt(*drop).stderr
     assert "--force" in cluster.cli.attempt(*drop, "--yes").stderr
-    cluster.varve(*drop, "--yes", "--force")
+    dropped = cluster.cli.attempt(*drop, "--yes", "--force")
+    assert dropped.returncode == 0 and f"remote segments of generation {earlier['id']}" in dropped.stderr
     assert not [path for path in tmp_path.glob(f"store/*/{earlier['id']}/**/*") if path.is_file()]
     assert cluster.cli.json("backup", "list")["other_generations"] == []
     assert values(make_cluster(1, {"restore": url})) == ["good", "bad"]

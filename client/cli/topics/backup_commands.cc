@@ -180,8 +180,8 @@ CommandEnd Drop(const GlobalOptions& global, const std::string& kind, const Poin
     return others.ok() ? PreviewDrop(global, kind, options.dropped, *others)
                        : CommandEnd(others.status());
   }
+  const std::string what = branch ? "restore points" : "restore points and remote segments";
   if (!options.yes) {
-    const std::string what = branch ? "restore points" : "restore points and remote segments";
     const Status status = ConfirmDeletion(
         "Delete the " + what + " of " + kind + " " + ShellQuote(options.dropped) + "?",
         "dropping a " + kind + " deletes its " + what);
@@ -191,7 +191,11 @@ CommandEnd Drop(const GlobalOptions& global, const std::string& kind, const Poin
     return branch ? admin.DropBranch(options.dropped)
                   : admin.DropGeneration(options.dropped, options.force);
   };
-  return ShowRestorePoint(global, CallAboutPoint(global, "", drop));
+  const Result<RestorePoint> point = CallAboutPoint(global, "", drop);
+  if (point.ok())
+    Note(global, "deleted the " + what + " of " + kind + " " + EscapeText(options.dropped) +
+                     ", and made a new point");
+  return ShowRestorePoint(global, point);
 }
 
 template <class Call>

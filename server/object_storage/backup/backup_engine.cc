@@ -271,7 +271,7 @@ void BackupEngine::DropThenCreatePoint(const stored::BackupCall& call, BackupRep
                 point.status(), "the generation is deleted, but no new point was made")));
           });
     };
-    DropGeneration(parts_, calls_, call, leader_->inventory().newest_sound().has_value(),
+    DropGeneration(parts_, calls_, lifetime_, call, leader_->inventory().newest_sound().has_value(),
                    std::move(next));
   });
 }

@@ -1,6 +1,8 @@
 #include "server/object_storage/backup/generation_drop.h"
 
 #include <algorithm>
+#include <cstdlib>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,6 +11,7 @@
 #include "common/base/text.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/archive/object_scan.h"
 #include "server/object_storage/backup/generations.h"
 
 namespace varve::server {
@@ -19,22 +22,38 @@ absl::Status RefuseDrop(const DirectoryId& id, std::string_view why, std::string
                     advice);
 }
 
-// The other cluster may have a longer interval than this one.
-bool SeemsToBeWritten(const Generation& generation, const BackupParts& parts) {
-  const std::vector<PointName>& points = generation.points;
-  const int64_t pause = points.size() < 2 ? 0 : points.back().time - points.rbegin()[1].time;
-  const int64_t quiet = std::max(parts.options.late_after() / kMillisecond, 2 * pause);
-  return parts.clock.Wall() - generation.newest() < quiet;
+// The times between the last ten points.
+std::vector<int64_t> RecentPauses(const std::vector<PointName>& points) {
+  std::vector<int64_t> pauses;
+  for (size_t i = std::max<size_t>(points.size(), 10) - 9; i < points.size(); ++i)
+    pauses.push_back(points[i].time - points[i - 1].time);
+  return pauses;
+}
+
+// Returns why the generation's cluster may still run, or nothing. Its silence shows that it has
+// stopped only if it made points by a schedule, which may be slower than this cluster's.
+std::string SignOfLife(const Generation& generation, WallTime newest_upload,
+                       const BackupParts& parts) {
+  const std::vector<int64_t> pauses = RecentPauses(generation.points);
+  int64_t quiet = parts.options.late_after() / kMillisecond;
+  for (const int64_t pause : pauses) quiet = std::max(quiet, 2 * pause);
+  const WallTime last = std::max(generation.newest(), newest_upload);
+  const Generation own = OwnGeneration(parts.catalogue);
+  if (parts.clock.Wall() - last < quiet) return StrCat("it last wrote at ", FormatPointTime(last));
+  if (own.DescendsFrom(generation.id) && last - WallTime(own.origin.restored_ms()) > quiet)
+    return StrCat("it wrote until ", FormatPointTime(last),
+                  ", long after this cluster was restored from it");
+  const auto even = [](int64_t a, int64_t b) { return a >= 1000 && std::abs(a - b) <= a / 10; };
+  if (newest_upload != WallTime{} && std::ranges::adjacent_find(pauses, even) == pauses.end())
+    return "it has remote segments, and no regular points whose end would show that it has stopped";
+  return "";
 }
 
 // The refusals that --force overrides.
-absl::Status CheckUnused(const Generation& dropped, const std::vector<Generation>& all,
-                         const BackupParts& parts) {
-  if (SeemsToBeWritten(dropped, parts))
-    return RefuseDrop(dropped.id,
-                      StrCat("may belong to a cluster that still runs, because its newest point is "
-                             "from ",
-                             FormatPointTime(dropped.newest())),
+absl::Status CheckUnused(const Generation& dropped, WallTime newest_upload,
+                         const std::vector<Generation>& all, const BackupParts& parts) {
+  if (const std::string sign = SignOfLife(dropped, newest_upload, parts); !sign.empty())
+    return RefuseDrop(dropped.id, StrCat("may belong to a cluster that still runs, because ", sign),
                       "If that cluster has stopped for good, add --force.");
   for (const Generation& other : all)
     if (other.DescendsFrom(dropped.id) && !other.points.back().complete &&
@@ -46,10 +65,35 @@ absl::Status CheckUnused(const Generation& dropped, const std::vector<Generation
   return absl::OkStatus();
 }
 
+void DeleteGeneration(StoreCalls& calls, const DirectoryId& id, ObjectStore::Done done) {
+  calls.DeleteFolders({{PointsPrefix(id)},
+                       {ArchivePrefix(id)},
+                       {PacksPrefix(id)},
+                       {QueueRestoresPrefix(id)},
+                       {GenerationPrefix(id)}},
+                      std::move(done));
+}
+
+// Answers with 0 if the generation has no remote segment.
+void FindNewestUpload(const BackupParts& parts, const Lifetime& owner, const DirectoryId& id,
+                      Reply<WallTime> reply) {
+  const auto newest = std::make_shared<WallTime>();
+  const auto visit = [id, newest](const ObjectInfo& object) {
+    if (const auto upload = UploadOfKey(id, object.key))
+      *newest = std::max(*newest, upload->second.created);
+  };
+  ScanObjects(*parts.options.store, parts.home, owner,
+              {ArchivePrefix(id), {ArchivePrefix(id)}, visit},
+              [newest, reply = std::move(reply)](const absl::StatusOr<int>& scan) mutable {
+                scan.ok() ? reply(*newest) : reply(scan.status());
+              });
+}
+
 }  // namespace
 
-void DropGeneration(const BackupParts& parts, StoreCalls& calls, const stored::BackupCall& call,
-                    bool has_complete_point, ObjectStore::Done done) {
+void DropGeneration(const BackupParts& parts, StoreCalls& calls, const Lifetime& owner,
+                    const stored::BackupCall& call, bool has_complete_point,
+                    ObjectStore::Done done) {
   DirectoryId id;
   if (!DirectoryId::Parse(call.generation(), &id))
     return done(WithAdvice(
@@ -63,24 +107,25 @@ void DropGeneration(const BackupParts& parts, StoreCalls& calls, const stored::B
                            "Wait until 'varve backup now' makes a complete point."));
   ReadGenerations(
       calls, /*origins=*/true,
-      [&parts, &calls, id, force = call.force(), has_complete_point,
+      [&parts, &calls, &owner, id, force = call.force(), has_complete_point,
        done = std::move(done)](const absl::StatusOr<std::vector<Generation>>& all) mutable {
         if (!all.ok()) return done(all.status());
         const auto dropped = std::ranges::find(*all, id, &Generation::id);
         if (dropped == all->end())
           return done(RefuseDrop(id, "is not in the store", kSeeBackupList));
-        if (!force && !has_complete_point)
+        if (force) return DeleteGeneration(calls, id, std::move(done));
+        if (!has_complete_point)
           return done(RefuseDrop(id,
                                  "may be the only backup, as this cluster has no complete point",
                                  "Run 'varve backup now' first, or add --force."));
-        if (const absl::Status unused = CheckUnused(*dropped, *all, parts); !force && !unused.ok())
-          return done(unused);
-        calls.DeleteFolders({{PointsPrefix(id)},
-                             {ArchivePrefix(id)},
-                             {PacksPrefix(id)},
-                             {QueueRestoresPrefix(id)},
-                             {GenerationPrefix(id)}},
-                            std::move(done));
+        FindNewestUpload(
+            parts, owner, id,
+            [&parts, &calls, one = *dropped, others = *all,
+             next = std::move(done)](const absl::StatusOr<WallTime>& upload) mutable {
+              const absl::Status unused =
+                  upload.ok() ? CheckUnused(one, *upload, others, parts) : upload.status();
+              unused.ok() ? DeleteGeneration(calls, one.id, std::move(next)) : next(unused);
+            });
       });
 }
 

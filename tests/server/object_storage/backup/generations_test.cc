@@ -211,6 +211,37 @@ TEST_F(GenerationsTest, AGenerationThatMayBeNeededIsNotDeleted) {
   EXPECT_EQ(ObjectsOfFirst(), 0u);
 }
 
+TEST_F(GenerationsTest, AGenerationWithoutNewPointsMayStillHoldTheOnlyCopyOfRemoteSegments) {
+  const auto upload = [this](WallTime time) {
+    ArchiveId id;
+    id.created = time;
+    second_->bucket().objects()[PartKey({first_, GroupId(100)}, id, 0)] = "records";
+  };
+  ASSERT_TRUE(second_->Backup().ok());
+  upload(good_);
+  second_->sim.scheduler.RunFor(BackupOptions::kLeastLate + 10 * kSecond);
+  EXPECT_THAT(Drop(first_.ToString()), HasSubstr("no regular points"));
+  upload(second_->Wall());
+  EXPECT_THAT(Drop(first_.ToString()), HasSubstr("it last wrote at"));
+  second_->sim.scheduler.RunFor(BackupOptions::kLeastLate + kSecond);
+  EXPECT_THAT(Drop(first_.ToString()), HasSubstr("long after this cluster was restored"));
+}
+
+TEST_F(GenerationsTest, AGenerationWhoseRegularPointsHaveEndedGoesWithItsRemoteSegments) {
+  ASSERT_TRUE(second_->Backup().ok());
+  DirectoryId other;
+  other.bytes[0] = 1;
+  ArchiveId id;
+  id.created = good_ - 3'600'000;
+  const std::string part = PartKey({other, GroupId(100)}, id, 0);
+  StoredObjects& objects = second_->bucket().objects();
+  objects[part] = "records";
+  for (uint32_t i = 1; i <= 3; ++i)
+    objects[PointKey({other, {1, i}, id.created + int64_t{60'000} * i})] = "manifest";
+  EXPECT_EQ(Drop(other.ToString()), "");
+  EXPECT_FALSE(objects.contains(part));
+}
+
 TEST_F(GenerationsTest, ADeletionThatHasStoppedContinuesWhenItIsRepeated) {
   ASSERT_TRUE(second_->Backup().ok());
   second_->sim.scheduler.RunFor(BackupOptions::kLeastLate);
