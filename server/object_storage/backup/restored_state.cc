@@ -106,6 +106,7 @@ void PlaceRestoredTopic(ReplicaId broker, size_t brokers, TopicEntry* topic) {
     PartitionPlacement next;
     next.group = placement.group;
     next.created = placement.created;
+    next.gaps = placement.gaps;
     next.last_epoch = placement.last_epoch + 1;
     next.founders = {{broker.node, next.last_epoch}};
     next.replicas = {{next.founders.front(), broker.epoch}};
