@@ -135,6 +135,7 @@ struct LookUpItem {
   GroupId group;
   Position position;          // an offset is moved into the log's bounds
   bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
+  Term leader_epoch = {};     // if set, an offset is also moved back to the end of this epoch
 };
 struct LookUpRequest {
   std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems

@@ -95,7 +95,8 @@ std::string ClockWatch::PauseReason() const {
   const WallTime since = std::max(own_.time - kPauseMs, own_.confirmed_at);
   if (own_.restored_at > since)
     return StrCat("the cluster was restored from an old point, so the pause lasts until ",
-                  FormatClockReading(own_.restored_at + kPauseMs));
+                  FormatClockReading(own_.restored_at + kPauseMs),
+                  "; before it ends, raise the retention of each topic whose old records you need");
   const WallTime jump = own_.history.LatestJump();
   if (jump <= since) return "";
   return StrCat("the wall clock jumped ahead by ", own_.history.UnprovenMs(jump - 1) / 3'600'000,

@@ -12,6 +12,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/request_scope.h"
+#include "server/cluster/new_history.h"
 #include "server/groups/classic_protocol.h"
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_limits.h"
@@ -171,6 +172,39 @@ absl::StatusOr<FetchOffsetsReply> FetchForKafka(const Catalogue& catalogue, Grou
   if (group == nullptr) return reply;
   for (FetchedOffset& one : reply.offsets) FillKafkaOffset(*group, request.require_stable, &one);
   return reply;
+}
+
+// An offset from a partition's former history may lie among its new records, and librdkafka does
+// not compare a committed leader epoch with the log. So no offset is reported beyond its epoch.
+void AnswerWithinEpochs(const LocalGroupServiceParts& parts, FetchOffsetsReply fetched,
+                        CoordinatorAnswer<FetchOffsetsReply> answer) {
+  constexpr Nanos kEpochLookUpTimeout = 2 * kSecond;
+  std::vector<LookUpItem> items;
+  std::vector<size_t> places;
+  for (size_t i = 0; i < fetched.offsets.size(); ++i) {
+    const FetchedOffset& one = fetched.offsets[i];
+    if (!one.committed || one.committed->leader_epoch == 0) continue;
+    const TopicRef topic = parts.catalogue.FindById(one.id);
+    if (!topic || !CheckPartition(*topic, one.partition).ok()) continue;
+    const PartitionPlacement& placement = topic->partitions[one.partition.value()];
+    const Term epoch(one.committed->leader_epoch);
+    if (epoch >= LeastTermOf(*topic, placement)) continue;
+    items.push_back({placement.group, one.committed->offset, /*by_timestamp=*/false, epoch});
+    places.push_back(i);
+  }
+  if (items.empty()) return answer(std::move(fetched));
+  auto finish = [places = std::move(places), fetched = std::move(fetched),
+                 answer = std::move(answer)](const std::vector<LookUpResult>& results) mutable {
+    for (size_t k = 0; k < places.size(); ++k) {
+      if (!results[k].status.ok())
+        return answer(
+            MakeError(Reason::LEADER_UNKNOWN,
+                      "a committed offset cannot be checked yet: ", MessageOf(results[k].status)));
+      fetched.offsets[places[k]].committed->offset = results[k].offset;
+    }
+    answer(std::move(fetched));
+  };
+  parts.lookup.Find(items, kEpochLookUpTimeout, std::move(finish));
 }
 
 absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, GroupCore& core,
@@ -371,8 +405,13 @@ void KafkaGroupCalls::FetchOffsets(RequestContext context, KafkaFetchOffsetsRequ
     return FetchForKafka(catalogue, core, request);
   };
   Route(context, std::move(call), std::move(reply),
-        [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
-          coordinator.Ask<FetchOffsetsReply>(0, std::move(decide), std::move(answer));
+        [this, decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.Ask<FetchOffsetsReply>(
+              0, std::move(decide),
+              [this, next = std::move(answer)](absl::StatusOr<FetchOffsetsReply> fetched) mutable {
+                if (!fetched.ok()) return next(fetched.status());
+                AnswerWithinEpochs(parts_, *std::move(fetched), std::move(next));
+              });
         });
 }
 

@@ -104,6 +104,18 @@ void LookUpTimestamp(Partition& partition, WallTime time, LookUpResult result,
                           });
 }
 
+// The offset may lie outside the log's bounds, so that the consumer learns of a trim.
+void LookUpWithinEpoch(Partition& partition, Offset offset, Term epoch,
+                       absl::AnyInvocable<void(LookUpResult)> done) {
+  partition.reader().Find(EpochEndQuery{epoch}, Isolation::kReadUncommitted,
+                          [offset, bounds = partition.bounds(), done = std::move(done)](
+                              const absl::StatusOr<std::optional<OffsetMatch>>& end) mutable {
+                            const Offset within =
+                                end.ok() && *end ? std::min(offset, (*end)->offset) : offset;
+                            done({end.status(), within, std::nullopt, bounds});
+                          });
+}
+
 // On the partition's shard.
 void LookUpOne(Partition& partition, const LookUpItem& item,
                absl::AnyInvocable<void(LookUpResult)> done) {
@@ -121,6 +133,8 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   if (!result.status.ok()) return done(std::move(result));
   result.bounds = partition.bounds();
   if (const auto* offset = std::get_if<Offset>(&position)) {
+    if (item.leader_epoch != Term{})
+      return LookUpWithinEpoch(partition, *offset, item.leader_epoch, std::move(done));
     result.offset = std::clamp(*offset, result.bounds.log_start, result.bounds.high_watermark);
     const Offset from = result.offset;
     result.gaps = partition.offset_gaps();

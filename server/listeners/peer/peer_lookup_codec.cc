@@ -46,6 +46,7 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     to->set_group_id(item.group.value());
     WritePosition(item.position, to);
     to->set_by_timestamp(item.by_timestamp);
+    to->set_leader_epoch(item.leader_epoch.value());
   }
 }
 
@@ -58,7 +59,8 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
     if (item.group_id() == 0)
       return MakeError(Reason::INVALID_REQUEST, "an item's group_id must be given");
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
-    out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp()});
+    out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp(),
+                         std::min(Term(item.leader_epoch()), kMaxTerm)});
   }
   return out;
 }

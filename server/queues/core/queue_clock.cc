@@ -21,7 +21,11 @@ void QueueClock::FollowWallClock(const QueueTimes& times) {
 
 void QueueClock::Set(const QueueTimes& times) {
   times_ = times;
-  if (times.wall - WallOf(At(times.now)) > kToleranceMs) FollowWallClock(times);
+  if (times.wall - WallOf(At(times.now)) > kToleranceMs) {
+    // The step may only correct an earlier step back, which this clock has not followed.
+    ahead_ms_ = std::min<int64_t>(ahead_ms_, 0);
+    FollowWallClock(times);
+  }
   time_ms_ = At(times.now);
   const int64_t ahead_ms = time_ms_ - times.wall.value();
   if (std::abs(ahead_ms - ahead_ms_) > kToleranceMs) ahead_ms_ = ahead_ms;

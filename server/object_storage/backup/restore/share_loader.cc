@@ -142,6 +142,7 @@ void ShareLoader::RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topic
       const std::optional<Offset> end = EndOf(FindImage(point_, topic.partitions[i].group));
       if (end) ends[PartitionId(i)] = *end;
       if (end && !topic.mirrored) topic.RecordGap(i, *end, gap, level);
+      if (level >= kFeatureLevel10) topic.partitions[i].recovery_term = loader_.term;
     }
     RecordPendingGap(planned_gap, point_, &topic);
     const char* const when = topic.mirrored ? " once the topic is promoted" : "";

@@ -184,6 +184,8 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
+    if (parts_.catalogue.feature_level() >= kFeatureLevel10)
+      placement.recovery_term = terms_->term();
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) load = LoadOfGapAlone(load.group, load.replica, gap);
     load.offset_gap = gap;
@@ -282,7 +284,8 @@ void TopicRestore::Finish(const absl::Status& status) {
   std::exchange(reply_, nullptr)(
       ReasonOf(status) == Reason::TOPIC_EXISTS
           ? WithAdvice(status,
-                       "Restore it under another name with --as, or delete the topic first.")
+                       "Restore it under another name with --as. To replace it instead, delete it "
+                       "and name the time that you want with --point.")
           : PointSource::Explain(status));
 }
 

@@ -101,6 +101,16 @@ TEST_P(QueueClockTest, ClientsSeeTheWallClock) {
             host_.times.wall.value());
 }
 
+TEST_F(QueueClockTest, TheCorrectionOfASlowClockIsNoAge) {
+  constexpr int64_t kTimeZoneMs = int64_t{8} * 3'600'000;
+  StartTimers();
+  Step(-kTimeZoneMs);
+  FailOver();
+  Pass(1'000);
+  Step(kTimeZoneMs + 1'500);
+  ExpectTimersEndAfter(2'500);
+}
+
 TEST_F(QueueClockTest, ALeaderContinuesAfterOneWhoseClockWasAhead) {
   Jump(kMonthMs);
   FailOver();

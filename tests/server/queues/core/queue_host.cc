@@ -92,7 +92,7 @@ void QueueHost::Settle() {
 }
 
 void QueueHost::Tick(int64_t ms) {
-  times = {times.now + ms * kMillisecond, times.wall + ms};
+  times = {times.now + ms * kMillisecond, times.wall + ms, times.unproven_ms};
   const std::optional<MonoTime> deadline = core_->NextDeadline();
   if (deadline && *deadline <= times.now) Settle();
 }

@@ -108,6 +108,7 @@ class Disaster {
 
   bool keeps_records = true;
   bool fences_transactions = false;
+  bool records_first_term = true;
 };
 
 class Restore : public Disaster {
@@ -208,6 +209,7 @@ void AcceptLossOfPartition(SimCluster& cluster) {
 class LostMajority : public Disaster {
  public:
   explicit LostMajority(storage::LossScope scope) : scope_(scope) {
+    records_first_term = false;
     cluster_.scheduler.SetWall(kToday);
     EXPECT_TRUE(cluster_.AwaitReady() && cluster_.CreateTopic("t", 1, 3).ok());
   }
@@ -321,6 +323,24 @@ class NewHistoryTest : public testing::TestWithParam<Kind> {
     EXPECT_EQ(ReadFrom(cluster(), Offset(4), kept_epoch_).value().records.at(0).offset, Offset(4));
     EXPECT_EQ(EndOfEpoch(cluster(), kept_epoch_), kept);
   }
+  // A client may commit its former position late, and librdkafka does not validate it.
+  void ExpectAGroupSkipsNoNewRecord() {
+    const auto resumes_at = [&](Offset offset, Term epoch) {
+      KafkaCommitRequest commit{.group = "late"};
+      commit.offsets.push_back(
+          {"t", {}, PartitionId(0), offset, "", static_cast<uint32_t>(epoch.value())});
+      EXPECT_TRUE(AskAny<CommitOffsetsReply>(cluster(), [&](Broker& at, auto context, auto reply) {
+                    at.kafka_groups().CommitOffsets(context, commit, reply);
+                  }).ok());
+      const auto fetch = [](Broker& at, auto context, auto reply) {
+        at.kafka_groups().FetchOffsets(context, {"late"}, reply);
+      };
+      return AskAny<FetchOffsetsReply>(cluster(), fetch).value().offsets.at(0).committed->offset;
+    };
+    EXPECT_EQ(resumes_at(position_, lost_epoch_), Offset(disaster_->keeps_records ? 5 : 0));
+    EXPECT_EQ(resumes_at(Offset(3), kept_epoch_), Offset(disaster_->keeps_records ? 3 : 0));
+    EXPECT_EQ(resumes_at(position_, Term{}), position_);
+  }
   void ExpectNoWriteIsDropped() {
     for (Producer& producer : producers_) {
       const std::string value = StrCat("again ", producer.pair.producer);
@@ -374,6 +394,7 @@ TEST_P(NewHistoryTest, ClientsThatKeepRunningGoOnOrGetAnError) {
     EXPECT_EQ(ValuesFrom(cluster(), position_).size(), 15u);
   }
   ExpectConsumersLearnOfTheLoss();
+  if (disaster_->records_first_term) ExpectAGroupSkipsNoNewRecord();
   ExpectNoWriteIsDropped();
 }
 
