@@ -67,6 +67,7 @@ def grow_from_one(cluster):
     cluster.varve("topic", "alter", "old", "--replication", "3")
     await_replicas(cluster, "old", [1, 2, 3])
     await_metadata_voters(cluster, [1, 2, 3])
+    cluster.varve("broker", "confirm-clock")  # The sample was down for more than three days.
     cluster.await_healthy()
     print("one broker became three in %.1f s" % (time.monotonic() - begin))
     first.kill()
