@@ -217,8 +217,8 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
              "1 while time-based retention is paused because the clock cannot be trusted.",
              broker.retention_paused ? 1 : 0);
   page.Gauge("varve_backup_age_seconds",
-             "Age of the newest complete restore point; 0 except on the controller of a cluster "
-             "with a backup.",
+             "Age of the newest restore point that is complete or only awaits the copy after a "
+             "restore; 0 except on the controller of a cluster with a backup.",
              broker.backup_age_seconds);
   page.Gauge("varve_backup_failing",
              "1 while the latest attempt to make a complete restore point has failed; 0 except on "
