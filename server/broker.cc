@@ -182,7 +182,10 @@ void Broker::MakeQueues() {
                        .seed = seed,
                        .link = options_.queue_link,
                        .peer_client = options_.peer_client,
-                       .report_drop = options_.report_drop});
+                       .report_drop = options_.report_drop,
+                       .has_stopped = [this](NodeId node) {
+                         return transport_ && !view_.IsLive(node) && transport_->HasStopped(node);
+                       }});
 }
 
 void Broker::MakeBackup() {

@@ -82,6 +82,7 @@ struct DescribeQueueReply {
 struct PeekRequest {
   std::string queue;
   uint32_t max_messages = 1;  // The reply also ends at 1,000 messages and at about 1 MiB.
+  uint32_t skip = 0;          // the messages to leave out first; needs kFeatureLevel10
 };
 
 // Moves the messages that are ready in `queue` at the start, at least once each. A message that has
@@ -115,6 +116,8 @@ struct SetPolicyRequest {
   state::v1::QueuePolicy policy;  // with its plain name; the service fills in `set_by`
   bool validate_only = false;
   bool keep_unknown_keys = false;
+  // Further policies, each with another name. All take effect in one step, or none does.
+  std::vector<state::v1::QueuePolicy> together = {};
 };
 struct ListPoliciesRequest {
   bool all_virtual_hosts = false;

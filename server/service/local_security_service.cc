@@ -127,6 +127,16 @@ size_t ReplyBytesOf(const ListAclsReply& reply) {
   return bytes;
 }
 
+// As in RabbitMQ, these tags show a user its own connections. An ACL that denies wins.
+bool ListsOnlyOwnConnections(const Security& security, const RequestContext& context) {
+  const Identity& identity = context.identity;
+  return (security.HasTag(identity, kManagementTag) ||
+          security.HasTag(identity, kPolicymakerTag)) &&
+         !security.Allows(context, Operation::kDescribe, kClusterResource) &&
+         !security.DeniesUser(identity.user, context.origin.address, Operation::kDescribe,
+                              kClusterResource);
+}
+
 }  // namespace
 
 LocalSecurityService::LocalSecurityService(LocalSecurityServiceParts parts)
@@ -477,9 +487,15 @@ void LocalSecurityService::ListConnections(RequestContext context, ListConnectio
   const auto pending =
       Admit(context, {Rpc::kListConnections, request.required_features}, std::move(reply));
   if (!pending) return;
-  OnWorker(context, pending, [this, pending, first = request.first_id] {
+  OnWorker(context, pending, [this, context, pending, first = request.first_id] {
+    const bool only_own = ListsOnlyOwnConnections(parts_.security, context);
+    const absl::Status right = parts_.gate.Authorize(
+        context, only_own ? Operation::kNone : Operation::kDescribe, kClusterResource);
+    if (!right.ok()) return pending->Answer(right);
     ListConnectionsReply out{parts_.security.connections().List()};
-    std::erase_if(out.connections, [first](const auto& one) { return one.socket.id < first; });
+    std::erase_if(out.connections, [&](const ConnectionInfo& one) {
+      return one.socket.id < first || (only_own && one.user != context.identity.user);
+    });
     if (out.connections.size() > kConnectionsPerPage) {
       out.next_id = out.connections[kConnectionsPerPage].socket.id;
       out.connections.resize(kConnectionsPerPage);

@@ -37,10 +37,19 @@ bool LinkTable::IsConnected(NodeId node, raft::Lane lane) const {
   return links_.at(node).up[static_cast<size_t>(lane)];
 }
 
+bool LinkTable::Hears(NodeId node, MonoTime now) const {
+  const std::optional<MonoTime>& heard = links_.at(node).heard;
+  return heard && now - *heard <= kSilence * raft::HeartbeatStretch(links_.size());
+}
+
 bool LinkTable::Sees(NodeId node, MonoTime now) const {
-  const Link& link = links_.at(node);
-  return link.up[0] && link.up[1] && link.heard &&
-         now - *link.heard <= kSilence * raft::HeartbeatStretch(links_.size());
+  return links_.at(node).up[0] && links_.at(node).up[1] && Hears(node, now);
+}
+
+bool LinkTable::ShowsLife(NodeId node, MonoTime now) const {
+  return Hears(node, now) || std::ranges::any_of(links_, [node](const auto& other) {
+           return std::ranges::count(other.second.report.links, node) > 0;
+         });
 }
 
 bool LinkTable::Works(NodeId node, MonoTime now) const {

@@ -38,6 +38,8 @@ class LinkTable {
   void Review(MonoTime now);
 
   [[nodiscard]] bool IsConnected(NodeId node, raft::Lane lane) const;
+  // Whether this broker has heard the node lately, or another reports a working link to it.
+  [[nodiscard]] bool ShowsLife(NodeId node, MonoTime now) const;
   [[nodiscard]] LinkReport ReportFor(NodeId node, MonoTime now) const;
   // The relay for `node`, or the node itself.
   [[nodiscard]] NodeId NextHop(NodeId node) const { return links_.at(node).hop; }
@@ -51,6 +53,7 @@ class LinkTable {
     NodeId best_hop;
     Nanos best_for = 0;  // counted in reviews, so that a pause of this process changes no route
   };
+  [[nodiscard]] bool Hears(NodeId node, MonoTime now) const;
   [[nodiscard]] bool Sees(NodeId node, MonoTime now) const;
   [[nodiscard]] bool Works(NodeId node, MonoTime now) const;
   [[nodiscard]] bool CanRelay(NodeId relay, NodeId to, MonoTime now) const;

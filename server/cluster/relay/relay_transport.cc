@@ -76,6 +76,15 @@ std::optional<MonoTime> RelayTransport::LastRefusal(NodeId node) const {
   return at == peers_.end() ? std::nullopt : at->second.refused;
 }
 
+bool RelayTransport::HasStopped(NodeId node) const {
+  constexpr Nanos kRecently = 3 * kSecond;  // A link tries to connect about once a second.
+  const std::optional<MonoTime> refused = LastRefusal(node);
+  const MonoTime now = clock_.Now();
+  if (!refused || now - *refused > kRecently) return false;
+  const std::lock_guard lock(mutex_);
+  return peers_.contains(node) && !links_.ShowsLife(node, now);
+}
+
 bool RelayTransport::IsConnected(NodeId node) const {
   const std::lock_guard lock(mutex_);
   return peers_.contains(node) && links_.IsConnected(node, Lane::kControl);

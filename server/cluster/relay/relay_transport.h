@@ -51,6 +51,9 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
   [[nodiscard]] bool IsConnected(NodeId node) const;
   // When the node's host last refused a connection, unless one has succeeded since.
   [[nodiscard]] std::optional<MonoTime> LastRefusal(NodeId node) const;
+  // Whether the node's host refuses connections and no broker hears the node. A firewall that
+  // rejects all of the node's traffic looks the same.
+  [[nodiscard]] bool HasStopped(NodeId node) const;
 
  private:
   // A route by which a broker's traffic arrives.

@@ -131,17 +131,19 @@ Json DeliveryJson(const v1::QueueDelivery& delivery, const GetOptions& options, 
 
 using Deliveries = google::protobuf::RepeatedPtrField<v1::QueueDelivery>;
 
-// Looks at the next messages, or takes them.
-absl::StatusOr<Deliveries> FetchMessages(ApiCall& call, const GetOptions& options, uint32_t count) {
+// Looks at the messages that follow the `fetched` ones, or takes them.
+absl::StatusOr<Deliveries> FetchMessages(ApiCall& call, const GetOptions& options,
+                                         uint32_t fetched) {
   const auto fill = [&](auto request) {
     request.set_virtual_host(call.names[0]);
     request.set_queue(call.names[1]);
-    request.set_max_messages(count);
+    request.set_max_messages(options.count - fetched);
     return request;
   };
   if (options.keeps) {
-    VARVE_ASSIGN_OR_RETURN(auto seen,
-                           call.cluster->Call<v1::PeekQueueReply>(fill(v1::PeekQueueRequest())));
+    v1::PeekQueueRequest peek = fill(v1::PeekQueueRequest());
+    peek.set_skip(fetched);
+    VARVE_ASSIGN_OR_RETURN(auto seen, call.cluster->Call<v1::PeekQueueReply>(peek));
     return std::move(*seen.mutable_deliveries());
   }
   v1::ReceiveMessagesRequest request = fill(v1::ReceiveMessagesRequest());
@@ -174,8 +176,8 @@ HttpResult GetMessages(ApiCall& call) {
       call.cluster->Hold(std::min(statistics.ready_bytes(), 2 * kEnoughGetBytes)));
   uint64_t left = statistics.ready();
   std::string text;
-  for (uint32_t wanted = options.count; wanted > 0 && text.size() < kEnoughGetBytes;) {
-    const absl::StatusOr<Deliveries> got = FetchMessages(call, options, wanted);
+  for (uint32_t fetched = 0; fetched < options.count && text.size() < kEnoughGetBytes;) {
+    const absl::StatusOr<Deliveries> got = FetchMessages(call, options, fetched);
     // The messages of earlier rounds are gone from the queue, and must reach the caller.
     if (!got.ok() && text.empty()) return got.status();
     if (!got.ok() || got->empty()) break;
@@ -184,7 +186,7 @@ HttpResult GetMessages(ApiCall& call) {
       text += text.empty() ? '[' : ',';
       text += definitions::Dump(DeliveryJson(delivery, options, left));
     }
-    wanted -= options.keeps ? wanted : std::min(wanted, static_cast<uint32_t>(got->size()));
+    fetched += static_cast<uint32_t>(got->size());
   }
   text += text.empty() ? "[]" : "]";
   HttpResponse answer{.content_type = "application/json", .body = std::move(text)};

@@ -103,6 +103,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   std::unique_ptr<ChunkFetch> fetch_;
   std::vector<state::v1::QueueSessionRequest> requests_;
   MonoTime cycle_begun_;
+  MonoTime check_brokers_at_;
   bool busy_ = false;  // A cycle is posted or under way.
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
@@ -267,6 +268,11 @@ void QueueLeader::Decide() {
   if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
   if (parts_.feature_level() >= kFeatureLevel7) core_->UseLevel7();
   if (parts_.feature_level() >= kFeatureLevel9) core_->UseLevel9();
+  if (parts_.feature_level() >= kFeatureLevel10 && parts_.has_stopped &&
+      times.now >= check_brokers_at_) {
+    check_brokers_at_ = times.now + queues::kStoppedBrokerCheckInterval;
+    core_->SuspendSessions(parts_.has_stopped);
+  }
   core_->SetMemory(parts_.memory_bytes());
   if (parts_.memory_budget) core_->SetMemoryBudget(parts_.memory_budget());
   absl::StatusOr<queues::QueueCore::Decision> decision =

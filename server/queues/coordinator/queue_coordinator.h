@@ -36,8 +36,9 @@ struct QueueCoordinatorParts {
   std::function<WallTime()> wall;                          // the best estimate of the true time
   std::function<int64_t(WallTime)> unproven_ms = nullptr;  // see QueueTimes
   std::function<uint32_t()> feature_level;
-  std::function<size_t()> memory_bytes;             // MemoryPlan::total
-  std::function<size_t()> memory_budget = nullptr;  // for the partition's queues; null: no limit
+  std::function<size_t()> memory_bytes;               // MemoryPlan::total
+  std::function<size_t()> memory_budget = nullptr;    // for the partition's queues; null: no limit
+  std::function<bool(NodeId)> has_stopped = nullptr;  // as in QueueHostParts
 };
 
 // Confined to the partition's shard. Every replica applies the log to the state store, and the

@@ -378,8 +378,10 @@ bool Dispatcher::ServePeek(const PendingGet& peek) {
   std::vector<Taken> shown;
   size_t chunk_bytes = 0;
   size_t unreadable = 0;
+  size_t skipped = 0;
   const bool listed = backlog_.VisitReady([&](const Taken& next) {
     if (backlog_.IsUnreadable(next.message)) return ++unreadable < kMaxPeekMessages;
+    if (skipped++ < peek.skip) return true;
     if (shown.empty() || shown.back().message.chunk != next.message.chunk) {
       chunk_bytes += next.message.chunk_bytes;
       if (!shown.empty() && chunk_bytes > kGetReplyBytes) return false;

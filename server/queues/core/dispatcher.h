@@ -31,6 +31,7 @@ struct PendingGet {
   uint64_t sequence = 0;
   size_t max_messages = 1;
   bool peek = false;
+  size_t skip = 0;
 };
 
 class Dispatcher {

@@ -64,6 +64,11 @@ void QueueCore::Receive(pb::QueueSessionRequest request, const QueueTimes& times
     lifecycle_.Unlink(unlinked->id);
 }
 
+void QueueCore::SuspendSessions(absl::FunctionRef<bool(NodeId)> has_stopped) {
+  for (auto& [id, session] : sessions_.all())
+    if (!session.suspended && has_stopped(session.node)) lifecycle_.Suspend(session);
+}
+
 std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
   context_.step.clock().Set(times);
   std::vector<StoreRead> reads;
@@ -132,7 +137,8 @@ bool QueueCore::has_work() const {
 std::optional<MonoTime> QueueCore::NextDeadline() const {
   std::optional<MonoTime> next;
   for (const std::optional<MonoTime>& each :
-       {queues_.NextDeadline(), sessions_.NextDeadline(), context_.eraser.NextDeadline()})
+       {queues_.NextDeadline(), sessions_.NextDeadline(), context_.eraser.NextDeadline(),
+        runner_.NextDeadline()})
     if (each && (!next || *each < *next)) next = each;
   return next;
 }

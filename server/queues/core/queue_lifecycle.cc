@@ -1,5 +1,6 @@
 #include "server/queues/core/queue_lifecycle.h"
 
+#include <limits>
 #include <utility>
 #include <vector>
 
@@ -33,8 +34,9 @@ void QueueLifecycle::FindOrphans() {
   for (const auto& [id, queue] : consumers_)
     if (ended(id.session) || queues_.Find(queue) == nullptr) orphaned_consumers_.insert(id);
   for (const Queue* const queue : queues_.Awake()) {
-    if (queue->definition().exclusive() && ended(queue->stored().owner_session()))
-      orphaned_queues_.insert(queue->id());
+    if (!queue->definition().exclusive()) continue;
+    const Session* const owner = sessions_.Find(queue->stored().owner_session());
+    if (owner == nullptr || owner->fenced) orphaned_queues_.insert(queue->id());
   }
   for (Queue* const queue : queues_.WithTakenMessages()) {
     queue->dispatcher().Orphan(ended);
@@ -65,6 +67,24 @@ absl::Status QueueLifecycle::AddConsumer(ConsumerId id, Queue& queue,
   consumers_[id] = queue.id();
   context_.step.Put(Key(KeyKind::kConsumer, id.session, id.consumer), value);
   return absl::OkStatus();
+}
+
+// The next consumer must not begin while deliveries to this one are in flight, because they may
+// come back. Withdrawing the most also voids the grants that are in flight.
+pb::QueueReply QueueLifecycle::Cancel(uint64_t session, const pb::QueueCancel& cancel) {
+  const ConsumerId id{session, cancel.consumer()};
+  Queue* const queue = QueueOf(id);
+  pb::QueueReply reply;
+  reply.set_more(cancel.in_two_steps() && queue != nullptr &&
+                 (queue->settings().single_active_consumer || queue->consumers().has_exclusive()));
+  if (reply.more()) {
+    pb::QueueCredit all;
+    all.set_withdrawn(std::numeric_limits<uint32_t>::max());
+    queue->consumers().Grant(id, all);
+  } else {
+    RemoveConsumer(id);
+  }
+  return reply;
 }
 
 void QueueLifecycle::RemoveConsumer(ConsumerId id) {
@@ -191,6 +211,17 @@ bool QueueLifecycle::Attach(Session& session) {
   ResetCredit(session.id, /*attached=*/true);
   context_.step.EventsFor(session.id).set_attached(true);
   return true;
+}
+
+void QueueLifecycle::Suspend(Session& session) {
+  session.suspended = true;
+  session.BreakLink();
+  Unlink(session.id);
+  for (const Queue* const queue : queues_.Awake()) {
+    if (queue->stored().owner_session() != session.id) continue;
+    session.fenced = session.changed = true;
+    orphaned_queues_.insert(queue->id());
+  }
 }
 
 void QueueLifecycle::EndSession(Session& session) {

@@ -26,8 +26,7 @@ class QueueLifecycle {
   void FindOrphans();
 
   absl::Status AddConsumer(ConsumerId id, Queue& queue, const pb::QueueConsume& consume);
-  // Deletes an auto-delete queue with its last consumer.
-  void RemoveConsumer(ConsumerId id);
+  pb::QueueReply Cancel(uint64_t session, const pb::QueueCancel& cancel);
   void Grant(uint64_t session, const pb::QueueCredit& credit);
   // Null if the consumer or its queue is gone.
   [[nodiscard]] Queue* QueueOf(ConsumerId id) const;
@@ -38,6 +37,9 @@ class QueueLifecycle {
   bool Attach(Session& session);
   // The session's link is gone, and its credit and waiting gets with it.
   void Unlink(uint64_t session);
+  // The session's broker has stopped, so it loses its link and its exclusive queues. Its deliveries
+  // and consumers stay until the timeout, in case a firewall only makes the broker look stopped.
+  void Suspend(Session& session);
   void EndSession(Session& session);
   void ForgetDeleted(uint64_t queue);
 
@@ -46,6 +48,8 @@ class QueueLifecycle {
   [[nodiscard]] bool has_work() const;
 
  private:
+  // Deletes an auto-delete queue with its last consumer.
+  void RemoveConsumer(ConsumerId id);
   void ResetCredit(uint64_t session, bool attached);
   void ReportDeleted();
 

@@ -62,6 +62,7 @@ inline constexpr int64_t kDeletedQueueRetryMs = 3'600'000;
 
 inline constexpr Nanos kQueueHeartbeatInterval = kSecond;
 inline constexpr Nanos kQueueSessionTimeout = 10 * kSecond;
+inline constexpr Nanos kStoppedBrokerCheckInterval = 50 * kMillisecond;
 
 }  // namespace varve::server::queues
 

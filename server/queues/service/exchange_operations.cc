@@ -121,14 +121,18 @@ absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
       *change.mutable_declare(),
       ToExchange(request, scope.virtual_host(), scope.backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
-  if (!change.declare().has_alternate()) return change;
-  // An alternate exchange is a binding in effect, and needs the same rights.
-  VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kRead, request.name));
-  VARVE_RETURN_IF_ERROR(
-      scope.connection->AuthorizeSending(change.declare().alternate(), std::nullopt));
-  change.mutable_declare()->set_creator(
-      CreatorOfRoute(scope.backend.parts(), scope.connection->identity()));
+  if (change.declare().has_alternate())
+    change.mutable_declare()->set_creator(
+        CreatorOfRoute(scope.backend.parts(), scope.connection->identity()));
   return change;
+}
+
+// An alternate exchange is a binding in effect, so creating one needs the same rights.
+absl::Status AuthorizeAlternate(const ChannelScope& scope, const pb::RouteExchange& exchange) {
+  if (!exchange.has_alternate()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(
+      AuthorizeExchange(scope, Operation::kRead, queues::PlainName(exchange.name())));
+  return scope.connection->AuthorizeSending(exchange.alternate(), std::nullopt);
 }
 
 // What the leader of @routes would answer. It tries the declaration on a table of its own.
@@ -160,7 +164,12 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (!request.passive) {
     absl::StatusOr<pb::RouteRequest> change = ToDeclaration(*scope, request);
     if (!change.ok()) return done(change.status());
-    return ChangeRoutes(scope, *std::move(change), std::move(done));
+    if (!change->declare().has_alternate())
+      return ChangeRoutes(scope, *std::move(change), std::move(done));
+    return CreateExchange(scope, {std::move(request)},
+                          [done = std::move(done)](const absl::StatusOr<bool>& created) mutable {
+                            done(created.status());
+                          });
   }
   if (absl::Status right = AuthorizeExchange(*scope, Operation::kDescribe, request.name);
       !right.ok())
@@ -183,7 +192,12 @@ void CreateExchange(const ScopeRef& scope, CreateExchangeRequest request, QueueR
     QueueDone finish = [missing, answer = std::move(reply)](const absl::Status& status) mutable {
       status.ok() ? answer(missing) : answer(status);
     };
-    if (!dry) return ChangeRoutes(scope, std::move(change), std::move(finish));
+    const absl::Status right =
+        missing ? AuthorizeAlternate(*scope, change.declare()) : absl::OkStatus();
+    if (!right.ok()) return finish(right);
+    // Without that check, the leader must not get the request: the exchange may be gone by then.
+    if (!dry && (missing || !change.declare().has_alternate()))
+      return ChangeRoutes(scope, std::move(change), std::move(finish));
     const absl::Status tried = TryDeclaration(*cache.Read(), change);
     finish(tried);
   });

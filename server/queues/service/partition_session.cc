@@ -271,11 +271,11 @@ bool PartitionSession::EndIfOutOfContact(MonoTime now) {
 void PartitionSession::Tick() {
   if (state_ == State::kUnused) {
     // Even without clients, a session is needed to forward the dead letters of a local leader, and
-    // to release what an abandoned session holds.
+    // to release what an abandoned session holds, or those of the broker's earlier process.
     const auto leader = parts_.view.LeaderOf(kFirstQueuesPartition + partition_);
-    const bool forwards =
-        parts_.partitions.test(partition_) && leader && leader->node == parts_.self;
-    if (!forwards && (abandoned_ == 0 || !leader)) return;
+    if (!leader) return;
+    const bool needed = leader->node == parts_.self || !was_attached_;
+    if (!(needed && parts_.partitions.test(partition_)) && abandoned_ == 0) return;
     Begin();
   }
   if (EndIfOutOfContact(parts_.clock.Now())) return;

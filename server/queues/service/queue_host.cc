@@ -302,7 +302,8 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
            [this] {
              const MemoryPlan& plan = host_.gate.memory().plan;
              return plan.limit == 0 ? SIZE_MAX : plan.queues / kQueuesPartitions;
-           }});
+           },
+       .has_stopped = host_.has_stopped});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {

@@ -59,6 +59,8 @@ struct QueueHostParts {
   QueueLink* link = nullptr;  // Both are null if the broker is alone.
   PeerClient* peer_client = nullptr;
   std::function<void(const queues::Drop&)> report_drop = nullptr;  // as in BrokerOptions
+  // Whether another broker's process is known to have ended. Thread-safe.
+  std::function<bool(NodeId)> has_stopped = nullptr;
 };
 
 // Runs the QueueService on the shards, and passes packets to them and to this broker's replicas of

@@ -16,10 +16,9 @@
 namespace varve::server::queueing {
 namespace {
 
-// The broker later moves messages on the declarer's behalf, so the declarer needs those rights.
-absl::Status AuthorizeDefinition(const ChannelScope& scope, const pb::QueueDefinition& definition) {
+// The broker later moves messages on the creator's behalf, so the creator needs those rights.
+absl::Status AuthorizeMoves(const ChannelScope& scope, const pb::QueueDefinition& definition) {
   const std::string_view name = queues::PlainName(definition.name());
-  VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kCreate, name));
   VARVE_ASSIGN_OR_RETURN(const queues::QueueSettings settings,
                          queues::ParseQueueSettings(definition));
   if (settings.dead_letter_exchange) {
@@ -113,6 +112,29 @@ void SubmitWithType(const ScopeRef& scope, pb::QueueCommand command, bool classi
   });
 }
 
+// As in RabbitMQ, only creating a queue needs the rights to move its messages. A passive command
+// finds out whether it exists, because that cannot create a queue that was deleted meanwhile.
+void SubmitWithRights(const ScopeRef& scope, pb::QueueCommand command, bool classic_by_default,
+                      CommandDone done) {
+  if (command.declare().passive())
+    return SubmitWithType(scope, std::move(command), classic_by_default, std::move(done));
+  CommandDone create = [scope, command, classic_by_default, done = std::move(done)](
+                           const absl::Status& found, pb::QueueReply& got) mutable {
+    if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return done(found, got);
+    const absl::Status right = AuthorizeMoves(*scope, command.declare().definition());
+    if (!right.ok()) return done(right, got);
+    SubmitWithType(scope, std::move(command), classic_by_default, std::move(done));
+  };
+  const auto settings = queues::ParseQueueSettings(command.declare().definition());
+  const bool moves = settings.ok() && (settings->dead_letter_exchange || !settings->topic.empty());
+  if (pb::QueueReply none;
+      !moves || scope->backend.parts().catalogue.feature_level() < kFeatureLevel10)
+    return create(UnknownQueue(command.queue()), none);
+  command.mutable_declare()->set_passive(true);
+  command.mutable_declare()->set_compares(true);
+  SubmitWithType(scope, std::move(command), classic_by_default, std::move(create));
+}
+
 }  // namespace
 
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
@@ -130,7 +152,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   const absl::Status right =
       request.passive || reserved
           ? scope->AdmitQueue(Operation::kDescribe, asks_for_replies ? kDirectReplyTo : name)
-          : AuthorizeDefinition(*scope, definition);
+          : scope->AdmitQueue(Operation::kCreate, name);
   if (!right.ok()) return reply(right);
   RecordCreator(*scope, &definition);
   pb::QueueCommand command = scope->CommandFor(name);
@@ -140,17 +162,20 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
     scope->connection->exclusive_partitions().set(PartitionOfQueue(command.queue()));
   std::string audited = command.declare().passive() ? "" : AuditedDefinition(definition);
   *command.mutable_declare()->mutable_definition() = std::move(definition);
-  SubmitWithType(scope, std::move(command), request.classic_by_default,
-                 [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
-                     const absl::Status& status, pb::QueueReply& got) mutable {
-                   if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
-                     return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
-                                            "' contains reserved prefix 'amq.*'"));
-                   if (!audited.empty() && (!status.ok() || got.created()))
-                     scope->connection->Audit("CreateQueue", audited, status);
-                   if (!status.ok()) return reply(status);
-                   reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
-                 });
+  SubmitWithRights(
+      scope, std::move(command), request.classic_by_default,
+      [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
+          const absl::Status& status, pb::QueueReply& got) mutable {
+        if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
+          return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
+                                 "' contains reserved prefix 'amq.*'"));
+        // The Gate has audited a missing right.
+        if (!audited.empty() && !absl::IsPermissionDenied(status) &&
+            (!status.ok() || got.created()))
+          scope->connection->Audit("CreateQueue", audited, status);
+        if (!status.ok()) return reply(status);
+        reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
+      });
 }
 
 void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<uint64_t> reply) {
@@ -194,7 +219,11 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
                QueueReply<std::vector<ChannelDelivery>> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue); !right.ok())
     return reply(right);
+  const absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
+      request.skip > 0 ? kFeatureLevel10 : 0, "skipping messages");
+  if (!level.ok()) return reply(level);
   pb::QueueCommand command = scope->CommandFor(request.queue);
+  command.mutable_peek()->set_skip(request.skip);
   command.mutable_peek()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxPeekMessages));
   scope->SessionOf(request.queue)

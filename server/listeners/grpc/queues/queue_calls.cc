@@ -199,7 +199,10 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::PeekQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(RequireQueueName(request.queue()));
   VARVE_ASSIGN_OR_RETURN(const uint32_t count,
                          MessageCountOf(request.max_messages(), queues::kMaxPeekMessages));
-  return QueueWork([peek = PeekRequest{request.queue(), count}](const QueueCallRef& call) {
+  if (request.skip() > queues::kMaxPeekMessages)
+    return MakeError(Reason::INVALID_REQUEST, "skip must be at most ", queues::kMaxPeekMessages);
+  const PeekRequest peek{request.queue(), count, request.skip()};
+  return QueueWork([peek](const QueueCallRef& call) {
     const auto encode = [](std::vector<ChannelDelivery>& seen, varve::v1::PeekQueueReply* reply) {
       for (ChannelDelivery& delivery : seen) DeliveryToProto(delivery, reply->add_deliveries());
     };

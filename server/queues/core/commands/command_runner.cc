@@ -131,8 +131,7 @@ CommandRunner::Result CommandRunner::Dispatch(Session& session, const pb::QueueC
       Commit(session, command, Consume(session, command));
       break;
     case pb::QueueCommand::kCancel:
-      lifecycle_.RemoveConsumer({session.id, command.cancel().consumer()});
-      Commit(session, command, pb::QueueReply());
+      Commit(session, command, lifecycle_.Cancel(session.id, command.cancel()));
       break;
     case pb::QueueCommand::kFeed:
       Commit(session, command, Feed(command));
@@ -231,7 +230,8 @@ void CommandRunner::Get(Session& session, const pb::QueueCommand& command) {
   const size_t wanted = peek ? command.peek().max_messages() : command.get().max_messages();
   (*queue)->dispatcher().AddGet(
       {session.id, command.sequence(),
-       std::clamp<size_t>(wanted, 1, peek ? kMaxPeekMessages : kMaxGetMessages), peek});
+       std::clamp<size_t>(wanted, 1, peek ? kMaxPeekMessages : kMaxGetMessages), peek,
+       std::min<size_t>(command.peek().skip(), kMaxPeekMessages)});
   if (!peek) (*queue)->NoteUse();
   (*queue)->Advance();
 }
@@ -291,6 +291,12 @@ bool CommandRunner::has_work() const {
                       [this](const Deferred& each) { return Waits(each); });
 }
 
+// Only a step finds out that the owner's broker has stopped.
+std::optional<MonoTime> CommandRunner::NextDeadline() const {
+  if (deferred_.empty()) return std::nullopt;
+  return context_.step.now() + kStoppedBrokerCheckInterval;
+}
+
 void CommandRunner::RunDeferred() {
   for (Deferred& each : std::exchange(deferred_, {})) {
     Session* const session = sessions_.Find(each.session);
@@ -313,7 +319,7 @@ void CommandRunner::Declare(Session& session, const pb::QueueCommand& command) {
   const absl::StatusOr<Queue*> opened = Open(session, command);
   if (!opened.ok()) return Answer(session, command, opened.status());
   Queue& queue = **opened;
-  if (!declare.passive()) {
+  if (!declare.passive() || declare.compares()) {
     absl::Status status = queue.definition().exclusive() == declare.definition().exclusive()
                               ? CheckEquivalent(queue.definition(), declare.definition())
                               : Locked(queue);

@@ -33,6 +33,7 @@ class CommandRunner {
   // Runs the declares that have waited for the owner of an exclusive queue.
   void RunDeferred();
   [[nodiscard]] bool has_work() const;
+  [[nodiscard]] std::optional<MonoTime> NextDeadline() const;
 
   // The queue that the command names, or null.
   [[nodiscard]] Queue* QueueOf(const pb::QueueCommand& command) const;

@@ -55,6 +55,7 @@ absl::Status SessionTable::Restore(const Row& row) {
   session.started_ms = value.started_ms();
   session.link = value.link();
   session.sequence = value.sequence();
+  session.fenced = value.fenced();
   for (const pb::QueueReply& reply : value.replies()) session.replies[reply.sequence()] = reply;
   return absl::OkStatus();
 }
@@ -77,9 +78,7 @@ Session* SessionTable::Receive(pb::QueueSessionRequest request) {
     return nullptr;
   }
   errors_.push_back(RefuseRequest(request, LinkBroken()));
-  session->linked = false;
-  session->attach.reset();
-  session->commands.clear();
+  session->BreakLink();
   return session;
 }
 
@@ -99,7 +98,7 @@ std::optional<AddressedEvents> SessionTable::RenewLease(const pb::QueueSessionRe
 // An attach that is repeated or late lists deliveries that are out of date, so it has no effect.
 Session* SessionTable::Attach(pb::QueueSessionRequest& request) {
   Session* session = Find(request.session());
-  if (session == nullptr && (request.attach().resume() || request.session() == 0)) {
+  if (session != nullptr ? session->fenced : request.attach().resume() || request.session() == 0) {
     errors_.push_back(RefuseRequest(request, SessionEnded()));
     return nullptr;
   }
@@ -116,6 +115,7 @@ Session* SessionTable::Attach(pb::QueueSessionRequest& request) {
   }
   session->link = request.link();
   session->changed = session->linked = true;
+  session->suspended = false;
   session->attach = std::move(*request.mutable_attach());
   session->commands.clear();
   session->events_sent = session->committed_through = session->purged = 0;
@@ -171,6 +171,7 @@ std::vector<AddressedEvents> SessionTable::Save(bool blocked) {
     value.set_started_ms(session.started_ms);
     value.set_link(session.link);
     value.set_sequence(session.sequence);
+    value.set_fenced(session.fenced);
     for (const auto& [sequence, reply] : session.replies) *value.add_replies() = reply;
     step_.Put(Key(KeyKind::kSession, id), value);
   }

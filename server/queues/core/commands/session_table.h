@@ -26,10 +26,12 @@ struct Session {
   uint64_t link = 0;
   uint64_t sequence = 0;
   std::map<uint64_t, pb::QueueReply> replies;
+  bool fenced = false;
   bool changed = false;
 
   // Of the link, which only this leader knows.
   bool linked = false;
+  bool suspended = false;  // Its broker was found stopped, and has not attached since.
   std::optional<pb::QueueAttach> attach;  // is not carried out yet
   WaitingCommands commands;
   uint64_t received = 0;
@@ -43,6 +45,11 @@ struct Session {
   uint64_t requests = 0;  // that this leader has received
 
   [[nodiscard]] bool attached() const { return linked && !attach; }
+  void BreakLink() {
+    linked = false;
+    attach.reset();
+    commands.clear();
+  }
 };
 
 class SessionTable {

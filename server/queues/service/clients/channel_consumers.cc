@@ -100,14 +100,24 @@ void ChannelConsumers::Cancel(const std::string& tag, StatusDone done) {
 
 void ChannelConsumers::Stop(uint64_t consumer, StatusDone done) {
   planner_.Stop(consumer);
+  SendCancel(scope_->backend.session(consumers_.at(consumer).partition), consumer,
+             scope_->backend.parts().catalogue.feature_level() >= kFeatureLevel10, std::move(done));
+}
+
+// By the first reply, every delivery has arrived, and those that go back are ahead of the second.
+void ChannelConsumers::SendCancel(PartitionSession& session, uint64_t consumer, bool in_two_steps,
+                                  StatusDone done) {
   pb::QueueCommand command;
   command.mutable_cancel()->set_consumer(consumer);
-  scope_->backend.session(consumers_.at(consumer).partition)
-      .Submit(std::move(command), [self = shared_from_this(), consumer, done = std::move(done)](
-                                      const absl::Status& status, pb::QueueReply&) mutable {
-        self->Remove(consumer);
-        if (done) done(status);
-      });
+  command.mutable_cancel()->set_in_two_steps(in_two_steps);
+  session.Submit(std::move(command),
+                 [self = shared_from_this(), &session, consumer, done = std::move(done)](
+                     const absl::Status& status, pb::QueueReply& got) mutable {
+                   if (got.more())
+                     return self->SendCancel(session, consumer, false, std::move(done));
+                   self->Remove(consumer);
+                   if (done) done(status);
+                 });
 }
 
 void ChannelConsumers::Remove(uint64_t consumer) {

@@ -71,6 +71,7 @@ class ChannelConsumers final : public ConsumerSink,
   void ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply);
   void Start(ConsumeRequest request, QueueReply<std::string> reply);
   void Stop(uint64_t consumer, StatusDone done);
+  void SendCancel(PartitionSession& session, uint64_t consumer, bool in_two_steps, StatusDone done);
   void Remove(uint64_t consumer);
   GetReply TakeFetched(uint32_t partition, bool no_ack, const pb::QueueReply& reply);
   [[nodiscard]] MonoTime Now() const { return scope_->backend.parts().clock.Now(); }

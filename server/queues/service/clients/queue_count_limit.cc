@@ -32,7 +32,9 @@ void CountQueuesAfter(const std::shared_ptr<QueueCount>& count, uint32_t partiti
         if (!status.ok()) return done(status);
         for (const pb::QueueInfo& queue : page.queues()) {
           if (!count->scope->virtual_host().Owns(queue.definition().name())) return done(status);
-          ++count->found;
+          // A reply consumer is no queue to its user.
+          if (!queues::PlainName(queue.definition().name()).starts_with(kDirectReplyTo))
+            ++count->found;
         }
         if (!page.more() || page.queues().empty() || count->found >= count->limit)
           return done(status);
