@@ -4,14 +4,16 @@
 #include <string>
 
 #include "server/cluster/broker_watch.h"
+#include "server/listeners/kafka/mirror/source_credentials.h"
 
 namespace varve::server {
 
 ProcessMirrors::ProcessMirrors(const Config& config, Broker& broker)
     : logins_(ThreadExecutor("mirror-login")), connector_(SocketConnector("mirror")) {
-  const auto load_login = [directory =
-                               config.Text("mirror.credentials_dir")](const std::string& name) {
-    return mirror::LoadSourceLogin(RealFileSystem(), directory, name, CurlHttpClient);
+  const auto credentials = std::make_shared<mirror::SourceCredentials>(
+      RealFileSystem(), RealClock(), config.Text("mirror.credentials_dir"), CurlHttpClient);
+  const auto load_login = [credentials](const std::string& name) {
+    return credentials->Load(name);
   };
   host_ = mirror::MirrorHost::Make({broker, RealClock(), *connector_, *logins_, load_login});
 }

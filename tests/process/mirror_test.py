@@ -224,16 +224,17 @@ def log_in(copy, source, changes, *command, topics=".*"):
     values = {"bootstrap.servers": source.bootstrap, "security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN",
               "ssl.ca.location": source.authority.cert, "sasl.username": "admin", "sasl.password": ADMIN_PASSWORD}
     (copy[1].settings["mirror.credentials_dir"] / "source.properties").write_text(
-        "".join(f"{key}={value}\n" for key, value in (values | changes).items()))
+        "".join(f"{key}={value}\n" for key, value in (values | changes).items() if value is not None))
     return copy.cli.attempt("mirror", *(command or ["check"]), "--from", source.bootstrap, "--topics", topics,
                             "--credentials", "source")
 
 
 def test_every_mechanism_logs_in(secured, copy, provider):
     token = {"sasl.oauthbearer.token.endpoint.url": f"{provider.issuer}/token", "sasl.oauthbearer.scope": "mirrors",
-             "sasl.oauthbearer.client.id": "robot", "sasl.oauthbearer.client.secret": CLIENT_SECRET}
+             "sasl.oauthbearer.client.id": "robot", "sasl.oauthbearer.client.secret": CLIENT_SECRET,
+             "sasl.oauthbearer.extensions": "logicalCluster=lkc-1", "sasl.username": None, "sasl.password": None}
     for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"):
-        done = log_in(copy, secured, {"sasl.mechanism": mechanism, **token})
+        done = log_in(copy, secured, {"sasl.mechanism": mechanism, **(token if mechanism == "OAUTHBEARER" else {})})
         assert done.returncode == 0 and "Offsets:        1\n" in done.stdout, mechanism + done.stdout + done.stderr
 
 

@@ -20,16 +20,16 @@ constexpr Nanos kSilenceTimeout = 10 * kSecond;
 constexpr Nanos kLongestIdle = 60 * kSecond;
 constexpr Nanos kMemoryPatience = 30 * kSecond;
 constexpr Nanos kMemoryRetry = 2 * kMillisecond;
-constexpr std::string_view kMirrorClientId = "varve-mirror";
 
-std::string EncodeSourceRequest(const Exchange& exchange, int16_t version, int32_t correlation_id) {
+std::string EncodeSourceRequest(const Exchange& exchange, int16_t version, int32_t correlation_id,
+                                std::string_view client_id) {
   kafka::Encoder encoder(exchange.api, version);
   encoder.Integer(exchange.api.key, 2);
   encoder.Integer(version, 2);
   encoder.Integer(correlation_id, 4);
   // The client id has the classic form in every version.
-  encoder.Integer(static_cast<int64_t>(kMirrorClientId.size()), 2);
-  for (const char c : kMirrorClientId) encoder.Integer(c, 1);
+  encoder.Integer(static_cast<int64_t>(client_id.size()), 2);
+  for (const char c : client_id) encoder.Integer(c, 1);
   encoder.EndStruct();
   exchange.request(encoder);
   std::string frame;
@@ -83,6 +83,7 @@ Async<absl::Status> SourceConnection::Open(std::string address, SourceLogin logi
   connection_ = parts_.connector.Connect(target, login.tls, connected.Setter());
   VARVE_CO_RETURN_IF_ERROR(co_await connected);
 
+  client_id_ = login.client_id;
   kafka::wire::ApiVersionsRequest request;
   kafka::wire::ApiVersionsResponse response;
   const Exchange exchange = ExchangeOf(request, response, 0, 0);
@@ -112,6 +113,10 @@ Async<absl::Status> SourceConnection::LogIn(const SourceLogin& login) {
     kafka::wire::SaslAuthenticateResponse response;
     const Exchange exchange = ExchangeOf(request, response, 0, 2);
     VARVE_CO_RETURN_IF_ERROR(co_await Call(exchange));
+    // OAUTHBEARER refuses a token with a message instead of an error.
+    if (login.refused != nullptr &&
+        (response.error_code != kafka::ErrorCode::NONE || !response.auth_bytes.empty()))
+      *login.refused = true;
     if (response.error_code != kafka::ErrorCode::NONE)
       co_return MakeError(
           Reason::SOURCE_FAILED, "it refused the login: ",
@@ -135,7 +140,7 @@ Async<absl::Status> SourceConnection::Call(const Exchange& exchange) {
                         exchange.api.name);
   const int16_t version = std::min(offered->second.second, exchange.max_version);
   correlation_id_ = correlation_id_ % (1 << 30) + 1;
-  unsent_ = EncodeSourceRequest(exchange, version, correlation_id_);
+  unsent_ = EncodeSourceRequest(exchange, version, correlation_id_, client_id_);
   VARVE_CO_RETURN_IF_ERROR(co_await Send());
   VARVE_CO_ASSIGN_OR_RETURN(const SharedBytes frame, co_await Receive());
   last_used_ = parts_.runtime.clock.Now();

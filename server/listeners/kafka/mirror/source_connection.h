@@ -25,6 +25,9 @@ struct SourceParts {
   ClientRef memory;  // all mirrors of the broker count as one client
 };
 
+// The oldest and the newest version of each API key that a broker offers.
+using SourceVersions = std::map<int16_t, std::pair<int16_t, int16_t>>;
+
 // A request and the place for its response, without their types.
 struct Exchange {
   const kafka::ApiInfo& api;
@@ -59,6 +62,7 @@ class SourceConnection {
   Async<absl::Status> Call(const Exchange& exchange);
   // False once the login is about to expire, or the broker may have closed an idle connection.
   [[nodiscard]] bool reusable() const;
+  [[nodiscard]] const SourceVersions& versions() const { return versions_; }
 
  private:
   struct Frame {
@@ -72,7 +76,8 @@ class SourceConnection {
   AsyncOr<SharedBytes> Receive();
 
   const SourceParts& parts_;
-  std::map<int16_t, std::pair<int16_t, int16_t>> versions_;  // by API key
+  SourceVersions versions_;
+  std::string client_id_;
   int32_t correlation_id_ = 0;
   MonoTime last_used_;
   std::optional<MonoTime> login_ends_;

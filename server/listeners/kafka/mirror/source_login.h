@@ -1,16 +1,14 @@
-// How a mirror logs in to its source: the credentials file, and the client's half of SASL.
+// How a mirror logs in to its source: its login, and the client's half of SASL.
 #ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SOURCE_LOGIN_H_
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_SOURCE_LOGIN_H_
 
-#include <functional>
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/env/file_system.h"
-#include "common/http/http_client.h"
 #include "server/net/streams/connector.h"
 
 namespace varve::server::mirror {
@@ -20,18 +18,15 @@ struct SourceLogin {
   std::optional<ClientTls> tls = {};
   std::string mechanism = {};  // empty: no SASL
   std::string user = {};
-  std::string secret = {};  // the password or token
+  std::string secret = {};      // the password or token
+  std::string extensions = {};  // of OAUTHBEARER: each is KEY=VALUE and the byte 1
+  std::string client_id = "varve-mirror";
+  // Set it when the source refuses the login, so that a cached token is replaced. It may be null.
+  std::shared_ptr<std::atomic<bool>> refused = {};
 };
 
 // The rule for the names of mirrors and of credentials. It keeps a name from being a path.
 absl::Status CheckPlainName(std::string_view what, std::string_view name);
-
-using HttpClientMaker = std::function<std::unique_ptr<HttpClient>(std::string ca_file)>;
-// Reads `directory`/`name`.properties, and gets a token if the mechanism needs one. It blocks.
-// Clients see its errors, so they quote nothing from the file but paths and the token's URL.
-absl::StatusOr<SourceLogin> LoadSourceLogin(FileSystem& files, const std::string& directory,
-                                            const std::string& name,
-                                            const HttpClientMaker& make_http);
 
 // One SASL conversation. `login` must outlive it.
 class SaslClient {

@@ -1,11 +1,10 @@
-// The stored formats of mirrors, the credentials file, and SASL.
+// The stored formats of mirrors, and SASL.
 #include <gmock/gmock.h>
 
 #include "absl/strings/escaping.h"
 #include "server/controller/entity_values.h"
 #include "server/listeners/kafka/mirror/local_cluster.h"
 #include "server/listeners/kafka/mirror/source_login.h"
-#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -41,41 +40,6 @@ TEST(MirrorFormatTest, ThePromotionAndTheRecoveryKeepTheirTerms) {
   EXPECT_EQ(topic.value()->mirror->first_term(), 100'000u);
   const auto placement = ReadPartitionValue(absl::HexStringToBytes("0880081204080110019803a08d06"));
   EXPECT_EQ(placement.value().recovery_term, Term(100'000));
-}
-
-class SourceLoginTest : public ::testing::Test {
- protected:
-  absl::StatusOr<SourceLogin> Load(const std::string& text, const std::string& name = "k") {
-    EXPECT_TRUE(files_.CreateDirectory("logins").ok() &&
-                ReplaceFile(files_, "logins/k.properties", text).ok());
-    return LoadSourceLogin(files_, "logins", name, nullptr);
-  }
-
-  SimFileSystem files_{nullptr, {.seed = 1}};
-};
-
-TEST_F(SourceLoginTest, ToleratesAByteOrderMarkCrlfAndOtherCase) {
-  const SourceLogin login = Load(
-                                "\xEF\xBB\xBF# a comment\r\nBootstrap.Servers = A:1, "
-                                "b:2\r\nsecurity.protocol=sasl_ssl\r\n"
-                                "ssl.ca.location=ca.pem\r\nsasl.mechanism=plain\r\nsasl.username="
-                                "ann\r\nsasl.password=a=b #c\r\n")
-                                .value();
-  EXPECT_THAT(login.servers, ::testing::ElementsAre("a:1", "b:2"));
-  EXPECT_EQ(login.tls->ca_file, "logins/ca.pem");
-  EXPECT_EQ(SaslClient(login, "").First(), std::string("\0ann\0a=b #c", 11));
-}
-
-TEST_F(SourceLoginTest, ANameIsNoPathAndAnErrorQuotesNoSecret) {
-  for (const std::string name : {"../logins/k", "/etc/passwd", "k.properties", "", "."})
-    EXPECT_EQ(ReasonOf(Load("", name).status()), Reason::INVALID_REQUEST) << name;
-  for (const std::string text :
-       {"hunter2", "hunter2=x", "bootstrap.servers=a:1\nsecurity.protocol=hunter2",
-        "bootstrap.servers=a:1\nsecurity.protocol=SSL\nsasl.password=hunter2"}) {
-    const absl::Status status = Load(text).status();
-    EXPECT_EQ(ReasonOf(status), Reason::SOURCE_FAILED) << text;
-    EXPECT_THAT(status.ToString(), ::testing::Not(::testing::ContainsRegex("[hH][uU][nN][tT]")));
-  }
 }
 
 // The example of RFC 7677.
