@@ -143,7 +143,10 @@ Problem InvalidAt(Offset offset, const absl::Status& why) {
 // Collects the batches of one step. Their CRCs are computed last, because a gap widens them.
 class StepBuilder {
  public:
-  explicit StepBuilder(const CopyPosition& from) { step_.next = from; }
+  explicit StepBuilder(const CopyPosition& from) {
+    step_.next = from;
+    step_.next.in_gap = false;
+  }
 
   // Compares what the source has below the local end, up to `scanned`, with the local log.
   std::optional<Problem> Compare(const std::vector<RecordBatchView>& batches, Offset scanned) {
@@ -301,6 +304,15 @@ CopyStep CopyGap(const CopyPosition& from, Offset to) {
   StepBuilder builder({from.end, from.end, std::nullopt, from.compacted});
   const absl::Status filled = builder.FillTo(to);
   return builder.Finish(filled.ok() ? std::nullopt : std::optional(InvalidAt(to, filled)));
+}
+
+CopyStep CopyFinalGap(const CopyPosition& from, Offset to) {
+  CopyStep step = CopyGap(from, to);
+  step.next.fetch = from.fetch;
+  step.next.in_gap = true;
+  step.has_holes = to > from.end;
+  step.unconfirmed = from.last_record.has_value();
+  return step;
 }
 
 }  // namespace varve::server::mirror

@@ -54,6 +54,9 @@ struct CopyPosition {
   Offset end;                                    // of the local log, with the appends in flight
   std::optional<RecordDigest> last_record = {};  // until it has been compared
   bool compacted = false;                        // either side may have removed records
+  // The source has nothing from `fetch` to `end`. The copy keeps asking for these offsets, so that
+  // it would notice a record there.
+  bool in_gap = false;
 
   [[nodiscard]] bool checked() const { return fetch == end; }
 };
@@ -76,6 +79,8 @@ struct CopyStep {
 CopyStep CopyBatches(const SourceRecords& records, const CopyPosition& from);
 // Moves the end to `to` without records.
 CopyStep CopyGap(const CopyPosition& from, Offset to);
+// The source has no batch from `from.fetch` to `to`, where its log ends.
+CopyStep CopyFinalGap(const CopyPosition& from, Offset to);
 
 }  // namespace varve::server::mirror
 

@@ -90,9 +90,9 @@ Job Copier::RouteCopies() {
     std::erase_if(fetchers_, [](const auto& fetcher) { return !fetcher.second.running(); });
     for (const auto& [group, copy] : copies_) {
       const SourceRoute* route = copy->route();
-      if (route == nullptr || fetchers_.contains(route->address)) continue;
-      const std::string address = route->address;
-      fetchers_.emplace(address, FetchLoop(address));
+      if (route == nullptr) continue;
+      const std::pair key(route->address, copy->starved());
+      if (!fetchers_.contains(key)) fetchers_.emplace(key, FetchLoop(key.first, key.second));
     }
   }
 }
@@ -118,12 +118,13 @@ size_t Copier::FetchBytes() const {
 }
 
 // Ends when the broker leads none of the partitions any more.
-Job Copier::FetchLoop(std::string address) {
+Job Copier::FetchLoop(std::string address, bool starved) {
   for (size_t turn = 0;; ++turn) {
     while (local_.Now() < next_fetch_) co_await Sleep(local_.runtime(), next_fetch_ - local_.Now());
     Copies copies;
     for (const auto& [group, copy] : copies_)
-      if (const SourceRoute* route = copy->route(); route != nullptr && route->address == address)
+      if (const SourceRoute* route = copy->route();
+          route != nullptr && route->address == address && copy->starved() == starved)
         copies.push_back(copy);
     if (copies.empty()) co_return Finished();
     // The source fills its response in order, so the partitions take turns at the front.

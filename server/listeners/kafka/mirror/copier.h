@@ -12,7 +12,7 @@
 namespace varve::server::mirror {
 
 // It has one fetch in flight for each broker of the source, while the appends of earlier responses
-// replicate. Confined to the runtime's executor.
+// replicate, and a second one for starved partitions. Confined to the runtime's executor.
 class Copier {
  public:
   Copier(LocalCluster& local, const SourceParts& source, const stored::MirrorValue& mirror);
@@ -29,7 +29,7 @@ class Copier {
   Job ConfirmCopies();
   Job RouteCopies();
   Job Route(Copies copies);
-  Job FetchLoop(std::string address);
+  Job FetchLoop(std::string address, bool starved);
   // Returns the bytes of records that it received.
   Async<size_t> FetchOnce(Copies copies, std::vector<FetchFrom> asked, Nanos max_wait);
   Job ResolveOutOfRange(Copies copies, std::vector<FetchFrom> asked);
@@ -42,7 +42,7 @@ class Copier {
   uint64_t copied_bytes_ = 0;
   MonoTime next_fetch_;  // under a rate limit
   std::map<GroupId, std::shared_ptr<PartitionCopy>> copies_;
-  std::map<std::string, Job> fetchers_;  // by address
+  std::map<std::pair<std::string, bool>, Job> fetchers_;  // by the arguments of FetchLoop
   Job confirming_;
   Job routing_;
 };

@@ -24,6 +24,8 @@ constexpr Nanos kFreshResponse = 2 * kSecond;
 // A transaction that stays open for longer counts as lag. It is Kafka's default timeout.
 constexpr Nanos kTransactionPatience = 60 * kSecond;
 constexpr int kMaxUselessResponses = 50;
+constexpr Nanos kStarvedAfter = kSecond;
+constexpr int kEmptyFetchesOfAGap = 10;
 constexpr int kFaultAttempts = 30;
 // An empty partition of this age has had the time to copy what the source has deleted since.
 constexpr int64_t kLongestFirstStartMs = 600'000;
@@ -200,6 +202,7 @@ void PartitionCopy::NoteTrouble(std::optional<Trouble>* trouble, Problem problem
 void PartitionCopy::Interrupt(std::optional<Problem> problem) {
   route_.reset();
   answered_.reset();
+  empty_fetches_.reset();
   if (problem) {
     NoteTrouble(&source_trouble_, *std::move(problem));
     const bool lasts = local_.Now() - source_trouble_->since > kTroublePatience;
@@ -229,8 +232,11 @@ Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
                                    fetched.log_start, ", so it may have replaced its log")});
     co_return Finished();
   }
-  if (!fetched.records.bytes.empty()) {
-    position_->compacted = IsCompacted(topic_->config);
+  position_->compacted = IsCompacted(topic_->config);
+  if (ShowsFinalGap(fetched, alone)) {
+    if (!ApplyUnlessInDoubt(CopyFinalGap(*position_, fetched.last_stable), fetched.last_stable))
+      co_return Finished();
+  } else if (!fetched.records.bytes.empty()) {
     const std::function<absl::StatusOr<CopyStep>()> copy =
         [records = fetched.records, from = *position_] { return CopyBatches(records, from); };
     absl::StatusOr<CopyStep> step = co_await local_.OnWorker(copy);
@@ -241,17 +247,40 @@ Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
       step->problem = {kSourceInvalid,
                        StrCat("the source keeps sending no whole batch for offset ", asked.offset)};
     AdaptFetchBytes(fetched.records.bytes.size(), *step);
-    // The append would remove the evidence, so the doubt is stored first and the fetch repeated.
-    if (std::optional<Problem> doubt = FindNewDoubt(*step)) {
-      storing_doubt_ = StoreFault(*std::move(doubt), std::max(fetched.last_stable, step->next.end));
-      co_return Finished();
-    }
-    Apply(*std::move(step));
-    if (!route_ || !position_) co_return Finished();
+    if (!ApplyUnlessInDoubt(*std::move(step), fetched.last_stable)) co_return Finished();
   }
   begun_ = true;
   NoteSourceBounds(fetched);
   co_return Finished();
+}
+
+bool PartitionCopy::starved() const {
+  return empty_fetches_ && local_.Now() - empty_fetches_->since >= kStarvedAfter;
+}
+
+// Redpanda and older versions of Kafka return no batch for the last offsets of a log if compaction
+// has removed their records. An empty answer counts only if nothing else explains it: not a full
+// response, a quota, or a slow read from Kafka's tiered storage, which has no compacted topics.
+bool PartitionCopy::ShowsFinalGap(const FetchedPartition& fetched, bool alone) {
+  const Offset to = fetched.last_stable;
+  if (!fetched.records.bytes.empty() || !position_->compacted || to <= position_->fetch ||
+      to < position_->end || (position_->in_gap && to == position_->end)) {
+    empty_fetches_.reset();
+    return false;
+  }
+  if (!empty_fetches_ || empty_fetches_->to != to) empty_fetches_ = {to, local_.Now()};
+  if (starved() && alone && !fetched.throttled) ++empty_fetches_->conclusive;
+  return empty_fetches_->conclusive >= kEmptyFetchesOfAGap;
+}
+
+// The append would remove the evidence, so a doubt is stored first and the fetch repeated.
+bool PartitionCopy::ApplyUnlessInDoubt(CopyStep step, Offset last_stable) {
+  if (std::optional<Problem> doubt = FindNewDoubt(step)) {
+    storing_doubt_ = StoreFault(*std::move(doubt), std::max(last_stable, step.next.end));
+    return false;
+  }
+  Apply(std::move(step));
+  return route_ && position_;
 }
 
 void PartitionCopy::AdaptFetchBytes(size_t received, const CopyStep& step) {
@@ -267,7 +296,7 @@ void PartitionCopy::NoteSourceBounds(const FetchedPartition& fetched) {
                        {kSourceTruncated, StrCat("the source ends at offset ", source_end_,
                                                  ", and the copy at ", position_->end)});
   source_trouble_.reset();
-  if (!position_->checked()) return;
+  if (!position_->checked() && !position_->in_gap) return;
   if (source_end_ == log_->committed) local_trouble_.reset();
   answered_ = local_.Now();
   source_stable_ = fetched.last_stable;

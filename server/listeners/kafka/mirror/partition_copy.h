@@ -33,6 +33,9 @@ class PartitionCopy {
   [[nodiscard]] const SourceRoute* route() const;
   // Nothing while the position is being read, or too many bytes are in flight.
   [[nodiscard]] std::optional<FetchFrom> NextFetch() const;
+  // Whether fetches below the source's end keep returning nothing. Compaction may have removed the
+  // last records, or other partitions may fill the responses, so fetch it apart from those.
+  [[nodiscard]] bool starved() const;
 
   // These take the answer to `asked`, and ignore it if the copy has started again meanwhile.
   // `alone`: no other partition of the response had records.
@@ -53,6 +56,12 @@ class PartitionCopy {
     RecordDigest digest;
     WallTime appended;
   };
+  // A series of fetches that returned nothing for offsets that the source has used.
+  struct EmptyFetches {
+    Offset to;
+    MonoTime since;
+    int conclusive = 0;
+  };
   using FoundRecord = std::optional<LastRecord>;
 
   void Restart();
@@ -61,6 +70,9 @@ class PartitionCopy {
   AsyncOr<FoundRecord> FindLastRecord(Offset start, Offset end);
   AsyncOr<FoundRecord> FindRecordFrom(Offset from, Offset end);
   [[nodiscard]] bool IsCurrent(const FetchFrom& asked) const;
+  bool ShowsFinalGap(const FetchedPartition& fetched, bool alone);
+  // False if the step is put off, or the copy has stopped.
+  bool ApplyUnlessInDoubt(CopyStep step, Offset last_stable);
   void NoteSourceBounds(const FetchedPartition& fetched);
   void AdaptFetchBytes(size_t received, const CopyStep& step);
   void NoteProgress();
@@ -92,6 +104,7 @@ class PartitionCopy {
   size_t bytes_in_flight_ = 0;
   size_t fetch_bytes_ = 256 * limits::kKiB;
   int useless_responses_ = 0;
+  std::optional<EmptyFetches> empty_fetches_;
   // Whether the copy has begun at the source's log start; from then on a jump is reported.
   bool begun_ = false;
 

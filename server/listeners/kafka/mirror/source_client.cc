@@ -12,8 +12,13 @@ namespace varve::server::mirror {
 namespace {
 
 constexpr size_t kMaxSourceBrokers = 1'000;
+// Kafka before 2.4 lists stale leader epochs throughout a reassignment (KAFKA-9212).
+constexpr int16_t kReliableEpochsMetadataVersion = 9;
+// Below this version, the broker delays a throttled response itself (KIP-219).
+constexpr int16_t kClientThrottlesFetchVersion = 8;
 
-absl::StatusOr<SourceMetadata> ReadSourceMetadata(const kafka::wire::MetadataResponse& response) {
+absl::StatusOr<SourceMetadata> ReadSourceMetadata(const kafka::wire::MetadataResponse& response,
+                                                  int16_t version) {
   SourceMetadata out{.cluster_id = EscapeText(response.cluster_id.value_or(""), 100)};
   std::map<int32_t, std::string> addresses;
   for (const auto& broker : response.brokers)
@@ -38,10 +43,11 @@ absl::StatusOr<SourceMetadata> ReadSourceMetadata(const kafka::wire::MetadataRes
       if (number >= known.partitions.size() || !known.partitions[number].name.first.empty())
         return MakeError(Reason::SOURCE_FAILED, "the source misnumbers the partitions of ", name);
       const auto leader = addresses.find(partition.leader_id);
-      known.partitions[number] = {{name, number},
-                                  topic.topic_id,
-                                  leader == addresses.end() ? "" : leader->second,
-                                  partition.leader_epoch};
+      known.partitions[number] = {
+          {name, number},
+          topic.topic_id,
+          leader == addresses.end() ? "" : leader->second,
+          version < kReliableEpochsMetadataVersion ? -1 : partition.leader_epoch};
     }
   }
   return out;
@@ -67,8 +73,9 @@ kafka::wire::FetchRequest FetchRequestFor(const std::vector<FetchFrom>& partitio
   return request;
 }
 
-FetchedPartition ReadFetchedPartition(const kafka::wire::FetchResponse::PartitionData& in) {
-  FetchedPartition out{.error = in.error_code};
+FetchedPartition ReadFetchedPartition(const kafka::wire::FetchResponse::PartitionData& in,
+                                      bool throttled) {
+  FetchedPartition out{.error = in.error_code, .throttled = throttled};
   out.records.high_watermark = Offset(std::max<int64_t>(in.high_watermark, 0));
   out.log_start = Offset(std::max<int64_t>(in.log_start_offset, -1));
   out.last_stable =
@@ -103,6 +110,11 @@ SourceClient::SourceClient(const SourceParts& parts, std::vector<std::string> se
       credentials_(std::move(credentials)),
       candidates_(servers_) {}
 
+int16_t SourceClient::NewestVersion(const kafka::ApiInfo& api) const {
+  const auto offered = versions_.find(api.key);
+  return offered == versions_.end() ? int16_t{-1} : offered->second.second;
+}
+
 AsyncOr<SourceLogin> SourceClient::LoadLogin() {
   if (credentials_.empty()) co_return SourceLogin();
   const Future<absl::StatusOr<SourceLogin>> loaded(parts_.runtime);
@@ -127,6 +139,7 @@ Async<absl::Status> SourceClient::TryCall(const std::string& address, const Exch
     VARVE_CO_RETURN_IF_ERROR(co_await connection->Open(address, login));
   }
   VARVE_CO_RETURN_IF_ERROR(co_await connection->Call(exchange));
+  versions_ = connection->versions();
   idle_.emplace(address, std::move(connection));
   co_return absl::OkStatus();
 }
@@ -151,7 +164,9 @@ AsyncOr<SourceMetadata> SourceClient::Metadata(std::optional<std::vector<std::st
     const std::string address = candidates_[preferred_ % candidates_.size()];
     const auto response = co_await Ask(address, request, 4, 12);
     absl::StatusOr<SourceMetadata> metadata =
-        response.ok() ? ReadSourceMetadata(*response) : response.status();
+        response.ok()
+            ? ReadSourceMetadata(*response, NewestVersion(kafka::wire::MetadataRequest::kApi))
+            : response.status();
     failure.Update(metadata.status());
     if (!metadata.ok()) continue;
     answering_ = address;
@@ -207,10 +222,12 @@ AsyncOr<FetchedPartitions> SourceClient::Fetch(std::vector<FetchFrom> partitions
   for (const auto& topic : response.responses) {
     const std::string& name = topic.topic.empty() ? names[topic.topic_id] : topic.topic;
     for (const auto& partition : topic.partitions)
-      out[{name, partition.partition_index}] = ReadFetchedPartition(partition);
+      out[{name, partition.partition_index}] =
+          ReadFetchedPartition(partition, response.throttle_time_ms > 0);
   }
   // A broker that enforces a quota answers at once, and expects the client to pause.
-  if (response.throttle_time_ms > 0)
+  if (response.throttle_time_ms > 0 &&
+      NewestVersion(kafka::wire::FetchRequest::kApi) >= kClientThrottlesFetchVersion)
     co_await Sleep(parts_.runtime,
                    std::min(response.throttle_time_ms * kMillisecond, 30 * kSecond));
   co_return out;

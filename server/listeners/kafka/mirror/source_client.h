@@ -19,9 +19,9 @@ using PartitionName = std::pair<std::string, uint32_t>;  // topic and number
 // Where a partition is led at the source.
 struct SourceRoute {
   PartitionName name;
-  TopicId topic_id;     // empty if the source has no ids
-  std::string address;  // empty: it has no leader
-  int32_t leader_epoch = -1;
+  TopicId topic_id;           // empty if the source has no ids
+  std::string address;        // empty: it has no leader
+  int32_t leader_epoch = -1;  // -1 if the source has no reliable ones
 };
 
 struct SourceTopic {
@@ -53,6 +53,7 @@ struct FetchedPartition {
   SourceRecords records;
   Offset log_start;  // -1: not known
   Offset last_stable;
+  bool throttled = false;  // A quota may have kept records back.
 };
 using FetchedPartitions = std::map<PartitionName, FetchedPartition>;
 
@@ -85,6 +86,8 @@ class SourceClient {
   }
   // The broker that answered the last Metadata call.
   [[nodiscard]] const std::string& any_broker() const { return answering_; }
+  // The newest version of an API that the most recently used broker offers, or -1.
+  [[nodiscard]] int16_t NewestVersion(const kafka::ApiInfo& api) const;
   void CloseIdleConnections() { idle_.clear(); }
 
  private:
@@ -98,6 +101,7 @@ class SourceClient {
   std::vector<std::string> candidates_;  // the servers, then the other brokers
   size_t preferred_ = 0;
   std::string answering_;
+  SourceVersions versions_;
   std::multimap<std::string, std::unique_ptr<SourceConnection>> idle_;
 };
 
