@@ -2,6 +2,7 @@
 varve_pytest(differential.kafka_test kafka_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.operations_test operations_test.py LABELS differential TIMEOUT 600)
 varve_pytest(differential.mirror_test mirror_test.py LABELS differential TIMEOUT 1200)
+varve_pytest(differential.old_kafka_test old_kafka_test.py LABELS differential TIMEOUT 1200)
 varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.rabbitmq_move_test rabbitmq_move_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.permissions_test permissions_test.py LABELS differential TIMEOUT 900)
