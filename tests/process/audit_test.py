@@ -126,6 +126,7 @@ def test_grpc(secured, cluster):
     audit.run("CreateRestorePoint", f'drop generation "{earlier}"', f"backup drop-generation {earlier} --yes")
     audit.call("RestoreTopic", 'topic "saved", topic "copy"', topic="saved", new_name="copy")
     audit.call("CreateMirror", cluster.bootstrap, spec={"name": "m", "servers": [cluster.bootstrap], "topics": "none"})
+    audit.call("AlterMirror", 'name: "m"', spec={"name": "m", "groups": "g"}, fields=["groups"])
     for method in ("PauseMirror", "ResumeMirror", "PromoteMirror", "DeleteMirror"):
         audit.call(method, 'name: "m"', name="m")
     audit.call("CreateUser", 'user "ann"', user="ann")

@@ -45,6 +45,7 @@ std::unique_ptr<RawService> NewMirrorApi(const DoorParts& parts, MirrorService& 
                                                                      Rpc::kPromoteMirror);
   BindMirrorMethod<pb::DeleteMirrorRequest, pb::ChangeMirrorReply>(*api, service,
                                                                    Rpc::kDeleteMirror);
+  BindMirrorMethod<pb::AlterMirrorRequest, pb::ChangeMirrorReply>(*api, service, Rpc::kAlterMirror);
   return api;
 }
 

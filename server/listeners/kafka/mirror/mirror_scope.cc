@@ -62,7 +62,22 @@ absl::StatusOr<NamePattern> NamePattern::Compile(std::string_view what, const st
 }
 
 bool NamePattern::Matches(const std::string& name) const {
+  if (excluded_ != nullptr && excluded_->Matches(name)) return false;
   return expression_ == nullptr ? if_empty_ : RE2::FullMatch(name, *expression_);
+}
+
+NamePattern NamePattern::Without(const NamePattern& excluded) const {
+  NamePattern rest = *this;
+  rest.excluded_ = std::make_shared<NamePattern>(excluded);
+  return rest;
+}
+
+absl::StatusOr<NamePattern> PromotedBy(const pb::PromoteMirrorRequest& request) {
+  VARVE_ASSIGN_OR_RETURN(const NamePattern topics,
+                         NamePattern::Compile("topics", request.topics(), true));
+  VARVE_ASSIGN_OR_RETURN(const NamePattern excluded,
+                         NamePattern::Compile("excluded topics", request.exclude_topics(), false));
+  return topics.Without(excluded);
 }
 
 bool NamePattern::MayMatchWithPrefix(const std::string& prefix) const {

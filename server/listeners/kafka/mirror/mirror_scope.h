@@ -32,15 +32,27 @@ class NamePattern {
   static absl::StatusOr<NamePattern> Compile(std::string_view what, const std::string& text,
                                              bool if_empty);
   [[nodiscard]] bool Matches(const std::string& name) const;
+  // Keeps the ranges.
+  [[nodiscard]] NamePattern Without(const NamePattern& excluded) const;
   // Every name that matches lies in one of them. There is at least one.
   [[nodiscard]] const std::vector<Range>& ranges() const { return ranges_; }
   [[nodiscard]] bool MayMatchWithPrefix(const std::string& prefix) const;
 
  private:
   std::shared_ptr<const re2::RE2> expression_;
+  std::shared_ptr<const NamePattern> excluded_;
   std::vector<Range> ranges_ = {Range()};
   bool if_empty_ = false;
 };
+
+// The topics that a promotion selects.
+absl::StatusOr<NamePattern> PromotedBy(const pb::PromoteMirrorRequest& request);
+inline bool PromotesAll(const pb::PromoteMirrorRequest& request) {
+  return request.topics().empty() && request.exclude_topics().empty();
+}
+inline bool SelectSame(const pb::PromoteMirrorRequest& a, const pb::PromoteMirrorRequest& b) {
+  return a.topics() == b.topics() && a.exclude_topics() == b.exclude_topics();
+}
 
 // A name that nobody uses, so that only a right on all names with this prefix covers it.
 std::string ProbeName(const std::string& prefix);
