@@ -32,15 +32,20 @@ PCRE2_SPTR BytesOf(std::string_view text) {
 
 // RabbitMQ's PCRE reads the hyphen in [\w-.] and an unknown escape such as \y as the character
 // itself, and PCRE2 refuses both. Rewrites the place of such an error, and returns whether it was
-// one.
+// one. PCRE2 10.42 reports the offset of that character, and 10.47 the offset behind it.
 bool SpellForPcre2(int error, size_t offset, std::string& text) {
-  if (offset == 0 || offset >= text.size()) return false;
-  if (error == PCRE2_ERROR_CLASS_INVALID_RANGE && text[offset] == '-') {
-    text.insert(offset, 1, '\\');
+  if (offset == 0 || offset > text.size()) return false;
+  if (error == PCRE2_ERROR_CLASS_INVALID_RANGE) {
+    const size_t hyphen = text[offset - 1] == '-' ? offset - 1 : offset;
+    if (hyphen == text.size() || text[hyphen] != '-') return false;
+    text.insert(hyphen, 1, '\\');
     return true;
   }
-  if (error != PCRE2_ERROR_UNKNOWN_ESCAPE || text[offset - 1] != '\\') return false;
-  text.erase(offset - 1, 1);
+  const size_t backslash = text.rfind('\\', offset - 1);
+  if (error != PCRE2_ERROR_UNKNOWN_ESCAPE || backslash == std::string::npos ||
+      backslash + 2 < offset)
+    return false;
+  text.erase(backslash, 1);
   return true;
 }
 
