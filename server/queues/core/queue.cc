@@ -42,6 +42,7 @@ absl::Status Queue::Restore(const Row& row) {
   delayed_.Restore(progress.delayed());
   window_.Restore(progress.deduplication());
   counters_ = progress.counters();
+  holds_moved_ = progress.holds_moved();
   if (progress.has_topic_records_lost_ms())
     topic_records_lost_ms_ = progress.topic_records_lost_ms();
   rates_.Reset(counters_);
@@ -181,6 +182,7 @@ void Queue::Store(const Arrival& arrival) {
   if (WindowFor(publish) != nullptr)
     window_.Add(publish.deduplication_id(), now_ms + settings_.deduplication_ms);
   counters_.set_published(counters_.published() + 1);
+  if (publish.moved()) holds_moved_ = true;
   // A length limit consumes the head too, and should hold by the time the publish is confirmed.
   const bool consumed =
       consumers().size() > 0 || settings_.max_length || settings_.max_length_bytes;
@@ -300,6 +302,7 @@ QueueWaits Queue::Advance() {
   backlog_.Seal();
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();
+  if (holds_moved_ && ready() + unacknowledged() + delayed() == 0) holds_moved_ = false;
   had_pending_messages_ = has_pending_messages();
   waits.chunks = waits.chunks || !released;
   waits.retry =
@@ -328,6 +331,7 @@ void Queue::Save() {
   *progress.mutable_counters() = counters_;
   rates_.Note(context_.step.clock_ms(), counters_);
   progress.set_active_ms(dispatcher_.active_ms());
+  progress.set_holds_moved(holds_moved_);
   if (context_.level_9 && topic_records_lost_ms_)
     progress.set_topic_records_lost_ms(*topic_records_lost_ms_);
   std::string value = progress.SerializeAsString();
@@ -337,7 +341,7 @@ void Queue::Save() {
 }
 
 // A queue does not expire while it has dead letters to publish, or messages that a client holds or
-// that no client can have yet.
+// that no client can have yet. The clients of moved messages may still use the other broker.
 std::optional<MonoTime> Queue::ExpiryTime() const {
   if (!settings_.expires_ms || dispatcher_.consumers().size() > 0 ||
       backlog_.taken().outbound() > 0 || had_pending_messages_ || has_pending_messages())

@@ -102,7 +102,9 @@ class Queue {
   absl::Status RefuseAtLimit(const Arrival& arrival);
   bool CountIfDuplicate(const pb::QueuePublish& publish);
   void Store(const Arrival& arrival);
-  [[nodiscard]] bool has_pending_messages() const { return unacknowledged() + delayed() > 0; }
+  [[nodiscard]] bool has_pending_messages() const {
+    return holds_moved_ || unacknowledged() + delayed() > 0;
+  }
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
 
   QueueContext& context_;
@@ -122,6 +124,7 @@ class Queue {
   std::string saved_progress_;
   MonoTime used_at_;
   bool had_pending_messages_ = false;  // at the end of the last Advance
+  bool holds_moved_ = false;  // It has not been empty since a moved message arrived.
 };
 
 }  // namespace varve::server::queues

@@ -271,6 +271,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(address, routed.targets));
   VARVE_ASSIGN_OR_RETURN(routed.publish,
                          queues::MakePublish(request.message, queues::PublishOrigin::kBroker));
+  routed.publish.set_moved(parts.catalogue.feature_level() >= kFeatureLevel10);
   VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(routed.publish, parts.catalogue.feature_level()));
   RecordPublisher(parts, connection.identity(), connection.origin(), &routed.publish);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), address);

@@ -105,5 +105,28 @@ TEST_F(CountedMessagesTest, TheWaitForExpiryBeginsWhenNoMessageIsDelayedOrHeld) 
   EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
 }
 
+TEST_F(CountedMessagesTest, AfterAMovedMessageTheWaitForExpiryBeginsWhenTheQueueIsEmpty) {
+  Declare({{"x-expires", "integer: 500"}});
+  pb::QueueCommand moved = PublishOf("q", "12345", "", 0);
+  moved.mutable_publish()->set_moved(true);
+  ASSERT_EQ(ReasonIn(session_.Call(moved)), Reason::OK);
+  host_.Tick(1'000);
+  host_.Restart();
+  session_.Reattach();
+  host_.Tick(1'000);
+  Settle(Get(), pb::QueueSettle::ACKNOWLEDGE);
+  ASSERT_EQ(Publish(), Reason::OK);
+  host_.Tick(400);
+  EXPECT_EQ(Try("describe {}"), Reason::OK);
+  host_.Tick(100);
+  EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
+}
+
+TEST(QueueProgressSample, HoldsMoved) {
+  pb::QueueProgressValue progress;
+  ASSERT_TRUE(progress.ParseFromString("\xa0\x10\x01"));
+  EXPECT_TRUE(progress.holds_moved());
+}
+
 }  // namespace
 }  // namespace varve::server::queues::counted_messages_test
