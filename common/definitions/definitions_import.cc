@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <functional>
-#include <type_traits>
+#include <map>
+#include <tuple>
 #include <utility>
 
 #include "common/definitions/access_plan.h"
 #include "common/definitions/import_plan.h"
-#include "common/definitions/policy_order.h"
 
 namespace varve::definitions {
 namespace {
@@ -72,19 +72,11 @@ class Installation {
       undo_.emplace_back([this, former] { return calls_.Perform(former); });
     return AddContext(status, Describe(request));
   }
-  // Each step relies on those before it. If one has failed and may yet take effect, undoing the
-  // others could leave it to drop the messages of their queues, so they all stay.
-  absl::Status ChangePolicy(const PolicyStep& step) {
-    const auto& [before, after] = step;
-    const absl::Status status = !before ? Create<v1::SetPolicyReply>(std::vector{*after})
-                                : after ? Replace(*after, *before)
-                                        : Delete(*before);
-    // A policy from before feature level 9 with one of these keys would come back with RabbitMQ's
-    // matching rules, and leave its classic queues to a lower policy.
-    const bool cannot_return =
-        before && (before->policy().definition().contains("delivery-limit") ||
-                   before->policy().definition().contains("dead-letter-strategy"));
-    if (status.ok() ? cannot_return : InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED) {
+  // A policy that has taken effect, or still may, can have dropped messages, and other queues may
+  // rely on it. From then on nothing is undone.
+  absl::Status ChangePolicies(const google::protobuf::Message& request) {
+    absl::Status status = calls_.Perform(request);
+    if (status.ok() || InfoOf(ReasonOf(status)).outcome != Outcome::NOT_APPLIED) {
       in_doubt_ = true;
       undo_.clear();
     }
@@ -99,15 +91,10 @@ class Installation {
     for (; !undo_.empty(); undo_.pop_back()) VARVE_RETURN_IF_ERROR(undo_.back()());
     return absl::OkStatus();
   }
-  // Whether a request has failed that may have taken effect.
+  // Whether something may have taken effect that Undo does not take back.
   [[nodiscard]] bool in_doubt() const { return in_doubt_; }
 
  private:
-  absl::Status Delete(const v1::SetPolicyRequest& policy) {
-    undo_.emplace_back([this, policy] { return calls_.Perform(policy); });
-    return AddContext(calls_.Perform(OppositeOf(policy)), Describe(policy));
-  }
-
   template <class Reply, class Request>
   absl::Status CreateBatch(std::span<const Request> batch) {
     std::vector<std::string> creations, deletions;
@@ -117,10 +104,8 @@ class Installation {
     for (size_t i = 0; i < batch.size(); ++i) {
       const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
       bool created = reply.ok();
-      // A client may have declared the entity since the plan was made. A policy that exists is
-      // from an attempt whose answer was lost, and must not outlive those that outrank it.
-      if constexpr (requires { reply->created(); } && !std::is_same_v<Reply, v1::SetPolicyReply>)
-        created = created && reply->created();
+      // A client may have declared the entity since the plan was made.
+      if constexpr (requires { reply->created(); }) created = created && reply->created();
       if (created) deletions.push_back(OppositeOf(batch[i]).SerializeAsString());
       if (reply.ok()) continue;
       status.Update(AddContext(reply.status(), Describe(batch[i])));
@@ -165,17 +150,53 @@ absl::Status ProtectVirtualHosts(const ImportPlan& plan, Installation& installat
   return absl::OkStatus();
 }
 
-absl::Status InstallPolicies(ClusterCalls& calls, const ImportPlan& plan,
-                             Installation& installation) {
-  if (plan.policy_hosts.empty()) return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const std::vector<PolicyStep> steps,
-                         OrderPolicyChanges(calls, plan.missing.policies, plan.policy_hosts));
-  for (const PolicyStep& step : steps) VARVE_RETURN_IF_ERROR(installation.ChangePolicy(step));
+// Policies come before operator policies, and within each kind the one that wins comes first.
+std::tuple<bool, int64_t, std::string> RankOf(const v1::SetPolicyRequest& request) {
+  return {request.operator_policy(), -int64_t{request.policy().priority()},
+          request.policy().name()};
+}
+
+// They change in one step, because a mixture of old and new ones could drop a queue's messages.
+absl::Status InstallPoliciesOfHost(const ImportPlan& plan, const std::string& host,
+                                   std::vector<v1::SetPolicyRequest> policies,
+                                   Installation& installation) {
+  std::ranges::sort(policies, {}, RankOf);
+  v1::SetPolicyRequest all = policies.front();
+  for (const v1::SetPolicyRequest& other : std::span(policies).subspan(1))
+    *(other.operator_policy() ? all.add_with_operator_policies() : all.add_with_policies()) =
+        other.policy();
+  if (policies.size() > 1) all.add_required_features("policies_together");
+  absl::Status status = installation.ChangePolicies(all);
+  // A cluster below feature level 10 takes one at a time. New policies of one kind, from the
+  // highest down, still give each queue its final one at once.
+  const bool one_kind = policies.front().operator_policy() == policies.back().operator_policy();
+  if (ReasonOf(status) != Reason::UNSUPPORTED_FEATURE ||
+      plan.hosts_of_replaced_policies.contains(host) ||
+      !(one_kind || plan.new_hosts.contains(host)))
+    return AddContext(status, Describe("the policies of virtual host", "", host));
+  for (const v1::SetPolicyRequest& policy : policies)
+    VARVE_RETURN_IF_ERROR(AddContext(installation.ChangePolicies(policy), Describe(policy)));
+  return absl::OkStatus();
+}
+
+absl::Status InstallPolicies(const ImportPlan& plan, Installation& installation) {
+  std::map<std::string, std::vector<v1::SetPolicyRequest>> by_host;
+  for (const v1::SetPolicyRequest& request : plan.missing.policies)
+    by_host[HostName(request.policy().virtual_host())].push_back(request);
+  for (auto& [host, policies] : by_host)
+    VARVE_RETURN_IF_ERROR(InstallPoliciesOfHost(plan, host, std::move(policies), installation));
+  // Leftovers go from the lowest up, so that none of them takes over the queues of another.
+  std::vector<v1::SetPolicyRequest> leftovers = plan.leftover_policies;
+  std::ranges::sort(leftovers, std::greater(), RankOf);
+  std::ranges::stable_sort(leftovers, {}, &v1::SetPolicyRequest::operator_policy);
+  for (const v1::SetPolicyRequest& policy : leftovers)
+    VARVE_RETURN_IF_ERROR(
+        AddContext(installation.ChangePolicies(OppositeOf(policy)), Describe(policy)));
   return absl::OkStatus();
 }
 
 // Policies come last, because one may drop messages of existing queues, which nothing can undo.
-absl::Status Install(ClusterCalls& calls, const ImportPlan& plan, Installation& installation) {
+absl::Status Install(const ImportPlan& plan, Installation& installation) {
   const Definitions& missing = plan.missing;
   VARVE_RETURN_IF_ERROR(InstallVirtualHosts(plan, installation));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateUserReply>(missing.users));
@@ -183,13 +204,13 @@ absl::Status Install(ClusterCalls& calls, const ImportPlan& plan, Installation& 
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateExchangeReply>(missing.exchanges));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateQueueReply>(missing.queues));
   VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateBindingReply>(missing.bindings));
-  VARVE_RETURN_IF_ERROR(InstallPolicies(calls, plan, installation));
+  VARVE_RETURN_IF_ERROR(InstallPolicies(plan, installation));
   return ProtectVirtualHosts(plan, installation);
 }
 
 absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
   Installation installation(calls);
-  absl::Status status = Install(calls, plan, installation);
+  absl::Status status = Install(plan, installation);
   if (status.ok()) return status;
   const absl::Status undone = installation.Undo();
   if (undone.ok() && !installation.in_doubt())
@@ -201,7 +222,9 @@ absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
 
 ImportReport ReportOf(ImportPlan plan, bool dry_run) {
   const Definitions& missing = plan.missing;
-  ImportReport report{.dry_run = dry_run, .omissions = std::move(plan.missing.omissions)};
+  ImportReport report{.dry_run = dry_run,
+                      .omissions = std::move(plan.missing.omissions),
+                      .warnings = std::move(plan.warnings)};
   const auto count = [&](const std::string& kind, size_t written, size_t changed = 0) {
     report.counts.push_back({kind, written - changed, plan.existing[kind], changed});
   };
@@ -212,14 +235,16 @@ ImportReport ReportOf(ImportPlan plan, bool dry_run) {
   count("exchanges", missing.exchanges.size());
   count("queues", missing.queues.size());
   count("bindings", missing.bindings.size());
-  count("policies", missing.policies.size(), plan.former_policies.size());
+  count("policies", missing.policies.size(), plan.hosts_of_replaced_policies.size());
   return report;
 }
 
 }  // namespace
 
 Json ToJson(const ImportReport& report) {
-  Json json = {{"dry_run", report.dry_run}, {"not_carried_over", Json::array()}};
+  Json json = {{"dry_run", report.dry_run},
+               {"not_carried_over", Json::array()},
+               {"warnings", Json::array()}};
   for (const ImportReport::Count& count : report.counts) {
     json["created"][count.kind] = count.created;
     json["existing"][count.kind] = count.existing;
@@ -228,6 +253,7 @@ Json ToJson(const ImportReport& report) {
   json["created"]["acls"] = json["existing"]["acls"] = 0;  // Permissions were ACLs before 0.3.0.
   for (const Omission& omission : report.omissions)
     json["not_carried_over"].push_back(ToJson(omission));
+  for (const Omission& warning : report.warnings) json["warnings"].push_back(ToJson(warning));
   return json;
 }
 

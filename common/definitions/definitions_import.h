@@ -26,12 +26,13 @@ struct ImportReport {
   bool dry_run = false;
   std::vector<Count> counts = {};
   std::vector<Omission> omissions = {};
+  std::vector<Omission> warnings = {};  // about entities that are carried over
 };
 Json ToJson(const ImportReport& report);
 
 // It checks the whole file against the cluster first. If the cluster refuses an entity later all
-// the same, it deletes those that it has created and restores those that it has changed. The error
-// says whether that succeeded.
+// the same, it deletes those that it has created and restores those that it has changed, unless a
+// policy has taken effect. The error says whether that succeeded.
 absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string file,
                                                const ImportOptions& options);
 

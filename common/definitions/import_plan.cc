@@ -32,8 +32,16 @@ void MoveToDefaultHost(v1::SetPolicyRequest& request) {
   request.mutable_policy()->clear_virtual_host();
 }
 
-bool IsMismatch(const absl::Status& trial) {
-  return MessageOf(trial).starts_with("inequivalent arg");
+std::string KeyOf(const v1::SetPolicyRequest& request) {
+  return StrCat(request.operator_policy(), "\n", HostName(request.policy().virtual_host()), "\n",
+                request.policy().name());
+}
+
+// The operator policy that docs/guides/moving-from-rabbitmq.md gives RabbitMQ during a move.
+bool IsPolicyOfMove(const v1::SetPolicyRequest& request) {
+  const auto& definition = request.policy().definition();
+  return request.operator_policy() && request.policy().name() == "move" && definition.size() == 1 &&
+         definition.contains("delivery-limit") && definition.at("delivery-limit").integer() == -1;
 }
 
 // Whether the request would change the virtual host.
@@ -43,12 +51,6 @@ bool Changes(const v1::CreateVirtualHostRequest& request, const v1::VirtualHost&
   if (request.settings().has_tags()) wanted.clear_tags();
   wanted.MergeFrom(request.settings());
   return wanted.SerializeAsString() != current.SerializeAsString();
-}
-
-// Whether a trial in "/" has succeeded, or has failed only for what that virtual host contains.
-bool IsValidElsewhere(const absl::Status& trial) {
-  return trial.ok() || IsMismatch(trial) || ReasonOf(trial) == Reason::QUEUE_LOCKED ||
-         ReasonOf(trial) == Reason::PERMISSION_DENIED;
 }
 
 bool IsPredeclaredExchange(std::string_view name) {
@@ -76,6 +78,16 @@ class ImportPlanner {
   // Asks the cluster whether each request would create something, and passes the outcome to `use`.
   template <class Reply, class Request, class Use>
   absl::Status Validate(std::span<Request> requests, const Use& use);
+  // Whether a trial has failed because the queue or exchange exists with other settings.
+  [[nodiscard]] bool IsMismatch(const HostedName& name, const absl::Status& trial) const {
+    return ReasonOf(trial) == Reason::QUEUE_MISMATCH ||
+           (ReasonOf(trial) == Reason::QUEUE_PRECONDITION_FAILED && old_exchanges_.contains(name));
+  }
+  // Whether a trial in "/" has succeeded, or has failed only for what that virtual host contains.
+  [[nodiscard]] bool IsValidElsewhere(const std::string& name, const absl::Status& trial) const {
+    return trial.ok() || IsMismatch({"/", name}, trial) ||
+           ReasonOf(trial) == Reason::QUEUE_LOCKED || ReasonOf(trial) == Reason::PERMISSION_DENIED;
+  }
   absl::Status CheckHost(const std::string& virtual_host) const;
   absl::Status CheckEnds(const v1::Binding& binding);
   absl::Status KeepIfDifferent(const std::string& kind, const HostedName& name,
@@ -89,6 +101,7 @@ class ImportPlanner {
   Definitions wanted_;
   ImportPlan plan_;
   std::set<std::string> old_hosts_, new_hosts_;
+  std::set<HostedName> old_exchanges_;
   // Whether each known exchange or queue will exist after the import.
   std::map<HostedName, bool> exchanges_, queues_;
 };
@@ -116,8 +129,8 @@ absl::Status ImportPlanner::Validate(std::span<Request> requests, const Use& use
     const std::vector<ClusterCalls::Answer> answers = calls_.CallAll(MethodOf(batch[0]), trials);
     for (size_t i = 0; i < batch.size(); ++i) {
       const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
-      const bool valid_there =
-          new_hosts_.contains(NameOf(batch[i]).first) && IsValidElsewhere(reply.status());
+      const bool valid_there = new_hosts_.contains(NameOf(batch[i]).first) &&
+                               IsValidElsewhere(NameOf(batch[i]).second, reply.status());
       const bool creates = valid_there || (reply.ok() && reply->created());
       const absl::Status used =
           use(batch[i], valid_there ? absl::OkStatus() : reply.status(), creates);
@@ -156,13 +169,19 @@ absl::Status ImportPlanner::PlanVirtualHosts() {
 
 absl::Status ImportPlanner::KeepIfDifferent(const std::string& kind, const HostedName& name,
                                             const absl::Status& trial) {
-  if (!IsMismatch(trial)) return trial;
+  if (!IsMismatch(name, trial)) return trial;
   Omit(kind, name,
        StrCat("It exists with other settings, and keeps them: ", MessageOf(trial), "."));
   return absl::OkStatus();
 }
 
 absl::Status ImportPlanner::PlanExchanges() {
+  if (wanted_.exchanges.empty() && wanted_.bindings.empty()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(VisitAllPages<v1::ListExchangesReply>(
+      calls_, ListingOf<v1::ListExchangesRequest>(""), [&](const v1::ListExchangesReply& page) {
+        for (const v1::Exchange& exchange : page.exchanges())
+          old_exchanges_.emplace(HostName(exchange.virtual_host()), exchange.name());
+      }));
   std::erase_if(wanted_.exchanges, [&](const v1::CreateExchangeRequest& request) {
     const std::string& name = request.exchange().name();
     if (IsPredeclaredExchange(name)) return true;
@@ -173,7 +192,7 @@ absl::Status ImportPlanner::PlanExchanges() {
   });
   const auto use = [&](v1::CreateExchangeRequest& request, const absl::Status& status,
                        bool creates) {
-    exchanges_[NameOf(request)] = status.ok() || IsMismatch(status);
+    exchanges_[NameOf(request)] = status.ok() || IsMismatch(NameOf(request), status);
     const std::string& type = request.exchange().type();
     // The types of plugins begin with "x-". Any other unknown type is a mistake in the file.
     if (ReasonOf(status) == Reason::INVALID_EXCHANGE_TYPE && type.starts_with("x-")) {
@@ -208,6 +227,10 @@ absl::Status ImportPlanner::PlanQueues() {
       ++plan_.existing["queues"];
       return KeepIfDifferent("queue", NameOf(request), status);
     }
+    if (request.auto_delete() && !request.arguments().contains("x-expires"))
+      plan_.warnings.push_back({"queue", request.virtual_host(), request.queue(),
+                                "It is auto-delete, and collects messages until a consumer has "
+                                "come and gone. Delete it if no client will use this name."});
     plan_.missing.queues.push_back(std::move(request));
     return status;
   };
@@ -218,16 +241,14 @@ absl::Status ImportPlanner::PlanQueues() {
 absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
   const std::string& host = binding.virtual_host();
   VARVE_RETURN_IF_ERROR(CheckHost(host));
-  const auto absent = [](std::string_view kind, const std::string& name) {
-    return MakeError(Reason::INVALID_REQUEST, kind, " ", QuoteText(name),
-                     " is neither in the definitions nor in the cluster");
-  };
   const auto check_exchange = [&](const std::string& name) {
     if (name.empty()) return MakeError(Reason::INVALID_REQUEST, "it names the default exchange");
     if (name.starts_with("amq.") || name.starts_with("varve.topic."))
       exchanges_.try_emplace({host, name},
                              !name.starts_with("amq.") || IsPredeclaredExchange(name));
-    return exchanges_.contains({host, name}) ? absl::OkStatus() : absent("exchange", name);
+    if (exchanges_.contains({host, name})) return absl::OkStatus();
+    return MakeError(Reason::INVALID_REQUEST, "exchange ", QuoteText(name),
+                     " is neither in the definitions nor in the cluster");
   };
   VARVE_RETURN_IF_ERROR(check_exchange(binding.source()));
   const std::string& name = binding.destination();
@@ -240,17 +261,12 @@ absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
   absl::Status found =
       new_hosts_.contains(host) ? MakeError(Reason::UNKNOWN_QUEUE, "") : calls_.Perform(request);
   queues_[{host, name}] = found.ok();
-  if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return found;
-  return name.starts_with("amq.") ? absl::OkStatus() : absent("queue", name);
+  return ReasonOf(found) == Reason::UNKNOWN_QUEUE ? absl::OkStatus() : found;
 }
 
 absl::Status ImportPlanner::PlanBindings() {
   if (wanted_.bindings.empty()) return absl::OkStatus();
-  VARVE_RETURN_IF_ERROR(VisitAllPages<v1::ListExchangesReply>(
-      calls_, ListingOf<v1::ListExchangesRequest>(""), [&](const v1::ListExchangesReply& page) {
-        for (const v1::Exchange& exchange : page.exchanges())
-          exchanges_.try_emplace({HostName(exchange.virtual_host()), exchange.name()}, true);
-      }));
+  for (const HostedName& name : old_exchanges_) exchanges_.try_emplace(name, true);
   std::map<std::string, v1::CreateBindingRequest*> missing;
   for (v1::CreateBindingRequest& request : wanted_.bindings) {
     const v1::Binding& binding = request.binding();
@@ -279,23 +295,32 @@ absl::Status ImportPlanner::PlanPolicies() {
   if (wanted_.policies.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListPoliciesReply>(
                                                 ListingOf<v1::ListPoliciesRequest>("")));
-  std::map<std::string, v1::SetPolicyRequest> current;
+  std::set<std::string> hosts;
+  for (const v1::SetPolicyRequest& request : wanted_.policies)
+    hosts.insert(HostName(request.policy().virtual_host()));
+  std::map<std::string, v1::Policy> current;
   for (const bool is_operator : {false, true}) {
     for (const v1::Policy& policy : is_operator ? listed.operator_policies() : listed.policies()) {
       v1::SetPolicyRequest request;
       *request.mutable_policy() = policy;
-      request.set_keep_unknown_keys(true);
-      if (is_operator) SelectOperatorPolicy(request);
-      current[KeyOf(request)] = request;
+      request.set_operator_policy(is_operator);
+      current[KeyOf(request)] = policy;
+      if (policy.name().starts_with("varve.import.") &&
+          hosts.contains(HostName(policy.virtual_host())))
+        plan_.leftover_policies.push_back(request);
     }
   }
   std::erase_if(wanted_.policies, [&](const v1::SetPolicyRequest& request) {
-    plan_.policy_hosts.insert(HostName(request.policy().virtual_host()));
+    if (IsPolicyOfMove(request)) {
+      Omit("operator policy", NameOf(request),
+           "It is left out, because it only lifts RabbitMQ's delivery limits during the move.");
+      return true;
+    }
     const auto found = current.find(KeyOf(request));
     if (found == current.end()) return false;
     ++plan_.existing["policies"];
-    if (ToJson(found->second.policy()) == ToJson(request.policy())) return true;
-    plan_.former_policies.insert(*found);
+    if (ToJson(found->second) == ToJson(request.policy())) return true;
+    plan_.hosts_of_replaced_policies.insert(HostName(request.policy().virtual_host()));
     return false;
   });
   const auto use = [&](v1::SetPolicyRequest& request, const absl::Status& status, bool) {
@@ -323,11 +348,6 @@ absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitio
   VARVE_RETURN_IF_ERROR(planner.PlanPolicies());
   VARVE_RETURN_IF_ERROR(planner.PlanUsers());
   return planner.Take();
-}
-
-std::string KeyOf(const v1::SetPolicyRequest& request) {
-  return StrCat(request.operator_policy(), "\n", HostName(request.policy().virtual_host()), "\n",
-                request.policy().name());
 }
 
 std::string Describe(const v1::CreateVirtualHostRequest& request) {

@@ -167,12 +167,31 @@ def test_a_bad_file_changes_nothing(shared_cluster, api):
             ("queues", {"name": "q", "vhost": "new", "durable": False}, "defined twice"),
             ("queues", {"name": "q", "vhost": "absent"}, 'virtual host "absent" is neither'),
             ("queues", {"vhost": "new"}, 'entry 3 of "queues": "name" is missing'),
-            ("bindings", binding | {"destination": "absent"}, 'queue "absent" is neither'),
+            ("bindings", binding | {"source": "absent"}, 'exchange "absent" is neither'),
             ("bindings", binding | {"arguments": {"x-match": "some"}}, "the import was undone")):
         bad = good | {kind: [*good.get(kind, []), entry]}
         done = shared_cluster.cli.attempt("definitions", "import", "-", stdin=json.dumps(bad))
         assert done.returncode != 0 and cause in done.stderr, done.stderr
         assert api.get("definitions") == before, cause
+
+
+def test_the_export_of_a_running_rabbitmq_during_a_move_is_imported(shared_cluster, api, name):
+    move = {"pattern": "", "apply-to": "quorum_queues", "priority": -1, "definition": {"delivery-limit": -1}}
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"exchanges/{name}/events", {"type": "direct", "durable": True})
+    report = load(shared_cluster, {
+        "queues": [{"name": "worker-7", "auto_delete": True},
+                   {"name": "expiring", "auto_delete": True, "arguments": {"x-expires": 600_000}}],
+        "exchanges": [{"name": "events", "type": "fanout"}],
+        "bindings": [{"source": "events", "destination": queue, "destination_type": "queue"}
+                     for queue in ("worker-7", "an-exclusive-queue")],
+        "parameters": [{"component": "operator_policy", "name": "move", "value": move}]}, "--vhost", name)
+    assert left_out(report) == {("exchange", "events"), ("binding from", "events"), ("operator policy", "move")}
+    assert [each["name"] for each in report["warnings"]] == ["worker-7"]
+    assert report["created"]["bindings"] == 1 and api.get(f"operator-policies/{name}") == []
+    invalid = {"exchanges": [{"name": "late", "type": "x-delayed-message"}]}
+    assert "x-delayed-type" in shared_cluster.cli.attempt("definitions", "import", "-", "--vhost", name,
+                                                          stdin=json.dumps(invalid)).stderr
 
 
 def test_files_from_windows_read_alike_or_name_the_cause(shared_cluster, api, tmp_path):

@@ -204,23 +204,22 @@ def test_a_new_overflow_does_not_meet_the_old_operator_limit(shared_cluster, api
         assert api.get(f"queues/{name}/work")["messages"] == 3
 
 
-class ProxyThatLosesAnAnswer(rpc.grpc.GenericRpcHandler):
-    """Sets the policy for ".*" without saying so. With `repeats`, it answers a second attempt and refuses the next."""
+class PolicyProxy(rpc.grpc.GenericRpcHandler):
+    """Loses the answer to a change of policies, or refuses several at once as a broker of release 0.3.0 does."""
 
-    def __init__(self, broker, repeats):
-        self.broker, self.repeats, self.active = broker, repeats, True
+    def __init__(self, broker, fault):
+        self.broker, self.fault = broker, fault
 
     def service(self, details):
         def forward(request, context):
             call = self.broker.channel.unary_unary(details.method)
-            if self.active and details.method.endswith("/SetPolicy"):
+            if details.method.endswith("/SetPolicy"):
                 change = rpc.MESSAGES["SetPolicyRequest"].FromString(request)
-                if not change.validate_only and change.policy.pattern == ".*":
+                if self.fault == "lost" and not change.validate_only:
                     call(request, timeout=20)
-                    if not self.repeats:
-                        context.abort(rpc.grpc.StatusCode.INTERNAL, "the answer was lost")
-                elif not change.validate_only and change.policy.name == "last":
-                    change.policy.pattern = "("
+                    context.abort(rpc.grpc.StatusCode.INTERNAL, "the answer was lost")
+                if self.fault == "old" and change.with_policies:
+                    change.required_features.append("unknown")
                     request = change.SerializeToString()
             try:
                 return call(request, timeout=20)
@@ -231,36 +230,32 @@ class ProxyThatLosesAnAnswer(rpc.grpc.GenericRpcHandler):
         return rpc.grpc.unary_unary_rpc_method_handler(forward)
 
 
-@pytest.mark.parametrize(("repeats", "replaces"), [(False, False), (True, False), (True, True)])
-def test_a_failed_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, repeats, replaces):
+@pytest.mark.parametrize("fault", ["lost", "old"])
+def test_an_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, fault):
     address = reserved_address()
     cluster = make_cluster(1, {"advertise": address})
-    api, proxy = Management.of(cluster[1]), ProxyThatLosesAnAnswer(cluster[1], repeats)
-    server = rpc.grpc.server(concurrent.futures.ThreadPoolExecutor(16), [proxy])
+    api = Management.of(cluster[1])
+    server = rpc.grpc.server(concurrent.futures.ThreadPoolExecutor(16), [PolicyProxy(cluster[1], fault)])
     server.add_insecure_port(address)
     server.start()
     cluster.servers = address
-    file = {"policies": [policy("keep", {"max-length": 9}, priority=2),
-                         policy("rest", {"max-length": 1}, pattern=".*", priority=1),
-                         policy("last", {"max-length": 1}, pattern="last")]}
+
+    def attempt(limit):
+        file = {"policies": [policy("rest", {"max-length": limit}, pattern=".*", priority=1),
+                             policy("keep", {"max-length": 9 * limit}, priority=2)]}
+        return cluster.cli.attempt("definitions", "import", "-", "--vhost", "/", stdin=json.dumps(file))
+
     try:
         api.call("PUT", "queues/%2F/work", {"durable": True})
         for _ in range(3):
             api.call("POST", "exchanges/%2F/amq.default/publish",
                      {"properties": {}, "routing_key": "work", "payload": "x", "payload_encoding": "string"})
-        if replaces:
-            api.call("PUT", "policies/%2F/keep", policy("keep", {"delivery-limit": 5}, priority=2))
-            api.call("PUT", "policies/%2F/last", policy("last", {"max-length": 2}, pattern="last", priority=3))
-        failed = cluster.cli.attempt("definitions", "import", "-", "--vhost", "/", stdin=json.dumps(file))
-        assert ("was undone" if repeats and not replaces else "may remain") in failed.stderr
-        assert api.get("queues/%2F/work")["messages"] == 3
-        if replaces:
-            assert api.get("policies/%2F/keep")["definition"] == {"max-length": 9}
-        else:
-            assert {each["name"] for each in api.get("policies")} == (set() if repeats else {"keep", "rest"})
-        proxy.active = False
-        load(cluster, file, "--vhost", "/")
-        assert (api.get("queues/%2F/work")["messages"], len(api.get("policies"))) == (3, 3)
+        first = attempt(1)
+        assert "may remain" in first.stderr if fault == "lost" else first.returncode == 0
+        assert (api.get("queues/%2F/work")["messages"], len(api.get("policies"))) == (3, 2)
+        assert ("may remain" if fault == "lost" else "was undone") in attempt(2).stderr
+        limits = {each["definition"]["max-length"] for each in api.get("policies")}
+        assert limits == ({2, 18} if fault == "lost" else {1, 9})
     finally:
         server.stop(None)
 

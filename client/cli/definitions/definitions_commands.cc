@@ -107,6 +107,9 @@ std::string RenderImport(const definitions::ImportReport& report, OutputFormat f
   if (!report.omissions.empty()) text += "\nNot carried over:\n";
   for (const definitions::Omission& omission : report.omissions)
     text += StrCat("  ", OmissionLine(omission), "\n");
+  if (!report.warnings.empty()) text += "\nWarnings:\n";
+  for (const definitions::Omission& warning : report.warnings)
+    text += StrCat("  ", OmissionLine(warning), "\n");
   return text;
 }
 

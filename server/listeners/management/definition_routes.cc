@@ -88,7 +88,7 @@ HttpResult PostDefinitions(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const definitions::ImportReport report,
                          definitions::ImportDefinitions(*call.cluster, std::move(call.body),
                                                         {call.virtual_host(), dry_run}));
-  if (report.omissions.empty() && !report.dry_run) return DoneAnswer();
+  if (report.omissions.empty() && report.warnings.empty() && !report.dry_run) return DoneAnswer();
   return JsonAnswer(ToJson(report));
 }
 

@@ -93,7 +93,7 @@ absl::Status RouteCore::Execute(const pb::RouteRequest& request) {
     case pb::RouteRequest::kUnbind:
       return Unbind(WithSortedArguments(request.unbind()));
     case pb::RouteRequest::kSetPolicy:
-      return SetPolicy(request.set_policy(), request.replaced_policy());
+      return SetPolicies(request);
     case pb::RouteRequest::kDeletePolicy:
       return DeletePolicy(request.delete_policy(), request.replaced_policy());
     case pb::RouteRequest::kDropQueue:
@@ -221,14 +221,19 @@ void RouteCore::RemoveExchange(const std::string& name) {
   Record(std::move(change));
 }
 
-absl::Status RouteCore::SetPolicy(const pb::QueuePolicy& policy, const pb::QueuePolicy& replaced) {
+absl::Status RouteCore::SetPolicies(const pb::RouteRequest& request) {
   const queues::PolicySet& policies = table_.policies();
-  if (policies.Contains(policy)) return absl::OkStatus();
-  size_t count = policies.by_name().size() + 1;
-  size_t bytes = policies.bytes() + policy.ByteSizeLong();
-  if (const queues::PolicyRef current = policies.Find(policy.name())) {
-    if (!CheckSameCoverage(current->stored(), policy).ok())
-      VARVE_RETURN_IF_ERROR(CheckSameCoverage(current->stored(), replaced));
+  std::vector<const pb::RouteRequest*> parts = {&request};
+  for (const pb::RouteRequest& part : request.together()) parts.push_back(&part);
+  std::erase_if(parts, [&](const auto* part) { return policies.Contains(part->set_policy()); });
+  size_t count = policies.by_name().size() + parts.size();
+  size_t bytes = policies.bytes();
+  for (const pb::RouteRequest* part : parts) {
+    bytes += part->set_policy().ByteSizeLong();
+    const queues::PolicyRef current = policies.Find(part->set_policy().name());
+    if (current == nullptr) continue;
+    if (!CheckSameCoverage(current->stored(), part->set_policy()).ok())
+      VARVE_RETURN_IF_ERROR(CheckSameCoverage(current->stored(), part->replaced_policy()));
     --count;
     bytes -= current->stored().ByteSizeLong();
   }
@@ -236,9 +241,11 @@ absl::Status RouteCore::SetPolicy(const pb::QueuePolicy& policy, const pb::Queue
     return MakeError(Reason::QUEUE_LIMIT, "the cluster would have ", count, " policies of ", bytes,
                      " bytes; the limits are ", queues::kMaxPolicies, " and ",
                      queues::kMaxPolicyBytes);
-  pb::RouteChange change;
-  *change.mutable_policy() = policy;
-  Record(std::move(change));
+  for (const pb::RouteRequest* part : parts) {
+    pb::RouteChange change;
+    *change.mutable_policy() = part->set_policy();
+    Record(std::move(change), /*joins_previous=*/part != parts.front());
+  }
   return absl::OkStatus();
 }
 
@@ -257,20 +264,21 @@ void RouteCore::RemovePolicy(const std::string& name) {
   Record(std::move(change));
 }
 
-void RouteCore::Record(pb::RouteChange change) {
+void RouteCore::Record(pb::RouteChange change, bool joins_previous) {
   table_.Apply(change);
   ++version_;
   if (change.has_policy()) policy_version_ = version_;
-  untaken_.push_back({KeyOf(change), std::nullopt});
-  if (!change.removed()) untaken_.back().value = change.SerializeAsString();
+  untaken_.push_back({{KeyOf(change), std::nullopt}, joins_previous});
+  if (!change.removed()) untaken_.back().record.value = change.SerializeAsString();
   recent_.push_back(std::move(change));
   if (recent_.size() > kRecentChanges) recent_.pop_front();
 }
 
 std::vector<storage::StateBatch::Change> RouteCore::TakeChanges(size_t max_bytes) {
   std::vector<storage::StateBatch::Change> changes;
-  for (size_t bytes = 0; !untaken_.empty() && bytes < max_bytes; untaken_.pop_front()) {
-    storage::StateBatch::Change& next = untaken_.front();
+  for (size_t bytes = 0; !untaken_.empty(); untaken_.pop_front()) {
+    if (bytes >= max_bytes && !untaken_.front().joins_previous) break;
+    storage::StateBatch::Change& next = untaken_.front().record;
     bytes += next.key.size() + (next.value ? next.value->size() : 0);
     changes.push_back(std::move(next));
   }

@@ -57,16 +57,22 @@ class RouteCore {
   // Also removes the auto-delete exchanges that lose their last binding, and so on from there.
   void RemoveBindings(std::vector<pb::RouteBinding> bindings);
   void RemoveExchange(const std::string& name);
-  absl::Status SetPolicy(const pb::QueuePolicy& policy, const pb::QueuePolicy& replaced);
+  absl::Status SetPolicies(const pb::RouteRequest& request);
   absl::Status DeletePolicy(const std::string& name, const pb::QueuePolicy& replaced);
   void RemovePolicy(const std::string& name);
-  void Record(pb::RouteChange change);
+  // A change that `joins_previous` is committed in the same batch as the one before it.
+  void Record(pb::RouteChange change, bool joins_previous = false);
+
+  struct Untaken {
+    storage::StateBatch::Change record;
+    bool joins_previous = false;
+  };
 
   RouteTable table_;
   uint64_t version_ = 0;
   uint64_t policy_version_ = 0;
   std::deque<pb::RouteChange> recent_;  // the last one made `version_`
-  std::deque<storage::StateBatch::Change> untaken_;
+  std::deque<Untaken> untaken_;
 };
 
 }  // namespace varve::server::routes

@@ -1,9 +1,8 @@
-#include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
@@ -116,9 +115,13 @@ void WithPolicies(const ScopeRef& scope, QueueReply<T> reply, Use use) {
 
 void SubmitPolicyChange(const ScopeRef& scope, pb::RouteRequest request, bool result,
                         QueueReply<bool> reply) {
-  auto audited = [scope, change = AuditedRouteRequest(request), result,
+  std::vector<AuditedChange> changes = {AuditedRouteRequest(request)};
+  for (const pb::RouteRequest& part : request.together())
+    changes.push_back(AuditedRouteRequest(part));
+  auto audited = [scope, changes = std::move(changes), result,
                   reply = std::move(reply)](const absl::Status& status) mutable {
-    scope->connection->Audit(change.action, change.what, status);
+    for (const AuditedChange& change : changes)
+      scope->connection->Audit(change.action, change.what, status);
     if (!status.ok()) return reply(status);
     reply(result);
   };
@@ -139,49 +142,43 @@ absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy,
   return AuthorizeNewPolicy(scope, *policy);
 }
 
-bool HasSameEntries(const pb::FieldTable& one, const pb::FieldTable& other) {
-  return one.entries_size() == other.entries_size() &&
-         std::ranges::all_of(one.entries(), [&other](const pb::FieldEntry& entry) {
-           const pb::FieldValue* const value = queues::FindField(other, entry.name());
-           return value != nullptr &&
-                  value->SerializeAsString() == entry.value().SerializeAsString();
-         });
-}
-
-// Whether this is an import's temporary copy of a policy from before feature level 9, which must
-// reach the same queues as its original. common/definitions/policy_order.cc makes these names.
-bool CopiesOlderPolicy(const queues::PolicySet& policies, const pb::QueuePolicy& copy) {
-  if (!queues::PlainName(copy.name()).starts_with("varve.import.")) return false;
-  return std::ranges::any_of(policies.by_name(), [&copy](const auto& each) {
-    const pb::QueuePolicy& original = each.second->stored();
-    return !original.rabbitmq_rules() &&
-           each.second->host() == queues::VirtualHost::Of(copy.name()) &&
-           copy.name().ends_with(StrCat(".of.", Crc32c(queues::PlainName(original.name())))) &&
-           original.pattern() == copy.pattern() && original.apply_to() == copy.apply_to() &&
-           HasSameEntries(original.definition(), copy.definition());
-  });
+absl::Status AdmitPolicies(const ChannelScope& scope, std::vector<pb::QueuePolicy>& policies,
+                           bool keep_unknown_keys) {
+  std::set<std::string> names;
+  for (pb::QueuePolicy& policy : policies) {
+    VARVE_RETURN_IF_ERROR(AdmitPolicy(scope, &policy, keep_unknown_keys));
+    if (!names.insert(policy.name()).second)
+      return MakeError(Reason::INVALID_POLICY, "the request names the policy ",
+                       QuoteText(queues::PolicyNameIn(policy.name())), " twice");
+  }
+  if (policies.size() == 1) return absl::OkStatus();
+  return scope.backend.parts().catalogue.RequireFeatureLevel(kFeatureLevel10,
+                                                             "changing several policies at once");
 }
 
 }  // namespace
 
 void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply) {
-  if (absl::Status admitted = AdmitPolicy(*scope, &request.policy, request.keep_unknown_keys);
+  std::vector<pb::QueuePolicy> wanted = std::move(request.together);
+  wanted.insert(wanted.begin(), std::move(request.policy));
+  if (absl::Status admitted = AdmitPolicies(*scope, wanted, request.keep_unknown_keys);
       !admitted.ok())
     return reply(admitted);
-  auto set = [scope, request = std::move(request)](const queues::PolicySet& policies,
-                                                   QueueReply<bool> end) {
+  auto set = [scope, wanted = std::move(wanted), validate_only = request.validate_only](
+                 const queues::PolicySet& policies, QueueReply<bool> end) {
     pb::RouteRequest change;
-    const queues::PolicyRef replaced = policies.Find(request.policy.name());
-    if (replaced != nullptr) {
+    for (const pb::QueuePolicy& policy : wanted) {
+      pb::RouteRequest& part = change.has_set_policy() ? *change.add_together() : change;
+      *part.mutable_set_policy() = policy;
+      const queues::PolicyRef replaced = policies.Find(policy.name());
+      if (replaced == nullptr) continue;
       if (absl::Status right = AuthorizeCoverage(*scope, replaced->stored()); !right.ok())
         return end(right);
-      *change.mutable_replaced_policy() = replaced->stored();
+      *part.mutable_replaced_policy() = replaced->stored();
     }
-    if (request.validate_only) return end(replaced == nullptr);
-    *change.mutable_set_policy() = request.policy;
-    if (CopiesOlderPolicy(policies, request.policy))
-      change.mutable_set_policy()->set_rabbitmq_rules(false);
-    SubmitPolicyChange(scope, std::move(change), replaced == nullptr, std::move(end));
+    const bool creates = !change.has_replaced_policy();
+    if (validate_only) return end(creates);
+    SubmitPolicyChange(scope, std::move(change), creates, std::move(end));
   };
   WithPolicies<bool>(scope, std::move(reply), std::move(set));
 }

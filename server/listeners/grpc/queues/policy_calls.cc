@@ -7,14 +7,37 @@
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"
 #include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/queue_limits.h"
 #include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 namespace {
 
+absl::Status ReadFurtherPolicies(const varve::v1::SetPolicyRequest& request,
+                                 SetPolicyRequest& set) {
+  if (std::cmp_greater_equal(request.with_policies_size() + request.with_operator_policies_size(),
+                             queues::kMaxPolicies))
+    return MakeError(Reason::QUEUE_LIMIT, "a cluster may have at most ", queues::kMaxPolicies,
+                     " policies");
+  varve::v1::SetPolicyRequest one;
+  one.set_keep_unknown_keys(request.keep_unknown_keys());
+  for (const bool is_operator : {false, true}) {
+    one.set_operator_policy(is_operator);
+    for (const varve::v1::Policy& policy :
+         is_operator ? request.with_operator_policies() : request.with_policies()) {
+      if (policy.virtual_host() != request.policy().virtual_host())
+        return MakeError(Reason::INVALID_POLICY, "all policies must name the same virtual host");
+      *one.mutable_policy() = policy;
+      VARVE_ASSIGN_OR_RETURN(set.together.emplace_back(), PolicyFromProto(one));
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<QueueWork> SetPolicyWork(const varve::v1::SetPolicyRequest& request) {
   SetPolicyRequest set;
   VARVE_ASSIGN_OR_RETURN(set.policy, PolicyFromProto(request));
+  VARVE_RETURN_IF_ERROR(ReadFurtherPolicies(request, set));
   set.validate_only = request.validate_only();
   set.keep_unknown_keys = request.keep_unknown_keys();
   return QueueWork([set = std::move(set)](const QueueCallRef& call) {

@@ -85,6 +85,21 @@ TEST_F(RoutePoliciesTest, ReplacesOnlyThePolicyThatWasAuthorised) {
   EXPECT_EQ(core_.policy_version(), 2U);
 }
 
+TEST_F(RoutePoliciesTest, SetsSeveralInOneBatchOrNone) {
+  ASSERT_EQ(Try(Setting("b", "^theirs")), Reason::OK);
+  pb::RouteRequest both = Setting("a", "^a");
+  *both.add_together() = Setting("b", "^mine");
+  EXPECT_EQ(Try(both), Reason::QUEUE_PRECONDITION_FAILED);
+  EXPECT_EQ(core_.table().policies().Find("a"), nullptr);
+  *both.mutable_together(0)->mutable_replaced_policy() = Setting("b", "^theirs").set_policy();
+  EXPECT_EQ(Try(both), Reason::OK);
+  EXPECT_EQ(Try(both), Reason::OK);
+  // Each batch ends with the record of the version.
+  EXPECT_EQ(core_.TakeChanges(1).size(), 2U);
+  EXPECT_EQ(core_.TakeChanges(1).size(), 3U);
+  EXPECT_TRUE(core_.TakeChanges(1).empty());
+}
+
 TEST_F(RoutePoliciesTest, LimitsTheirSize) {
   Reason last = Reason::OK;
   for (int i = 0; i < 1'000 && last == Reason::OK; ++i)

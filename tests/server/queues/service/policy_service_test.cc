@@ -79,6 +79,26 @@ TEST_F(PolicyServiceTest, ALengthLimitPacesATopicFeedUntilItIsLifted) {
   EXPECT_EQ(StatisticsOf(client, "q").ready(), 5U);
 }
 
+TEST(PolicyLevelTest, SeveralPoliciesChangeAtOnceFromFeatureLevel10) {
+  for (const uint32_t level : {kFeatureLevel9, kFeatureLevel10}) {
+    SimNodeOptions options;
+    options.max_feature_level = level;
+    SimCluster cluster(7, 1, options);
+    ASSERT_TRUE(cluster.AwaitReady());
+    SimQueueClient client(cluster, 0);
+    client.Declare("q");
+    SetPolicyRequest request = LengthPolicy(1);
+    request.together.push_back(LengthPolicy(9).policy);
+    EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
+              Reason::INVALID_POLICY);
+    request.together[0].set_name("higher");
+    request.together[0].set_priority(1);
+    EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
+              level == kFeatureLevel10 ? Reason::OK : Reason::UNSUPPORTED_FEATURE);
+    EXPECT_EQ(LimitOf(client, "q"), level == kFeatureLevel10 ? 9 : -1);
+  }
+}
+
 TEST(PolicyLevelTest, APolicyNeedsFeatureLevel7) {
   SimNodeOptions options;
   options.max_feature_level = kFeatureLevel6;
