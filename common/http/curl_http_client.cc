@@ -54,6 +54,10 @@ class CurlTransfer {
       Set(CURLOPT_CAINFO, ca_file.c_str());
       Set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
     }
+    if (!request_.certificate_file.empty()) {
+      Set(CURLOPT_SSLCERT, request_.certificate_file.c_str());
+      Set(CURLOPT_SSLKEY, request_.key_file.c_str());
+    }
     SetRequest();
     SetCallbacks();
     if (code_ == CURLE_OK) code_ = curl_easy_perform(handle_);

@@ -26,6 +26,9 @@ struct HttpClientRequest {
   // In place of `body`, this reads a part of `upload_bytes` bytes. False ends the request.
   std::function<bool(uint64_t position, size_t length, char* out)> upload = {};
   uint64_t upload_bytes = 0;
+  // PEM files for a server that asks for a client certificate.
+  std::string certificate_file = {};
+  std::string key_file = {};
 };
 
 struct HttpClientResponse {

@@ -8,6 +8,7 @@ import select
 import signal
 import socket
 import socketserver
+import ssl
 import subprocess
 import threading
 
@@ -15,6 +16,7 @@ import pika
 import pytest
 
 from varve_harness import reserved_address, wait_for
+from varve_harness.certificates import Authority
 from varve_harness.management import Management
 
 
@@ -41,7 +43,7 @@ def new(target):
 
 
 def move(source, *arguments):
-    return ["queue", "move", "--from", f"amqp://guest:guest@{source[1].amqp}//", *arguments]
+    return ["queue", "move", "--from", f"amqp://guest:guest@{source[1].amqp}//", "--statistics-age", "0s", *arguments]
 
 
 def depth(channel, queue):
@@ -79,7 +81,7 @@ def test_a_message_arrives_as_it_was(source, target, old, new, name):
     for body in bodies:
         old.basic_publish("amq.topic", "order.paid", body, properties)
     assert target.cli.json(*move(source, name))["queues"] == [
-        {"name": name, "moved": 2, "left": 0, "source_consumers": 0, "error": None}]
+        {"name": name, "virtual_host": "/", "moved": 2, "left": 0, "source_consumers": 0, "unfit": [], "error": None}]
     for body in bodies:
         method, arrived, content = new.basic_get(name, auto_ack=True)
         assert (method.exchange, method.routing_key, content) == ("amq.topic", "order.paid", body)
@@ -155,8 +157,10 @@ def test_all_names_a_queue_that_varve_lacks_and_follow_waits_for_it(make_cluster
 
 
 @contextlib.contextmanager
-def serving(handler):
+def serving(handler, tls=None):
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler) as server:
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         server.daemon_threads = True
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
@@ -165,13 +169,13 @@ def serving(handler):
             server.shutdown()
 
 
-def posing_as_rabbitmq(address, version):
+def posing_as_rabbitmq(address, version, tls=None):
     """A relay to `address` that changes the product and the version in connection.start."""
     class Relay(socketserver.BaseRequestHandler):
         def handle(self):
             host, port = address.rsplit(":", 1)
             with socket.create_connection((host, int(port))) as broker, contextlib.suppress(ConnectionError):
-                broker.sendall(self.request.recv(8, socket.MSG_WAITALL))
+                broker.sendall(self.request.recv(8))
                 head = broker.recv(7, socket.MSG_WAITALL)
                 rest = broker.recv(int.from_bytes(head[3:], "big") + 1, socket.MSG_WAITALL)
                 start = pika.frame.decode_frame(head + rest)[1]
@@ -181,18 +185,20 @@ def posing_as_rabbitmq(address, version):
                 while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
                     other[ready].sendall(data)
 
-    return serving(Relay)
+    return serving(Relay, tls)
 
 
-def listing(queue):
-    """A management API that lists this queue."""
+def listing(queue, first=None, tls=None):
+    """A management API that lists this queue. Its first answer may be an older one."""
+    older = [first] if first else []
+
     class Api(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(json.dumps([queue]).encode())
+            self.wfile.write(json.dumps([older.pop() if older else queue]).encode())
 
-    return serving(Api)
+    return serving(Api, tls)
 
 
 @pytest.mark.parametrize(("version", "policy", "moved"), [
@@ -202,12 +208,93 @@ def test_a_quorum_queue_moves_only_if_it_shows_no_limit(source, target, old, new
     for channel in (old, new):
         channel.queue_declare(name)
     fill(old, name, range(1))
-    queue = {"name": name, "type": "quorum"} | ({} if policy is None else {"effective_policy_definition": policy})
+    queue = {"name": name, "type": "quorum", "messages": 0}
+    queue |= {} if policy is None else {"effective_policy_definition": policy}
     with posing_as_rabbitmq(source[1].amqp, version) as rabbit, listing(queue) as api:
         [report] = target.cli.json("queue", "move", "--from", f"amqp://guest:guest@{rabbit}//", "--management",
-                                   f"http://{api}", name, code=0 if moved else 8)["queues"]
+                                   f"http://{api}", "--statistics-age", "0s", name, code=0 if moved else 8)["queues"]
     assert (report["moved"], report["left"]) == (moved, 1 - moved)
     assert moved or "delivery limit" in report["error"]
+
+
+def test_the_management_api_gets_the_client_certificate_too(source, target, old, new, name, tmp_path):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    fill(old, name, range(1))
+    authority = Authority(tmp_path, "rabbit")
+    server, client = authority.broker("DNS:localhost"), authority.client("ops")
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=authority.cert)
+    tls.load_cert_chain(server.cert, server.key)
+    tls.verify_mode = ssl.CERT_REQUIRED
+    with (posing_as_rabbitmq(source[1].amqp, "4.2.0", tls) as rabbit,
+          listing({"name": name, "messages": 0}, tls=tls) as api):
+        target.varve("queue", "move", "--from", f"amqps://localhost:{rabbit.split(':')[1]}", "--management",
+                     f"https://localhost:{api.split(':')[1]}", "--from-ca", authority.cert, "--from-cert", client.cert,
+                     "--from-key", client.key, "--statistics-age", "0s", "--all")
+    assert drain(new, name) == [0]
+
+
+@pytest.mark.parametrize(("later", "error"), [({"messages": 1}, "unacknowledged"), ({}, "does not show whether")])
+def test_empty_rests_on_a_count_from_after_the_move(source, target, old, new, name, later, error):
+    for channel in (old, new):
+        channel.queue_declare(name)
+    with listing({"name": name} | later, first={"name": name, "messages": 0}) as api:
+        [report] = target.cli.json(*move(source, name, "--management", f"http://{api}"), code=8)["queues"]
+    assert error in report["error"]
+
+
+@pytest.mark.parametrize("subscribes", [False, True])
+def test_a_message_that_can_never_fit_stays_and_blocks_no_other(source, target, old, new, name, subscribes):
+    old.queue_declare(name)
+    new.queue_declare(name, arguments={"x-max-length-bytes": 100_000})
+    fill(old, name, range(3))
+    old.basic_publish("", name, b"x" * 100_001, pika.BasicProperties(message_id="large"))
+    wait_for(lambda: depth(old, name) == 4, "the large message")
+    fill(old, name, range(3, 700))
+    command = move(source, name, *(["--management", f"http://{source[1].http}"] if subscribes else []))
+    [report] = target.cli.json(*command, code=8)["queues"]
+    assert (report["moved"], report["left"], len(report["unfit"])) == (700, 1, 1)
+    assert drain(new, name) == list(range(700))
+    wait_for(lambda: depth(old, name) == 1, "its return")
+    assert '"large"' in target.varve(*command, code=8)
+
+
+def test_all_virtual_hosts_move_at_once_after_a_dry_run(make_cluster):
+    source, target = make_cluster(1), make_cluster(1)
+    for cluster in (source, target):
+        for host in ("a", "b"):
+            Management.of(cluster[1]).call("PUT", f"vhosts/{host}")
+    for host in ("/", "a", "b"):
+        source.varve("queue", "create", "jobs", "--vhost", host)
+        source.varve("queue", "send", "jobs", host, "--vhost", host)
+    target.varve("queue", "create", "jobs")
+    target.varve("queue", "create", "jobs", "--vhost", "b")
+    command = move(source, "--all-vhosts", "--management", f"http://{source[1].http}")
+
+    def outcome(*more, code):
+        return [(each["virtual_host"], each["moved"], each["left"], bool(each["error"]))
+                for each in target.cli.json(*command, *more, code=code)["queues"]]
+
+    assert outcome("--dry-run", code=8) == [("/", 0, 1, False), ("a", 0, 1, True), ("b", 0, 1, False)]
+    assert outcome(code=8) == [("/", 1, 0, False), ("a", 0, 1, True), ("b", 1, 0, False)]
+    target.varve("queue", "create", "jobs", "--vhost", "a")
+    assert outcome("--dry-run", code=0)[1] == ("a", 0, 1, False)
+    assert outcome(code=0)[1] == ("a", 1, 0, False)
+    assert [target.varve("queue", "receive", "jobs", "--vhost", host) for host in "/ab"] == ["/\n", "a\n", "b\n"]
+    target.varve(*command, "--vhost", "a", code=2)
+
+
+def test_a_queue_with_moved_messages_does_not_expire(source, target, old, new, name):
+    old.queue_declare(name)
+    fill(old, name, range(1))
+    new.queue_declare(name)
+    target.varve(*move(source, name))
+    new.queue_declare(name + "-unused")
+    api = Management.of(target[1])
+    api.call("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}", "definition": {"expires": 1}})
+    wait_for(lambda: api.send("GET", f"queues/%2F/{name}-unused").status == 404, "the other queue to expire")
+    assert new.basic_get(name, auto_ack=True)[2] == b"00000"
+    wait_for(lambda: api.send("GET", f"queues/%2F/{name}").status == 404, "the emptied queue to expire")
 
 
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):

@@ -17,6 +17,14 @@ namespace varve::cli {
 struct SourceDepth {
   uint64_t ready = 0;
   uint64_t consumers = 0;
+  uint64_t kept = 0;  // by this MessageSource, and therefore not ready
+};
+
+// What becomes of a message at the end of its round.
+enum class MessageFate : uint8_t {
+  kReturned,  // It goes back to its queue, and so do those that were kept.
+  kStored,    // It is acknowledged.
+  kKept,      // It stays unacknowledged until the connection ends, so later rounds pass over it.
 };
 
 // Messages leave in rounds: BeginRound, Take until it returns none, and EndRound. The broker keeps
@@ -35,8 +43,10 @@ class MessageSource {
   virtual Status BeginRound(const std::string& queue, uint16_t count, bool subscribe) = 0;
   // The round's next messages, in order. It stops after the one that reaches `max_bytes`.
   virtual Result<std::vector<MovedMessage>> Take(size_t max_bytes) = 0;
-  // Acknowledges the i-th message of the round if stored[i], and returns the others to the queue.
-  virtual Status EndRound(const std::vector<bool>& stored) = 0;
+  // The message_id of the round's message at `index`. It is empty if the message has none.
+  [[nodiscard]] virtual std::string IdOf(size_t index) const = 0;
+  // Messages beyond the end of `fates` are returned.
+  virtual Status EndRound(const std::vector<MessageFate>& fates) = 0;
 };
 
 // Contacts nobody yet. It fails if this program was built without librabbitmq.

@@ -93,26 +93,53 @@ bool DropsReturnedMessages(const nlohmann::json& queue, int version) {
                      [](const nlohmann::json& limit) { return !limit.is_number() || limit >= 0; });
 }
 
-Result<std::vector<ListedQueue>> ParseListing(const std::string& body, int version) {
-  const nlohmann::json listing = nlohmann::json::parse(body, nullptr, false);
-  const auto is_queue = [](const nlohmann::json& each) {
+Status NoManagementApi() {
+  return UsageError("the answer of --management is not that of a management API",
+                    "Give the address of RabbitMQ's management API, such as http://HOST:15672.");
+}
+
+Result<nlohmann::json> AskManagementApi(const SourceAddress& address, const std::string& path) {
+  std::string url = address.management_url;
+  if (url.empty())
+    url = address.tls ? "https://" + address.HostAndPort(15671)
+                      : "http://" + address.HostAndPort(15672);
+  while (url.ends_with('/')) url.pop_back();
+  if (url.ends_with("/api")) url.resize(url.size() - 4);
+  if (url.find('@') != std::string::npos)
+    return UsageError("--management takes no login", "The login of --from is used.");
+  const absl::StatusOr<HttpClientResponse> answer =
+      CurlHttpClient(address.ca_file)
+          ->Send({.url = url + "/api/" + path,
+                  .headers = {{"Authorization", "Basic " + absl::Base64Escape(address.user + ":" +
+                                                                              address.password)}},
+                  .timeout = 60 * kSecond,
+                  .max_response_bytes = kMaxListingBytes,
+                  .certificate_file = address.certificate_file,
+                  .key_file = address.key_file});
+  const std::string what = "the source's queues could not be listed: ";
+  if (!answer.ok())
+    return SourceError(Reason::UNAVAILABLE, what + std::string(MessageOf(answer.status())),
+                       "Give the management API's address with --management, or name the queues "
+                       "and give --accept-last-delivery.");
+  if (answer->status == 200) return nlohmann::json::parse(answer->body, nullptr, false);
+  return SourceError(answer->status >= 500   ? Reason::UNAVAILABLE
+                     : answer->status == 404 ? Reason::UNKNOWN_VIRTUAL_HOST
+                                             : Reason::PERMISSION_DENIED,
+                     what + url + " answered with status " + std::to_string(answer->status),
+                     "Check the virtual host, and give the user of --from the tag management, or "
+                     "name the queues and give --accept-last-delivery.");
+}
+
+// An array of objects that each have a name.
+Result<nlohmann::json> AskForListing(const SourceAddress& address, const std::string& path) {
+  Result<nlohmann::json> listing = AskManagementApi(address, path);
+  const auto has_name = [](const nlohmann::json& each) {
     return each.is_object() && each.contains("name") && each["name"].is_string();
   };
-  if (!listing.is_array() || !std::all_of(listing.begin(), listing.end(), is_queue))
-    return UsageError("the answer of --management is no list of queues",
-                      "Give the address of RabbitMQ's management API, such as http://HOST:15672.");
-  std::vector<ListedQueue> queues;
-  for (const nlohmann::json& each : listing) {
-    const auto flag = [&each](const char* key) { return each.contains(key) && each[key] == true; };
-    const auto count = [&each](const char* key) {
-      return each.contains(key) && each[key].is_number_unsigned() ? each[key].get<uint64_t>() : 0;
-    };
-    queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete"),
-                      each.contains("type") && each["type"] == "stream",
-                      count("messages") - std::min(count("messages"), count("messages_ready")),
-                      DropsReturnedMessages(each, version)});
-  }
-  return queues;
+  if (listing.ok() &&
+      !(listing->is_array() && std::all_of(listing->begin(), listing->end(), has_name)))
+    return NoManagementApi();
+  return listing;
 }
 
 }  // namespace
@@ -161,36 +188,44 @@ Status SourceError(Reason reason, const std::string& what, std::string advice) {
                  .outcome = RequestOutcome::kNotApplied});
 }
 
-Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url,
-                                                  int version) {
-  if (url.empty())
-    url = address.tls ? "https://" + address.HostAndPort(15671)
-                      : "http://" + address.HostAndPort(15672);
-  while (url.ends_with('/')) url.pop_back();
-  if (url.ends_with("/api")) url.resize(url.size() - 4);
-  if (url.find('@') != std::string::npos)
-    return UsageError("--management takes no login", "The login of --from is used.");
-  const absl::StatusOr<HttpClientResponse> answer =
-      CurlHttpClient(address.ca_file)
-          ->Send({.url = url + "/api/queues/" + PercentEncoded(address.virtual_host) +
-                         "?columns=name,exclusive,auto_delete,type,messages,messages_ready,"
-                         "arguments,effective_policy_definition",
-                  .headers = {{"Authorization", "Basic " + absl::Base64Escape(address.user + ":" +
-                                                                              address.password)}},
-                  .timeout = 60 * kSecond,
-                  .max_response_bytes = kMaxListingBytes});
-  const std::string what = "the source's queues could not be listed: ";
-  if (!answer.ok())
-    return SourceError(Reason::UNAVAILABLE, what + std::string(MessageOf(answer.status())),
-                       "Give the management API's address with --management, or name the queues "
-                       "and give --accept-last-delivery.");
-  if (answer->status == 200) return ParseListing(answer->body, version);
-  return SourceError(answer->status >= 500   ? Reason::UNAVAILABLE
-                     : answer->status == 404 ? Reason::UNKNOWN_VIRTUAL_HOST
-                                             : Reason::PERMISSION_DENIED,
-                     what + url + " answered with status " + std::to_string(answer->status),
-                     "Check the virtual host, and give the user of --from the tag management, or "
-                     "name the queues and give --accept-last-delivery.");
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, int version) {
+  const Result<nlohmann::json> listing = AskForListing(
+      address, "queues/" + PercentEncoded(address.virtual_host) +
+                   "?enable_queue_totals=true&columns=name,exclusive,auto_delete,type,messages,"
+                   "arguments,effective_policy_definition");
+  if (!listing.ok()) return listing.status();
+  std::vector<ListedQueue> queues;
+  for (const nlohmann::json& each : *listing) {
+    const auto flag = [&each](const char* key) { return each.contains(key) && each[key] == true; };
+    const bool counted = each.contains("messages") && each["messages"].is_number_unsigned();
+    queues.push_back({each["name"].get<std::string>(), flag("exclusive"), flag("auto_delete"),
+                      each.contains("type") && each["type"] == "stream",
+                      counted ? std::optional(each["messages"].get<uint64_t>()) : std::nullopt,
+                      DropsReturnedMessages(each, version)});
+  }
+  return queues;
+}
+
+Result<std::vector<std::string>> ListSourceVirtualHosts(const SourceAddress& address) {
+  const Result<nlohmann::json> user = AskManagementApi(address, "whoami");
+  if (!user.ok()) return user.status();
+  if (!user->contains("tags")) return NoManagementApi();
+  // Before RabbitMQ 3.9, the tags are one string with commas.
+  const nlohmann::json& tags = (*user)["tags"];
+  const std::string text = "," + (tags.is_string() ? tags.get<std::string>() : "") + ",";
+  const auto has_tag = [&](const std::string& tag) {
+    return std::find(tags.begin(), tags.end(), tag) != tags.end() ||
+           text.find("," + tag + ",") != std::string::npos;
+  };
+  if (!has_tag("monitoring") && !has_tag("administrator"))
+    return SourceError(Reason::PERMISSION_DENIED,
+                       "the user of --from may not see every virtual host",
+                       "Give it the tag monitoring, or move one virtual host with --all.");
+  const Result<nlohmann::json> listing = AskForListing(address, "vhosts?columns=name");
+  if (!listing.ok()) return listing.status();
+  std::vector<std::string> names;
+  for (const nlohmann::json& each : *listing) names.push_back(each["name"].get<std::string>());
+  return names;
 }
 
 }  // namespace varve::cli

@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_MOVE_SOURCE_ADDRESS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +24,7 @@ struct SourceAddress {
   std::string ca_file;
   std::string certificate_file;
   std::string key_file;
+  std::string management_url;  // empty: RabbitMQ's default port on `host`
 
   // HOST:PORT, with another port if one is given.
   [[nodiscard]] std::string HostAndPort(uint16_t other_port = 0) const;
@@ -40,15 +42,16 @@ struct ListedQueue {
   bool exclusive = false;
   bool auto_delete = false;
   bool stream = false;
-  // Messages that are not ready, such as unacknowledged ones. The count is some seconds old.
-  uint64_t withheld = 0;
+  // Unacknowledged ones count too. The figure is some seconds old, and absent without statistics.
+  std::optional<uint64_t> messages = std::nullopt;
   // It has a delivery limit, so it may drop a message that returns.
   bool drops_returned = false;
 };
-// The queues of the address's virtual host, from RabbitMQ's management API at `url`. AMQP itself
-// cannot list them. `version` is that of MessageSource::RabbitMqVersion.
-Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, std::string url,
-                                                  int version);
+// The queues of the address's virtual host, from RabbitMQ's management API. AMQP itself cannot list
+// them. `version` is that of MessageSource::RabbitMqVersion.
+Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, int version);
+// It fails unless the user's tags let it see every virtual host.
+Result<std::vector<std::string>> ListSourceVirtualHosts(const SourceAddress& address);
 
 }  // namespace varve::cli
 

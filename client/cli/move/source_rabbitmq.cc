@@ -7,7 +7,9 @@
 #include <algorithm>
 #include <charconv>
 #include <limits>
+#include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -19,7 +21,6 @@ namespace varve::cli {
 namespace {
 
 constexpr amqp_channel_t kDepthChannel = 1;
-constexpr amqp_channel_t kRoundChannel = 2;
 constexpr int kHeartbeatSeconds = 60;
 constexpr time_t kAnswerSeconds = 30;
 // After this time without a delivery, other consumers have taken the rest of the round.
@@ -56,8 +57,10 @@ class RabbitSource final : public MessageSource {
     const amqp_queue_declare_ok_t* const found = amqp_queue_declare(
         connection_.get(), kDepthChannel, BytesOf(queue), /*passive=*/1, 0, 0, 0, amqp_empty_table);
     if (found == nullptr) return LastFailure(kDepthChannel);
-    const SourceDepth depth{found->message_count, found->consumer_count};
-    amqp_maybe_release_buffers(connection_.get());
+    SourceDepth depth{found->message_count, found->consumer_count};
+    if (Status status = DiscardFrames(); !status.ok()) return status;
+    if (const auto kept = keepers_.find(queue); kept != keepers_.end())
+      depth.kept = kept->second.messages;
     return depth;
   }
 
@@ -65,14 +68,16 @@ class RabbitSource final : public MessageSource {
     queue_ = queue;
     wanted_ = count;
     tags_.clear();
+    ids_.clear();
     consumer_.reset();
-    if (Status status = OpenChannel(kRoundChannel); !status.ok() || !subscribe) return status;
-    if (amqp_basic_qos(connection_.get(), kRoundChannel, 0, count, 0) == nullptr)
-      return LastFailure(kRoundChannel);
+    round_channel_ = ChannelFor(queue);
+    if (Status status = OpenChannel(round_channel_); !status.ok() || !subscribe) return status;
+    if (amqp_basic_qos(connection_.get(), round_channel_, 0, count, 0) == nullptr)
+      return LastFailure(round_channel_);
     const amqp_basic_consume_ok_t* const started =
-        amqp_basic_consume(connection_.get(), kRoundChannel, BytesOf(queue), amqp_empty_bytes, 0,
+        amqp_basic_consume(connection_.get(), round_channel_, BytesOf(queue), amqp_empty_bytes, 0,
                            /*no_ack=*/0, 0, amqp_empty_table);
-    if (started == nullptr) return LastFailure(kRoundChannel);
+    if (started == nullptr) return LastFailure(round_channel_);
     consumer_ = TextOf(started->consumer_tag);
     return {};
   }
@@ -94,32 +99,58 @@ class RabbitSource final : public MessageSource {
     return messages;
   }
 
-  Status EndRound(const std::vector<bool>& stored) override {
-    if (!is_open(kRoundChannel)) return {};  // An earlier call has reported why.
+  [[nodiscard]] std::string IdOf(size_t index) const override { return ids_.at(index); }
+
+  Status EndRound(const std::vector<MessageFate>& fates) override {
+    if (!open_channels_.contains(round_channel_)) return {};  // An earlier call has reported why.
     // Without the consumer, an acknowledgement brings no further message, which would have to be
     // returned and would then count against its delivery limit.
     if (consumer_ &&
-        amqp_basic_cancel(connection_.get(), kRoundChannel, BytesOf(*consumer_)) == nullptr)
-      return LastFailure(kRoundChannel);
-    const auto first_gap =
-        static_cast<size_t>(std::find(stored.begin(), stored.end(), false) - stored.begin());
-    for (size_t i = 0; i < stored.size(); ++i) {
-      if (!stored[i] || i + 1 < first_gap) continue;
-      const int multiple = i < first_gap ? 1 : 0;
-      if (const int code = amqp_basic_ack(connection_.get(), kRoundChannel, tags_[i], multiple))
+        amqp_basic_cancel(connection_.get(), round_channel_, BytesOf(*consumer_)) == nullptr)
+      return LastFailure(round_channel_);
+    const auto kept = static_cast<size_t>(std::ranges::count(fates, MessageFate::kKept));
+    const auto stored = static_cast<size_t>(std::ranges::count(fates, MessageFate::kStored));
+    const bool keeps = kept > 0 || keepers_.contains(queue_);
+    // One acknowledgement covers everything before it, so it must not follow a kept message.
+    const int multiple = !keeps && stored == fates.size() ? 1 : 0;
+    for (size_t i = 0; i < fates.size(); ++i) {
+      if (fates[i] != MessageFate::kStored || (multiple != 0 && i + 1 < stored)) continue;
+      if (const int code = amqp_basic_ack(connection_.get(), round_channel_, tags_[i], multiple))
         return Broken(code);
     }
-    // The reply shows that the broker has taken the acknowledgements.
+    // If a consumer's round has ended early, late deliveries may have to be returned.
+    const bool returns = kept + stored < tags_.size() || (consumer_ && wanted_ == 0);
+    // Either reply shows that the broker has taken the acknowledgements.
+    if (keeps && !returns) {
+      keepers_.try_emplace(queue_, Keeper{round_channel_}).first->second.messages += kept;
+      if (amqp_queue_declare(connection_.get(), round_channel_, BytesOf(queue_), /*passive=*/1, 0,
+                             0, 0, amqp_empty_table) == nullptr)
+        return LastFailure(round_channel_);
+      return DiscardFrames();
+    }
     const amqp_rpc_reply_t closed =
-        amqp_channel_close(connection_.get(), kRoundChannel, AMQP_REPLY_SUCCESS);
-    if (closed.reply_type != AMQP_RESPONSE_NORMAL) return Failure(closed, kRoundChannel);
-    is_open(kRoundChannel) = false;
+        amqp_channel_close(connection_.get(), round_channel_, AMQP_REPLY_SUCCESS);
+    if (closed.reply_type != AMQP_RESPONSE_NORMAL) return Failure(closed, round_channel_);
+    Forget(round_channel_);
     return DiscardFrames();
   }
 
  private:
-  bool& is_open(amqp_channel_t channel) {
-    return channel == kDepthChannel ? depth_channel_open_ : round_channel_open_;
+  // A channel that stays open, because it holds the kept messages of one queue.
+  struct Keeper {
+    amqp_channel_t channel = 0;
+    uint64_t messages = 0;
+  };
+
+  [[nodiscard]] amqp_channel_t ChannelFor(const std::string& queue) const {
+    if (const auto kept = keepers_.find(queue); kept != keepers_.end()) return kept->second.channel;
+    amqp_channel_t unused = kDepthChannel + 1;
+    while (open_channels_.contains(unused)) ++unused;
+    return unused;
+  }
+  void Forget(amqp_channel_t channel) {
+    open_channels_.erase(channel);
+    std::erase_if(keepers_, [channel](const auto& each) { return each.second.channel == channel; });
   }
   [[nodiscard]] std::string Name() const { return "the source " + address_.HostAndPort(); }
 
@@ -167,16 +198,17 @@ class RabbitSource final : public MessageSource {
 
   void Disconnect() {
     connection_.reset();
-    depth_channel_open_ = round_channel_open_ = false;
+    open_channels_.clear();
+    keepers_.clear();
   }
 
   Status OpenChannel(amqp_channel_t channel) {
     if (!connection_) {
       if (Status status = Connect(); !status.ok()) return status;
     }
-    if (is_open(channel)) return {};
+    if (open_channels_.contains(channel)) return {};
     if (amqp_channel_open(connection_.get(), channel) == nullptr) return LastFailure(channel);
-    is_open(channel) = true;
+    open_channels_.insert(channel);
     return {};
   }
 
@@ -185,9 +217,21 @@ class RabbitSource final : public MessageSource {
     while (amqp_frames_enqueued(connection_.get()) != 0) {
       amqp_frame_t frame;
       if (const int code = amqp_simple_wait_frame(connection_.get(), &frame)) return Broken(code);
+      if (Status status = NoteClosing(frame); !status.ok()) return status;
     }
     amqp_maybe_release_buffers(connection_.get());
     return {};
+  }
+
+  // The broker closes a keeper's channel after its consumer timeout, which only returns the
+  // messages.
+  Status NoteClosing(const amqp_frame_t& frame) {
+    if (frame.frame_type != AMQP_FRAME_METHOD) return {};
+    const amqp_method_t& method = frame.payload.method;
+    if (method.id != AMQP_CHANNEL_CLOSE_METHOD && method.id != AMQP_CONNECTION_CLOSE_METHOD)
+      return {};
+    Status why = Closed(method, frame.channel);
+    return connection_ ? Status() : why;
   }
 
   Status Broken(int code) {
@@ -228,7 +272,7 @@ class RabbitSource final : public MessageSource {
                           : close->reply_code == AMQP_RESOURCE_LOCKED
                               ? Reason::QUEUE_LOCKED
                               : Reason::QUEUE_ACCESS_REFUSED;
-    is_open(channel) = false;
+    Forget(channel);
     amqp_channel_close_ok_t answer{};
     if (const int code =
             amqp_send_method(connection_.get(), channel, AMQP_CHANNEL_CLOSE_OK_METHOD, &answer))
@@ -243,10 +287,8 @@ class RabbitSource final : public MessageSource {
       const int code = amqp_simple_wait_frame_noblock(connection_.get(), &frame, &patience);
       if (code == AMQP_STATUS_TIMEOUT) return false;
       if (code != AMQP_STATUS_OK) return Broken(code);
-      if (frame.channel == kRoundChannel) return true;
-      if (frame.frame_type == AMQP_FRAME_METHOD &&
-          frame.payload.method.id == AMQP_CONNECTION_CLOSE_METHOD)
-        return Closed(frame.payload.method, 0);
+      if (frame.channel == round_channel_) return true;
+      if (Status status = NoteClosing(frame); !status.ok()) return status;
     }
   }
 
@@ -265,14 +307,14 @@ class RabbitSource final : public MessageSource {
     if (frame.frame_type != AMQP_FRAME_METHOD) return Broken(AMQP_STATUS_BAD_AMQP_DATA);
     const amqp_method_t& method = frame.payload.method;
     if (method.id == AMQP_BASIC_CANCEL_METHOD) return false;
-    if (method.id != AMQP_BASIC_DELIVER_METHOD) return Closed(method, kRoundChannel);
+    if (method.id != AMQP_BASIC_DELIVER_METHOD) return Closed(method, round_channel_);
     return Arrived<amqp_basic_deliver_t>(method, message);
   }
 
   Result<bool> Get(MovedMessage& message) {
     const amqp_rpc_reply_t got =
-        amqp_basic_get(connection_.get(), kRoundChannel, BytesOf(queue_), /*no_ack=*/0);
-    if (got.reply_type != AMQP_RESPONSE_NORMAL) return Failure(got, kRoundChannel);
+        amqp_basic_get(connection_.get(), round_channel_, BytesOf(queue_), /*no_ack=*/0);
+    if (got.reply_type != AMQP_RESPONSE_NORMAL) return Failure(got, round_channel_);
     return got.reply.id == AMQP_BASIC_GET_OK_METHOD &&
            Arrived<amqp_basic_get_ok_t>(got.reply, message);
   }
@@ -288,6 +330,11 @@ class RabbitSource final : public MessageSource {
     amqp_frame_t frame;
     if (Status status = ContentFrame(AMQP_FRAME_HEADER, frame); !status.ok()) return status;
     message.properties = TextOf(frame.payload.properties.raw);
+    const auto* const decoded =
+        static_cast<const amqp_basic_properties_t*>(frame.payload.properties.decoded);
+    const bool has_id = frame.payload.properties.class_id == AMQP_BASIC_CLASS &&
+                        (decoded->_flags & AMQP_BASIC_MESSAGE_ID_FLAG) != 0;
+    ids_.push_back(has_id ? TextOf(decoded->message_id) : "");
     const uint64_t size = frame.payload.properties.body_size;
     if (size > kMaxSourceBodyBytes) return Broken(AMQP_STATUS_BAD_AMQP_DATA);
     while (message.body.size() < size) {
@@ -301,13 +348,15 @@ class RabbitSource final : public MessageSource {
   const SourceAddress address_;
   std::unique_ptr<amqp_connection_state_t_, int (*)(amqp_connection_state_t)> connection_{
       nullptr, &amqp_destroy_connection};
-  bool depth_channel_open_ = false;
-  bool round_channel_open_ = false;
+  std::set<amqp_channel_t> open_channels_;
+  std::map<std::string, Keeper> keepers_;  // by queue
   // The current round.
+  amqp_channel_t round_channel_ = 0;
   std::string queue_;
   size_t wanted_ = 0;
   std::optional<std::string> consumer_;
   std::vector<uint64_t> tags_;
+  std::vector<std::string> ids_;
 };
 
 }  // namespace

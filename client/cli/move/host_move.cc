@@ -1,0 +1,170 @@
+#include "client/cli/move/host_move.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "client/cli/core/cli_error.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/strings.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+constexpr auto kListingInterval = std::chrono::seconds(5);
+// With --follow, a long queue makes way for the others after so many messages.
+constexpr uint64_t kTurnMessages = 10'000;
+
+Status NotEmpty(const std::string& what, std::string advice) {
+  return SourceError(Reason::QUEUE_NOT_EMPTY, what, std::move(advice));
+}
+
+}  // namespace
+
+HostMove::HostMove(const MoveOptions& options, SourceAddress address,
+                   std::unique_ptr<MessageSource> source, QueueClient target, const Events& events)
+    : options_(options),
+      address_(std::move(address)),
+      source_(std::move(source)),
+      target_(std::move(target)),
+      parts_{*source_, target_, events.on_stored, events.retry},
+      warn_(events.warn) {
+  for (const std::string& name : options.queues) Add(name);
+}
+
+HostMove::Queue& HostMove::Add(const std::string& name) {
+  return queues_.try_emplace(name, Queue{QueueMover(parts_, name)}).first->second;
+}
+
+void HostMove::Survey(bool list_now) {
+  if (list_now) next_listing_ = {};
+  // The source drops a connection that stays idle while another virtual host has its turn.
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    error_ = List();
+    if (error_.ok()) error_ = Measure();
+    if (!error_.retryable()) break;
+  }
+  if (!error_.ok() && options_.all_virtual_hosts)
+    error_ = InContext("virtual host " + QuoteText(name()), error_);
+}
+
+Status HostMove::List() {
+  const auto now = std::chrono::steady_clock::now();
+  if (now < next_listing_) return {};
+  const Result<int> version = source_->RabbitMqVersion();
+  // A virtual host without queues needs no permission.
+  const bool barred =
+      options_.all_virtual_hosts && version.status().reason() == "PERMISSION_DENIED";
+  if (!version.ok() && !barred) return version.status();
+  const bool all = options_.queues.empty();
+  // Only the listing shows RabbitMQ's delivery limits.
+  if (!all && address_.management_url.empty() && (*version == 0 || options_.accept_last_delivery))
+    return {};
+  const Result<std::vector<ListedQueue>> listed = ListSourceQueues(address_, barred ? 0 : *version);
+  if (barred && !(listed.ok() && listed->empty())) return version.status();
+  if (!listed.ok()) return listed.status();
+  next_listing_ = now + kListingInterval;
+  std::set<std::string> names;
+  for (const ListedQueue& each : *listed) {
+    if (each.exclusive) continue;  // It ends with its connection, and no other one can read it.
+    if (!all && !queues_.contains(each.name)) continue;
+    names.insert(each.name);
+    Queue& queue = Add(each.name);
+    queue.mover.set_may_subscribe(!each.auto_delete);
+    queue.listed = each;
+  }
+  if (all)
+    std::erase_if(queues_, [&names](const auto& each) { return !names.contains(each.first); });
+  return {};
+}
+
+Status HostMove::Measure() {
+  for (auto& [name, queue] : queues_) {
+    if (queue.given_up) continue;
+    Status measured = queue.mover.Measure();
+    if (!measured.ok() && measured.reason().find("QUEUE") == std::string_view::npos)
+      return measured;
+    if (!measured.ok() || queue.mover.depth().ready == 0 || options_.follow) queue.error = measured;
+    if (!measured.ok()) warn_(About(queue, measured));
+  }
+  return {};
+}
+
+void HostMove::GiveTurns() {
+  if (!error_.ok()) return;
+  for (auto& [name, queue] : queues_) {
+    if (queue.error.ok() && queue.mover.depth().ready > 0 && Obstacle(queue).ok()) GiveTurn(queue);
+    if (!queue.error.ok() || !Obstacle(queue).ok()) warn_(About(queue, Outcome(queue)));
+    for (const std::string& unfit : queue.mover.unfit())
+      warn_(About(queue, NotEmpty("varve does not take " + unfit, "")));
+  }
+}
+
+void HostMove::GiveTurn(Queue& queue) {
+  QueueMover& mover = queue.mover;
+  if (options_.dry_run) {
+    queue.error = mover.CheckTarget();
+    return;
+  }
+  const uint64_t end = options_.follow ? mover.moved() + kTurnMessages : UINT64_MAX;
+  while (queue.error.ok() && mover.depth().ready > 0 && mover.moved() < end && !Interrupted()) {
+    const Result<uint64_t> taken = mover.MoveRound();
+    if (taken.ok() && *taken == 0) break;
+    if (taken.ok()) continue;
+    queue.error = taken.status();
+    const std::string_view reason = queue.error.reason();
+    queue.given_up =
+        mover.keeps_failing() ||
+        (!queue.error.retryable() && reason != "UNKNOWN_QUEUE" && reason != "QUEUE_ACCESS_REFUSED");
+  }
+}
+
+// Why the command takes none of the queue's ready messages. A dry run also finds the obstacles of
+// messages that arrive later.
+Status HostMove::Obstacle(const Queue& queue) const {
+  if (!queue.listed || (queue.mover.depth().ready == 0 && !options_.dry_run)) return {};
+  if (queue.listed->stream)
+    return NotEmpty("it is a stream, which cannot be moved",
+                    "Copy what you need of it into a topic, and delete it.");
+  if (!queue.listed->drops_returned || options_.accept_last_delivery) return {};
+  return NotEmpty(
+      "it has a delivery limit, or the management API does not show its "
+      "policies, so the source could drop messages if this command fails",
+      "Remove delivery-limit from its policy in RabbitMQ 3, or set it to -1 in "
+      "RabbitMQ 4. If the queue's arguments have the limit, let its consumers "
+      "empty it, or give --accept-last-delivery.");
+}
+
+uint64_t HostMove::Withheld(const Queue& queue) {
+  const uint64_t listed = queue.listed ? queue.listed->messages.value_or(0) : 0;
+  return listed - std::min(listed, queue.mover.depth().ready + queue.mover.depth().kept);
+}
+
+Status HostMove::Outcome(const Queue& queue) const {
+  if (!queue.error.ok()) return queue.error;
+  if (Status obstacle = Obstacle(queue); !obstacle.ok() || options_.dry_run) return obstacle;
+  const SourceDepth& depth = queue.mover.depth();
+  if (depth.kept > 0)
+    return NotEmpty(StrCat("varve does not take ", depth.kept, " of its messages"),
+                    "They stay at the source. Process or remove them there.");
+  if (depth.ready > 0)
+    return NotEmpty("the source still has messages",
+                    "Stop its publishers and consumers and run the command again.");
+  if (options_.follow || !queue.listed) return {};
+  if (!queue.listed->messages)
+    return NotEmpty("the management API does not show whether clients hold any of its messages",
+                    "Turn its statistics on, or check with 'rabbitmqctl list_queues'.");
+  if (Withheld(queue) == 0) return {};
+  return NotEmpty(StrCat("the source has ", Withheld(queue),
+                         " messages that are unacknowledged or wait as dead letters"),
+                  "Stop the clients that hold them, or give the dead letters a target.");
+}
+
+Status HostMove::About(const Queue& queue, const Status& error) const {
+  const std::string host =
+      options_.all_virtual_hosts ? " in virtual host " + QuoteText(name()) : "";
+  return InContext("queue " + QuoteText(queue.mover.name()) + host, error);
+}
+
+}  // namespace varve::cli
