@@ -97,7 +97,16 @@ absl::StatusOr<PointName> PointFinder::ChooseAmong(const std::vector<PointName>&
         found.status(),
         "Run 'varve backup now', or name a point of an earlier generation with --point.");
   if (!found.ok()) return Refuse(StrCat(caller_.prefix, "point: ", MessageOf(found.status())));
-  if (found->complete || found->time == choice_.time || !caller_.strict) return *found;
+  if (found->time == choice_.time) return *found;
+  // A point from a slow clock may hold what happened after the time that the operator means.
+  for (const PointName& point : points) {
+    if (choice_.time == WallTime{} || point.round >= found->round || point.time <= found->time)
+      continue;
+    return Refuse(StrCat("the clock was set back between the points ", FormatPointTime(point.time),
+                         " and ", FormatPointTime(found->time), ", so the time is ambiguous: set ",
+                         caller_.prefix, "point to the exact time of a point"));
+  }
+  if (found->complete || !caller_.strict) return *found;
   std::string complete;
   for (const PointName& point : points)
     if (point.complete && point.round < found->round)

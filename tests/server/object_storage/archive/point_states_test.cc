@@ -230,6 +230,17 @@ TEST_F(PointStatesTest, DamageReachesThePointsFromBeforeTheClockWasSetBack) {
   }
 }
 
+TEST_F(PointStatesTest, ATimeThatTheClockShowedTwiceChoosesNoPoint) {
+  Begin(1);
+  const WallTime before = MakePoint();
+  live_->sim.scheduler.SetWall(live_->Wall() - 600'000);
+  live_->RunFor(2 * kSecond);
+  WriteAndSettle(1);
+  ASSERT_LT(MakePoint(), before);
+  EXPECT_THAT(Restore({{}, before + 1'000}).message(), ::testing::HasSubstr("ambiguous"));
+  EXPECT_EQ(Restore({{}, before}), absl::OkStatus());
+}
+
 TEST_F(PointStatesTest, TheScheduleFindsAFlippedByteInEveryKindOfObject) {
   for (const std::string_view kind : {"/packs/", "/points/", ".0", ".index", ".page"}) {
     SCOPED_TRACE(kind);
