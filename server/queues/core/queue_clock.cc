@@ -8,6 +8,8 @@ namespace varve::server::queues {
 void QueueClock::Start(const QueueTimes& times, const state::v1::QueueClockValue& stored) {
   started_at_ = times.now;
   ahead_ms_ = stored.ahead_ms();
+  set_back_ms_ = std::max<int64_t>(ahead_ms_, 0);
+  set_back_at_ = times.now;
   time_ms_ = start_ms_ = stored.time_ms();
   FollowWallClock(times);
   Set(times);
@@ -21,9 +23,17 @@ void QueueClock::FollowWallClock(const QueueTimes& times) {
 
 void QueueClock::Set(const QueueTimes& times) {
   times_ = times;
-  if (times.wall - WallOf(At(times.now)) > kToleranceMs) {
-    // The step may only correct an earlier step back, which this clock has not followed.
-    ahead_ms_ = std::min<int64_t>(ahead_ms_, 0);
+  if (set_back_ms_ != 0 && (times.now - set_back_at_) / kMillisecond > kCorrectionMs)
+    set_back_ms_ = 0;
+  const int64_t step_ms = times.wall - WallOf(At(times.now));
+  if (step_ms < -kToleranceMs) {
+    set_back_ms_ -= step_ms;
+    set_back_at_ = times.now;
+  } else if (step_ms > kToleranceMs) {
+    // This clock has not followed the step back, so it does not follow the correction either.
+    const int64_t corrected_ms = std::min(step_ms, set_back_ms_);
+    set_back_ms_ -= corrected_ms;
+    ahead_ms_ -= corrected_ms;
     FollowWallClock(times);
   }
   time_ms_ = At(times.now);

@@ -23,6 +23,8 @@ class QueueClock {
  public:
   // A smaller difference from the wall clock is ignored, and the stored reading may be this old.
   static constexpr int64_t kToleranceMs = 1'000;
+  // For this long after a step back, a step forward is taken for its correction.
+  static constexpr int64_t kCorrectionMs = 24 * 3'600'000;
 
   void Start(const QueueTimes& times, const state::v1::QueueClockValue& stored = {});
   // Must precede each step.
@@ -47,6 +49,9 @@ class QueueClock {
   int64_t start_ms_ = 0;
   int64_t time_ms_ = 0;
   int64_t ahead_ms_ = 0;  // of the wall clock
+  // The recent steps back of the wall clock that no step forward has corrected yet.
+  int64_t set_back_ms_ = 0;
+  MonoTime set_back_at_;
 };
 
 }  // namespace varve::server::queues

@@ -111,6 +111,27 @@ TEST_F(QueueClockTest, TheCorrectionOfASlowClockIsNoAge) {
   ExpectTimersEndAfter(2'500);
 }
 
+TEST_F(QueueClockTest, TheCorrectionOfASlowClockIsNoAgeAfterALongShutdown) {
+  constexpr int64_t kTimeZoneMs = int64_t{8} * 3'600'000;
+  session_.Call(DeclareOf("earlier", {}));
+  Jump(kMonthMs);
+  FailOver();
+  StartTimers();
+  Step(-kTimeZoneMs);
+  Pass(1'000);
+  Step(kTimeZoneMs);
+  ExpectTimersEndAfter(4'000);
+}
+
+TEST_F(QueueClockTest, ASleepLongAfterAStepBackIsAge) {
+  Step(-10'000);
+  Pass(500);
+  host_.Tick(QueueClock::kCorrectionMs + 500);
+  StartTimers();
+  Step(3'000);
+  ExpectTimersEndAfter(2'000);
+}
+
 TEST_F(QueueClockTest, ALeaderContinuesAfterOneWhoseClockWasAhead) {
   Jump(kMonthMs);
   FailOver();
