@@ -47,8 +47,11 @@ Json MirrorFieldJson(const google::protobuf::Message& message, const FieldDescri
   }
 }
 
-std::string MirrorLagText(int64_t lag_ms) {
-  return lag_ms == 0 ? "0" : HumanDuration(static_cast<double>(lag_ms) * 1e6);
+std::string MirrorCountText(int64_t count) { return count < 0 ? "?" : StrCat(count); }
+
+std::string MirrorLagText(int64_t lag_ms, bool known) {
+  if (lag_ms == 0) return known ? "0" : "?";
+  return HumanDuration(static_cast<double>(lag_ms) * 1e6);
 }
 
 std::string MirrorSourceText(const v1::Mirror& mirror) {
@@ -63,6 +66,7 @@ std::string RenderMirrorTopics(const v1::Mirror& mirror) {
                         std::max<int64_t>(one.source_end_offset() - one.end_offset(), 0));
     sum.set_copied_records(sum.copied_records() + one.end_offset() - one.start_offset());
     sum.set_lag_ms(std::max(sum.lag_ms(), one.lag_ms()));
+    if (one.checked()) sum.set_partition_count(sum.partition_count() + 1);
   }
   Table table({{"TOPIC"},
                {"PARTITIONS", Align::kRight},
@@ -71,11 +75,12 @@ std::string RenderMirrorTopics(const v1::Mirror& mirror) {
                {"LAG", Align::kRight}});
   for (const v1::MirrorTopic& topic : mirror.topics()) {
     const v1::Mirror& sum = sums[topic.name()];
+    const bool known = sum.partition_count() >= topic.partitions();
     if (topic.promoted()) {
       table.AddRow({topic.name(), StrCat(topic.partitions()), "promoted", "-", "-"});
     } else {
       table.AddRow({topic.name(), StrCat(topic.partitions()), StrCat(sum.copied_records()),
-                    StrCat(sum.lag_records()), MirrorLagText(sum.lag_ms())});
+                    known ? StrCat(sum.lag_records()) : "?", MirrorLagText(sum.lag_ms(), known)});
     }
   }
   return table.Render(UseColour(STDOUT_FILENO));
@@ -91,8 +96,8 @@ std::string RenderMirrorPartitions(const v1::Mirror& mirror) {
   for (const v1::MirrorPartition& one : mirror.partitions())
     table.AddRow({StrCat(one.topic(), "/", one.partition()), StrCat(one.node()),
                   StrCat(one.start_offset()), StrCat(one.end_offset()),
-                  one.source_end_offset() < 0 ? "-" : StrCat(one.source_end_offset()),
-                  MirrorLagText(one.lag_ms())});
+                  one.checked() ? StrCat(one.source_end_offset()) : "?",
+                  MirrorLagText(one.lag_ms(), one.checked())});
   return table.Render(UseColour(STDOUT_FILENO));
 }
 
@@ -119,6 +124,12 @@ bool HasMirrorProblem(const MirrorProblems& problems, std::string_view code) {
                      [code](const v1::MirrorProblem& problem) { return problem.code() == code; });
 }
 
+std::string MirrorProblemText(const v1::MirrorProblem& problem, std::string_view more) {
+  if (problem.topic().empty()) return problem.message();
+  return StrCat(problem.topic(), problem.has_partition() ? StrCat("/", problem.partition()) : "",
+                more, ": ", problem.message());
+}
+
 std::string RenderMirrorProblems(const MirrorProblems& problems) {
   std::map<std::pair<std::string, std::string>, size_t> counts;
   for (const v1::MirrorProblem& problem : problems) ++counts[{problem.code(), problem.message()}];
@@ -126,11 +137,9 @@ std::string RenderMirrorProblems(const MirrorProblems& problems) {
   for (const v1::MirrorProblem& problem : problems) {
     const size_t count = std::exchange(counts[{problem.code(), problem.message()}], 0);
     if (count == 0) continue;
-    std::string subject = problem.topic();
-    if (problem.has_partition()) subject += StrCat("/", problem.partition());
-    if (count > 1 && !subject.empty()) subject += StrCat(" and ", count - 1, " more");
-    text += EscapeText(StrCat(problem.blocking() ? "error" : "warning", " ", problem.code(), ": ",
-                              subject, subject.empty() ? "" : ": ", problem.message())) +
+    const char* grade = problem.blocking() ? "error" : "warning";
+    const std::string more = count > 1 ? StrCat(" and ", count - 1, " more") : "";
+    text += EscapeText(StrCat(grade, " ", problem.code(), ": ", MirrorProblemText(problem, more))) +
             "\n";
   }
   return text;
@@ -139,12 +148,17 @@ std::string RenderMirrorProblems(const MirrorProblems& problems) {
 std::string RenderMirrorCheck(const v1::CheckMirrorReply& check) {
   uint64_t partitions = 0;
   for (const v1::MirrorTopic& topic : check.topics()) partitions += topic.partitions();
-  std::string text =
-      StrCat("Source cluster: ", EscapeText(check.source_cluster_id()),
-             "\nTopics:         ", check.topics_size(),
-             HasMirrorProblem(check.problems(), "source_hides") ? " that the source shows" : "",
-             "\nPartitions:     ", partitions, "\nOffsets:        ", check.records(),
-             "\nGroups:         ", check.groups(), "\nACLs:           ", check.acls(), "\n");
+  // The numbers leave out what could not be read.
+  const auto count = [&](uint32_t number, std::string_view code) {
+    return number == 0 && HasMirrorProblem(check.problems(), code) ? "?" : StrCat(number);
+  };
+  std::string text = StrCat(
+      "Source cluster: ", EscapeText(check.source_cluster_id()),
+      "\nTopics:         ", check.topics_size(),
+      HasMirrorProblem(check.problems(), "source_hides") ? " that the source shows" : "",
+      "\nPartitions:     ", partitions, "\nOffsets:        ", MirrorCountText(check.records()),
+      "\nGroups:         ", count(check.groups(), "offsets_not_copied"),
+      "\nACLs:           ", count(check.acls(), "acl_refused"), "\n");
   // Every obstacle is listed, also if several topics share one.
   for (const v1::MirrorProblem& problem : check.problems()) {
     MirrorProblems one;
@@ -166,7 +180,8 @@ std::string RenderMirrorList(const v1::ListMirrorsReply& list) {
   for (const v1::Mirror& mirror : list.mirrors())
     table.AddRow({mirror.spec().name(), mirror.state(), MirrorSourceText(mirror),
                   StrCat(mirror.topic_count()), MirrorProgress(mirror),
-                  StrCat(mirror.lag_records()), MirrorLagText(mirror.lag_ms()),
+                  MirrorCountText(mirror.lag_records()),
+                  MirrorLagText(mirror.lag_ms(), mirror.lag_records() >= 0),
                   StrCat(mirror.problems_size())});
   return table.Render(UseColour(STDOUT_FILENO));
 }
@@ -178,8 +193,9 @@ std::string RenderMirror(const v1::Mirror& mirror, bool with_partitions) {
              "\nSource:  ", EscapeText(MirrorSourceText(mirror)), " (cluster ",
              EscapeText(mirror.source_cluster_id()), ")\nTopics:  ", EscapeText(spec.topics()));
   if (!spec.exclude_topics().empty()) text += ", except " + EscapeText(spec.exclude_topics());
-  text += StrCat("\nCopied:  ", MirrorProgress(mirror), "\nLag:     ", mirror.lag_records(),
-                 " offsets, ", MirrorLagText(mirror.lag_ms()), "\n\n");
+  text += StrCat("\nCopied:  ", MirrorProgress(mirror),
+                 "\nLag:     ", MirrorCountText(mirror.lag_records()), " offsets, ",
+                 MirrorLagText(mirror.lag_ms(), mirror.lag_records() >= 0), "\n\n");
   text += with_partitions ? RenderMirrorPartitions(mirror) : RenderMirrorTopics(mirror);
   if (!mirror.problems().empty()) text += "\n" + RenderMirrorProblems(mirror.problems());
   return text;

@@ -19,6 +19,8 @@ std::string RenderMirrorCheck(const v1::CheckMirrorReply& check);
 std::string RenderMirrorList(const v1::ListMirrorsReply& list);
 std::string RenderMirror(const v1::Mirror& mirror, bool with_partitions);
 bool HasMirrorProblem(const MirrorProblems& problems, std::string_view code);
+// "orders/3: the message". `more` follows the topic or partition.
+std::string MirrorProblemText(const v1::MirrorProblem& problem, std::string_view more = "");
 // One line for each cause, with the first of the topics or partitions that it affects.
 std::string RenderMirrorProblems(const MirrorProblems& problems);
 // "42%", of the offsets that the source has.

@@ -1,355 +1,101 @@
 #include "server/listeners/kafka/mirror/inspection.h"
 
 #include <algorithm>
-#include <functional>
-#include <map>
-#include <set>
 #include <utility>
 
-#include "common/base/text.h"
-#include "server/cluster/topic_settings.h"
-#include "server/controller/entity_key.h"
-#include "server/listeners/kafka/mirror/acl_sync.h"
-#include "server/listeners/kafka/mirror/hidden_names.h"
-#include "server/listeners/kafka/mirror/offset_sync.h"
-#include "server/listeners/kafka/mirror/partition_copy.h"
-#include "server/listeners/kafka/mirror/topic_sync.h"
+#include "server/api/security.h"
 
 namespace varve::server::mirror {
 namespace {
 
-constexpr Nanos kVerifySlice = 3 * kSecond;
-constexpr size_t kVerifyReadBytes = limits::kMiB;
-constexpr size_t kMaxDigests = 200'000;
-constexpr size_t kMaxVerifications = 4;
-constexpr Nanos kVerificationPatience = 60 * kSecond;
-constexpr int kMaxEmptyFetches = 10;
-constexpr size_t kMaxCheckProblems = 10'000;
+constexpr size_t kConcurrentProbes = 4;
+constexpr Nanos kProbePatience = 20 * kSecond;
 
-// The records of one side that are read and not yet compared.
-struct DigestRun {
-  std::vector<RecordDigest> records;
-  Offset next;  // behind what was read
-};
-
-absl::StatusOr<DigestRun> DigestBatches(const std::vector<RecordBatchView>& batches, Offset from,
-                                        Offset next) {
-  DigestRun run{{}, next};
-  for (const RecordBatchView& batch : batches) {
-    if (run.records.size() >= kMaxDigests) {
-      run.next = batch.base_offset();
-      break;
-    }
-    VARVE_RETURN_IF_ERROR(AddDigests(batch, from, next, &run.records));
-  }
-  return run;
-}
-
-AsyncOr<DigestRun> ReadLocalDigests(LocalCluster& local, GroupId group, Offset from) {
-  VARVE_CO_ASSIGN_OR_RETURN(const ReadOutcome read,
-                            co_await local.Read(group, from, kVerifyReadBytes));
-  if (read.next_offset <= from)
-    co_return MakeError(Reason::INVALID_REQUEST, "the copy ends at offset ", from);
-  const std::function<absl::StatusOr<DigestRun>()> digest = [read,
-                                                             from]() -> absl::StatusOr<DigestRun> {
-    std::vector<RecordBatchView> batches;
-    for (const Entry& entry : read.entries) {
-      VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
-      batches.push_back(batch);
-    }
-    return DigestBatches(batches, from, read.next_offset);
-  };
-  co_return co_await local.OnWorker(digest);
-}
-
-// A run that ends at `from` means that the source has nothing there.
-AsyncOr<DigestRun> ReadSourceDigests(MirrorScope& scope, const SourceRoute& route, Offset from) {
-  const std::vector<FetchFrom> asked = {{route, from}};
-  for (int attempt = 0; attempt < kMaxEmptyFetches; ++attempt) {
-    VARVE_CO_ASSIGN_OR_RETURN(
-        FetchedPartitions fetched,
-        co_await scope.source.Fetch(asked, kVerifyReadBytes, 100 * kMillisecond));
-    const FetchedPartition& partition = fetched[route.name];
-    if (partition.error == kafka::ErrorCode::OFFSET_OUT_OF_RANGE) break;
-    if (partition.error != kafka::ErrorCode::NONE)
-      co_return MakeError(Reason::SOURCE_FAILED, "the source refuses a fetch with ",
-                          DescribeSourceError(partition.error));
-    const std::function<absl::StatusOr<DigestRun>()> digest =
-        [records = partition.records, from]() -> absl::StatusOr<DigestRun> {
-      const CommittedBatches scan = ScanBatches(records, from);
-      if (scan.next == from && !scan.status.ok())
-        return MakeError(Reason::SOURCE_FAILED, "the source's batch at offset ", from,
-                         " is invalid: ", MessageOf(scan.status));
-      return DigestBatches(scan.batches, from, scan.next);
+// Only the first partition of a fetch is sure to get a whole batch, so each needs its own.
+Job ProbePartitions(MirrorScope& scope, std::vector<FetchFrom>* left, Problems* problems) {
+  const MonoTime give_up = scope.local.Now() + kProbePatience;
+  while (!left->empty() && scope.local.Now() < give_up) {
+    const std::vector<FetchFrom> asked = {left->back()};
+    left->pop_back();
+    const PartitionName& name = asked[0].route.name;
+    const auto add = [&](std::string_view code, std::string_view why, bool blocking) {
+      problems->push_back({code, StrCat("partition ", name.second, " cannot be copied: ", why),
+                           name.first, blocking});
     };
-    VARVE_CO_ASSIGN_OR_RETURN(DigestRun run, co_await scope.local.OnWorker(digest));
-    if (run.next > from) co_return run;
-  }
-  DigestRun nothing{{}, from};
-  co_return nothing;
-}
-
-// Compares the records in [from, to), and stops at the first difference. `keys` is null unless the
-// topic is compacted.
-void CompareRuns(const DigestRun& here, const DigestRun& source, Offset from, Offset to,
-                 KeyComparison* keys, pb::VerifyMirrorReply* reply) {
-  auto ours = std::ranges::lower_bound(here.records, from, {}, &RecordDigest::offset);
-  auto theirs = std::ranges::lower_bound(source.records, from, {}, &RecordDigest::offset);
-  for (;;) {
-    const Offset our_next = ours == here.records.end() ? to : ours->offset;
-    const Offset their_next = theirs == source.records.end() ? to : theirs->offset;
-    const Offset at = std::min(our_next, their_next);
-    if (at >= to) return;
-    if (our_next == their_next) {
-      if (keys != nullptr) keys->Add(&*ours, &*theirs);
-      if ((ours++)->digest != (theirs++)->digest)
-        return reply->set_difference(StrCat("the records at offset ", at, " differ"));
-      reply->set_records(reply->records() + 1);
-      continue;
-    }
-    if (keys == nullptr)
-      return reply->set_difference(
-          StrCat("only the ", at == our_next ? "copy" : "source", " has a record at offset ", at));
-    reply->set_compacted(reply->compacted() + 1);
-    keys->Add(at == our_next ? &*ours : nullptr, at == our_next ? nullptr : &*theirs);
-    ++(at == our_next ? ours : theirs);
-  }
-}
-
-AsyncOr<SourceRoute> FindSourceRoute(MirrorScope& scope, const TopicEntry& topic,
-                                     uint32_t partition) {
-  const std::optional<std::vector<std::string>> names(std::in_place, 1, topic.name);
-  VARVE_CO_ASSIGN_OR_RETURN(const SourceMetadata metadata, co_await scope.source.Metadata(names));
-  if (const std::optional<Problem> problem = CheckSameTopic(topic, metadata))
-    co_return MakeErrorText(
-        problem->code == kSourceUnavailable ? Reason::SOURCE_FAILED : Reason::MIRROR_REFUSED,
-        problem->message);
-  co_return metadata.topics.at(topic.name).partitions[partition];
-}
-
-// Below the later of the two log starts, there is nothing to compare.
-AsyncOr<Offset> FindCommonStart(MirrorScope& scope, GroupId group, const SourceRoute& route) {
-  const std::vector<SourceRoute> routes = {route};
-  const SourceOffsets starts =
-      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kStart);
-  VARVE_CO_RETURN_IF_ERROR(starts.status);
-  const Term term = scope.local.LedTerm(group).value_or(Term());
-  VARVE_CO_ASSIGN_OR_RETURN(const LocalLog log, co_await scope.local.Bounds(group, term));
-  co_return std::max(log.start, starts.offsets.at(route.name));
-}
-
-// Counts the offsets, and fetches from the start of each topic's first partition. That shows
-// whether the user may read it, and whether its oldest batch has a format that can be copied.
-Job CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>& routes,
-                  pb::CheckMirrorReply* reply, Problems* problems) {
-  const SourceOffsets starts =
-      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kStart);
-  const SourceOffsets ends =
-      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  if (!starts.status.ok())
-    problems->push_back({kSourceUnavailable, std::string(MessageOf(starts.status))});
-  for (const SourceRoute& route : routes) {
-    const auto start = starts.offsets.find(route.name);
-    const auto end = ends.offsets.find(route.name);
-    if (start == starts.offsets.end() || end == ends.offsets.end()) continue;
-    reply->set_records(AddCounts(reply->records(), end->second - start->second));
-    if (route.name.second != 0) continue;
-    const std::vector<FetchFrom> asked = {{route, start->second}};
     absl::StatusOr<FetchedPartitions> fetched = co_await scope.source.Fetch(asked, 1, 0);
     if (!fetched.ok()) {
-      problems->push_back(
-          {kSourceUnavailable, std::string(MessageOf(fetched.status())), route.name.first});
+      add(kSourceUnavailable, MessageOf(fetched.status()), true);
       break;
     }
-    const FetchedPartition& partition = (*fetched)[route.name];
-    if (partition.error == kafka::ErrorCode::TOPIC_AUTHORIZATION_FAILED)
-      problems->push_back(
-          {kSourceUnavailable, "the mirror's user may not read the topic", route.name.first});
-    if (const absl::Status valid = ScanBatches(partition.records, start->second).status;
-        !valid.ok())
-      problems->push_back({kSourceInvalid,
-                           StrCat("its oldest batch cannot be copied: ", MessageOf(valid)),
-                           route.name.first});
+    const FetchedPartition& partition = (*fetched)[name];
+    const absl::Status valid = ScanBatches(partition.records, asked[0].offset).status;
+    if (partition.error == kafka::ErrorCode::TOPIC_AUTHORIZATION_FAILED) {
+      add(kSourceUnavailable, "the mirror's user may not read the topic", true);
+    } else if (!valid.ok()) {
+      add(kSourceInvalid, MessageOf(valid), true);
+    } else if (partition.error != kafka::ErrorCode::NONE &&
+               partition.error != kafka::ErrorCode::OFFSET_OUT_OF_RANGE) {
+      add(kNotChecked, DescribeSourceError(partition.error), false);
+    }
   }
   co_return Finished();
 }
 
-// Compares from `from` on until `to`, a difference, or the time `until`.
-AsyncOr<pb::VerifyMirrorReply> CompareSlice(MirrorScope& scope, GroupId group,
-                                            const SourceRoute& route, Offset from, Offset to,
-                                            MonoTime until, KeyComparison* keys) {
-  VARVE_CO_ASSIGN_OR_RETURN(const Offset start, co_await FindCommonStart(scope, group, route));
-  Offset at = std::max(start, from);
-  DigestRun here{{}, at};
-  DigestRun source{{}, at};
-  pb::VerifyMirrorReply reply;
-  while (at < to && reply.difference().empty()) {
-    if (source.next <= at) {
-      VARVE_CO_ASSIGN_OR_RETURN(source, co_await ReadSourceDigests(scope, route, at));
-    }
-    if (source.next <= at) {
-      // Retention may have overtaken the comparison; then the next call begins behind it.
-      VARVE_CO_ASSIGN_OR_RETURN(const Offset later_start,
-                                co_await FindCommonStart(scope, group, route));
-      if (later_start <= at)
-        reply.set_difference(StrCat("the source ends at offset ", at, ", before the copy"));
-      break;
-    }
-    if (here.next <= at) {
-      VARVE_CO_ASSIGN_OR_RETURN(here, co_await ReadLocalDigests(scope.local, group, at));
-    }
-    const Offset next = std::min({here.next, source.next, to});
-    CompareRuns(here, source, at, next, keys, &reply);
-    at = next;
-    if (scope.local.Now() >= until) break;
-  }
-  reply.set_next_offset(at.value());
-  co_return reply;
-}
-
-// A key that the source has written again behind the compared offsets may have lost any record.
-Async<absl::Status> ReadLaterKeys(MirrorScope& scope, const SourceRoute& route,
-                                  Verification& state) {
-  if (!state.source_end) {
-    const std::vector<SourceRoute> routes = {route};
-    const SourceOffsets ends =
-        co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-    VARVE_CO_RETURN_IF_ERROR(ends.status);
-    state.source_end = ends.offsets.at(route.name);
-    co_return absl::OkStatus();
-  }
-  VARVE_CO_ASSIGN_OR_RETURN(const DigestRun run,
-                            co_await ReadSourceDigests(scope, route, state.at));
-  for (const RecordDigest& record : run.records) state.keys.Supersede(record);
-  // Nothing follows an open transaction, and no compaction has seen it.
-  state.at = run.next > state.at ? run.next : *state.source_end;
-  co_return absl::OkStatus();
-}
-
-Async<absl::Status> CompareKeys(MirrorScope& scope, const SourceRoute& route, MonoTime until,
-                                Verification& state) {
-  pb::VerifyMirrorReply& totals = state.totals;
-  do {
-    if (state.at < state.to) {
-      VARVE_CO_ASSIGN_OR_RETURN(
-          const pb::VerifyMirrorReply slice,
-          co_await CompareSlice(scope, state.group, route, state.at, state.to, until, &state.keys));
-      state.at = Offset(slice.next_offset());
-      totals.set_difference(slice.difference());
-      if (!state.first_pass) continue;
-      totals.set_records(totals.records() + slice.records());
-      totals.set_compacted(totals.compacted() + slice.compacted());
-    } else if (state.keys.wants_later_records() &&
-               (!state.source_end || state.at < *state.source_end)) {
-      VARVE_CO_RETURN_IF_ERROR(co_await ReadLaterKeys(scope, route, state));
-    } else {
-      totals.set_difference(state.keys.EndPass());
-      state.at = Offset{0};
-      state.source_end.reset();
-      state.first_pass = false;
-    }
-  } while (!state.keys.done() && totals.difference().empty() && scope.local.Now() < until);
-  co_return absl::OkStatus();
-}
-
-Async<absl::Status> DismissDoubts(LocalCluster& local, TopicRef topic, uint32_t partition,
-                                  Offset to) {
-  for (const stored::MirrorFault& fault : topic->mirror->faults()) {
-    if (fault.partition() != partition || !IsDoubt(fault.code())) continue;
-    stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_FAULT);
-    call.set_topic_id(StoredId(topic->id));
-    *call.mutable_fault() = fault;
-    call.mutable_fault()->set_accepted(true);
-    call.mutable_fault()->set_end_offset(to.value());
-    VARVE_CO_RETURN_IF_ERROR(co_await local.CallAndCatchUp(call));
-  }
-  co_return absl::OkStatus();
-}
-
 }  // namespace
 
-AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope) {
-  const std::optional<std::vector<std::string>> all;
-  VARVE_CO_ASSIGN_OR_RETURN(const SourceMetadata metadata, co_await scope.source.Metadata(all));
-  pb::CheckMirrorReply reply;
-  reply.set_source_cluster_id(metadata.cluster_id);
-  Problems problems;
-  std::set<std::string> names;
-  std::vector<SourceRoute> routes;
-  for (const auto& [name, topic] : metadata.topics) {
-    if (!scope.Selects(name)) continue;
-    names.insert(name);
-    routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
-    pb::MirrorTopic& added = *reply.add_topics();
-    added.set_name(name);
-    added.set_partitions(static_cast<uint32_t>(topic.partitions.size()));
+Async<int64_t> CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>& routes,
+                             Problems* problems) {
+  SourceOffsets starts = co_await scope.source.ListOffsets(routes, SourceClient::Bound::kStart);
+  const SourceOffsets ends =
+      co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
+  starts.status.Update(ends.status);
+  if (!starts.status.ok())
+    problems->push_back({kSourceUnavailable, std::string(MessageOf(starts.status))});
+  int64_t offsets = 0;
+  std::vector<FetchFrom> left;
+  for (const SourceRoute& route : routes) {
+    const auto start = starts.offsets.find(route.name);
+    const auto end = ends.offsets.find(route.name);
+    if (start == starts.offsets.end() || end == ends.offsets.end()) continue;
+    offsets = AddCounts(offsets, end->second - start->second);
+    if (route.name.second == 0 || start->second < end->second)
+      left.push_back({route, start->second});
   }
-  if (names.empty())
-    problems.push_back(
-        {kNoTopics, "no topic that the source shows matches the pattern yet", {}, false});
-  if (scope.local.catalogue().partition_count() + routes.size() > limits::kMaxPartitionsPerBroker)
-    problems.push_back({kTopicRefused, StrCat("this cluster would have more than ",
-                                              limits::kMaxPartitionsPerBroker, " partitions")});
-  VARVE_CO_RETURN_IF_ERROR(co_await SyncTopics(scope, nullptr, metadata, &problems));
-  co_await CheckReadable(scope, routes, &reply, &problems);
-  const SourceGroups groups =
-      co_await ReadSourceGroups(scope, metadata, names, /*require_stable=*/false, &problems);
-  reply.set_groups(static_cast<uint32_t>(groups.size()));
-  const std::optional<std::vector<Acl>> acls = co_await ReadSourceAcls(scope, &problems);
-  if (acls) {
-    reply.set_acls(static_cast<uint32_t>(acls->size()));
-    co_await NoteMissingUsers(scope, *acls, &problems);
-  }
-  const HiddenNames hidden = co_await FindHiddenNames(scope);
-  problems.insert(problems.begin(), hidden.problems.begin(), hidden.problems.end());
-  std::ranges::stable_sort(problems, std::greater<>(), &Problem::blocking);
-  problems.resize(std::min(problems.size(), kMaxCheckProblems));
-  for (const Problem& problem : problems) *reply.add_problems() = ToMessage(problem);
-  co_return reply;
+  // The probes take from the back, so they see the first partition of every topic early.
+  std::stable_partition(left.begin(), left.end(),
+                        [](const FetchFrom& one) { return one.route.name.second != 0; });
+  std::vector<Job> probes(kConcurrentProbes);
+  for (Job& probe : probes) probe = ProbePartitions(scope, &left, problems);
+  for (const Job& probe : probes) co_await probe;
+  if (!left.empty())
+    problems->push_back({kNotChecked,
+                         StrCat("whether ", left.size(), " further partitions can be read"),
+                         {},
+                         false});
+  co_return starts.status.ok() ? offsets : -1;
 }
 
-AsyncOr<pb::VerifyMirrorReply> VerifyPartition(MirrorScope& scope, TopicRef topic,
-                                               const pb::VerifyMirrorRequest& request,
-                                               std::list<Verification>* unfinished) {
-  const MonoTime now = scope.local.Now();
-  const GroupId group = topic->partitions[request.partition()].group;
-  const Offset to(request.to_offset());
-  VARVE_CO_ASSIGN_OR_RETURN(const SourceRoute route,
-                            co_await FindSourceRoute(scope, *topic, request.partition()));
-  // A doubt remains when the source turns compaction off, and only the keys can dismiss it.
-  const bool in_doubt = std::ranges::any_of(topic->mirror->faults(), [&](const auto& fault) {
-    return fault.partition() == request.partition() && IsDoubt(fault.code());
-  });
-  if (!IsCompacted(topic->config) && !in_doubt)
-    co_return co_await CompareSlice(scope, group, route, Offset(request.from_offset()), to,
-                                    now + kVerifySlice, nullptr);
-  unfinished->remove_if(
-      [now](const Verification& one) { return now - one.used > kVerificationPatience; });
-  // A call that fails drops the state, so the next one begins again.
-  std::list<Verification> taken;
-  const auto former = std::ranges::find_if(
-      *unfinished, [&](const Verification& one) { return one.group == group && one.to == to; });
-  if (former != unfinished->end()) {
-    taken.splice(taken.end(), *unfinished, former);
-  } else if (unfinished->size() < kMaxVerifications) {
-    taken.push_back({group, to, now});
-  } else {
-    co_return MakeError(Reason::OVERLOADED, kMaxVerifications,
-                        " compacted partitions are being verified");
+// Kafka may open such a topic to everybody, with allow.everyone.if.no.acl.found.
+Job NoteTopicsWithoutAcls(LocalCluster& local, const std::set<std::string>& topics,
+                          std::vector<Acl> copied, Problems* problems) {
+  if (local.services().security->mode() == AuthenticationMode::kOff) co_return Finished();
+  const ListAclsRequest all;
+  const auto here =
+      co_await local.Ask(*local.services().security_service, &SecurityService::ListAcls, all);
+  if (here.ok()) copied.insert(copied.end(), here->acls.begin(), here->acls.end());
+  std::set<std::string> closed = topics;
+  for (const Acl& acl : copied) {
+    if (!acl.allow || acl.kind != Resource::Kind::kTopic) continue;
+    if (acl.pattern == PatternType::kLiteral && acl.name == kWildcard) closed.clear();
+    closed.erase(acl.name);
+    if (acl.pattern == PatternType::kLiteral) continue;
+    for (auto at = closed.lower_bound(acl.name); at != closed.end() && at->starts_with(acl.name);)
+      at = closed.erase(at);
   }
-  Verification& state = taken.front();
-  VARVE_CO_RETURN_IF_ERROR(co_await CompareKeys(scope, route, now + kVerifySlice, state));
-  if (!state.keys.done() && state.totals.difference().empty()) {
-    pb::VerifyMirrorReply progress;
-    progress.set_next_offset((state.first_pass && state.at < to ? state.at : to - 1).value());
-    state.used = scope.local.Now();
-    unfinished->splice(unfinished->end(), taken);
-    co_return progress;
-  }
-  if (state.totals.difference().empty())
-    VARVE_CO_RETURN_IF_ERROR(co_await DismissDoubts(scope.local, topic, request.partition(), to));
-  state.totals.set_next_offset(to.value());
-  co_return state.totals;
+  for (const std::string& topic : closed)
+    problems->push_back(
+        {kAclMissing, "no ACL will let a user read or write the topic here", topic, false});
+  co_return Finished();
 }
 
 }  // namespace varve::server::mirror

@@ -1,36 +1,24 @@
-// The calls that compare a source with this cluster: check and verify.
+// The checks of a source that only precede a mirror, because a running one meets their causes.
 #ifndef VARVE_SERVER_LISTENERS_KAFKA_MIRROR_INSPECTION_H_
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_INSPECTION_H_
 
-#include <list>
-#include <optional>
+#include <set>
+#include <string>
+#include <vector>
 
-#include "server/listeners/kafka/mirror/key_comparison.h"
+#include "server/api/security_service.h"
 #include "server/listeners/kafka/mirror/mirror_scope.h"
 
 namespace varve::server::mirror {
 
-// Lists what the mirror would copy, and its obstacles. It fails only if the source does not answer.
-AsyncOr<pb::CheckMirrorReply> CheckSource(MirrorScope& scope);
+// Fetches the oldest batch of each partition, which shows whether the user may read it, and whether
+// its format can be copied. Returns the number of offsets that the partitions hold, or -1.
+Async<int64_t> CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>& routes,
+                             Problems* problems);
 
-// The comparison of a compacted partition, which lasts for several calls.
-struct Verification {
-  GroupId group;
-  Offset to;
-  MonoTime used;
-  Offset at = {};
-  std::optional<Offset> source_end = {};  // once this pass has reached `to`
-  bool first_pass = true;
-  pb::VerifyMirrorReply totals = {};
-  KeyComparison keys = KeyComparison();
-};
-
-// Compares the committed records of a partition that this broker leads, for a few seconds. A
-// compacted one is compared from its start, and continues from its entry in `unfinished`. If it is
-// equal, the doubts about it are dismissed.
-AsyncOr<pb::VerifyMirrorReply> VerifyPartition(MirrorScope& scope, TopicRef topic,
-                                               const pb::VerifyMirrorRequest& request,
-                                               std::list<Verification>* unfinished);
+// Warns of the topics that neither the `copied` ACLs nor those here will let anybody use.
+Job NoteTopicsWithoutAcls(LocalCluster& local, const std::set<std::string>& topics,
+                          std::vector<Acl> copied, Problems* problems);
 
 }  // namespace varve::server::mirror
 

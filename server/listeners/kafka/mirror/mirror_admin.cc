@@ -5,9 +5,6 @@
 
 #include "common/base/text.h"
 #include "server/cluster/new_history.h"
-#include "server/listeners/kafka/mirror/inspection.h"
-#include "server/listeners/kafka/mirror/source_watch.h"
-#include "server/listeners/kafka/mirror/supervisor.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -16,7 +13,14 @@ constexpr size_t kMaxMirrors = 100;
 constexpr int kMaxDescribedProblems = 1'000;
 constexpr int64_t kFollowingLagMs = 5'000;
 constexpr Nanos kPromotePatience = 8 * kSecond;
+constexpr Nanos kComparisonPatience = 40 * kSecond;
 constexpr Nanos kLastLookPatience = 20 * kSecond;
+constexpr std::string_view kPausedText = "the mirror is paused";
+
+pb::MirrorProblem NotCompared(std::string_view why) {
+  return ToMessage(
+      {kNotChecked, StrCat("whether the source has more than this cluster: ", why), {}, false});
+}
 
 // The new history outlasts the mirror, so a topic keeps a value that names no mirror.
 LocalCluster::TopicEdit DetachmentAfter(LocalCluster::TopicEdit promote) {
@@ -29,29 +33,16 @@ LocalCluster::TopicEdit DetachmentAfter(LocalCluster::TopicEdit promote) {
   };
 }
 
-bool HasBlockingProblem(const pb::Mirror& mirror) {
-  return std::ranges::any_of(mirror.problems(),
-                             [](const pb::MirrorProblem& problem) { return problem.blocking(); });
-}
-
-// The state in `status` is set if the controller has compared the topics.
+// The state in `status` is set if the controller has compared the topics. Its problems are ranked.
 std::string StateOf(const stored::MirrorValue& mirror, const pb::Mirror& status) {
   if (mirror.promoted() && status.partition_count() == 0) return "promoted";
   if (mirror.paused()) return "paused";
-  if (HasBlockingProblem(status)) return "stopped";
-  const auto checked = std::ranges::count_if(
-      status.partitions(), [](const pb::MirrorPartition& one) { return one.checked(); });
-  if (status.state().empty() || checked < static_cast<ptrdiff_t>(status.partition_count()))
-    return "starting";
-  const auto has = [&](bool (*matches)(std::string_view)) {
-    return std::ranges::any_of(status.problems(),
-                               [&](const pb::MirrorProblem& one) { return matches(one.code()); });
-  };
-  if (has([](std::string_view code) { return code == kTransactionOpen; })) return "incomplete";
-  if (status.lag_ms() >= kFollowingLagMs) return "copying";
-  if (has([](std::string_view code) { return code == kSourceHides || IsDoubt(code); }))
-    return "incomplete";
-  return "following";
+  if (!status.problems().empty() && status.problems(0).blocking()) return "stopped";
+  if (status.state().empty() || status.lag_records() < 0) return "starting";
+  const bool held =
+      std::ranges::count(status.problems(), kTransactionOpen, &pb::MirrorProblem::code) > 0;
+  if (status.lag_ms() >= kFollowingLagMs && !held) return "copying";
+  return !status.problems().empty() && status.problems(0).difference() ? "incomplete" : "following";
 }
 
 }  // namespace
@@ -74,20 +65,25 @@ AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
   VARVE_CO_RETURN_IF_ERROR(rpc == Rpc::kListMirrors ? absl::OkStatus()
                                                     : local_.catalogue().RequireFeatureLevel(
                                                           kFeatureLevel9, "a mirror"));
-  // A controller of release 0.3.0 would ignore the gap.
-  if (pb::PromoteMirrorRequest promote;
-      rpc == Rpc::kPromoteMirror && promote.ParseFromString(request) && promote.offset_gap() != 0) {
-    VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
-    VARVE_CO_RETURN_IF_ERROR(
-        local_.catalogue().RequireFeatureLevel(kFeatureLevel10, "a promotion with an offset gap"));
-  }
+  // A controller of release 0.3.0 would ignore these fields, and does not know AlterMirror.
+  pb::PromoteMirrorRequest promote;
+  pb::CheckMirrorRequest check;
+  if (rpc == Rpc::kPromoteMirror) promote.ParseFromString(request);
+  if (rpc == Rpc::kCheckMirror) check.ParseFromString(request);
+  VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
+  if (const char* needs = promote.offset_gap() != 0           ? "a promotion with an offset gap"
+                          : !promote.exclude_topics().empty() ? "a promotion that excludes topics"
+                          : rpc == Rpc::kAlterMirror          ? "a change of a mirror"
+                          : !check.mirror().empty()           ? "a comparison with the source"
+                                                              : nullptr)
+    VARVE_CO_RETURN_IF_ERROR(local_.catalogue().RequireFeatureLevel(kFeatureLevel10, needs));
   GroupId group = kMetadataGroup;
   if (rpc == Rpc::kVerifyMirror) {
     pb::VerifyMirrorRequest verify;
     verify.ParseFromString(request);
     VARVE_CO_ASSIGN_OR_RETURN(
         group, local_.catalogue().FindGroup(verify.topic(), PartitionId(verify.partition())));
-  } else if (RowOf(rpc).kind != RpcKind::kChange) {
+  } else if (RowOf(rpc).kind != RpcKind::kChange && check.mirror().empty()) {
     co_return co_await Run(rpc, request);
   }
   stored::MirrorCall call = CallOf(stored::MirrorCall::KIND_OPERATOR);
@@ -112,6 +108,8 @@ AsyncOr<std::string> MirrorAdmin::Run(Rpc rpc, std::string request) {
       return Invoke(&MirrorAdmin::Check, std::move(request));
     case Rpc::kCreateMirror:
       return Invoke(&MirrorAdmin::Create, std::move(request));
+    case Rpc::kAlterMirror:
+      return Invoke(&MirrorAdmin::Alter, std::move(request));
     case Rpc::kDescribeMirror:
       return Invoke(&MirrorAdmin::Describe, std::move(request));
     case Rpc::kVerifyMirror:
@@ -132,8 +130,33 @@ AsyncOr<std::string> MirrorAdmin::Run(Rpc rpc, std::string request) {
 // --- Calls that change nothing
 
 AsyncOr<pb::CheckMirrorReply> MirrorAdmin::Check(const pb::CheckMirrorRequest& request) {
+  if (!request.mirror().empty()) {
+    pb::CheckMirrorReply reply;
+    VARVE_CO_ASSIGN_OR_RETURN(*reply.mutable_problems(),
+                              co_await CompareNow(request.mirror(), kComparisonPatience));
+    co_return reply;
+  }
   VARVE_CO_ASSIGN_OR_RETURN(const auto scope, MirrorScope::Make(local_, source_, request.spec()));
-  co_return co_await CheckSource(*scope);
+  Comparison comparison(*scope, Term());
+  co_return co_await comparison.Preview();
+}
+
+AsyncOr<ProblemList> MirrorAdmin::CompareNow(std::string name, Nanos patience) {
+  const MirrorRef mirror = local_.catalogue().FindMirror(name);
+  if (mirror == nullptr) co_return UnknownMirror(name);
+  Supervisor* supervisor = find_supervisor_(name);
+  if (supervisor == nullptr)
+    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  if (!mirror->paused()) {
+    // A source that was switched off may not even refuse the connection.
+    const Future<absl::StatusOr<ProblemList>> list(local_.runtime(), patience);
+    supervisor->Compare(list.Setter());
+    absl::StatusOr<ProblemList> found = co_await list;
+    if (found.ok()) co_return found;
+  }
+  ProblemList unknown;
+  *unknown.Add() = NotCompared(mirror->paused() ? kPausedText : "it does not answer in time");
+  co_return unknown;
 }
 
 AsyncOr<pb::ListMirrorsReply> MirrorAdmin::List(const pb::ListMirrorsRequest& /*request*/) {
@@ -167,15 +190,13 @@ AsyncOr<pb::Mirror> MirrorAdmin::Describe(const pb::DescribeMirrorRequest& reque
     if (topic->mirrored) out.set_partition_count(out.partition_count() + added.partitions());
   }
   out.set_topic_count(static_cast<uint32_t>(out.topics_size()));
-  if (mirror->promoted() && mirror->paused())
-    *out.add_problems() = ToMessage(
-        {kNotChecked, "whether the source has later records: the mirror is paused", {}, false});
+  if (mirror->paused()) *out.add_problems() = NotCompared(kPausedText);
   AddUpPartitions(&out);
+  if (std::cmp_less(std::ranges::count(out.partitions(), true, &pb::MirrorPartition::checked),
+                    out.partition_count()))
+    out.set_lag_records(-1);
+  RankProblems(kMaxDescribedProblems, out.mutable_problems());
   out.set_state(StateOf(*mirror, out));
-  auto& problems = *out.mutable_problems();
-  std::stable_partition(problems.pointer_begin(), problems.pointer_end(),
-                        [](const pb::MirrorProblem* one) { return one->blocking(); });
-  while (problems.size() > kMaxDescribedProblems) problems.RemoveLast();
   co_return out;
 }
 
@@ -201,8 +222,9 @@ AsyncOr<pb::CheckMirrorReply> MirrorAdmin::Create(const pb::CreateMirrorRequest&
   if (local_.catalogue().FindMirror(name) != nullptr) co_return exists;
   pb::MirrorSpec spec = request.spec();
   spec.DiscardUnknownFields();
-  VARVE_CO_ASSIGN_OR_RETURN(const auto scope, MirrorScope::Make(local_, source_, spec));
-  VARVE_CO_ASSIGN_OR_RETURN(const pb::CheckMirrorReply reply, co_await CheckSource(*scope));
+  pb::CheckMirrorRequest check;
+  *check.mutable_spec() = spec;
+  VARVE_CO_ASSIGN_OR_RETURN(const pb::CheckMirrorReply reply, co_await Check(check));
   if (!reply.problems().empty() && reply.problems(0).blocking())
     co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(reply.problems(0)),
                         "; 'varve mirror check' lists every obstacle");
@@ -263,7 +285,7 @@ AsyncOr<pb::PromoteMirrorReply> MirrorAdmin::Promote(const pb::PromoteMirrorRequ
   if (supervisor == nullptr)
     co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
   const std::shared_ptr<const Supervisor::Promotion> promotion = supervisor->Promote(request);
-  const bool same = promotion->request.topics() == request.topics();
+  const bool same = SelectSame(promotion->request, request);
   const MonoTime patience_ends = local_.Now() + kPromotePatience;
   while (!promotion->outcome && local_.Now() < patience_ends)
     co_await Sleep(local_.runtime(), 20 * kMillisecond);
@@ -276,40 +298,42 @@ AsyncOr<pb::PromoteMirrorReply> MirrorAdmin::Promote(const pb::PromoteMirrorRequ
 
 AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest& request) {
   const std::string& name = request.name();
-  for (const TopicRef& topic : local_.TopicsOf(name))
-    if (topic->mirrored && !request.keep_topics())
-      co_return MakeError(
-          Reason::MIRROR_REFUSED, "topic \"", topic->name,
-          "\" is not promoted; --keep-topics makes it writable with the records that it has");
+  const auto check_promoted = [&] {
+    for (const TopicRef& topic : local_.TopicsOf(name))
+      if (topic->mirrored && !request.keep_topics())
+        return MakeError(
+            Reason::MIRROR_REFUSED, "topic \"", topic->name,
+            "\" is not promoted; --keep-topics makes it writable with the records that it has");
+    return absl::OkStatus();
+  };
+  VARVE_CO_RETURN_IF_ERROR(check_promoted());
   // Nothing watches the source afterwards, so this is the last chance to find records left there.
   if (const MirrorRef mirror = local_.catalogue().FindMirror(name);
       mirror != nullptr && !mirror->paused() && !request.keep_topics() &&
       (mirror->promoted() || !mirror->promoted_topics().empty())) {
-    VARVE_CO_ASSIGN_OR_RETURN(const auto scope,
-                              MirrorScope::Make(local_, source_, SpecOf(*mirror)));
-    // A source that was switched off may not even refuse the connection.
-    const Async<Problems> look = FindRecordsLeftBehind(*scope, mirror);
-    for (const MonoTime end = local_.Now() + kLastLookPatience;
-         look.running() && local_.Now() < end;)
-      co_await Sleep(local_.runtime(), 20 * kMillisecond);
-    Problems left = {{kNotChecked, "whether the source has later records: it does not answer"}};
-    if (!look.running()) left = co_await look;
-    if (!left.empty())
-      co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(ToMessage(left.front())),
+    VARVE_CO_ASSIGN_OR_RETURN(const ProblemList list, co_await CompareNow(name, kLastLookPatience));
+    // The comparison may have begun to copy a topic.
+    VARVE_CO_RETURN_IF_ERROR(check_promoted());
+    if (!list.empty() && list[0].difference())
+      co_return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(list[0]),
                           "; to delete the mirror anyway, pause it first");
   }
   VARVE_CO_RETURN_IF_ERROR(co_await SetPaused(name, true));
-  const std::vector<TopicRef> topics = local_.TopicsOf(name);
-  const pb::Mirror status = co_await local_.GatherStatus(name);
-  const Supervisor* supervisor = find_supervisor_(name);
-  if (supervisor == nullptr)
-    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
-  const LocalCluster::TopicEdit detach = DetachmentAfter(supervisor->PromotionAt(status, 0));
-  VARVE_CO_RETURN_IF_ERROR(co_await local_.EditTopics(topics, detach));
+  VARVE_CO_RETURN_IF_ERROR(co_await Detach(name, local_.TopicsOf(name)));
   const LocalCluster::MirrorEdit remove = [](const MirrorRef&) { return MirrorRef(); };
   VARVE_CO_RETURN_IF_ERROR(co_await local_.ChangeMirror(name, remove));
   co_await local_.AwaitBrokers();
   co_return pb::ChangeMirrorReply();
+}
+
+Async<absl::Status> MirrorAdmin::Detach(std::string name, std::vector<TopicRef> topics) {
+  const pb::Mirror status = co_await local_.GatherStatus(name);
+  const Supervisor* supervisor = find_supervisor_(name);
+  if (supervisor == nullptr)
+    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  const LocalCluster::TopicEdit detach =
+      DetachmentAfter(supervisor->promoter().PromotionAt(status, 0));
+  co_return co_await local_.EditTopics(topics, detach);
 }
 
 Async<absl::Status> MirrorAdmin::StoreFault(const stored::MirrorCall& call) {

@@ -6,14 +6,14 @@
 #include <memory>
 #include <string>
 
-#include "server/listeners/kafka/mirror/inspection.h"
 #include "server/listeners/kafka/mirror/supervisor.h"
+#include "server/listeners/kafka/mirror/verification.h"
 
 namespace varve::server::mirror {
 
-// Changes run on the controller, a verification on the partition's leader, and the rest on the
-// broker that was asked. Every change can be repeated after a crash. Confined to the runtime's
-// executor.
+// Changes and comparisons run on the controller, a verification on the partition's leader, and the
+// rest on the broker that was asked. Every change can be repeated after a crash. Confined to the
+// runtime's executor.
 class MirrorAdmin {
  public:
   // Null unless this broker is the controller. The pointer is valid until the next co_await.
@@ -34,6 +34,7 @@ class MirrorAdmin {
 
   AsyncOr<pb::CheckMirrorReply> Check(const pb::CheckMirrorRequest& request);
   AsyncOr<pb::CheckMirrorReply> Create(const pb::CreateMirrorRequest& request);
+  AsyncOr<pb::ChangeMirrorReply> Alter(const pb::AlterMirrorRequest& request);
   AsyncOr<pb::ListMirrorsReply> List(const pb::ListMirrorsRequest& request);
   AsyncOr<pb::Mirror> Describe(const pb::DescribeMirrorRequest& request);
   AsyncOr<pb::VerifyMirrorReply> Verify(const pb::VerifyMirrorRequest& request);
@@ -42,6 +43,10 @@ class MirrorAdmin {
   AsyncOr<pb::PromoteMirrorReply> Promote(const pb::PromoteMirrorRequest& request);
   AsyncOr<pb::ChangeMirrorReply> Delete(const pb::DeleteMirrorRequest& request);
   Async<absl::Status> SetPaused(const std::string& name, bool paused);
+  // On the controller: the list of a comparison that begins now.
+  AsyncOr<ProblemList> CompareNow(std::string name, Nanos patience);
+  // Makes the topics writable as they are, and takes them from the mirror.
+  Async<absl::Status> Detach(std::string name, std::vector<TopicRef> topics);
 
   LocalCluster& local_;
   const SourceParts& source_;

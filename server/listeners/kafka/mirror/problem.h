@@ -19,10 +19,14 @@ inline constexpr std::string_view kSourceUnconfirmed = "source_unconfirmed";
 inline constexpr std::string_view kSourceHides = "source_hides";
 inline constexpr std::string_view kTransactionOpen = "transaction_open";
 inline constexpr std::string_view kNotChecked = "not_checked";
+inline constexpr std::string_view kNotCopiedYet = "not_copied_yet";
+inline constexpr std::string_view kNotCopied = "not_copied";
 inline constexpr std::string_view kCopyFailed = "copy_failed";
 inline constexpr std::string_view kTopicRefused = "topic_refused";
 inline constexpr std::string_view kAclRefused = "acl_refused";
 inline constexpr std::string_view kOffsetsNotCopied = "offsets_not_copied";
+inline constexpr std::string_view kShareGroupDiffers = "share_group_differs";
+inline constexpr std::string_view kAclMissing = "acl_missing";
 inline constexpr std::string_view kUserMissing = "user_missing";
 inline constexpr std::string_view kNoTopics = "no_topics";
 
@@ -32,6 +36,13 @@ inline constexpr int kMaxTopicFaults = 1'000;
 // until a verification or the operator dismisses it.
 inline bool IsDoubt(std::string_view code) {
   return code == kTombstonesMissed || code == kSourceUnconfirmed;
+}
+
+// Whether this cluster lacks something of the source, or may lack it. Other problems are advice.
+inline bool IsDifference(std::string_view code, bool blocking) {
+  return blocking || IsDoubt(code) || code == kOffsetsNotCopied || code == kSourceHides ||
+         code == kSourceWritten || code == kTransactionOpen || code == kNotCopiedYet ||
+         code == kNotChecked;
 }
 
 struct Problem {

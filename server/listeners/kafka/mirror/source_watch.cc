@@ -1,40 +1,51 @@
 #include "server/listeners/kafka/mirror/source_watch.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <utility>
 
-#include "server/listeners/kafka/mirror/copier.h"
-#include "server/listeners/kafka/mirror/hidden_names.h"
 #include "server/listeners/kafka/mirror/partition_copy.h"
 
 namespace varve::server::mirror {
 namespace {
 
+// Whether the topic here is a copy of the source's, by this mirror or by another one.
+bool HasCopy(const MirrorScope& scope, const std::string& name, const SourceMetadata& metadata) {
+  const TopicRef topic = scope.local.catalogue().Find(name);
+  if (topic == nullptr || topic->mirror == nullptr) return false;
+  const MirrorRef mirror = scope.local.catalogue().FindMirror(topic->mirror->mirror());
+  return mirror != nullptr && mirror->source_cluster_id() == metadata.cluster_id;
+}
+
 // `end` is that of one of the topic's partitions at the source.
 std::optional<Problem> CompareWithPromotion(const TopicEntry& topic, uint32_t partition, Offset end,
                                             bool recreated) {
-  const auto& promoted = topic.mirror->promoted_ends();
-  const auto number = static_cast<int>(partition);
-  const int64_t copied = number >= 0 && number < promoted.size() ? promoted[number] : 0;
+  const int64_t copied = PromotedEndOf(topic, partition);
   if (copied < 0)
     return Problem{kNotChecked,
-                   StrCat("whether the source has later records: partition ", number,
+                   StrCat("whether the source has later records: partition ", partition,
                           " had no leader here at the promotion"),
                    topic.name, false};
   // A forgotten producer may have created the topic again, after it was deleted at the source.
   if (end > Offset{0} && (recreated || end < Offset(copied)))
     return Problem{kSourceWritten,
-                   StrCat("the source has replaced the log of partition ", number,
+                   StrCat("the source has replaced the log of partition ", partition,
                           ", and the new one reaches offset ", end),
                    topic.name, false};
   if (end <= Offset(copied)) return std::nullopt;
   return Problem{kSourceWritten,
-                 StrCat("partition ", number, " was promoted at offset ", copied, ", and reaches ",
-                        end, " at the source"),
+                 StrCat("partition ", partition, " was promoted at offset ", copied,
+                        ", and reaches ", end, " at the source"),
                  topic.name, false};
 }
 
 }  // namespace
+
+int64_t PromotedEndOf(const TopicEntry& topic, uint32_t partition) {
+  const auto& ends = topic.mirror->promoted_ends();
+  return std::cmp_less(partition, ends.size()) ? ends[static_cast<int>(partition)] : 0;
+}
 
 std::vector<SourceRoute> RoutesOf(const std::vector<TopicRef>& topics,
                                   const SourceMetadata& metadata) {
@@ -52,52 +63,81 @@ Problem Unwatched(const absl::Status& why) {
 Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
                                  const SourceMetadata& metadata, Problems* problems) {
   const std::vector<TopicRef> topics = scope.local.TopicsOf(scope.spec.name());
-  std::vector<SourceRoute> routes = RoutesOf(topics, metadata);
-  std::set<std::string> absent;
-  for (const auto& [name, topic] : metadata.topics) {
-    if (!mirror->promoted() || !scope.Selects(name) ||
-        scope.local.catalogue().Find(name) != nullptr)
-      continue;
-    absent.insert(name);
-    routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
-  }
+  std::vector<SourceRoute> routes;
+  for (const auto& [name, topic] : metadata.topics)
+    if (mirror->promoted() && scope.Selects(name) && !HasCopy(scope, name, metadata))
+      routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
+  for (const SourceRoute& route : RoutesOf(topics, metadata)) routes.push_back(route);
   SourceOffsets ends =
       co_await scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  const bool watches = mirror->promoted() || !mirror->promoted_topics().empty();
-  if (!ends.status.ok() && watches) problems->push_back(Unwatched(ends.status));
-  for (const auto& [name, end] : ends.offsets)
-    if (end > Offset{0} && absent.erase(name.first) > 0)
-      problems->push_back({kSourceWritten,
-                           "the topic was written at the source, and does not exist here",
-                           name.first, false});
-  for (const TopicRef& topic : topics) {
-    if (topic->mirrored) continue;
-    const std::optional<Problem> other = CheckSameTopic(*topic, metadata);
-    const bool recreated = other && other->code == kSourceRecreated;
-    for (auto at = ends.offsets.lower_bound({topic->name, 0});
-         at != ends.offsets.end() && at->first.first == topic->name; ++at)
-      if (auto problem = CompareWithPromotion(*topic, at->first.second, at->second, recreated))
-        problems->push_back(*std::move(problem));
+  std::set<std::string> named;
+  std::vector<TopicRef> passed;
+  for (const SourceRoute& route : routes) {
+    const auto& [name, partition] = route.name;
+    const TopicRef topic = scope.local.catalogue().Find(name);
+    const bool owned = topic != nullptr && scope.Owns(*topic);
+    const auto end = ends.offsets.find(route.name);
+    if (owned && topic->mirrored) continue;
+    std::optional<Problem> problem;
+    if (end == ends.offsets.end()) {
+      problem = Unwatched(ends.status);
+    } else if (owned) {
+      const std::optional<Problem> other = CheckSameTopic(*topic, metadata);
+      problem = CompareWithPromotion(*topic, partition, end->second,
+                                     other && other->code == kSourceRecreated);
+      if (problem && named.insert(name).second) passed.push_back(topic);
+    } else if (end->second > Offset{0} && named.insert(name).second) {
+      problem = {
+          kSourceWritten, "the topic was written at the source, and has no copy here", {}, false};
+    }
+    if (problem) problems->emplace_back(*std::move(problem)).topic = name;
   }
+  // The promotion does this too, but a partition may have had no leader then.
+  co_await CorrectPromotedEnds(scope.local, passed, 0);
   co_return ends;
 }
 
-Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror) {
-  Problems problems;
-  const std::optional<std::vector<std::string>> all;
-  const absl::StatusOr<SourceMetadata> metadata = co_await scope.source.Metadata(all);
-  if (!metadata.ok()) {
-    problems.push_back(Unwatched(metadata.status()));
-  } else if (const auto other = CheckSameCluster(mirror->source_cluster_id(), *metadata)) {
-    problems.push_back(Unwatched(MakeErrorText(Reason::MIRROR_REFUSED, other->message)));
-  } else {
-    co_await WatchSource(scope, mirror, *metadata, &problems);
-    const HiddenNames hidden = co_await FindHiddenNames(scope);
-    problems.insert(problems.end(), hidden.problems.begin(), hidden.problems.end());
+// Clients write only in the terms of the new history, so the copy ends where these begin.
+Job CorrectPromotedEnds(LocalCluster& local, std::vector<TopicRef> topics, Nanos patience) {
+  const MonoTime give_up = local.Now() + patience;
+  std::vector<LookUpItem> items;
+  for (const TopicRef& topic : topics) {
+    const Term first(topic->mirror->first_term());
+    for (const PartitionPlacement& partition : topic->partitions) {
+      const auto has_begun = [&] {
+        const auto leader = local.view().LeaderOf(partition.group);
+        return leader && leader->term >= first;
+      };
+      while (!has_begun() && local.Now() < give_up)
+        co_await Sleep(local.runtime(), 20 * kMillisecond);
+      if (first != Term{} && has_begun())
+        items.push_back({partition.group, Offset(INT64_MAX), false, first - 1});
+    }
   }
-  std::stable_partition(problems.begin(), problems.end(),
-                        [](const Problem& one) { return one.code == kSourceWritten; });
-  co_return problems;
+  const auto found = co_await local.LookUp(items);
+  std::map<GroupId, int64_t> ends;
+  for (size_t i = 0; found.ok() && i < items.size(); ++i)
+    // At the log's start, retention may have removed the beginning of the new history.
+    if (const LookUpResult& one = (*found)[i];
+        one.status.ok() && one.offset <= one.bounds.high_watermark &&
+        (one.offset > one.bounds.log_start || one.offset == Offset{0}))
+      ends[items[i].group] = one.offset.value();
+  const auto raise = [ends](const TopicEntry& topic, stored::TopicMirror& mirror) {
+    for (int i = 0; i < mirror.promoted_ends_size(); ++i)
+      if (const auto end = ends.find(topic.partitions[i].group); end != ends.end())
+        mirror.set_promoted_ends(i, std::max(mirror.promoted_ends(i), end->second));
+    return true;
+  };
+  std::erase_if(topics, [&](const TopicRef& topic) {
+    stored::TopicMirror raised = *topic->mirror;
+    raise(*topic, raised);
+    return std::ranges::equal(raised.promoted_ends(), topic->mirror->promoted_ends());
+  });
+  const LocalCluster::TopicEdit edit = raise;
+  // The next look at the source repeats an edit that fails.
+  const absl::Status edited = co_await local.EditTopics(topics, edit);
+  edited.IgnoreError();
+  co_return Finished();
 }
 
 }  // namespace varve::server::mirror

@@ -8,6 +8,9 @@
 
 namespace varve::server::mirror {
 
+// Where the copy of a partition of a promoted topic ended, or -1 if that is not known.
+int64_t PromotedEndOf(const TopicEntry& topic, uint32_t partition);
+
 // The partitions that the source has for these topics.
 std::vector<SourceRoute> RoutesOf(const std::vector<TopicRef>& topics,
                                   const SourceMetadata& metadata);
@@ -19,8 +22,9 @@ Problem Unwatched(const absl::Status& why);
 Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
                                  const SourceMetadata& metadata, Problems* problems);
 
-// Asks the source for records that no promoted topic has. It also names what it cannot check.
-Async<Problems> FindRecordsLeftBehind(MirrorScope& scope, MirrorRef mirror);
+// The copy goes on until its leader learns of the promotion, so it may pass the ends that were
+// stored with that. This stores the true ends, as far as leaders tell them within `patience`.
+Job CorrectPromotedEnds(LocalCluster& local, std::vector<TopicRef> topics, Nanos patience);
 
 }  // namespace varve::server::mirror
 

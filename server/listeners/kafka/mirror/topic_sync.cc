@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -44,6 +43,7 @@ std::string LocalValue(const std::string& name, const std::string& value, bool k
   if (keeps_everything && (name == "retention.ms" || name == "retention.bytes")) return "-1";
   if (value == "-1" && name == "delete.retention.ms") return StrCat(kLongestSettingMs);
   if (value == "-1" && name == "min.cleanable.dirty.ratio") return "0";
+  if (value == "none" && name == "compression.type") return "uncompressed";
   return value;
 }
 
@@ -153,9 +153,6 @@ class TopicFollower {
 // The selected topics of the source that this mirror may create or change.
 std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRef& mirror,
                                         const SourceMetadata& metadata, Problems* problems) {
-  std::set<std::string_view> promoted;
-  if (mirror != nullptr)
-    promoted.insert(mirror->promoted_topics().begin(), mirror->promoted_topics().end());
   for (const std::string& name : metadata.left_out)
     if (scope.Selects(name))
       problems->push_back(TopicWarning(name, "it is not copied, because its name begins with __"));
@@ -171,8 +168,8 @@ std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRe
     if (topic != nullptr && mirror != nullptr && scope.Owns(*topic)) {
       // The copies of its partitions report a topic that cannot follow.
       if (topic->mirrored && !CheckSameTopic(*topic, metadata)) names.push_back(name);
-    } else if (promoted.contains(name) || (mirror != nullptr && mirror->promoted())) {
-      continue;
+    } else if (mirror != nullptr && mirror->promoted()) {
+      continue;  // WatchSource reports its records.
     } else if (topic != nullptr) {
       refuse("a topic of this name exists here");
     } else if (!fresh) {
@@ -187,18 +184,44 @@ std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRe
   return names;
 }
 
+// Event Hubs has no DescribeConfigs. Its topics then keep every record.
+AsyncOr<kafka::wire::DescribeConfigsResponse> DescribeTopics(
+    SourceClient& source, bool has_settings, kafka::wire::DescribeConfigsRequest request) {
+  if (has_settings) co_return co_await source.Ask(source.any_broker(), request, 1, 4);
+  kafka::wire::DescribeConfigsResponse response;
+  for (const auto& asked : request.resources) {
+    DescribedTopic& topic = response.results.emplace_back();
+    topic.resource_name = asked.resource_name;
+    for (const char* name : {"retention.ms", "retention.bytes"}) {
+      auto& config = topic.configs.emplace_back();
+      config.name = name;
+      config.value = "-1";
+      config.config_source = kSetOnTopic;
+    }
+  }
+  co_return response;
+}
+
 }  // namespace
 
 Async<absl::Status> SyncTopics(MirrorScope& scope, MirrorRef mirror, const SourceMetadata& metadata,
                                Problems* problems) {
   const std::vector<std::string> names = FollowedTopics(scope, mirror, metadata, problems);
   TopicFollower follower(scope, mirror == nullptr, problems);
+  const bool has_settings =
+      scope.source.NewestVersion(kafka::wire::DescribeConfigsRequest::kApi) >= 0;
+  if (!has_settings && !names.empty())
+    problems->push_back({kNotCopied,
+                         "the source does not describe topic settings, so the topics keep all "
+                         "records; set their retention after the promotion",
+                         {},
+                         false});
   for (size_t first = 0; first < names.size(); first += kTopicsPerConfigRequest) {
     kafka::wire::DescribeConfigsRequest request;
     for (size_t i = first; i < std::min(names.size(), first + kTopicsPerConfigRequest); ++i)
       request.resources.push_back({kTopicResource, names[i]});
     VARVE_CO_ASSIGN_OR_RETURN(const auto response,
-                              co_await scope.source.Ask(scope.source.any_broker(), request, 1, 4));
+                              co_await DescribeTopics(scope.source, has_settings, request));
     for (const auto& asked : request.resources) {
       const std::string& name = asked.resource_name;
       const auto described =
