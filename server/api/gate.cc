@@ -40,7 +40,8 @@ constexpr auto kFeatures =
                                      "consumer_control",      "stream_heartbeats",
                                      "backup_generations",    "promotion_gap",
                                      "count_as_age",          "policies_together",
-                                     "promotion_exclude",     "peek_skip"});
+                                     "promotion_exclude",     "peek_skip",
+                                     "mirror_comparison"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};
