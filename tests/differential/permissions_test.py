@@ -9,6 +9,7 @@ import pytest
 import references
 from varve_harness import reserved_address
 from varve_harness.management import ACCESS_CONVERSATION, Management, hashed, unexpected_answers
+from varve_harness.queue_scenarios import QUEUE_SCENARIOS, VirtualHost
 
 PATTERNS = ["", ".*", "^$", r"^app\.", r"^amq\.default$", r"^(app\..*|amq\.default|amq\.gen-.*)$", "jobs", "^a.p",
             r"^(?!amq\.)", r"(?<!\.dead)$", r"(?i)^APP", r"^\w+$", r"^(\w)\w*\.\1", "é", "^(amq|other)"]
@@ -163,3 +164,10 @@ def test_limits_refuse_alike(sides):
 
 def test_the_tools_get_the_same_answers(sides):
     assert [unexpected_answers(side.api, ACCESS_CONVERSATION) for side in sides] == [[], []]
+
+
+@pytest.mark.parametrize("scenario", QUEUE_SCENARIOS)
+def test_a_queue_scenario_passes_on_both(sides, scenario):
+    for side in reversed(sides):
+        with VirtualHost([side.amqp], side.api, scenario.__name__).created() as host:
+            scenario(host)
