@@ -15,6 +15,7 @@
 #include "server/controller/load_reporter.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
+#include "server/groups/group_call.h"
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/object_storage/backup/broker_backup.h"
 #include "server/object_storage/backup/restore/inheriting_store.h"
@@ -26,7 +27,7 @@
 #include "server/service/local_security_service.h"
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
-#include "server/service/share/local_share_delivery.h"
+#include "server/service/share/dead_letter_writer.h"
 #include "varve/state/v1/queue_session.pb.h"
 
 namespace varve::server {
@@ -153,8 +154,13 @@ void Broker::WatchDisk() {
 }
 
 void Broker::MakeShareDelivery() {
+  const GroupCallHandler append =
+      std::bind_front(AppendDeadLetters, std::ref(*service_), std::cref(clock_));
+  if (peers_ != nullptr) peers_->SetDeadLetterHandler(append);
   share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
-      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(), options_.report_share_drop});
+      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(), options_.report_share_drop,
+      workers_, GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client),
+      append});
 }
 
 void Broker::MakeQueues() {

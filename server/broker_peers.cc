@@ -10,7 +10,6 @@
 #include "server/cluster/relay/relay_transport.h"
 #include "server/controller/broker_registration.h"
 #include "server/controller/controller_client.h"
-#include "server/coordinator/group_links.h"
 
 namespace varve::server {
 namespace {
@@ -325,7 +324,7 @@ void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
   if (auto* call = std::get_if<BackupPeerRequest>(&request))
     return backup_(std::move(*call), std::move(reply));
   if (const auto* call = std::get_if<GroupPeerRequest>(&request))
-    return ServeGroupCall(parts_.host, *call, std::move(reply));
+    return ServeGroupCall(parts_.host, dead_letters_, *call, std::move(reply));
   if (auto* call = std::get_if<MirrorPeerRequest>(&request)) {
     if (mirror_) return mirror_(std::move(*call), std::move(reply));
     return parts_.home.Post([reply = std::move(reply)]() mutable {

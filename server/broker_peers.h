@@ -20,6 +20,7 @@
 #include "server/cluster/peer_fence.h"
 #include "server/controller/absent_broker_caller.h"
 #include "server/controller/controller.h"
+#include "server/coordinator/group_links.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/replicas/lag_survey.h"
@@ -75,6 +76,8 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   // The same for mirrors. Without a handler, their calls get UNAVAILABLE.
   using MirrorHandler = std::function<void(MirrorPeerRequest, Reply<ForwardReply>)>;
   void SetMirrorHandler(MirrorHandler handler) { mirror_ = std::move(handler); }
+  // The same for the dead letters of share groups.
+  void SetDeadLetterHandler(GroupCallHandler handler) { dead_letters_ = std::move(handler); }
   // The same for the calls of other brokers' clients. Without a handler, they get STARTING.
   using ClientCallHandler = std::function<void(ClientCall, Reply<ClientCallReply>)>;
   void SetClientCallHandler(ClientCallHandler handler) { client_calls_ = std::move(handler); }
@@ -141,6 +144,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   raft::PeerHub hub_;
   BackupHandler backup_;
   MirrorHandler mirror_;
+  GroupCallHandler dead_letters_;
   ClientCallHandler client_calls_;
   std::map<NodeId, DirectoryId> directories_;  // as the nodes name them; on `home`
   std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`

@@ -39,7 +39,9 @@ inline constexpr size_t kMaxGroupSeries = 1000;
 // Counts of one share group, on the partitions that this broker leads.
 struct ShareMetrics {
   Counter accepted, released, rejected, renewed, lock_timeouts, dropped;  // records
+  Counter dead_letters, deleted;                                          // records
   Counter window_full;                                                    // fetches
+  Counter state_full;  // times that a window was slowed down at its group's bound
 };
 
 // Transactions that this broker decided, when that is durable.

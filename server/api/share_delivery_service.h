@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -63,15 +64,16 @@ struct ShareAcknowledgeReply {
   Nanos lock_duration = 0;
 };
 
-// Records that reached the delivery limit, or that the log lost first. Others may lie between them.
+// Records that a share group has given up without a dead letter.
 struct ShareDrop {
+  enum class Cause : uint8_t { kDeliveryLimit, kRejected, kDeleted };
   std::string group;
   std::string topic;
   PartitionId partition;
-  Offset first;
-  Offset last;
+  Cause cause = Cause::kDeliveryLimit;
+  // The first and last offset of each range. Those of kDeleted may include finished records.
+  std::vector<std::pair<Offset, Offset>> ranges = {};
   int64_t records = 0;
-  bool trimmed = false;  // They were deleted, and `records` counts offsets.
 };
 
 // Thread-safe. The caller checks rights and quotas. Each reply is called once, on a shard, and
@@ -85,6 +87,9 @@ class ShareDeliveryService {
   // Answers within 10 s.
   virtual void Acknowledge(RequestContext context, ShareAcknowledgeRequest request,
                            Reply<ShareAcknowledgeReply> reply) = 0;
+  // Call it before a stopping broker closes connections. From then on, a delivery does not count if
+  // it ends with a closed session or an expired lock.
+  virtual void BeginStop() = 0;
 };
 
 }  // namespace varve::server

@@ -75,6 +75,10 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .most = kLongestSettingMs, .field = &kField<&TopicConfig::delete_retention_ms>,
      .level = kBaseFeatureLevel, .broker_name = "log.cleaner.delete.retention.ms",
      .description = "How long a compacted topic keeps a tombstone."},
+    {.name = "errors.deadletterqueue.group.enable", .type = Type::kBoolean, .default_value = 0,
+     .level = kFeatureLevel10,
+     .description = "Share groups may write their [dead "
+                    "letters](../guides/share-groups.md#dead-letters) to this topic."},
     {.name = "file.delete.delay.ms", .type = Type::kLong, .default_value = 60'000,
      .broker_name = "log.segment.delete.delay.ms", .acts = false,
      .description = kEngineDecides},
@@ -112,6 +116,10 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .broker_name = "log.cleaner.max.compaction.lag.ms",
      .description = "A segment of a compacted topic is closed and compacted at this age. It "
                     "acts as at least 1000, and as at least `min.compaction.lag.ms`."},
+    {.name = "max.decompressed.message.bytes", .type = Type::kInt, .default_value = 2'147'483'639,
+     .least = 1, .most = 2'147'483'639, .level = kFeatureLevel10,
+     .broker_name = "max.decompressed.message.bytes",
+     .description = "A compressed batch is refused if one of its records is larger."},
     {.name = "max.message.bytes", .type = Type::kInt, .default_value = limits::kDefaultBatchBytes,
      .least = 1, .most = limits::kMaxBatchBytes, .kafka_may_set_less = true, .may_set_more = true,
      .field = &kField<&TopicConfig::max_batch_bytes>, .level = kBaseFeatureLevel,

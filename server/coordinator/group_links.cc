@@ -30,13 +30,20 @@ void CallGroupsHere(PartitionHost& host, GroupCall call, Reply<GroupAnswer> repl
 }  // namespace
 
 void GroupLinks::Call(GroupCall call, Reply<GroupAnswer> reply) const {
-  const auto leader = view_.LeaderOf(kFirstGroupsPartition + call.coordinator());
+  const GroupId log = kFirstGroupsPartition + call.coordinator();
+  CallLeader(log, std::move(call), kGroupCallTimeout,
+             std::bind_front(CallGroupsHere, std::ref(host_)), std::move(reply));
+}
+
+void GroupLinks::CallLeader(GroupId log, GroupCall call, Nanos timeout,
+                            const GroupCallHandler& here, Reply<GroupAnswer> reply) const {
+  const auto leader = view_.LeaderOf(log);
   const auto broker = leader && leader->node != self_ && client_ != nullptr
                           ? view_.FindBroker(leader->node)
                           : std::nullopt;
-  if (!broker) return CallGroupsHere(host_, std::move(call), std::move(reply));
+  if (!broker) return here(std::move(call), std::move(reply));
   GroupPeerRequest request{call.SerializeAsString(), call.kind() == GroupCall::KIND_WRITE_WINDOWS};
-  client_->Call(broker->peer_address, ForwardRequest(std::move(request)), kGroupCallTimeout,
+  client_->Call(broker->peer_address, ForwardRequest(std::move(request)), timeout,
                 [reply = std::move(reply)](const absl::StatusOr<ForwardReply>& got) mutable {
                   if (!got.ok()) return reply(got.status());
                   GroupAnswer answer;
@@ -45,18 +52,21 @@ void GroupLinks::Call(GroupCall call, Reply<GroupAnswer> reply) const {
                 });
 }
 
-void ServeGroupCall(PartitionHost& host, const GroupPeerRequest& request,
-                    Reply<ForwardReply> reply) {
+void ServeGroupCall(PartitionHost& host, const GroupCallHandler& dead_letters,
+                    const GroupPeerRequest& request, Reply<ForwardReply> reply) {
   GroupCall call;
   if (!call.ParseFromString(request.call) || call.coordinator() >= kGroupsPartitions)
     return host.requests().Post([reply = std::move(reply)]() mutable {
       reply(MakeError(Reason::INVALID_REQUEST, "the call to a group coordinator is malformed"));
     });
-  CallGroupsHere(host, std::move(call),
-                 [reply = std::move(reply)](const absl::StatusOr<GroupAnswer>& answer) mutable {
-                   if (!answer.ok()) return reply(answer.status());
-                   reply(ForwardReply{{}, {}, {}, answer->SerializeAsString()});
-                 });
+  Reply<GroupAnswer> encode =
+      [reply = std::move(reply)](const absl::StatusOr<GroupAnswer>& answer) mutable {
+        if (!answer.ok()) return reply(answer.status());
+        reply(ForwardReply{{}, {}, {}, answer->SerializeAsString()});
+      };
+  if (call.kind() == GroupCall::KIND_APPEND_DEAD_LETTERS && dead_letters)
+    return dead_letters(std::move(call), std::move(encode));
+  CallGroupsHere(host, std::move(call), std::move(encode));
 }
 
 }  // namespace varve::server

@@ -76,7 +76,16 @@ absl::StatusOr<GroupAnswer> AnswerAboutWindows(GroupCore& core, const GroupTimes
   answer.set_max_record_locks(settings.max_record_locks);
   answer.set_read_committed(settings.read_committed);
   answer.set_renew_enabled(settings.renew_enabled);
+  answer.set_dead_letter_topic(settings.dead_letter_topic);
+  answer.set_dead_letter_copies(settings.dead_letter_copies);
   return answer;
+}
+
+void AddTopicsOf(const Group* group, GroupAnswer* answer) {
+  if (group == nullptr) return;
+  for (const auto& [at, window] : group->windows)
+    if (at.partition == PartitionId(0))
+      answer->add_topic_ids(at.topic.bytes.data(), at.topic.bytes.size());
 }
 
 absl::StatusOr<GroupAnswer> AnswerAboutSettings(GroupCore& core, const GroupCall& call) {
@@ -88,7 +97,7 @@ absl::StatusOr<GroupAnswer> AnswerAboutSettings(GroupCore& core, const GroupCall
       change.values[setting.name()] =
           setting.has_value() ? std::optional(setting.value()) : std::nullopt;
     VARVE_ASSIGN_OR_RETURN(settings, ChangedGroupSettings(settings.overrides, change));
-    if (!call.validate_only()) VARVE_RETURN_IF_ERROR(core.SetSettings(call.group(), settings));
+    VARVE_RETURN_IF_ERROR(core.SetSettings(call.group(), settings, call.validate_only()));
   }
   GroupAnswer answer;
   for (const auto& [name, value] : settings.overrides) {
@@ -96,6 +105,8 @@ absl::StatusOr<GroupAnswer> AnswerAboutSettings(GroupCore& core, const GroupCall
     setting->set_name(name);
     setting->set_value(value);
   }
+  if (call.validate_only() && settings.delivery.dead_letter_copies)
+    AddTopicsOf(core.Find(call.group()), &answer);
   return answer;
 }
 
@@ -105,8 +116,12 @@ absl::StatusOr<ShareDeliverySettings> DeliverySettingsOf(const GroupAnswer& answ
     return MakeError(Reason::INTERNAL, "the group's coordinator answered for ",
                      answer.windows_size(), " of ", windows, " share windows");
   return ShareDeliverySettings{answer.lock_duration_ms() * kMillisecond,
-                               answer.delivery_count_limit(), answer.max_record_locks(),
-                               answer.read_committed(), answer.renew_enabled()};
+                               answer.delivery_count_limit(),
+                               answer.max_record_locks(),
+                               answer.read_committed(),
+                               answer.renew_enabled(),
+                               answer.dead_letter_topic(),
+                               answer.dead_letter_copies()};
 }
 
 }  // namespace

@@ -29,14 +29,18 @@ const GroupSettings& GroupCore::SettingsOf(const std::string& group) const {
   return at == settings_.end() ? DefaultGroupSettings() : at->second;
 }
 
-absl::Status GroupCore::SetSettings(const std::string& group, GroupSettings settings) {
+absl::Status GroupCore::SetSettings(const std::string& group, GroupSettings settings,
+                                    bool validate_only) {
   VARVE_RETURN_IF_ERROR(CheckShareGroups());
+  if (topics_->feature_level < kWideShareSettingsFeatureLevel)
+    VARVE_RETURN_IF_ERROR(CheckFitsLevel9(settings));
   if (group.empty() || group.size() > kMaxGroupNameBytes)
     return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
                      " bytes, not ", group.size());
   const size_t before = SettingsMemory(group, SettingsOf(group));
   const size_t after = SettingsMemory(group, settings);
   if (after > before) VARVE_RETURN_IF_ERROR(CheckShareCapacity(after - before));
+  if (validate_only) return absl::OkStatus();
   KeepSettings(group, std::move(settings));
   changed_settings_.insert(group);
   return absl::OkStatus();
@@ -49,14 +53,14 @@ void GroupCore::KeepSettings(const std::string& group, GroupSettings settings) {
   if (!settings.overrides.empty()) settings_.emplace(group, std::move(settings));
 }
 
-// A quarter of the budget is left for the acknowledgements of the windows that exist.
+// A quarter of the budget is left for the ranges of the windows that exist. Ranges never take all
+// that is free, so the groups that have many do not keep new groups out.
 absl::Status GroupCore::CheckShareCapacity(size_t bytes) const {
-  if (bytes == 0 || share_bytes_ + bytes <= share_budget_ / 4 * 3) return absl::OkStatus();
-  return NoShareMemory(Reason::GROUP_FULL);
-}
-
-absl::Status GroupCore::NoShareMemory(Reason reason) const {
-  return MakeError(reason, "the group's coordinator uses ", share_bytes_, " of its ", share_budget_,
+  if (bytes == 0 || (share_bytes_ - range_bytes_ + bytes <= share_budget_ / 4 * 3 &&
+                     share_bytes_ + bytes <= share_budget_))
+    return absl::OkStatus();
+  return MakeError(Reason::GROUP_FULL, "the group's coordinator uses ", share_bytes_, " of its ",
+                   share_budget_,
                    " bytes for share groups and group settings (the share share_groups of ",
                    "memory.limit); delete unused share groups, or raise memory.limit");
 }

@@ -73,11 +73,16 @@ inline constexpr Nanos kExpiryInterval = 60 * kSecond;
 // --- Share groups and group settings
 
 inline constexpr uint32_t kShareGroupsFeatureLevel = 9;
-inline constexpr size_t kMaxShareGroupMembers = 200;
+// The feature level from which a group may have settings that CheckFitsLevel9 refuses.
+inline constexpr uint32_t kWideShareSettingsFeatureLevel = 10;
 // The memory of a window without its ranges, and of one setting.
 inline constexpr size_t kShareWindowBytes = 160;
 inline constexpr size_t kGroupSettingBytes = 192;
-// What a coordinator has for both, however high the memory limit is. One batch can hold it all.
+// A window may store this many ranges however little memory is left, so that a group that works
+// nearly in order never depends on the other groups.
+inline constexpr size_t kGuaranteedShareRanges = 4;
+// What a coordinator has for windows and settings, however high the memory limit is. One batch can
+// hold it all.
 inline constexpr size_t kMaxShareCoordinatorBytes = 8 * limits::kMiB;
 // How far a leader's clock can be behind the coordinator's while the leader takes records.
 inline constexpr int64_t kShareStartSkewMs = 2'000;

@@ -18,8 +18,9 @@ constexpr size_t kMaxSettingBytes = 64;
 constexpr std::string_view kOffsetReset = "share.auto.offset.reset";
 constexpr std::string_view kIsolationLevel = "share.isolation.level";
 
-// The upper bounds are those of a Kafka broker with its default settings. The lower bounds of times
-// are below Kafka's, because varve has no broker settings that move them.
+// A Kafka broker has settings that move the bounds, and varve has none. So the bounds of deliveries
+// and locks are the widest that Kafka can be given, and the lower bounds of times are below its
+// defaults.
 constexpr GroupSettingRow kRows[] = {
     {"consumer.assignment.interval.ms", Type::kInt, "0", 0, 15'000,
      "The least time between two assignments of a group of the consumer protocol."},
@@ -27,19 +28,24 @@ constexpr GroupSettingRow kRows[] = {
      "How often the members of a stable group of the consumer protocol send heartbeats."},
     {"consumer.session.timeout.ms", Type::kInt, "45000", 1'000, 60'000,
      "A member of the consumer protocol is removed after this time without a heartbeat."},
+    {kDeadLetterCopies, Type::kBoolean, "false", 0, 0,
+     "Whether a dead letter has the key and value of its record, or only headers that name it."},
+    {kDeadLetterTopic, Type::kString, "", 0, 0,
+     "The topic that gets a dead letter for each record that a share group gives up."},
     {"share.assignment.interval.ms", Type::kInt, "1000", 0, 15'000,
      "The least time between two assignments of a share group."},
     {kOffsetReset, Type::kString, "latest", 0, 0,
      "Where a share group starts a topic: latest, earliest, or by_duration:PnDTnHnMn.nS."},
-    {"share.delivery.count.limit", Type::kInt, "5", 2, 10,
+    {"share.delivery.count.limit", Type::kInt, "5", 2, 25,
      "A record is archived after this many deliveries without being accepted."},
     {"share.heartbeat.interval.ms", Type::kInt, "5000", 500, 15'000,
      "How often the members of a stable share group send heartbeats."},
     {kIsolationLevel, Type::kString, "read_uncommitted", 0, 0,
      "With read_committed, a share group gets no records of open or aborted transactions."},
-    {"share.partition.max.record.locks", Type::kInt, "2000", 100, 4'000,
+    {"share.partition.max.record.locks", Type::kInt, "2000", 100, kMaxShareRecordLocks,
      "How many records of a partition a share group may have in flight."},
-    {"share.record.lock.duration.ms", Type::kInt, "30000", 1'000, 60'000,
+    {"share.record.lock.duration.ms", Type::kInt, "30000", 1'000,
+     kMaxShareLockDuration / kMillisecond,
      "A record is delivered again if its member has not acknowledged it within this time."},
     {"share.renew.acknowledge.enable", Type::kBoolean, "true", 0, 0,
      "Whether members may renew their locks."},
@@ -91,6 +97,10 @@ absl::StatusOr<std::string> Canonical(const GroupSettingRow& row, const std::str
     return MakeError(Reason::INVALID_CONFIG, row.name, " must be ", wanted..., ", not \"",
                      Printable(given), "\"");
   };
+  if (row.name == kDeadLetterTopic) {
+    if (RE2::FullMatch(text, "[a-zA-Z0-9._-]{0,249}") && !text.starts_with("__")) return text;
+    return refuse("the name of a topic that does not start with __");
+  }
   if (given.size() > kMaxSettingBytes) return refuse("at most ", kMaxSettingBytes, " bytes");
   if (row.type == Type::kInt) {
     int64_t number = 0;
@@ -148,7 +158,9 @@ absl::StatusOr<GroupSettings> ParseGroupSettings(const GroupOverrides& overrides
                   static_cast<uint32_t>(NumberOf(set, "share.delivery.count.limit")),
                   static_cast<uint32_t>(NumberOf(set, "share.partition.max.record.locks")),
                   TextOf(set, kIsolationLevel) == "read_committed",
-                  TextOf(set, "share.renew.acknowledge.enable") == "true"};
+                  TextOf(set, "share.renew.acknowledge.enable") == "true",
+                  TextOf(set, kDeadLetterTopic),
+                  TextOf(set, kDeadLetterCopies) == "true"};
   out.offset_reset = ParseOffsetReset(TextOf(set, kOffsetReset)).value_or(ShareOffsetReset{});
   return out;
 }
@@ -156,6 +168,21 @@ absl::StatusOr<GroupSettings> ParseGroupSettings(const GroupOverrides& overrides
 const GroupSettings& DefaultGroupSettings() {
   static const GroupSettings* const kDefaults = new GroupSettings(*ParseGroupSettings({}));
   return *kDefaults;
+}
+
+absl::Status CheckFitsLevel9(const GroupSettings& settings) {
+  const ShareDeliverySettings& delivery = settings.delivery;
+  const std::pair<bool, std::string_view> checks[] = {
+      {delivery.lock_duration > 60 * kSecond, "share.record.lock.duration.ms above 60000"},
+      {delivery.delivery_count_limit > 10, "share.delivery.count.limit above 10"},
+      {delivery.max_record_locks > 4'000, "share.partition.max.record.locks above 4000"},
+      {settings.overrides.contains(std::string(kDeadLetterTopic)), kDeadLetterTopic},
+      {settings.overrides.contains(std::string(kDeadLetterCopies)), kDeadLetterCopies}};
+  for (const auto& [is_newer, what] : checks)
+    if (is_newer)
+      return MakeError(Reason::UNSUPPORTED_FEATURE, what, " requires feature level 10, which the ",
+                       "cluster reaches when every broker has been upgraded");
+  return absl::OkStatus();
 }
 
 absl::Status CheckGroupSettingsChange(const GroupSettingsChange& change) {

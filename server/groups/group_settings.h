@@ -29,6 +29,13 @@ struct GroupSettingRow {
 // In order of name.
 std::span<const GroupSettingRow> GroupSettingRows();
 
+// Both require feature level 10.
+inline constexpr std::string_view kDeadLetterTopic = "errors.deadletterqueue.topic.name";
+inline constexpr std::string_view kDeadLetterCopies = "errors.deadletterqueue.copy.record.enable";
+
+inline constexpr Nanos kMaxShareLockDuration = 3'600 * kSecond;
+inline constexpr uint32_t kMaxShareRecordLocks = 10'000;
+
 // What the leader of a partition needs to know of a share group's settings.
 struct ShareDeliverySettings {
   Nanos lock_duration = 30 * kSecond;
@@ -36,6 +43,8 @@ struct ShareDeliverySettings {
   uint32_t max_record_locks = 2'000;
   bool read_committed = false;
   bool renew_enabled = true;
+  std::string dead_letter_topic = {};  // empty: none
+  bool dead_letter_copies = false;     // A dead letter has the key and value of its record.
   bool operator==(const ShareDeliverySettings&) const = default;
 };
 
@@ -64,6 +73,8 @@ struct GroupSettings {
 // other. The result's overrides are in their canonical spelling.
 absl::StatusOr<GroupSettings> ParseGroupSettings(const GroupOverrides& overrides);
 const GroupSettings& DefaultGroupSettings();
+// UNSUPPORTED_FEATURE if a broker that knows only feature level 9 could not read these settings.
+absl::Status CheckFitsLevel9(const GroupSettings& settings);
 
 struct GroupSettingsChange {
   std::map<std::string, std::optional<std::string>> values;  // absent: back to the default

@@ -15,14 +15,20 @@
 
 namespace varve::server {
 
-// The ranges of one window, and of all windows in one write.
-inline constexpr size_t kMaxShareRanges = 8'192;
-inline constexpr size_t kMaxShareRangesPerWrite = 8 * kMaxShareRanges;
+// The ranges of one window. Below feature level 10, the settings allow no more than 8,000.
+inline constexpr size_t kMaxShareRanges = 20'000;
 // The windows in one read or write.
 inline constexpr size_t kMaxShareWindowsPerCall = 1'000;
 
-// A lock is not durable, so an acquired record is stored as available. The values are Kafka's.
-enum class StoredRecordState : uint8_t { kAvailable = 0, kAcknowledged = 2, kArchived = 4 };
+// A lock is not durable, so an acquired record is stored as available. A record that is exhausted
+// or rejected awaits its dead letter; these two states require feature level 10.
+enum class StoredRecordState : uint8_t {
+  kAvailable = 0,
+  kAcknowledged = 2,
+  kExhausted = 3,
+  kArchived = 4,
+  kRejected = 5,
+};
 
 struct StoredShareRange {
   Offset first;
@@ -46,7 +52,8 @@ struct ShareProgress {
   [[nodiscard]] CompletedRecords completed() const {
     CompletedRecords out{start};
     for (const StoredShareRange& range : ranges)
-      if (range.state != StoredRecordState::kAvailable)
+      if (range.state == StoredRecordState::kAcknowledged ||
+          range.state == StoredRecordState::kArchived)
         out = {start, out.count + (range.last - range.first + 1), range.last + 1};
     return out;
   }
@@ -94,7 +101,7 @@ struct WriteShareStateRequest {
 };
 struct WriteShareStateReply {
   // In the order of the request; OK means durable. SHARE_STATE_FENCED: the window was read again,
-  // reset or deleted. OVERLOADED: the coordinator has no memory for more ranges.
+  // reset or deleted. OVERLOADED: the group has reached its bound on ranges.
   std::vector<absl::Status> results;
   ShareDeliverySettings settings;
 };

@@ -120,6 +120,9 @@ absl::StatusOr<ShareHeartbeatOutcome> HandleShareHeartbeat(
     VARVE_RETURN_IF_ERROR(core.Leave(times.now, request.group, request.id.member, member->session));
     return ShareHeartbeatOutcome{{request.id.member, kLeaveEpoch, 0, std::nullopt}};
   }
+  if (member == nullptr && group != nullptr && group->members.size() >= request.max_share_members)
+    return MakeError(Reason::GROUP_FULL, "share group \"", request.group, "\" has its limit of ",
+                     request.max_share_members, " members; raise group.share.max.size");
   const GroupSettings& settings = core.SettingsOf(request.group);
   const MemberHeartbeat beat = ShareBeatOf(request, member, settings.share);
   if (request.epoch != 0 && (beat.epoch > member->epoch || beat.epoch < member->joined_epoch))

@@ -41,8 +41,8 @@ std::optional<ShareProgress> ReadShareProgress(const pb::ShareProgressValue& in)
     const uint64_t deliveries = in.ranges(i + 2) / kStates;
     const auto state = static_cast<StoredRecordState>(in.ranges(i + 2) % kStates);
     if ((next | distance | more) >= kOffsetBound || deliveries > UINT16_MAX ||
-        (state != StoredRecordState::kAvailable && state != StoredRecordState::kAcknowledged &&
-         state != StoredRecordState::kArchived))
+        (state != StoredRecordState::kAvailable &&
+         (state < StoredRecordState::kAcknowledged || state > StoredRecordState::kRejected)))
       return std::nullopt;
     const Offset first(static_cast<int64_t>(next + distance));
     out.ranges.push_back(

@@ -42,27 +42,46 @@ ShareWindow::ShareWindow(const ShareProgress& stored, const ShareDeliverySetting
       Append(range.last, {State::kAvailable, range.delivery_count, range.last - range.first + 1});
     else if (range.state == StoredRecordState::kAcknowledged)
       Append(range.last, {State::kAccepted});
+    else if (range.state == StoredRecordState::kExhausted)
+      Append(range.last, {State::kExhausted, range.delivery_count});
+    else if (range.state == StoredRecordState::kRejected)
+      Append(range.last, {State::kRejected, range.delivery_count});
     else
       Append(range.last, {range.delivery_count == 0 ? State::kGap : State::kArchived});
   }
+  for (auto& run : runs_) SkipIfFailed(run);
+  Normalize();
+}
+
+void ShareWindow::Configure(const ShareDeliverySettings& settings) {
+  if (settings == settings_) return;
+  settings_ = settings;
+  for (auto& run : runs_) SkipIfFailed(run);
   Normalize();
 }
 
 // A lock is not stored, and neither is its delivery, which a new leader cannot know to have failed.
+// Nor is a transaction marker behind a record that is left out. A new leader finds it again, and
+// each record in flight would otherwise take a range.
 ShareProgress ShareWindow::Progress() const {
   ShareProgress progress{start_};
+  bool left_out = false;
   for (const auto& [first, run] : runs_) {
     StoredShareRange range{first, run.last, StoredRecordState::kAvailable, run.mark.deliveries};
     const State state = run.mark.state;
     if (state == State::kLocked) {
       --range.delivery_count;
+    } else if (run.mark.failed()) {
+      range.state =
+          state == State::kRejected ? StoredRecordState::kRejected : StoredRecordState::kExhausted;
     } else if (state != State::kAvailable) {
       range.state = state == State::kAccepted ? StoredRecordState::kAcknowledged
                                               : StoredRecordState::kArchived;
       range.delivery_count = state == State::kGap ? 0 : 1;
     }
-    if (range.state != StoredRecordState::kAvailable || range.delivery_count > 0)
-      progress.ranges.push_back(range);
+    left_out = (range.state == StoredRecordState::kAvailable && range.delivery_count == 0) ||
+               (left_out && state == State::kGap && first == run.last);
+    if (!left_out) progress.ranges.push_back(range);
   }
   return progress;
 }
@@ -75,7 +94,7 @@ size_t ShareWindow::memory_bytes() const {
 std::optional<Offset> ShareWindow::NextToRead() const {
   for (const auto& [first, run] : runs_)
     if (run.mark.state == State::kAvailable) return first;
-  const bool full = records_ >= settings_.max_record_locks || positions_ >= kMaxWindowPositions;
+  const bool full = records_ >= settings_.max_record_locks || FreePositions() <= 0;
   return full ? std::nullopt : std::optional(end_);
 }
 
@@ -107,9 +126,8 @@ bool ShareWindow::AcquireSpan(Offset first, Offset last, Acquisition& taking) {
     if (taking.records >= taking.limit) return false;
     if (at == end_) {
       const int64_t room = settings_.max_record_locks - records_;
-      const int64_t count =
-          std::min({last - at + 1, taking.limit - taking.records, kMaxWindowPositions - positions_,
-                    taking.demand.exact ? room : kAnyNumber});
+      const int64_t count = std::min({last - at + 1, taking.limit - taking.records, FreePositions(),
+                                      taking.demand.exact ? room : kAnyNumber});
       if (room <= 0 || count <= 0 || taking.only_deliveries) return false;
       taking.Add(at, at + (count - 1), 1);
       Append(at + (count - 1), {State::kLocked, 1, count, member, taking.deadline});
@@ -154,19 +172,26 @@ bool ShareWindow::GoesAlone(int delivery_count) const {
   return delivery_count > 2 && delivery_count >= static_cast<int>(settings_.delivery_count_limit);
 }
 
-void ShareWindow::MarkGap(Offset from, Offset to) {
-  if (from >= to) return;
-  if (from < end_) {
+int64_t ShareWindow::FreePositions() const {
+  return std::max(kMaxWindowPositions, 2 * int64_t{settings_.max_record_locks}) - positions_;
+}
+
+int64_t ShareWindow::MarkGap(Offset from, Offset to) {
+  int64_t count = 0;
+  if (from < std::min(to, end_)) {
     const auto stop = SplitAt(std::min(to, end_));
     for (auto run = SplitAt(from); run != stop; ++run) {
       if (run->second.mark.state != State::kAvailable) continue;
       run->second.mark = {State::kGap};
-      ++version_;
+      count += run->second.last - run->first + 1;
     }
   }
-  if (to <= end_ || positions_ >= kMaxWindowPositions) return;
-  Append(to - 1, {State::kGap});
-  ++version_;
+  if (std::max(from, end_) < to && FreePositions() > 0) {
+    count += to - end_;
+    Append(to - 1, {State::kGap});
+  }
+  if (count > 0) ++version_;
+  return count;
 }
 
 absl::Status ShareWindow::CheckLocked(ShareMember member, const ShareAck& ack) const {
@@ -214,38 +239,73 @@ void ShareWindow::Settle(Runs::value_type& run, ShareAckType type, MonoTime now)
   } else if (type == ShareAckType::kRelease) {
     counts_.released += count;
     Unlock(run);
+  } else if (type == ShareAckType::kReject) {
+    counts_.rejected += count;
+    mark = {State::kRejected, mark.deliveries};
+    ++version_;
+    SkipIfFailed(run);
   } else {
     if (type == ShareAckType::kAccept) counts_.accepted += count;
-    if (type == ShareAckType::kReject) counts_.rejected += count;
     mark = {type == ShareAckType::kAccept ? State::kAccepted : State::kArchived};
     ++version_;
   }
 }
 
-void ShareWindow::Unlock(Runs::value_type& run) {
+void ShareWindow::Unlock(Runs::value_type& run, bool interrupted) {
   Mark& mark = run.second.mark;
   ++version_;
-  if (mark.deliveries < settings_.delivery_count_limit) {
+  if (interrupted) --mark.deliveries;
+  if (interrupted || mark.deliveries < settings_.delivery_count_limit) {
     mark = {State::kAvailable, mark.deliveries, mark.companions};
     return;
   }
-  if (counts_.dropped == 0 || run.first < counts_.first_dropped) counts_.first_dropped = run.first;
-  counts_.last_dropped = std::max(counts_.last_dropped, run.second.last);
   counts_.dropped += run.second.last - run.first + 1;
-  mark = {State::kArchived};
+  mark = {State::kExhausted, mark.deliveries};
+  SkipIfFailed(run);
 }
 
-void ShareWindow::Release(ShareMember member) {
-  for (auto& run : runs_)
-    if (run.second.mark.state == State::kLocked && run.second.mark.member == member) Unlock(run);
+void ShareWindow::SkipIfFailed(Runs::value_type& run) {
+  Mark& mark = run.second.mark;
+  if (!mark.failed() || !settings_.dead_letter_topic.empty()) return;
+  counts_.skipped.push_back(
+      {run.first, run.second.last, mark.deliveries, mark.state == State::kRejected});
+  mark = {State::kArchived};
+  ++version_;
+}
+
+std::vector<FailedRange> ShareWindow::AwaitingDeadLetters(int64_t max_records) const {
+  std::vector<FailedRange> ranges;
+  for (auto run = runs_.begin(); run != runs_.end() && max_records > 0; ++run) {
+    const Mark& mark = run->second.mark;
+    if (!mark.failed()) continue;
+    const Offset last = std::min(run->second.last, run->first + (max_records - 1));
+    ranges.push_back({run->first, last, mark.deliveries, mark.state == State::kRejected});
+    max_records -= last - run->first + 1;
+  }
+  return ranges;
+}
+
+void ShareWindow::Archive(const FailedRange& range) {
+  if (range.last < start_) return;
+  const auto stop = SplitAt(range.last + 1);
+  for (auto run = SplitAt(std::max(range.first, start_)); run != stop; ++run)
+    if (run->second.mark.failed()) run->second.mark = {State::kArchived};
+  ++version_;
   Normalize();
 }
 
-void ShareWindow::Expire(MonoTime now) {
+void ShareWindow::Release(ShareMember member, bool interrupted) {
+  for (auto& run : runs_)
+    if (run.second.mark.state == State::kLocked && run.second.mark.member == member)
+      Unlock(run, interrupted);
+  Normalize();
+}
+
+void ShareWindow::Expire(MonoTime now, bool interrupted) {
   for (auto& run : runs_) {
     if (run.second.mark.state != State::kLocked || run.second.mark.deadline > now) continue;
     counts_.expired += run.second.last - run.first + 1;
-    Unlock(run);
+    Unlock(run, interrupted);
   }
   Normalize();
 }
@@ -259,9 +319,10 @@ std::optional<MonoTime> ShareWindow::NextExpiry(std::optional<ShareMember> membe
   return next;
 }
 
-void ShareWindow::SkipTo(Offset log_start) {
-  MarkGap(start_, log_start);
+int64_t ShareWindow::SkipTo(Offset log_start) {
+  const int64_t count = MarkGap(start_, log_start);
   Normalize();
+  return count;
 }
 
 void ShareWindow::TruncateTo(Offset end) {
@@ -280,7 +341,7 @@ ShareWindow::Runs::iterator ShareWindow::SplitAt(Offset offset) {
   const auto next = runs_.lower_bound(offset);
   if (offset == end_ || (next != runs_.end() && next->first == offset)) return next;
   Run& before = std::prev(next)->second;
-  const auto rest = runs_.emplace_hint(next, offset, before);
+  const auto rest = runs_.emplace_hint(next, offset, Run{before.last, before.mark});
   before.last = offset - 1;
   return rest;
 }
@@ -294,20 +355,28 @@ void ShareWindow::Append(Offset last, const Mark& mark) {
 }
 
 void ShareWindow::Normalize() {
+  const auto gaps_of = [](const Runs::value_type& run) {
+    return run.second.mark.state == State::kGap ? run.second.last - run.first + 1 : run.second.gaps;
+  };
   records_ = positions_ = 0;
   for (auto run = runs_.begin(); run != runs_.end();) {
-    const State state = run->second.mark.state;
-    if (run == runs_.begin() && state != State::kAvailable && state != State::kLocked) {
+    Mark& mark = run->second.mark;
+    if (run == runs_.begin() && mark.finished()) {
       start_ = run->second.last + 1;
       run = runs_.erase(run);
       continue;
     }
     auto next = std::next(run);
-    for (; next != runs_.end() && next->second.mark == run->second.mark; next = runs_.erase(next))
+    for (; next != runs_.end(); next = runs_.erase(next)) {
+      const Mark& other = next->second.mark;
+      if (mark.finished() ? !other.finished() : other != mark) break;
+      run->second.gaps = gaps_of(*run) + gaps_of(*next);
       run->second.last = next->second.last;
-    const int64_t records = state == State::kGap ? 0 : run->second.last - run->first + 1;
-    records_ += records;
-    positions_ += std::max<int64_t>(records, 1);
+      mark.state = std::min(mark.state, other.state);
+    }
+    const int64_t offsets = run->second.last - run->first + 1;
+    records_ += std::max<int64_t>(offsets - gaps_of(*run), 0);
+    positions_ += mark.finished() ? 1 : offsets;
     run = next;
   }
 }

@@ -18,9 +18,10 @@
 
 namespace varve::server {
 
-// A window holds at most this many records and gaps, so that its stored ranges always fit.
+// A window holds at most this many unfinished records and finished ranges, or two for each record
+// that it may have in flight if that is more. Its stored ranges therefore always fit.
 inline constexpr int64_t kMaxWindowPositions = 8'000;
-static_assert(kMaxWindowPositions < static_cast<int64_t>(kMaxShareRanges));
+static_assert(size_t{2} * kMaxShareRecordLocks <= kMaxShareRanges);
 
 // A hash of the member's id.
 using ShareMember = StrongInt<struct ShareMemberTag, uint64_t>;
@@ -65,12 +66,21 @@ struct LogSlice {
   std::vector<Span> spans;  // ascending
 };
 
+// Records that a member rejected, or that reached the delivery limit.
+struct FailedRange {
+  Offset first;
+  Offset last;
+  uint16_t delivery_count = 0;
+  bool rejected = false;
+  bool operator==(const FailedRange&) const = default;
+};
+
 // Numbers of records.
 struct ShareCounts {
   int64_t accepted = 0, released = 0, rejected = 0, renewed = 0;
-  int64_t expired = 0;  // Their lock timed out.
-  int64_t dropped = 0;  // They reached the delivery limit.
-  Offset first_dropped, last_dropped;
+  int64_t expired = 0;               // Their lock timed out.
+  int64_t dropped = 0;               // They reached the delivery limit.
+  std::vector<FailedRange> skipped;  // They were archived without a dead letter.
 };
 
 // A pure state machine. Changes take effect at once; the owner stores Progress whenever `version`
@@ -79,8 +89,8 @@ class ShareWindow {
  public:
   ShareWindow(const ShareProgress& stored, const ShareDeliverySettings& settings);
 
-  // Existing locks keep their deadlines.
-  void Configure(const ShareDeliverySettings& settings) { settings_ = settings; }
+  // Existing locks keep their deadlines. Without a dead-letter topic, failed records are archived.
+  void Configure(const ShareDeliverySettings& settings);
 
   // The first offset that a member could acquire, if the log has it. Absent while the window is
   // full.
@@ -93,15 +103,22 @@ class ShareWindow {
   // Applies all of `acks`, which must ascend, or none. Offsets below the start are ignored. Fails
   // with RECORD_NOT_LOCKED, or with INVALID_REQUEST for offsets that were never delivered.
   absl::Status Acknowledge(ShareMember member, std::span<const ShareAck> acks, MonoTime now);
-  // Releases all records of the member.
-  void Release(ShareMember member);
-  // Releases the records whose lock has timed out.
-  void Expire(MonoTime now);
+  // Releases all records of the member. With `interrupted`, the broker is at fault and not the
+  // member, so their delivery does not count.
+  void Release(ShareMember member, bool interrupted = false);
+  // Releases the records whose lock has timed out, in the same way.
+  void Expire(MonoTime now, bool interrupted = false);
   // Of all locks, or of those of one member.
   [[nodiscard]] std::optional<MonoTime> NextExpiry(std::optional<ShareMember> member = {}) const;
 
+  // The first failed records, which stay in flight until their dead letters are stored.
+  [[nodiscard]] std::vector<FailedRange> AwaitingDeadLetters(int64_t max_records) const;
+  // Finishes the failed records of a range whose dead letters are stored.
+  void Archive(const FailedRange& range);
+
   // Finishes the offsets below `log_start`. Locked ones stay until their members are done.
-  void SkipTo(Offset log_start);
+  // Returns how many offsets it has finished.
+  int64_t SkipTo(Offset log_start);
   // Forgets all that is known of the offsets from `end` on, which the log may assign anew.
   void TruncateTo(Offset end);
 
@@ -113,7 +130,15 @@ class ShareWindow {
   ShareCounts TakeCounts() { return std::exchange(counts_, {}); }
 
  private:
-  enum class State : uint8_t { kAvailable, kLocked, kAccepted, kArchived, kGap };
+  enum class State : uint8_t {
+    kAvailable,
+    kLocked,
+    kExhausted,
+    kRejected,
+    kAccepted,
+    kArchived,
+    kGap
+  };
   struct Mark {
     State state = State::kAvailable;
     uint16_t deliveries = 0;
@@ -121,11 +146,17 @@ class ShareWindow {
     ShareMember member = {};
     MonoTime deadline = {};
     bool operator==(const Mark&) const = default;
+    [[nodiscard]] bool failed() const {
+      return state == State::kExhausted || state == State::kRejected;
+    }
+    [[nodiscard]] bool finished() const { return state >= State::kAccepted; }
   };
-  // Consecutive offsets with the same mark.
+  // Consecutive offsets with the same mark, or finished ones of any kind. Those have the first of
+  // their states.
   struct Run {
     Offset last;
     Mark mark;
+    int64_t gaps = 0;  // offsets without a record that were merged into a finished run
   };
   using Runs = std::map<Offset, Run>;
   struct Acquisition;
@@ -136,19 +167,24 @@ class ShareWindow {
   // Returns false when the acquisition must end.
   bool AcquireSpan(Offset first, Offset last, Acquisition& taking);
   [[nodiscard]] int64_t RedeliveryLimit(const Mark& mark) const;
-  void MarkGap(Offset from, Offset to);
+  // Returns how many offsets it has finished.
+  int64_t MarkGap(Offset from, Offset to);
+  // How many more unfinished records and finished ranges fit.
+  [[nodiscard]] int64_t FreePositions() const;
   [[nodiscard]] absl::Status CheckLocked(ShareMember member, const ShareAck& ack) const;
   void Settle(Runs::value_type& run, ShareAckType type, MonoTime now);
-  void Unlock(Runs::value_type& run);
-  // Advances the start, merges equal neighbours and counts anew.
+  void Unlock(Runs::value_type& run, bool interrupted = false);
+  // Archives a failed run if the group has no dead-letter topic.
+  void SkipIfFailed(Runs::value_type& run);
+  // Advances the start, merges neighbours and counts anew.
   void Normalize();
 
   ShareDeliverySettings settings_;
   Offset start_;
   Offset end_;
   Runs runs_;              // They cover [start_, end_).
-  int64_t records_ = 0;    // offsets of the runs that are not gaps
-  int64_t positions_ = 0;  // those, and one for each gap
+  int64_t records_ = 0;    // offsets of the runs, without gaps
+  int64_t positions_ = 0;  // unfinished offsets, and one for each finished run
   uint64_t version_ = 0;
   ShareCounts counts_;
 };

@@ -53,10 +53,7 @@ absl::Status ShareWindows::Write(WallTime now, WriteShareStateRequest::Item item
     return MakeError(Reason::SHARE_STATE_FENCED,
                      "the share group's state was reset, deleted, or read by another leader");
   if (!item.progress || item.sequence <= window->sequence) return absl::OkStatus();
-  const size_t before = MemoryOf(window->progress);
-  const size_t after = MemoryOf(*item.progress);
-  if (after > before && core_.share_bytes_ + after - before > core_.share_budget_)
-    return core_.NoShareMemory(Reason::OVERLOADED);
+  VARVE_RETURN_IF_ERROR(CheckRanges(window->progress, *item.progress));
   SetProgress(*std::move(item.progress), window);
   window->sequence = item.sequence;
   window->written_in = window->leader_epoch;
@@ -64,6 +61,19 @@ absl::Status ShareWindows::Write(WallTime now, WriteShareStateRequest::Item item
   Changed(item.partition);
   ++core_.counts_[name_].commits;
   return absl::OkStatus();
+}
+
+// A group's ranges may take as much memory as then stays free, so it never takes the rest.
+absl::Status ShareWindows::CheckRanges(const ShareProgress& from, const ShareProgress& to) const {
+  if (to.ranges.size() <= std::max(from.ranges.size(), kGuaranteedShareRanges))
+    return absl::OkStatus();
+  const size_t others = std::min(core_.share_bytes_ - group_->range_bytes, core_.share_budget_);
+  const size_t bound = (core_.share_budget_ - others) / 2;
+  if (group_->range_bytes + MemoryOf(to) - MemoryOf(from) <= bound) return absl::OkStatus();
+  return MakeError(Reason::OVERLOADED, "share group \"", name_, "\" has reached its bound of ",
+                   bound / sizeof(StoredShareRange), " stored ranges, because too many of its ",
+                   "records are finished out of order; lower share.partition.max.record.locks, ",
+                   "or raise memory.limit");
 }
 
 // --- Members
@@ -180,8 +190,10 @@ absl::Status ShareWindows::Load(const TopicPartition& partition, std::string_vie
   if (group_ == nullptr)
     return MakeError(Reason::DATA_LOSS, "group \"", name_, "\" has a window but is no share group");
   VARVE_ASSIGN_OR_RETURN(StoredWindow window, ReadWindowValue(value));
-  const size_t bytes = kShareWindowBytes + MemoryOf(window.progress);
-  if (group_->windows.emplace(partition, std::move(window)).second) core_.share_bytes_ += bytes;
+  ShareProgress progress = std::exchange(window.progress, {});
+  const auto [at, added] = group_->windows.emplace(partition, std::move(window));
+  if (added) core_.share_bytes_ += kShareWindowBytes;
+  SetProgress(std::move(progress), &at->second);
   return absl::OkStatus();
 }
 
@@ -217,16 +229,21 @@ void ShareWindows::EraseIf(
     absl::FunctionRef<bool(const TopicPartition&, const StoredWindow&)> erased) {
   std::erase_if(group_->windows, [&](const auto& entry) {
     if (!erased(entry.first, entry.second)) return false;
-    core_.share_bytes_ -= kShareWindowBytes + MemoryOf(entry.second.progress);
+    core_.share_bytes_ -= kShareWindowBytes;
+    CountRanges(entry.second.progress, {});
     Changed(entry.first);
     return true;
   });
 }
 
 void ShareWindows::SetProgress(ShareProgress progress, StoredWindow* window) {
-  core_.share_bytes_ += MemoryOf(progress);
-  core_.share_bytes_ -= MemoryOf(window->progress);
+  CountRanges(window->progress, progress);
   window->progress = std::move(progress);
+}
+
+void ShareWindows::CountRanges(const ShareProgress& from, const ShareProgress& to) {
+  for (size_t* bytes : {&group_->range_bytes, &core_.range_bytes_, &core_.share_bytes_})
+    *bytes = *bytes + MemoryOf(to) - MemoryOf(from);
 }
 
 void ShareWindows::Changed(const TopicPartition& partition) {

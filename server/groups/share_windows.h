@@ -61,6 +61,9 @@ class ShareWindows {
   absl::Status Load(const TopicPartition& partition, std::string_view value);
 
   [[nodiscard]] absl::Status CheckCapacityFor(const std::set<TopicId>& topics) const;
+  // OVERLOADED if this change of a window takes the group beyond its bound.
+  [[nodiscard]] absl::Status CheckRanges(const ShareProgress& from, const ShareProgress& to) const;
+  void CountRanges(const ShareProgress& from, const ShareProgress& to);
   [[nodiscard]] bool HasTopic(TopicId topic) const;
   StoredWindow* Find(const TopicPartition& partition);
   void EraseIf(absl::FunctionRef<bool(const TopicPartition&, const StoredWindow&)> erased);

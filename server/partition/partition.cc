@@ -503,6 +503,12 @@ void Partition::AddConditions(std::vector<Condition>* out) {
   appender_->reached_limit().AddCondition(out);
   if (archiver_ != nullptr) archiver_->AddConditions(out);
   reader_->AddConditions(out);
+  for (const auto& weak : condition_sources_)
+    if (const auto source = weak.lock()) (*source)(out);
+}
+void Partition::AddConditionSource(std::weak_ptr<const ConditionSource> source) {
+  std::erase_if(condition_sources_, [](const auto& weak) { return weak.expired(); });
+  condition_sources_.push_back(std::move(source));
 }
 void Partition::NoteIfLimitReached(const absl::Status& result) {
   appender_->reached_limit().Note(result);

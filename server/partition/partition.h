@@ -3,6 +3,7 @@
 #ifndef VARVE_SERVER_PARTITION_PARTITION_H_
 #define VARVE_SERVER_PARTITION_PARTITION_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -268,6 +269,9 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] size_t VotersOutOfSync() const;
   // What is wrong or stuck about this replica, and, if it leads, about the others.
   void AddConditions(std::vector<Condition>* out);
+  // AddConditions also asks `source`, for as long as its owner keeps it.
+  using ConditionSource = std::function<void(std::vector<Condition>*)>;
+  void AddConditionSource(std::weak_ptr<const ConditionSource> source);
   // Takes the results of the coordinator, and reports those that are refusals at a limit.
   void NoteIfLimitReached(const absl::Status& result);
 
@@ -325,6 +329,7 @@ class Partition final : private raft::GroupListener {
   std::unique_ptr<InsyncGuard> insync_;
   ProposalHold* const hold_;
   std::unique_ptr<LogPin> pin_;  // made when it is first used
+  std::vector<std::weak_ptr<const ConditionSource>> condition_sources_;
   MonoTime role_since_;
 };
 

@@ -132,6 +132,12 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
     return MakeError(Reason::INVALID_BATCH, "the batch is ", transactional ? "not " : "",
                      "transactional, and the request names ", transactional ? "a" : "no",
                      " transactional_id");
+  if (summary.ok() && summary->codec != Codec::kNone) {
+    const int64_t most = EffectiveSetting("max.decompressed.message.bytes", topic.config);
+    if (summary->largest_record_bytes > static_cast<size_t>(most))
+      return MakeError(Reason::INVALID_BATCH, "a record has ", summary->largest_record_bytes,
+                       " bytes after decompression; max.decompressed.message.bytes is ", most);
+  }
   if (summary.ok() && summary->null_keys > 0 && IsCompacted(topic.config))
     return NoKey(topic, batch);
   if (summary.ok() && !UsesLogAppendTime(topic.config))

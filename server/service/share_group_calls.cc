@@ -80,6 +80,20 @@ ShareOffsetsReply::Result FindShareTopic(const Catalogue& catalogue, const std::
   return {topic->id, CheckPartition(*topic, partition)};
 }
 
+absl::Status CheckDeadLetterRights(const LocalGroupServiceParts& parts,
+                                   const RequestContext& context, const GroupAnswer& trial) {
+  const std::string name = OverridesOf(trial)[std::string(kDeadLetterTopic)];
+  if (name.empty()) return absl::OkStatus();
+  for (const std::string& bytes : trial.topic_ids()) {
+    TopicId id;
+    std::copy_n(bytes.begin(), std::min(bytes.size(), id.bytes.size()), id.bytes.begin());
+    if (const TopicRef topic = parts.catalogue.FindById(id))
+      VARVE_RETURN_IF_ERROR(
+          parts.gate.Authorize(context, Operation::kRead, {Resource::Kind::kTopic, topic->name}));
+  }
+  return parts.gate.Authorize(context, Operation::kWrite, {Resource::Kind::kTopic, name});
+}
+
 }  // namespace
 
 template <class T>
@@ -334,13 +348,31 @@ void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest
                       ", which the cluster reaches when every broker has been upgraded");
   if (!valid.ok()) return parts_.host.requests().Post([pending, valid] { pending->Answer(valid); });
   GroupCall call = GroupCallOf(request.group, request.change, request.validate_only);
-  if (MayHaveSettings()) return AnswerWithSettings(std::move(call), std::move(pending));
-  parts_.broker.EnsureTopic(
-      std::move(context), {std::string(kGroupsTopic)},
-      [this, call = std::move(call), pending](const absl::StatusOr<EnsureTopicReply>& created) {
-        if (!created.ok()) return pending->Answer(created.status());
-        if (!pending->answered()) AnswerWithSettings(call, pending);
-      });
+  if (MayHaveSettings()) return AlterIfAllowed(context, std::move(call), std::move(pending));
+  parts_.broker.EnsureTopic(context, {std::string(kGroupsTopic)},
+                            [this, context, call = std::move(call),
+                             pending](const absl::StatusOr<EnsureTopicReply>& created) {
+                              if (!created.ok()) return pending->Answer(created.status());
+                              if (!pending->answered()) AlterIfAllowed(context, call, pending);
+                            });
+}
+
+// The broker writes dead letters without a user's rights, so whoever directs them needs these. A
+// trial run of the change tells which topics they would go to and come from.
+void ShareGroupCalls::AlterIfAllowed(const RequestContext& context, GroupCall call,
+                                     Pending<GroupSettingsReply> pending) const {
+  const bool directs = std::ranges::any_of(call.settings(), [](const auto& setting) {
+    return (setting.name() == kDeadLetterTopic || setting.name() == kDeadLetterCopies) &&
+           setting.has_value();
+  });
+  if (!directs) return AnswerWithSettings(std::move(call), std::move(pending));
+  GroupCall trial = ToCoordinator(call);
+  trial.set_validate_only(true);
+  CallUntilAnswered(std::move(trial), pending,
+                    [this, context, call = std::move(call), pending](const GroupAnswer& answer) {
+                      const absl::Status allowed = CheckDeadLetterRights(parts_, context, answer);
+                      allowed.ok() ? AnswerWithSettings(call, pending) : pending->Answer(allowed);
+                    });
 }
 
 void ShareGroupCalls::ListConfiguredGroups(RequestContext context,

@@ -57,6 +57,8 @@ class ShareGroupCalls final : public ShareGroupService {
   void CallUntilAnswered(varve::state::v1::GroupCall call, Pending<T> pending, Use use) const;
   void AnswerWithSettings(varve::state::v1::GroupCall call,
                           Pending<GroupSettingsReply> pending) const;
+  void AlterIfAllowed(const RequestContext& context, varve::state::v1::GroupCall call,
+                      Pending<GroupSettingsReply> pending) const;
   void ListFrom(uint32_t coordinator, ConfiguredGroupsReply found,
                 Pending<ConfiguredGroupsReply> pending) const;
   [[nodiscard]] bool MayHaveSettings() const;

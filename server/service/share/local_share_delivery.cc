@@ -31,6 +31,7 @@ struct AcknowledgeCall {
 LocalShareDelivery::LocalShareDelivery(ShareDeliveryParts parts)
     : partitions_(std::make_shared<SharePartitions>(std::move(parts))) {}
 
+void LocalShareDelivery::BeginStop() { partitions_->BeginStop(); }
 void LocalShareDelivery::Stop() { partitions_->Stop(); }
 
 void LocalShareDelivery::Fetch(RequestContext context, ShareFetchRequest request,

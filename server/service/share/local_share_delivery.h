@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "server/api/share_delivery_service.h"
+#include "server/coordinator/group_links.h"
 
 namespace varve::server {
 
@@ -14,6 +15,7 @@ class Catalogue;
 class PartitionHost;
 class ShareGroupService;
 class SharePartitions;
+class WorkPool;
 
 // The references must stay valid until the host has stopped.
 struct ShareDeliveryParts {
@@ -24,6 +26,9 @@ struct ShareDeliveryParts {
   PartitionHost& host;
   ShareGroupService& coordinator;
   std::function<void(const ShareDrop&)> report_drop;  // may be null; called on a shard
+  WorkPool& workers;
+  GroupLinks links;
+  GroupCallHandler append_dead_letters;  // to the partitions that this broker leads
 };
 
 class LocalShareDelivery final : public ShareDeliveryService {
@@ -34,6 +39,7 @@ class LocalShareDelivery final : public ShareDeliveryService {
              Reply<ShareFetchReply> reply) override;
   void Acknowledge(RequestContext context, ShareAcknowledgeRequest request,
                    Reply<ShareAcknowledgeReply> reply) override;
+  void BeginStop() override;
   // Call it before PartitionHost::StopAll.
   void Stop();
 

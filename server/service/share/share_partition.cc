@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <tuple>
 #include <utility>
 
 #include "common/base/error.h"
@@ -18,14 +19,12 @@ constexpr Nanos kCheckInterval = 3 * kSecond;
 // Without an answer for this long it delivers nothing, because acknowledgements could not be
 // stored, and the records would use up their attempts.
 constexpr Nanos kValidFor = 10 * kSecond;
-// Longer than any lock.
+// A window with locks is never idle.
 constexpr Nanos kIdleTimeout = 300 * kSecond;
-// A window sums up the records that reach the delivery limit within this time.
-constexpr Nanos kReportInterval = 10 * kSecond;
 constexpr size_t kLeastReadBytes = 64 * limits::kKiB;
 constexpr Nanos kRestTimeout = 500 * kMillisecond;
 constexpr size_t kWindowBytes = 4 * limits::kKiB;
-// While memory is short, windows grow to this many records only.
+// While its group is at a bound on memory, a window grows to this many records only.
 constexpr uint32_t kLocksUnderPressure = 100;
 
 }  // namespace
@@ -45,6 +44,7 @@ SharePartition::SharePartition(const ShareDeliveryParts& parts, Identity identit
       used_at_(parts.clock.Now()),
       memory_(parts.gate.Charge(nullptr, MemoryUse::kStreams,
                                 kWindowBytes + 4 * identity_.group.size())),
+      skips_({identity_.group, identity_.topic, identity_.partition.partition}, parts.report_drop),
       timer_(shard_, parts.clock) {}
 
 Partition* SharePartition::Leading() const {
@@ -64,7 +64,9 @@ void SharePartition::Close(const absl::Status& why) {
   if (std::exchange(closed_, true)) return;
   lifetime_.Renew();
   timer_.Cancel();
-  if (unreported_) ReportDrops();
+  skips_.Flush();
+  conditions_.reset();
+  if (dead_letters_) dead_letters_->Stop();
   if (Partition* const partition = Leading(); partition != nullptr && log_wait_)
     partition->CancelWait(log_wait_->first);
   if (store_) store_->Stop(why);
@@ -114,8 +116,24 @@ void SharePartition::Begin(MonoTime sent, const ReadShareStateReply& state, Offs
                  WindowStore::Options{identity_.group, identity_.partition,
                                       state.results[0].state_epoch, state.settings, sent,
                                       [this](const absl::Status& status) { OnWritten(status); }});
-  metrics_ = hooks_.loaded();
+  std::tie(metrics_, group_bytes_) = hooks_.loaded();
+  if (Partition* const partition = LeadingOrClose()) StartDeadLetters(*partition);
   Advance();
+}
+
+void SharePartition::StartDeadLetters(Partition& partition) {
+  const auto attempted = [this](size_t archived) {
+    metrics_->dead_letters.Add(archived);
+    Advance();
+  };
+  dead_letters_.emplace(
+      parts_, *window_, *store_,
+      DeadLetterWriter::Options{{identity_.group, identity_.topic, identity_.partition.partition},
+                                identity_.log,
+                                attempted});
+  conditions_ = std::make_shared<Partition::ConditionSource>(
+      [this](std::vector<Condition>* out) { dead_letters_->AddCondition(out); });
+  partition.AddConditionSource(conditions_);
 }
 
 void SharePartition::OnWritten(const absl::Status& status) {
@@ -171,16 +189,16 @@ void SharePartition::Acknowledge(ShareMember member, const ShareAcknowledgeReque
                                  WindowStore::Durable done) {
   used_at_ = parts_.clock.Now();
   absl::Status status = window_->Acknowledge(member, item.acks, used_at_);
-  if (item.releases_rest) window_->Release(member);
+  if (item.releases_rest) window_->Release(member, hooks_.stopping());
   const bool only_renews = std::ranges::all_of(
       item.acks, [](const ShareAck& ack) { return ack.type == ShareAckType::kRenew; });
   if (!status.ok() || only_renews)
     done(std::move(status));
   else
     store_->AwaitDurable(std::move(done));
-  // Members that only renew must get changed settings too.
-  if (!IsValid(used_at_ - kCheckInterval)) store_->Flush(/*check=*/true);
   Advance();
+  // Members that only renew must get changed settings too.
+  if (!closed_ && !IsValid(used_at_ - kCheckInterval)) store_->Flush(/*check=*/true);
 }
 
 void SharePartition::Advance() {
@@ -189,8 +207,12 @@ void SharePartition::Advance() {
   Account(*partition);
   Serve(*partition);
   KeepOrDropRest();
-  store_->Flush(/*check=*/std::ranges::any_of(
-      queue_, [this](const Request& request) { return !IsValid(request.valid_at); }));
+  dead_letters_->Advance();
+  // Blocked dead letters must follow a change of the settings, even if no member is left.
+  const bool blocked = dead_letters_->busy() && !IsValid(parts_.clock.Now() - kCheckInterval);
+  store_->Flush(/*check=*/blocked || std::ranges::any_of(queue_, [this](const Request& request) {
+                  return !IsValid(request.valid_at);
+                }));
   WakeOrWait(*partition);
   ArmTimer();
 }
@@ -306,13 +328,10 @@ void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
           return Close(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the log has no offset ", from));
         reading_ = false;
         const CompletedRecords before = window_->Progress().completed();
-        window_->SkipTo(bounds->log_start);
-        const CompletedRecords after = window_->Progress().completed();
-        const int64_t lost = after.start - before.start + after.count - before.count -
+        const int64_t lost = window_->SkipTo(bounds->log_start) -
                              gaps.Count({std::max(before.start, before.end), bounds->log_start});
-        if (lost > 0 && parts_.report_drop)
-          parts_.report_drop({identity_.group, identity_.topic, identity_.partition.partition, from,
-                              bounds->log_start - 1, lost, /*trimmed=*/true});
+        if (lost > 0) metrics_->deleted.Add(static_cast<uint64_t>(lost));
+        if (lost > 0) skips_.ReportDeleted(from, bounds->log_start - 1, lost);
         Advance();
       }));
 }
@@ -370,18 +389,31 @@ void SharePartition::WakeOrWait(Partition& partition) {
 
 // --- Upkeep
 
-void SharePartition::Account(Partition& partition) {
+// A group may hold as much as stays free, so it is slowed down before the others are.
+absl::Status SharePartition::ChargeMemory() {
   Gate& gate = parts_.gate;
-  memory_ = gate.Charge(nullptr, MemoryUse::kStreams,
-                        kWindowBytes + 4 * identity_.group.size() + window_->memory_bytes());
-  ShareDeliverySettings settings = store_->settings();
+  const size_t bytes = window_->memory_bytes();
+  memory_ =
+      gate.Charge(nullptr, MemoryUse::kStreams, kWindowBytes + 4 * identity_.group.size() + bytes);
+  group_bytes_->fetch_add(bytes);
+  group_memory_ = MemoryPermit(group_bytes_, nullptr, bytes);
   const size_t budget = gate.memory_limit(MemoryUse::kStreams) / 4 * 3;
-  if (gate.memory_used(MemoryUse::kStreams) > budget + kWindowBytes) {
-    settings.max_record_locks = std::min(settings.max_record_locks, kLocksUnderPressure);
-    partition.NoteIfLimitReached(MakeError(
-        Reason::OVERLOADED, "share groups lock at most ", kLocksUnderPressure,
-        " records of a partition while streams hold over ", budget, " bytes; raise memory.limit"));
-  }
+  if (gate.memory_used(MemoryUse::kStreams) + group_bytes_->load() <= budget + kWindowBytes)
+    return store_->refusal();
+  return MakeError(Reason::OVERLOADED, "share group \"", identity_.group,
+                   "\" holds more than is free of the ", budget,
+                   " bytes for streams, and locks at most ", kLocksUnderPressure,
+                   " records of a partition; raise memory.limit");
+}
+
+void SharePartition::Account(Partition& partition) {
+  ShareDeliverySettings settings = store_->settings();
+  const absl::Status bound = ChargeMemory();
+  partition.NoteIfLimitReached(bound);
+  if (!bound.ok()) settings.max_record_locks = kLocksUnderPressure;
+  if (!std::exchange(at_bound_, !bound.ok()) && at_bound_) metrics_->state_full.Add(1);
+  // The dead letter of a dead letter could fail again, and so on without end.
+  if (settings.dead_letter_topic == identity_.topic) settings.dead_letter_topic.clear();
   window_->Configure(settings);
 
   const ShareCounts counts = window_->TakeCounts();
@@ -391,30 +423,16 @@ void SharePartition::Account(Partition& partition) {
   metrics_->renewed.Add(static_cast<uint64_t>(counts.renewed));
   metrics_->lock_timeouts.Add(static_cast<uint64_t>(counts.expired));
   metrics_->dropped.Add(static_cast<uint64_t>(counts.dropped));
-  if (counts.dropped > 0) {
-    if (!unreported_)
-      unreported_ = ShareDrop{identity_.group, identity_.topic, identity_.partition.partition,
-                              counts.first_dropped, counts.last_dropped};
-    unreported_->first = std::min(unreported_->first, counts.first_dropped);
-    unreported_->last = std::max(unreported_->last, counts.last_dropped);
-    unreported_->records += counts.dropped;
-  }
-  if (unreported_ && parts_.clock.Now() >= next_report_) ReportDrops();
-}
-
-void SharePartition::ReportDrops() {
-  next_report_ = parts_.clock.Now() + kReportInterval;
-  if (parts_.report_drop) parts_.report_drop(*unreported_);
-  unreported_.reset();
+  skips_.Add(counts.skipped, parts_.clock.Now());
 }
 
 // The timer is only ever moved forward, since most locks end long before their deadline.
 void SharePartition::ArmTimer() {
   MonoTime due = used_at_ + kIdleTimeout;
-  for (const std::optional<MonoTime>& at : {window_->NextExpiry(), store_->NextWork()})
+  for (const std::optional<MonoTime>& at :
+       {window_->NextExpiry(), store_->NextWork(), dead_letters_->NextWork(), skips_.NextWork()})
     if (at) due = std::min(due, *at);
   if (!reading_ && rest_.end() > Offset(0)) due = std::min(due, rest_until_);
-  if (unreported_) due = std::min(due, next_report_);
   if (timer_.armed() && timer_due_ <= due) return;
   timer_due_ = due;
   timer_.Arm(std::max<Nanos>(due - parts_.clock.Now(), 0), [this] { OnTimer(); });
@@ -422,9 +440,9 @@ void SharePartition::ArmTimer() {
 
 void SharePartition::OnTimer() {
   const MonoTime now = parts_.clock.Now();
-  window_->Expire(now);
+  window_->Expire(now, hooks_.stopping());
   store_->ExpireWaiters();
-  if (window_->NextExpiry()) used_at_ = now;
+  if (window_->NextExpiry() || dead_letters_->busy()) used_at_ = now;
   Advance();
   if (now >= used_at_ + kIdleTimeout) Close(MakeError(Reason::CANCELLED, "the window was idle"));
 }

@@ -14,14 +14,15 @@
 
 #include "server/api/broker_metrics.h"
 #include "server/partition/lifetime.h"
+#include "server/partition/partition.h"
 #include "server/partition/shard_timer.h"
+#include "server/service/share/dead_letter_writer.h"
 #include "server/service/share/local_share_delivery.h"
 #include "server/service/share/share_read.h"
+#include "server/service/share/skip_report.h"
 #include "server/service/share/window_store.h"
 
 namespace varve::server {
-
-class Partition;
 
 // Connects a ShareWindow to the log, the coordinator and the clock. It closes when this replica
 // stops leading, when the coordinator fences it, and when it is idle; the next fetch makes another.
@@ -54,9 +55,12 @@ class SharePartition {
     std::shared_ptr<std::atomic<bool>> claimed;
     absl::AnyInvocable<void(Outcome)> done;
   };
+  // What a group's windows on this broker have in common: the metrics, and the bytes of their runs.
+  using GroupCells = std::pair<std::shared_ptr<ShareMetrics>, MemoryPermit::Counter>;
   struct Hooks {
-    std::function<std::shared_ptr<ShareMetrics>()> loaded;
+    std::function<GroupCells()> loaded;
     std::function<void(bool was_loaded)> closed;
+    std::function<bool()> stopping;  // See ShareDeliveryService::BeginStop.
   };
 
   // The parts must stay valid until the window is closed.
@@ -97,6 +101,7 @@ class SharePartition {
   Partition* LeadingOrClose();
   void OnStateRead(MonoTime sent, absl::StatusOr<ReadShareStateReply> reply);
   void Begin(MonoTime sent, const ReadShareStateReply& state, Offset known_end);
+  void StartDeadLetters(Partition& partition);
   void OnWritten(const absl::Status& status);
   // Does all work that is due. Every event ends with it.
   void Advance();
@@ -112,8 +117,9 @@ class SharePartition {
   Outcome Deliver(const Request& request, Offset from, const ReadOutcome& read);
   void Answer(const Queue::iterator& request, Outcome outcome);
   void WakeOrWait(Partition& partition);
+  // Returns OVERLOADED while the group is at its bound here or at the coordinator.
+  absl::Status ChargeMemory();
   void Account(Partition& partition);
-  void ReportDrops();
   void ArmTimer();
   void OnTimer();
 
@@ -123,6 +129,8 @@ class SharePartition {
   Executor& shard_;
   std::optional<ShareWindow> window_;
   std::optional<WindowStore> store_;
+  std::optional<DeadLetterWriter> dead_letters_;
+  std::shared_ptr<const Partition::ConditionSource> conditions_;
   std::shared_ptr<ShareMetrics> metrics_;
   Queue queue_;
   std::vector<Watcher> watchers_;
@@ -135,12 +143,14 @@ class SharePartition {
   MonoTime used_at_;
   MonoTime joined_at_;  // A member's first fetch may take no records, so this holds for later ones.
   MemoryPermit memory_;
+  MemoryPermit::Counter group_bytes_;
+  MemoryPermit group_memory_;
+  bool at_bound_ = false;
   MemoryPermit read_memory_;
   ReadRest rest_;
   MonoTime rest_until_;
   MemoryPermit rest_memory_;
-  std::optional<ShareDrop> unreported_;
-  MonoTime next_report_;
+  SkipReport skips_;
   ShardTimer timer_;
   MonoTime timer_due_;
   Lifetime lifetime_;

@@ -87,7 +87,8 @@ absl::StatusOr<SharePartition*> SharePartitions::Open(const std::string& group,
       SharePartition::Identity{group, place.partition, topic->name, place.log,
                                partition.leader_epoch()},
       SharePartition::Hooks{[this, group] { return HoldSeries(group); },
-                            [this, key](bool was_loaded) { OnClosed(key, was_loaded); }});
+                            [this, key](bool was_loaded) { OnClosed(key, was_loaded); },
+                            [this] { return stopping_.load(); }});
   window->Load();
   return window.get();
 }
@@ -107,16 +108,17 @@ void SharePartitions::OnClosed(const Key& key, bool was_loaded) {
                         });
 }
 
-std::shared_ptr<ShareMetrics> SharePartitions::HoldSeries(const std::string& group) {
+SharePartition::GroupCells SharePartitions::HoldSeries(const std::string& group) {
   const std::lock_guard lock(mutex_);
-  ++series_users_[group];
-  return parts_.metrics.share_groups.Of(group);
+  GroupUse& use = groups_[group];
+  ++use.windows;
+  return {parts_.metrics.share_groups.Of(group), use.bytes};
 }
 
 void SharePartitions::ReleaseSeries(const std::string& group) {
   const std::lock_guard lock(mutex_);
-  if (--series_users_[group] > 0) return;
-  series_users_.erase(group);
+  if (--groups_[group].windows > 0) return;
+  groups_.erase(group);
   parts_.metrics.share_groups.Forget(group);
 }
 

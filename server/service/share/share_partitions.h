@@ -32,6 +32,7 @@ class SharePartitions : public std::enable_shared_from_this<SharePartitions> {
 
   // On any thread, while the broker exists.
   [[nodiscard]] SharePlace Locate(TopicPartition partition) const;
+  void BeginStop() { stopping_.store(true); }
   void Stop();
 
   // On the place's shard. Fails unless this broker leads the partition, and with OVERLOADED.
@@ -50,14 +51,19 @@ class SharePartitions : public std::enable_shared_from_this<SharePartitions> {
   };
   Shard& ShardOf(GroupId log) { return shards_[log.value() % shards_.size()]; }
   void OnClosed(const Key& key, bool was_loaded);
-  std::shared_ptr<ShareMetrics> HoldSeries(const std::string& group);
+  SharePartition::GroupCells HoldSeries(const std::string& group);
   void ReleaseSeries(const std::string& group);
 
   const ShareDeliveryParts parts_;
   std::vector<Shard> shards_;
+  std::atomic<bool> stopping_{false};
   std::atomic<bool> stopped_{false};
-  std::mutex mutex_;                            // guards the next
-  std::map<std::string, size_t> series_users_;  // windows, by group
+  struct GroupUse {
+    size_t windows = 0;
+    MemoryPermit::Counter bytes = std::make_shared<std::atomic<size_t>>(0);
+  };
+  std::mutex mutex_;  // guards the next
+  std::map<std::string, GroupUse> groups_;
 };
 
 }  // namespace varve::server

@@ -49,9 +49,10 @@ void WindowStore::OnWritten(uint64_t version, MonoTime sent,
                             const absl::StatusOr<WriteShareStateReply>& reply) {
   writing_ = false;
   const absl::Status status = reply.ok() ? reply->results.at(0) : reply.status();
-  // A coordinator without memory for more ranges gets some back only if deliveries go on.
+  // A group at its bound on ranges gets below it only if deliveries go on.
   if (reply.ok() && (status.ok() || ReasonOf(status) == Reason::OVERLOADED)) {
     valid_at_ = sent;
+    refusal_ = status;
     options_.settings = reply->settings;
   }
   failure_.clear();

@@ -47,6 +47,8 @@ class WindowStore {
   // No reset, deletion or other leader had fenced the window at this time.
   [[nodiscard]] MonoTime valid_at() const { return valid_at_; }
   [[nodiscard]] const ShareDeliverySettings& settings() const { return options_.settings; }
+  // OVERLOADED while the coordinator refuses the window, because its group is at its bound.
+  [[nodiscard]] const absl::Status& refusal() const { return refusal_; }
   [[nodiscard]] uint64_t state_epoch() const { return options_.state_epoch; }
 
  private:
@@ -68,6 +70,7 @@ class WindowStore {
   bool writing_ = false;
   MonoTime valid_at_;
   std::optional<MonoTime> retry_at_;
+  absl::Status refusal_;
   std::string failure_;  // of the last write
   std::deque<Waiter> waiters_;
   Lifetime lifetime_;

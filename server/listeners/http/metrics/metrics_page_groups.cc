@@ -47,9 +47,17 @@ void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
   add("varve_share_delivery_limit_records_total",
       "Records that reached the delivery limit, and are not delivered again.",
       &ShareMetrics::dropped);
+  add("varve_share_dead_letters_total", "Records that were archived with a dead letter.",
+      &ShareMetrics::dead_letters);
+  add("varve_share_deleted_records_total",
+      "Records that retention or a trim deleted before the share group had finished them.",
+      &ShareMetrics::deleted);
   add("varve_share_lock_limit_waits_total",
       "Fetches that waited because a partition was at the limit of record locks.",
       &ShareMetrics::window_full);
+  add("varve_share_state_limit_reached_total",
+      "Times that a partition was slowed down because the group was at its bound on memory.",
+      &ShareMetrics::state_full);
 }
 
 }  // namespace

@@ -15,7 +15,9 @@ void AddShareApis(ApiTable& table) {
   // For operators.
   AddShareOffsetApis(table);
 
-  table.AddFeature({"share.version", 1, [](const Services& services) -> int16_t {
+  // Version 2 adds dead-letter topics.
+  table.AddFeature({"share.version", 2, [](const Services& services) -> int16_t {
+                      if (services.topology.FeatureLevel() >= kFeatureLevel10) return 2;
                       return services.topology.FeatureLevel() >= kFeatureLevel9 ? 1 : 0;
                     }});
 }
