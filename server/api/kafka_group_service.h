@@ -22,6 +22,9 @@ struct KafkaCommitRequest {
   // The commit adds the group to the transaction (TxnOffsetCommit 5). Otherwise the producer must
   // have added it.
   bool joins_transaction = false;
+  // A mirror commits, from feature level 10. It passes over a partition in which a client has a
+  // pending or a greater offset.
+  bool copied = false;
 };
 
 struct KafkaFetchOffsetsRequest {

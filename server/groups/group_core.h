@@ -86,6 +86,7 @@ struct KafkaCommit {
   int32_t generation = -1;  // or member epoch
   std::vector<OffsetToCommit> offsets;
   std::optional<OffsetTransaction> transaction = {};
+  bool copied = false;  // as in KafkaCommitRequest
 };
 
 // What happened to a group, for the metrics.
@@ -213,8 +214,9 @@ class GroupCore {
   [[nodiscard]] absl::Status CheckShareGroups() const;
   // The group need not exist.
   [[nodiscard]] const GroupSettings& SettingsOf(const std::string& group) const;
-  // INVALID_REQUEST, GROUP_FULL, STARTING.
-  absl::Status SetSettings(const std::string& group, GroupSettings settings);
+  // INVALID_REQUEST, GROUP_FULL, STARTING; UNSUPPORTED_FEATURE for settings of a higher level.
+  absl::Status SetSettings(const std::string& group, GroupSettings settings,
+                           bool validate_only = false);
   // Of the groups that have overrides.
   [[nodiscard]] const std::map<std::string, GroupSettings>& settings() const { return settings_; }
   // The memory of windows and settings, and how far it may grow.
@@ -296,7 +298,6 @@ class GroupCore {
   void KeepSettings(const std::string& group, GroupSettings settings);
   // GROUP_FULL unless so many bytes of new windows or settings fit.
   [[nodiscard]] absl::Status CheckShareCapacity(size_t bytes) const;
-  [[nodiscard]] absl::Status NoShareMemory(Reason reason) const;
 
   // group_core_idle.cc
   using Groups = std::map<std::string, Group>;
@@ -333,6 +334,7 @@ class GroupCore {
   MonoTime next_unloaded_expiry_;
   std::map<std::string, GroupSettings> settings_;  // by the name of the group
   size_t share_bytes_ = 0;
+  size_t range_bytes_ = 0;  // the part of it that the ranges of windows take
   size_t share_budget_ = SIZE_MAX;
 
   // Changed since TakeChanges; what is not there any more gets a tombstone.

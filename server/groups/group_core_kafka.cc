@@ -59,6 +59,12 @@ absl::Status CheckStacking(const Group& group, const KafkaCommit& commit) {
                    " bytes of offsets for the same partitions");
 }
 
+bool UndoesClientCommit(const Group& group, const OffsetToCommit& item) {
+  const auto at = group.offsets.find(item.partition);
+  return group.pending.contains(item.partition) ||
+         (at != group.offsets.end() && !at->second.copied && at->second.offset > item.offset);
+}
+
 }  // namespace
 
 absl::Status GroupCore::CheckKafkaGroups() const {
@@ -186,9 +192,12 @@ absl::Status GroupCore::CommitKafka(const GroupTimes& times, const KafkaCommit& 
   Group& group = named->second;
   if (commit.transaction) VARVE_RETURN_IF_ERROR(CheckStacking(group, commit));
   for (const OffsetToCommit& item : commit.offsets) {
+    if (commit.copied && UndoesClientCommit(group, item)) continue;
     if (!commit.transaction && group.pending.erase(item.partition) > 0)
       changed_[group.id].pending.insert(item.partition);
-    StoreOffset(named, item.partition, NewOffset(item, times.wall), commit.transaction);
+    CommittedOffset offset = NewOffset(item, times.wall);
+    offset.copied = commit.copied;
+    StoreOffset(named, item.partition, std::move(offset), commit.transaction);
   }
   return absl::OkStatus();
 }

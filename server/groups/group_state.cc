@@ -304,6 +304,7 @@ void WriteOffset(const CommittedOffset& offset, state::CommittedOffsetValue* out
   out->set_holder_epoch(offset.holder.value());
   out->set_number(offset.number);
   out->set_metadata_index(offset.metadata_index.value());
+  out->set_copied(offset.copied);
 }
 
 CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
@@ -315,6 +316,7 @@ CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
   out.holder = GroupEpoch(in.holder_epoch());
   out.number = in.number();
   out.metadata_index = Index(in.metadata_index());
+  out.copied = in.copied();
   return out;
 }
 

@@ -121,6 +121,7 @@ struct CommittedOffset {
   GroupEpoch holder;  // Holding::since of who committed; 0: nobody's
   uint64_t number = 0;
   Index metadata_index = {};  // the topic existed at this metadata entry; 0: not recorded
+  bool copied = false;        // a mirror has committed it; feature level 10
   bool operator==(const CommittedOffset&) const = default;
 };
 
@@ -176,6 +177,7 @@ struct Group {
   std::map<TopicPartition, CommittedOffset> offsets;
   std::map<TopicPartition, PendingOffset> pending;
   std::map<TopicPartition, StoredWindow> windows;  // of a share group, instead of those two
+  size_t range_bytes = 0;  // Derived: the memory of the ranges of its windows.
 
   // Derived: how many members its ClassicGroup has.
   size_t classic_members = 0;

@@ -119,7 +119,8 @@ absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, Gr
                      std::move(request.id),
                      request.generation,
                      {},
-                     std::move(request.transaction)};
+                     std::move(request.transaction),
+                     request.copied};
   CommitOffsetsReply reply;
   for (CommitOffsetsRequest::Item& item : request.offsets) {
     const auto partition = FindKafkaPartition(catalogue, item.topic, item.partition);

@@ -2,46 +2,48 @@
 
 #include <algorithm>
 #include <iterator>
-#include <set>
+#include <map>
 #include <utility>
 
+#include "absl/strings/str_join.h"
 #include "common/base/text.h"
 #include "server/api/token_login.h"
 #include "server/listeners/kafka/acl_creation.h"
+#include "server/listeners/kafka/mirror/acl_scope.h"
+#include "server/listeners/kafka/mirror/source_groups.h"
 #include "server/listeners/kafka/wire/describe_acls.h"
+#include "server/security/acl_set.h"
 
 namespace varve::server::mirror {
 namespace {
 
-// The mirror's value lists those that it has created, and must fit a batch of the metadata log.
-constexpr size_t kMaxMirroredAcls = 10'000;
+constexpr size_t kMaxWriterSentences = 20;
 constexpr int8_t kAnyAcl = 1;
 constexpr int8_t kDenyingAcl = 2;
-
-using AclSet = std::set<Acl>;
 
 Acl Normalized(Acl acl) {
   if (acl.kind == Resource::Kind::kCluster) acl.name = kClusterResource.name;
   return acl;
 }
 
-AclSet Without(const AclSet& all, const AclSet& others) {
-  AclSet out;
+Acls Without(const Acls& all, const Acls& others) {
+  Acls out;
   std::set_difference(all.begin(), all.end(), others.begin(), others.end(),
                       std::inserter(out, out.end()));
   return out;
 }
 
-AclSet CreatedAcls(const stored::MirrorValue& mirror) {
-  AclSet out;
-  for (const stored::MirroredAcl& acl : mirror.acls())
+Acls CreatedAcls(const MirrorRef& mirror) {
+  Acls out;
+  if (mirror == nullptr) return out;
+  for (const stored::MirroredAcl& acl : mirror->acls())
     out.insert({static_cast<Resource::Kind>(acl.kind()), static_cast<PatternType>(acl.pattern()),
                 acl.name(), acl.user(), acl.host(), static_cast<Operation>(acl.operation()),
                 acl.allow()});
   return out;
 }
 
-Async<absl::Status> StoreCreatedAcls(MirrorScope& scope, const AclSet& acls) {
+Async<absl::Status> StoreCreatedAcls(MirrorScope& scope, const Acls& acls) {
   return scope.local.EditMirror(scope.spec.name(), [acls](stored::MirrorValue& mirror) {
     mirror.clear_acls();
     for (const Acl& acl : acls) {
@@ -66,10 +68,10 @@ bool ConcernsMirror(const MirrorScope& scope,
 }
 
 // Without one of the source's denials, its other ACLs would allow too much. So nothing is returned.
-std::optional<std::vector<Acl>> TranslateAcls(const MirrorScope& scope,
-                                              const kafka::wire::DescribeAclsResponse& response,
-                                              Problems* problems) {
-  AclSet acls;
+std::optional<Acls> TranslateAcls(const MirrorScope& scope,
+                                  const kafka::wire::DescribeAclsResponse& response,
+                                  Problems* problems) {
+  Acls acls;
   bool complete = true;
   for (const auto& resource : response.resources) {
     if (!ConcernsMirror(scope, resource)) continue;
@@ -92,16 +94,77 @@ std::optional<std::vector<Acl>> TranslateAcls(const MirrorScope& scope,
            denies});
     }
   }
-  if (acls.size() > kMaxMirroredAcls) {
-    complete = false;
-    problems->push_back(
-        {kAclRefused, StrCat("the source has more than ", kMaxMirroredAcls, " ACLs")});
-  }
-  if (!complete) return std::nullopt;
-  return std::vector<Acl>(acls.begin(), acls.end());
+  return complete ? std::optional(std::move(acls)) : std::nullopt;
 }
 
-Async<absl::Status> ChangeAcls(LocalCluster& local, const AclSet& acls, bool allow, bool create) {
+Async<std::optional<Acls>> FetchAcls(MirrorScope& scope, Problems* problems) {
+  if (scope.spec.skip_acls()) co_return std::nullopt;
+  kafka::wire::DescribeAclsRequest request;
+  request.resource_type_filter = request.pattern_type_filter = request.operation =
+      request.permission_type = kAnyAcl;
+  const auto response = co_await scope.source.Ask(scope.source.any_broker(), request, 1, 3);
+  if (response.ok() && response->error_code == kafka::ErrorCode::SECURITY_DISABLED)
+    co_return std::nullopt;
+  if (response.ok() && response->error_code == kafka::ErrorCode::NONE)
+    co_return TranslateAcls(scope, *response, problems);
+  problems->push_back(
+      {kAclRefused, StrCat("the source's ACLs cannot be read: ",
+                           response.ok() ? DescribeSourceError(response->error_code)
+                                         : std::string(MessageOf(response.status())))});
+  co_return std::nullopt;
+}
+
+AsyncOr<Acls> ListLocalAcls(LocalCluster& local) {
+  const ListAclsRequest all;
+  VARVE_CO_ASSIGN_OR_RETURN(
+      const ListAclsReply listed,
+      co_await local.Ask(*local.services().security_service, &SecurityService::ListAcls, all));
+  Acls present;
+  for (const Acl& acl : listed.acls) present.insert(Normalized(acl));
+  co_return present;
+}
+
+struct AclPlan {
+  Acls wanted;
+  Acls created;
+  Acls missing;
+  Acls obsolete;
+};
+
+Async<std::optional<AclPlan>> PlanAcls(MirrorScope& scope, const SourceMetadata& metadata,
+                                       Problems* problems) {
+  const std::optional<Acls> source = co_await FetchAcls(scope, problems);
+  if (!source) co_return std::nullopt;
+  Names groups;
+  if (!scope.spec.groups().empty()) {
+    const size_t known = problems->size();
+    const ListedGroups listed = co_await ListSourceGroups(scope, metadata, problems);
+    if (problems->size() > known) co_return std::nullopt;
+    for (const ListedGroup& group : listed) groups.insert(group.name);
+  }
+  const absl::StatusOr<Acls> present = co_await ListLocalAcls(scope.local);
+  if (!present.ok()) {
+    problems->push_back(
+        {kAclRefused, StrCat("the ACLs here cannot be read: ", MessageOf(present.status()))});
+    co_return std::nullopt;
+  }
+  AclPlan plan;
+  plan.created = CreatedAcls(scope.local.catalogue().FindMirror(scope.spec.name()));
+  const AclScope own(scope, metadata, *present, plan.created);
+  plan.wanted = own.Narrow(*source, groups, problems);
+  if (plan.wanted.size() > kMaxMirroredAcls) {
+    problems->push_back(
+        {kAclRefused, StrCat("the mirror's topics and groups need more than ", kMaxMirroredAcls,
+                             " ACLs; select them by prefix, or use --no-acls")});
+    co_return std::nullopt;
+  }
+  plan.missing = Without(plan.wanted, *present);
+  plan.obsolete = Without(plan.created, plan.wanted);
+  std::erase_if(plan.obsolete, [&](const Acl& acl) { return own.IsSettled(acl); });
+  co_return plan;
+}
+
+Async<absl::Status> ChangeAcls(LocalCluster& local, const Acls& acls, bool allow, bool create) {
   SecurityService& security = *local.services().security_service;
   for (auto at = acls.begin(); at != acls.end();) {
     CreateAclsRequest creation;
@@ -125,65 +188,96 @@ Async<absl::Status> ChangeAcls(LocalCluster& local, const AclSet& acls, bool all
 }
 
 // An ACL is recorded before it is created and after it is deleted, so that a crash orphans none.
-// The order of the changes never allows more than the source does before or after.
-Async<absl::Status> ApplyAcls(MirrorScope& scope, const AclSet& wanted) {
+// No step allows a request that is refused both before and after the changes.
+Async<absl::Status> ApplyAcls(MirrorScope& scope, AclPlan plan) {
   LocalCluster& local = scope.local;
-  const ListAclsRequest all;
-  VARVE_CO_ASSIGN_OR_RETURN(
-      const ListAclsReply listed,
-      co_await local.Ask(*local.services().security_service, &SecurityService::ListAcls, all));
-  const MirrorRef mirror = local.catalogue().FindMirror(scope.spec.name());
-  if (mirror == nullptr) co_return absl::OkStatus();
-  AclSet present;
-  for (const Acl& acl : listed.acls) present.insert(Normalized(acl));
-  AclSet created = CreatedAcls(*mirror);
-  const AclSet missing = Without(wanted, present);
-  const AclSet obsolete = Without(created, wanted);
+  Acls& created = plan.created;
+  const Acls& missing = plan.missing;
+  const Acls& obsolete = plan.obsolete;
   if (!Without(missing, created).empty()) {
     created.insert(missing.begin(), missing.end());
     VARVE_CO_RETURN_IF_ERROR(co_await StoreCreatedAcls(scope, created));
   }
   VARVE_CO_RETURN_IF_ERROR(co_await ChangeAcls(local, missing, /*allow=*/false, /*create=*/true));
-  VARVE_CO_RETURN_IF_ERROR(co_await ChangeAcls(local, obsolete, /*allow=*/true, /*create=*/false));
   VARVE_CO_RETURN_IF_ERROR(co_await ChangeAcls(local, missing, /*allow=*/true, /*create=*/true));
+  VARVE_CO_RETURN_IF_ERROR(co_await ChangeAcls(local, obsolete, /*allow=*/true, /*create=*/false));
   VARVE_CO_RETURN_IF_ERROR(co_await ChangeAcls(local, obsolete, /*allow=*/false, /*create=*/false));
   if (obsolete.empty()) co_return absl::OkStatus();
   created = Without(created, obsolete);
   co_return co_await StoreCreatedAcls(scope, created);
 }
 
-}  // namespace
-
-Async<std::optional<std::vector<Acl>>> ReadSourceAcls(MirrorScope& scope, Problems* problems) {
-  if (scope.spec.skip_acls()) co_return std::nullopt;
-  kafka::wire::DescribeAclsRequest request;
-  request.resource_type_filter = request.pattern_type_filter = request.operation =
-      request.permission_type = kAnyAcl;
-  const auto response = co_await scope.source.Ask(scope.source.any_broker(), request, 1, 3);
-  if (response.ok() && response->error_code == kafka::ErrorCode::SECURITY_DISABLED)
-    co_return std::nullopt;
-  if (response.ok() && response->error_code == kafka::ErrorCode::NONE)
-    co_return TranslateAcls(scope, *response, problems);
-  problems->push_back(
-      {kAclRefused, StrCat("the source's ACLs cannot be read: ",
-                           response.ok() ? DescribeSourceError(response->error_code)
-                                         : std::string(MessageOf(response.status())))});
-  co_return std::nullopt;
+// Names at most five.
+std::string SomeOf(const Names& names) {
+  const size_t shown = std::min<size_t>(names.size(), 5);
+  return absl::StrJoin(names.begin(), std::next(names.begin(), static_cast<int>(shown)), ", ") +
+         (shown < names.size() ? StrCat(" and ", names.size() - shown, " more") : "");
 }
 
-Job SyncAcls(MirrorScope& scope, Problems* problems) {
-  const std::optional<std::vector<Acl>> acls = co_await ReadSourceAcls(scope, problems);
-  if (!acls) co_return Finished();
-  const AclSet wanted(acls->begin(), acls->end());
-  const absl::Status status = co_await ApplyAcls(scope, wanted);
+// The topics, by the users whom the ACLs let write to them from some address.
+std::map<Names, Names> TopicsByWriters(const Acls& acls, const std::vector<TopicRef>& topics) {
+  AclSet rights;
+  for (const Acl& acl : acls) rights.Insert(acl);
+  std::map<std::string, Names> writers;
+  for (const TopicRef& topic : topics) writers[topic->name];
+  for (const Acl& acl : acls) {
+    if (acl.kind != Resource::Kind::kTopic ||
+        (acl.operation != Operation::kWrite && acl.operation != Operation::kAll))
+      continue;
+    const AclTarget target = AclTarget::Of(acl);
+    for (auto at = writers.lower_bound(target.name);
+         at != writers.end() && target.Covers({at->first}); ++at)
+      if (rights.Decide({acl.user, acl.host, Operation::kWrite, {acl.kind, at->first}}) ==
+          AclVerdict::kAllow)
+        at->second.insert(acl.user == kWildcard ? "every user" : QuoteText(acl.user));
+  }
+  std::map<Names, Names> out;
+  for (const auto& [topic, users] : writers) out[users].insert(topic);
+  return out;
+}
+
+}  // namespace
+
+Async<std::optional<std::vector<Acl>>> ReadSourceAcls(MirrorScope& scope,
+                                                      const SourceMetadata& metadata,
+                                                      Problems* problems) {
+  const std::optional<AclPlan> plan = co_await PlanAcls(scope, metadata, problems);
+  if (!plan) co_return std::nullopt;
+  co_return std::vector<Acl>(plan->wanted.begin(), plan->wanted.end());
+}
+
+Job SyncAcls(MirrorScope& scope, const SourceMetadata& metadata, Problems* problems) {
+  const std::optional<AclPlan> plan = co_await PlanAcls(scope, metadata, problems);
+  if (!plan) co_return Finished();
+  const absl::Status status = co_await ApplyAcls(scope, *plan);
   if (!status.ok())
     problems->push_back(
         {kAclRefused, StrCat("the ACLs here cannot be changed: ", MessageOf(status))});
   co_return Finished();
 }
 
+Async<std::vector<std::string>> DescribeWriters(MirrorScope& scope, std::vector<TopicRef> topics) {
+  std::vector<std::string> out;
+  if (scope.local.services().security->mode() == AuthenticationMode::kOff) co_return out;
+  const absl::StatusOr<Acls> acls = co_await ListLocalAcls(scope.local);
+  if (!acls.ok()) {
+    out.push_back(StrCat("who may write is not known: ", MessageOf(acls.status())));
+    co_return out;
+  }
+  for (const auto& [users, names] : TopicsByWriters(*acls, topics)) {
+    if (out.size() == kMaxWriterSentences) {
+      out.emplace_back("'varve acl list' shows who may write to the other topics");
+      break;
+    }
+    out.push_back(users.empty() ? StrCat("no ACL lets a user write to ", SomeOf(names),
+                                         "; grant that with 'varve acl allow'")
+                                : StrCat("ACLs let ", SomeOf(users), " write to ", SomeOf(names)));
+  }
+  co_return out;
+}
+
 Job NoteMissingUsers(MirrorScope& scope, const std::vector<Acl>& acls, Problems* problems) {
-  std::set<std::string> users;
+  Names users;
   for (const Acl& acl : acls)
     if (acl.user != kWildcard && !acl.user.starts_with(kTokenGroupPrefix)) users.insert(acl.user);
   const ListUsersRequest all;

@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "server/broker.h"
 #include "server/partition/leader_call.h"
+#include "server/service/offset_lookup.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -68,6 +69,7 @@ pb::MirrorProblem ToMessage(const Problem& problem) {
   out.set_topic(problem.topic);
   out.set_message(EscapeText(problem.message, 600));
   out.set_blocking(problem.blocking);
+  out.set_difference(IsDifference(problem.code, problem.blocking));
   return out;
 }
 
@@ -283,6 +285,14 @@ Async<absl::Status> LocalCluster::CallAndCatchUp(stored::MirrorCall call) {
     co_await Sleep(runtime_, 10 * kMillisecond);
   }
   co_return absl::OkStatus();
+}
+
+AsyncOr<std::vector<LookUpResult>> LocalCluster::LookUp(std::vector<LookUpItem> items) {
+  if (items.empty()) co_return std::vector<LookUpResult>();
+  const Future<absl::StatusOr<std::vector<LookUpResult>>> results(runtime_);
+  const OffsetLookup lookup(broker_.partitions(), view_, self_, broker_.peer_client());
+  lookup.Find(items, kSecond, results.Setter());
+  co_return co_await results;
 }
 
 Job LocalCluster::AwaitBrokers() {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/api/gate.h"
+#include "server/api/peer_service.h"
 #include "server/api/services.h"
 #include "server/api/work_pool.h"
 #include "server/cluster/catalogue.h"
@@ -100,6 +101,8 @@ class LocalCluster {
   AsyncOr<std::string> CallLeader(GroupId group, stored::MirrorCall call);
   // Calls the controller, and waits until the catalogue has the revision in its MirrorAnswer.
   Async<absl::Status> CallAndCatchUp(stored::MirrorCall call);
+  // Asks the leaders of the partitions. There is one result for each item.
+  AsyncOr<std::vector<LookUpResult>> LookUp(std::vector<LookUpItem> items);
   // Waits for a few seconds at most until every live broker acts on this broker's metadata.
   Job AwaitBrokers();
   // The partitions and problems that the live brokers report, in order of name.

@@ -4,38 +4,19 @@
 #define VARVE_SERVER_LISTENERS_KAFKA_MIRROR_OFFSET_SYNC_H_
 
 #include <map>
-#include <set>
 #include <string>
 #include <utility>
 
 #include "server/api/kafka_group_service.h"
-#include "server/listeners/kafka/mirror/mirror_scope.h"
+#include "server/listeners/kafka/mirror/source_groups.h"
 
 namespace varve::server::mirror {
 
-struct GroupOffset {
-  Offset offset;
-  std::string metadata;
-  bool operator==(const GroupOffset&) const = default;
-};
-using GroupOffsets = std::map<PartitionName, GroupOffset>;
+// Adds what would keep the groups from being copied. It changes nothing, and runs on any broker.
+Job CheckGroupSettings(MirrorScope& scope, const SourceGroups& groups, Problems* problems);
 
-struct SourceGroup {
-  bool has_members = false;
-  GroupOffsets offsets;
-  bool share = false;
-  std::map<std::string, std::string> settings = {};  // that a share group sets
-};
-using SourceGroups = std::map<std::string, SourceGroup>;
-
-// The selected groups that have offsets for `topics`. With `require_stable`, an offset that an open
-// transaction may change is a problem. A broker or group that fails leaves the others in the
-// result.
-Async<SourceGroups> ReadSourceGroups(MirrorScope& scope, const SourceMetadata& metadata,
-                                     const std::set<std::string>& topics, bool require_stable,
-                                     Problems* problems);
-
-// Runs on the controller, and sends each group's changed offsets to its coordinator.
+// Runs on the controller, and sends each group's offsets to its coordinator. It remembers nothing,
+// so it also restores what was deleted here.
 class OffsetSender {
  public:
   OffsetSender(MirrorScope& scope, Term term) : scope_(scope), term_(term) {}
@@ -43,22 +24,15 @@ class OffsetSender {
   // An offset is lowered to its partition's end in `status`, and left out unless that partition is
   // known to match the source.
   Job Send(const SourceGroups& groups, const pb::Mirror& status, Problems* problems);
-  // The next call sends every offset.
-  void Forget() {
-    sent_.clear();
-    sent_settings_.clear();
-  }
 
  private:
-  // Returns whether the group's use here has kept an offset from being copied.
-  AsyncOr<bool> SendGroup(const std::string& group, bool share, const GroupOffsets& offsets);
-  Async<absl::Status> SendSettings(const std::string& group, const SourceGroup& source);
+  Async<absl::Status> SendGroup(const std::string& name, const SourceGroup& group,
+                                const GroupOffsets& offsets, Problems* problems);
+  AsyncOr<stored::MirrorAnswer> SendOffsets(const std::string& group, bool share,
+                                            const GroupOffsets& offsets);
 
   MirrorScope& scope_;
   const Term term_;
-  std::map<std::string, GroupOffsets> sent_;
-  std::map<std::string, std::map<std::string, std::string>> sent_settings_;
-  MonoTime forget_at_;
 };
 
 // Runs on every broker, and commits what an OffsetSender sends to its coordinators.
@@ -68,7 +42,7 @@ class OffsetReceiver {
   AsyncOr<stored::MirrorAnswer> Commit(const stored::MirrorCall& call);
 
  private:
-  AsyncOr<std::map<PartitionName, Offset>> OwnOffsets(const stored::MirrorCall& call);
+  AsyncOr<std::map<PartitionName, CommittedOffset>> OffsetsHere(const stored::MirrorCall& call);
   Async<absl::Status> Store(const KafkaCommitRequest& commit, bool share);
 
   LocalCluster& local_;
