@@ -1,5 +1,6 @@
 """Moves from a real Kafka to varve, and from there to a standby cluster, with the commands of the mirroring guide."""
 import collections
+import contextlib
 import pathlib
 import re
 import shlex
@@ -10,7 +11,7 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
 import references
-from java_programs import service, write_properties
+from java_programs import service, tool, write_properties
 from registry_clients import HERE
 from secure_cluster import acl, password_of, upsertion
 from varve_harness import reserved_address, wait_for
@@ -20,6 +21,9 @@ from wire_client import WireClient, error_codes
 GUIDE = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/mirroring.md").read_text()
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 WORDS = [f"word-{number}" for number in range(5)]
+USERS = ("mirror", "shop", "billing", "dispatch")
+MODULES = {"scram-sha-256": "scram.ScramLoginModule required;", "scram-sha-512": "scram.ScramLoginModule required;",
+           "plain": "plain.PlainLoginModule required " + " ".join(f'user_{user}="{password_of(user)}"' for user in USERS) + ";"}
 Record = collections.namedtuple("Record", "offset timestamp key value headers")
 
 
@@ -33,9 +37,12 @@ def steps(heading, source):
 class Side:
     """Kafka's clients at one cluster."""
 
-    def __init__(self, address):
-        self.address = address
+    def __init__(self, address, user=None, authority=None):
+        self.address, self.user, self.authority = address, user, authority
         self.settings = {"bootstrap.servers": address, "log_level": 0}
+        if user:  # Kafka 4 refuses the SCRAM nonce of librdkafka before 2.6.1.
+            self.settings |= {"security.protocol": "SASL_SSL", "ssl.ca.location": str(authority.cert),
+                              "sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": password_of(user)}
         self.admin = AdminClient(self.settings)
 
     def create(self, topic, partitions=1, **settings):
@@ -88,6 +95,16 @@ class Side:
         found = consumer.committed([TopicPartition(*each) for each in partitions], 60)
         consumer.close()
         return {(each.topic, each.partition): each.offset for each in found}
+
+    def work(self, directory, count):
+        """Takes so many jobs as a member of the share group `workers`, and accepts them."""
+        settings = write_properties(directory / "worker.properties", {
+            "security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "sasl.mechanism": "SCRAM-SHA-512",
+            "ssl.truststore.location": self.authority.cert,
+            "sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required "
+                                f'username="{self.user}" password="{password_of(self.user)}";'})
+        return tool(self.address, "console-share-consumer", "--topic", "jobs", "--group", "workers",
+                    "--max-messages", count, "--command-config", settings).split()
 
     def trim(self, topic, offset):
         with WireClient(self.address) as client:
@@ -255,49 +272,172 @@ def test_a_share_group_keeps_its_start_offsets_and_settings(kafka, make_cluster)
     assert [(each.name, each.value) for each in copied if not each.is_default] == [("share.delivery.count.limit", "3")]
 
 
-def test_a_login_with_the_rights_of_the_guide_copies_records_offsets_and_acls(start_reference, make_cluster, tmp_path):
-    authority, address = Authority(tmp_path, "ca"), reserved_address()
+@contextlib.contextmanager
+def secured_kafka(directory, authority, address):
+    """Its plain listener is for a super user, and the one at `address` requires a login."""
     pair = authority.broker()
-    (tmp_path / "keys.pem").write_text(pair.key.read_text() + pair.cert.read_text())
-    modules = {"scram-sha-256": "scram.ScramLoginModule required;", "scram-sha-512": "scram.ScramLoginModule required;",
-               "plain": f'plain.PlainLoginModule required user_mirror="{password_of("mirror")}";'}
+    (directory / "keys.pem").write_text(pair.key.read_text() + pair.cert.read_text())
     settings = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
                 "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL",
                 "super.users": "User:ANONYMOUS", "ssl.keystore.type": "PEM",
-                "ssl.keystore.location": tmp_path / "keys.pem", "sasl.enabled.mechanisms": ",".join(modules).upper(),
+                "group.share.record.lock.duration.ms": 50_000, "group.share.delivery.count.limit": 8,
+                "ssl.keystore.location": directory / "keys.pem", "sasl.enabled.mechanisms": ",".join(MODULES).upper(),
                 **{f"listener.name.sasl_ssl.{name}.sasl.jaas.config": f"org.apache.kafka.common.security.{module}"
-                   for name, module in modules.items()}}
-    kafka = Side(start_reference(lambda _: references.kafka(tmp_path, settings, address))[0])
-    rights = [("Read", "topic"), ("DescribeConfigs", "topic"), ("Describe", "group"), ("Describe", "cluster")]
-    with WireClient(kafka.address) as client:
-        for mechanism in (1, 2):
-            assert not error_codes(client.ask("AlterUserScramCredentials", 0,
-                                              upsertions=[upsertion("mirror", mechanism)]))
-        assert not error_codes(client.ask("CreateAcls", 3, creations=[
-            *(acl("mirror", *right) for right in rights), acl("ann", "Write", "topic", "pay", prefixed=True),
-            acl("eve", "Read", "topic", "payments", allow=False)]))
-    kafka.create("payments", 2)
-    interleave_transactions(kafka, "secured")
-    unread = stop_halfway(kafka, "billing")
+                   for name, module in MODULES.items()}}
+    with references.kafka(directory, settings, address) as plain:
+        yield plain
 
-    cluster = make_cluster(1, {"mirror.credentials_dir": tmp_path})
-    source = ["--from", address, "--topics", ".*", "--credentials", "source"]
-    for mechanism in modules:
-        write_properties(tmp_path / "source.properties", {
-            "bootstrap.servers": address, "security.protocol": "SASL_SSL", "ssl.ca.location": authority.cert,
+
+class SecuredMove:
+    """A Kafka and a varve cluster that both require logins. The mirror has the rights that the guide names."""
+
+    def __init__(self, start_reference, make_cluster, directory):
+        self.directory, self.authority, self.address = directory, Authority(directory, "ca"), reserved_address()
+        self.kafka = Side(start_reference(lambda _: secured_kafka(directory, self.authority, self.address))[0])
+        self.cluster = make_cluster(1, {"mirror.credentials_dir": directory}, tls=True, login=True)
+        self.add_user("mirror", ("Read", "topic"), ("DescribeConfigs", "topic"), ("Describe", "group"),
+                      ("Describe", "cluster"), ("DescribeConfigs", "group", "workers"))
+        self.log_in("scram-sha-512")
+
+    def administer(self, api, version, /, **fields):
+        with WireClient(self.kafka.address) as client:
+            assert not error_codes(client.ask(api, version, **fields))
+
+    def add_user(self, user, *rights):
+        for mechanism in (1, 2):
+            self.administer("AlterUserScramCredentials", 0, upsertions=[upsertion(user, mechanism)])
+        self.grant(*(acl(user, *right) for right in rights))
+
+    def grant(self, *acls):
+        self.administer("CreateAcls", 3, creations=list(acls))
+
+    def revoke(self, user):
+        self.administer("DeleteAcls", 3, filters=[{
+            "resource_type_filter": 1, "pattern_type_filter": 1, "principal_filter": f"User:{user}", "operation": 4,
+            "permission_type": 1, "resource_name_filter": None, "host_filter": None}])
+
+    def log_in(self, mechanism):
+        write_properties(self.directory / "source.properties", {
+            "bootstrap.servers": self.address, "security.protocol": "SASL_SSL", "ssl.ca.location": self.authority.cert,
             "sasl.mechanism": mechanism.upper(), "sasl.username": "mirror", "sasl.password": password_of("mirror")})
-        cluster.varve("mirror", "check", *source)
-    cluster.varve("mirror", "create", "old", *source, "--wait")
-    assert "source_hides" not in cluster.varve("mirror", "promote", "old")
-    assert Side(cluster.bootstrap).read("payments", "billing") == unread
-    assert {(each["user"], each["permission"], each["operation"], each["name"], each["pattern"])
-            for each in cluster.cli.json("acl", "list") if each["user"] != "mirror"} == {
-        ("ann", "allow", "write", "pay", "prefixed"), ("eve", "deny", "read", "payments", "literal")}
-    with WireClient(kafka.address) as client:
-        assert not error_codes(client.ask("CreateAcls", 3, creations=[
-            acl("mirror", "Describe", kind, "secret", prefixed=True, allow=False) for kind in ("topic", "group")]))
-    wait_for(lambda: cluster.cli.attempt("mirror", "check", *source).stdout.count('begins with "secret"') == 2,
-             "the hidden names")
+
+    def steps(self, heading):
+        return [[*step, "--credentials", "source"] if "--from" in step else step
+                for step in steps(heading, self.address)]
+
+    def there(self, user):
+        return Side(self.address, user, self.authority)
+
+    def here(self, user):
+        return Side(self.cluster.bootstrap, user, self.cluster.authority)
+
+    def rights_here(self):
+        return {(each["user"], each["permission"], each["operation"], each["name"], each["pattern"])
+                for each in self.cluster.cli.json("acl", "list") if each["user"] != "mirror"}
+
+
+@pytest.fixture
+def move(start_reference, make_cluster, tmp_path):
+    return SecuredMove(start_reference, make_cluster, tmp_path)
+
+
+def test_a_login_with_the_rights_of_the_guide_copies_records_offsets_and_acls(move):
+    move.grant(acl("ann", "Write", "topic", "pay", prefixed=True), acl("eve", "Read", "topic", "payments", allow=False))
+    move.kafka.create("payments", 2)
+    interleave_transactions(move.kafka, "secured")
+    unread = stop_halfway(move.kafka, "billing")
+    check, create, _, promote, _, _ = move.steps("Move from Kafka")
+    for mechanism in MODULES:
+        move.log_in(mechanism)
+        move.cluster.varve(*check)
+    move.cluster.varve(*create)
+    assert "source_hides" not in move.cluster.varve(*promote)
+    assert move.rights_here() == {("ann", "allow", "write", "pay", "prefixed"),
+                                  ("eve", "deny", "read", "payments", "literal")}
+    move.cluster.varve("user", "create", "root", "--super-user", "--password-stdin", stdin=password_of("root"))
+    assert move.here("root").read("payments", "billing") == unread
+    move.grant(*(acl("mirror", "Describe", kind, "secret", prefixed=True, allow=False) for kind in ("topic", "group")))
+    wait_for(lambda: move.cluster.cli.attempt(*check).stdout.count('begins with "secret"') == 2, "the hidden names")
+
+
+def sell(side, *orders):
+    producer = side.producer("till")
+    producer.begin_transaction()
+    send(producer, "orders", orders)
+    producer.commit_transaction(60)
+
+
+def bill(side):
+    """Returns the orders that the group has not seen yet, and commits them."""
+    records = side.read("orders", "billing")["orders", 0]
+    side.commit("billing", {("orders", 0): records[-1].offset + 1})
+    return [each.value.decode() for each in records]
+
+
+def test_applications_with_narrow_rights_survive_the_guide_with_a_rollback(move, tmp_path):
+    selling = [("Write", "topic", "orders"), ("Write", "transactional_id", "till")]
+    users = {"shop": selling, "billing": [("Read", "topic", "orders"), ("Read", "group", "billing")],
+             "dispatch": [("Write", "topic", "jobs")],
+             "worker": [("Read", "topic", "jobs"), ("Read", "group", "workers")]}
+    for user, rights in users.items():
+        move.add_user(user, *rights)
+    for topic in ("orders", "jobs"):
+        move.kafka.create(topic)
+    move.administer("IncrementalAlterConfigs", 1, resources=[{
+        "resource_type": 32, "resource_name": "workers",
+        "configs": [{"name": "share.auto.offset.reset", "value": "earliest"}]}])
+    sell(move.there("shop"), "1", "2")
+    assert bill(move.there("billing")) == ["1", "2"]
+    sell(move.there("shop"), "3")
+    jobs = [str(number) for number in range(30)]
+    move.there("dispatch").write("jobs", jobs)
+
+    varve = move.cluster.varve
+    check, create, verify, promote, describe, delete = move.steps("Move from Kafka")
+    [promote_orders, *_], [delete_orders] = move.steps("Move in stages"), move.steps("Roll back")
+    missing = set(re.findall(r'ACLs name the user "(\w+)"', varve(*check))) - {"mirror"}
+    assert missing == set(users)
+    for user in missing:
+        varve("user", "create", user, "--password-stdin", stdin=password_of(user))
+    for step in (create, verify):
+        varve(*step)
+    rights = move.rights_here()
+
+    def move_orders(order):
+        assert 'ACLs let "shop" write to orders' in varve(*promote_orders)
+        move.revoke("shop")
+        varve(*verify)  # makes the mirror look at the source's ACLs
+        assert move.rights_here() == rights
+        sell(move.here("shop"), order)
+        return bill(move.here("billing"))
+
+    assert move_orders("lost in the rollback") == ["3", "lost in the rollback"]
+    move.grant(*(acl("shop", *right) for right in selling))
+    assert bill(move.there("billing")) == ["3"]
+    sell(move.there("shop"), "4")
+    varve(*delete_orders)
+    move.cluster.cli.await_success(*verify)
+    assert move_orders("5") == ["4", "5"]
+
+    assert move.there("worker").work(tmp_path, len(jobs)) == jobs
+    said = varve(*promote)
+    assert 'ACLs let "dispatch" write to jobs' in said and "warning" not in said
+    move.revoke("dispatch")
+    move.here("dispatch").write("jobs", ["new"])
+    assert move.here("worker").work(tmp_path, 1) == ["new"]
+    copied = move.cluster.api.call("GetGroupConfig", group="workers").settings
+    assert {each.name: each.value for each in copied if not each.is_default} == {
+        "share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "50000",
+        "share.delivery.count.limit": "8"}
+    for step in (describe, delete):
+        varve(*step)
+
+    sell(move.here("shop"), "6")
+    assert bill(move.here("billing")) == ["6"]
+    assert move.rights_here() == rights
+    with pytest.raises(AssertionError, match="TOPIC_AUTHORIZATION_FAILED"):
+        move.here("dispatch").write("orders", ["forged"])
+    move.cluster.await_healthy()
 
 
 def test_a_standby_takes_over_from_a_lost_primary(make_cluster):
