@@ -44,6 +44,11 @@ kafka:
   max_transaction_timeout: 1h
   # A Kafka group's offset is deleted this long after its commit, unless a member subscribes to its topic.
   offsets_retention: 168h
+group:
+  share:
+    max:
+      # The most members that a share group may have, up to 1000.
+      size: 200
 amqp:
   # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:5672

@@ -121,6 +121,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "In a group that only Kafka clients have used, an offset is deleted after this "
                     "time without a commit, unless a member subscribes to its topic. Give every "
                     "broker the same value."},
+    {.key = "group.share.max.size",
+     .type = SettingType::kCount,
+     .initial = "200",
+     .min = 1,
+     .max = 1000,
+     .description = "The most members that a share group may have. Give every broker the same "
+                    "value."},
     {.key = "amqp.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:5672",

@@ -162,10 +162,9 @@ absl::Status GroupCore::CheckJoin(const Group& group, const MemberHeartbeat& bea
   VARVE_RETURN_IF_ERROR(CheckTopics(group));
   if (const auto at = group.members.find(beat.member); at != group.members.end())
     return IsFormer(at->second, beat) ? Fenced(beat.group, beat.member) : absl::OkStatus();
-  const size_t limit = beat.share ? kMaxShareGroupMembers : kMaxGroupMembers;
-  if (!beat.replaces.empty() || group.members.size() < limit) return absl::OkStatus();
+  if (!beat.replaces.empty() || group.members.size() < kMaxGroupMembers) return absl::OkStatus();
   return MakeError(beat.consumer ? Reason::GROUP_FULL : Reason::OVERLOADED, "group \"", beat.group,
-                   "\" has ", limit, " members already");
+                   "\" has ", kMaxGroupMembers, " members already");
 }
 
 void GroupCore::RenameMember(const std::string& from, const std::string& to, Group* group) {

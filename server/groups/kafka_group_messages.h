@@ -108,7 +108,8 @@ struct ConsumerHeartbeatRequest {
   std::optional<std::string> pattern;
   std::optional<std::string> assignor;
   std::optional<std::set<TopicPartition>> owned;
-  std::string user = {};  // for Subscription::user
+  std::string user = {};             // for Subscription::user
+  uint32_t max_share_members = 200;  // The coordinator's group.share.max.size.
 };
 struct ConsumerHeartbeatReply {
   std::string member;

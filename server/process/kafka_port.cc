@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/host_port.h"
+#include "server/process/logging.h"
 #include "server/process/protocol_port.h"
 
 namespace varve::server {
@@ -60,6 +61,11 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   options.handlers.transactional_id_expiration = config.Number("transactions.id_expiration");
   options.handlers.producer_id_expiration = config.Number("producers.id_expiration");
   options.handlers.idle_timeout = config.Number("kafka.idle_timeout");
+  options.handlers.share_group_max_size =
+      static_cast<uint32_t>(config.Number("group.share.max.size"));
+  options.handlers.report_ignored = [](const std::string& what) {
+    Log(LogLevel::kWarn, "kafka", "a part of a request has no effect", {{"cause", what}});
+  };
   port.listener = kafka::Listener::Start(std::move(ports), services, options);
   return port;
 }

@@ -9,6 +9,7 @@
 
 #include "common/base/error.h"
 #include "common/env/wake_batch.h"
+#include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
 #include "server/net/tls/relay.h"
@@ -485,6 +486,7 @@ absl::Status BrokerProcess::Drain() {
   Log(LogLevel::kInfo, kModule, "draining", {{"grace_ms", grace / kMillisecond}});
   view_.draining.store(true, std::memory_order_release);
   SetServing(false);
+  broker_->share_delivery().BeginStop();
   if (!abruptly_) HandOver();
   mirrors_->Stop();
   const MonoTime deadline = RealClock().Now() + grace;

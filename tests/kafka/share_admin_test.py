@@ -70,7 +70,7 @@ def test_every_broker_reads_and_changes_the_settings_of_a_group():
         assert not configure(broker, "tuned", (SET, limit, str(broker.node + 1)))
         assert [overrides(other, "tuned") for other in cluster] == [{limit: str(broker.node + 1)}] * 3
     broker = cluster[1]
-    assert configure(broker, "tuned", (SET, lock, "5000"), (SET, limit, "11")) == {INVALID_CONFIG}
+    assert configure(broker, "tuned", (SET, lock, "5000"), (SET, limit, "26")) == {INVALID_CONFIG}
     assert configure(broker, "tuned", (SET, "retention.ms", "1")) == {INVALID_CONFIG}
     assert configure(broker, "tuned", (APPEND, limit, "3")) == {INVALID_CONFIG}
     assert configure(broker, "tuned", (SET, limit, "3"), (DELETE, limit, None)) == {INVALID_REQUEST}

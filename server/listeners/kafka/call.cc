@@ -136,6 +136,10 @@ std::shared_ptr<void>* Call::StateSlot(std::type_index type) {
 
 void Call::AllowNext() { session_->AllowNext(number_); }
 
+void Call::KeepOpenFor(Nanos time) {
+  session_->kept_open_until_ = std::max(session_->kept_open_until_, clock().Now() + time);
+}
+
 void Call::End(std::vector<SharedBytes> response) {
   VARVE_CHECK(!ended_, "a ", api_.name, " request was answered twice");
   ended_ = true;

@@ -125,6 +125,8 @@ class Call : public std::enable_shared_from_this<Call> {
   // A request normally starts only when all earlier ones have ended. After this call the next one
   // may start at once if it is of the same API. Responses are still sent in order.
   void AllowNext();
+  // The connection is not closed as idle before this time has passed.
+  void KeepOpenFor(Nanos time);
 
   template <class Response>
   void Respond(Response response) {

@@ -89,6 +89,7 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   add("connections.max.reauth.ms", StrCat(options.session_lifetime / kMillisecond), Type::kLong);
   add("default.replication.factor", replicas, Type::kInt);
   add("delete.topic.enable", "true", Type::kBoolean, kDefaultConfigSource);
+  add("group.share.max.size", StrCat(options.share_group_max_size), Type::kInt);
   add("log.dirs", call.services().topology.Storage().path, Type::kList);
   add("node.id", StrCat(cluster.self), Type::kInt);
   add("num.partitions", StrCat(options.auto_create_partitions), Type::kInt);

@@ -3,6 +3,8 @@
 #define VARVE_SERVER_LISTENERS_KAFKA_HANDLER_OPTIONS_H_
 
 #include <cstdint>
+#include <functional>
+#include <string>
 
 #include "common/env/clock.h"
 
@@ -20,6 +22,9 @@ struct HandlerOptions {
   // These two are only described here, too.
   Nanos transactional_id_expiration = 7 * (86'400 * kSecond);
   Nanos producer_id_expiration = 7 * (86'400 * kSecond);
+  uint32_t share_group_max_size = 200;
+  // Logs a part of a successful request that has no effect. It may be null.
+  std::function<void(const std::string& what)> report_ignored = {};
 };
 
 }  // namespace varve::server::kafka

@@ -80,6 +80,8 @@ class Session : public std::enable_shared_from_this<Session> {
   [[nodiscard]] const ClientRef& share() const { return client_; }
   // Whether every request received so far has ended.
   [[nodiscard]] bool idle() const { return !waiting_ && in_flight_.empty(); }
+  // See Call::KeepOpenFor.
+  [[nodiscard]] MonoTime kept_open_until() const { return kept_open_until_; }
   [[nodiscard]] bool closed() const { return output_ == nullptr; }
   // Whether the limits for clients that have not logged in no longer apply.
   [[nodiscard]] bool trusted() const { return login_.trusted(); }
@@ -143,6 +145,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<MonoTime> close_at_;  // After a lost right, for requests that do not end.
   bool checking_token_ = false;
   std::optional<MonoTime> paused_until_;
+  MonoTime kept_open_until_;
   bool awaits_quota_ = false;  // A Produce request waits behind a debt.
   std::optional<std::string> identified_user_;
   std::string client_id_;  // Of the latest request.

@@ -161,7 +161,7 @@ void Connection::OnTick(MonoTime now) {
     if (now - last_written_ > options.stall_timeout)
       Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client has read no response for ",
                       options.stall_timeout / kMillisecond, " ms"));
-  } else if (session_->idle() && !awaiting_rest_ &&
+  } else if (session_->idle() && !awaiting_rest_ && now > session_->kept_open_until() &&
              now - last_active_ > options.handlers.idle_timeout) {
     Close(absl::OkStatus());  // Kafka clients expect this and reconnect when they need to.
   }

@@ -36,6 +36,7 @@ void HandleShareGroupHeartbeat(const CallPtr& call, wire::ShareGroupHeartbeatReq
   beat.epoch = request.member_epoch;
   beat.client_host = call->client_host();
   beat.rack = std::move(request.rack_id);
+  beat.max_share_members = call->options().share_group_max_size;
   if (const auto& names = request.subscribed_topic_names)
     beat.topics.emplace(names->begin(), names->end());
   call->services().groups.share().Heartbeat(

@@ -330,6 +330,8 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
       const Nanos lock =
           lock_duration_ > 0 ? lock_duration_ : ShareDeliverySettings().lock_duration;
       response_.acquisition_lock_timeout_ms = static_cast<int32_t>(lock / kMillisecond);
+      // A busy member sends nothing here, and closing the connection would release its records.
+      call_->KeepOpenFor(lock);
     }
     call_->Respond(std::move(response_));
   }

@@ -14,7 +14,7 @@ constexpr size_t kSessionBytes = 512;
 // With its part of a fetch that waits.
 constexpr size_t kPartitionBytes = 512;
 // Every lock of such a member has long expired.
-constexpr Nanos kIdleTimeout = 600 * kSecond;
+constexpr Nanos kIdleTimeout = kMaxShareLockDuration + 600 * kSecond;
 constexpr Nanos kSweepInterval = 10 * kSecond;
 
 }  // namespace
