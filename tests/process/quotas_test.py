@@ -205,6 +205,29 @@ def test_queue_commands_wait_for_their_quota(transfers):
         assert not done and [bool(each.result(30)) for each in again] == [False, True, True]
 
 
+def test_a_quota_that_is_not_enforced_does_not_take_the_byte_rates_with_it(shared_cluster, name):
+    def change(*ops):
+        return client.ask("AlterClientQuotas", 1, entries=[{
+            "entity": [{"entity_type": "client-id", "entity_name": name}], "ops": ops}])["entries"][0]
+
+    def values():
+        entries = client.ask("DescribeClientQuotas", 1, components=[{"entity_type": "client-id", "match": name}])
+        return [(each["key"], each["value"]) for entry in entries["entries"] for each in entry["values"]]
+
+    rate, percentage = {"key": "producer_byte_rate", "value": RATE}, {"key": "request_percentage", "value": 55.5}
+    with WireClient(shared_cluster.bootstrap) as client:
+        for refused in [percentage], [rate, percentage | {"value": -1}], [rate, percentage | {"key": "other"}]:
+            assert change(*refused)["error_code"] == INVALID_REQUEST
+        answer = change(percentage, rate, {"key": "controller_mutation_rate", "value": 10})
+        assert answer["error_code"] == 0
+        assert "request_percentage and controller_mutation_rate" in answer["error_message"]
+        wait_for(lambda: any("enforces request_percentage" in broker.log() for broker in shared_cluster), "the log")
+        assert change(percentage | {"remove": True})["error_code"] == 0
+        wait_for(lambda: values() == [("producer_byte_rate", RATE)], "the byte rate")
+        assert change(rate | {"remove": True}, percentage | {"remove": True})["error_code"] == 0
+        wait_for(lambda: not values(), "the removal")
+
+
 def test_kafka_and_the_command_line_manage_the_same_quotas(cluster):
     def rates(*components, strict=False):
         entries = client.ask("DescribeClientQuotas", 1, strict=strict, components=[

@@ -2,6 +2,7 @@
 #include <cmath>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,6 +21,9 @@ constexpr char kClientIdEntity[] = "client-id";
 constexpr char kAddressEntity[] = "ip";
 constexpr char kProduceRateKey[] = "producer_byte_rate";
 constexpr char kConsumeRateKey[] = "consumer_byte_rate";
+// Kafka's other quotas of users and client ids, which varve does not enforce.
+constexpr char kRequestPercentageKey[] = "request_percentage";
+constexpr char kMutationRateKey[] = "controller_mutation_rate";
 // Every whole number up to this one is a double.
 constexpr double kMaxByteRate = 9007199254740992.0;
 enum class QuotaMatch : int8_t { kExact = 0, kDefault = 1, kAny = 2 };
@@ -102,8 +106,38 @@ void HandleDescribeClientQuotas(const CallPtr& call,
           }));
 }
 
+// Tools send all quotas of an entity at once, so one that varve does not enforce must not take the
+// byte rates with it. Its key is added to `ignored`. Setting only such quotas is an error.
+absl::Status ReadQuotaValues(const wire::AlterClientQuotasRequest::EntryData& entry,
+                             AlterQuotaRequest& alter, std::string& ignored) {
+  std::set<std::string> seen;
+  for (const auto& op : entry.ops) {
+    const bool enforced = op.key == kProduceRateKey || op.key == kConsumeRateKey;
+    if (!enforced && op.key != kRequestPercentageKey && op.key != kMutationRateKey)
+      return MakeError(Reason::INVALID_REQUEST, "there is no quota ", QuoteText(op.key));
+    if (!seen.insert(op.key).second)
+      return MakeError(Reason::INVALID_REQUEST, "the request changes ", op.key, " twice");
+    if (!enforced) {
+      if (op.remove) continue;
+      if (!(op.value > 0)) return MakeError(Reason::INVALID_REQUEST, op.key, " must be above 0");
+      ignored += (ignored.empty() ? "" : " and ") + op.key;
+      continue;
+    }
+    const bool valid =
+        op.value >= 1 && op.value <= kMaxByteRate && op.value == std::floor(op.value);
+    if (!op.remove && !valid)
+      return MakeError(Reason::INVALID_REQUEST, op.key, " must be a whole number from 1 to 2^53");
+    (op.key == kProduceRateKey ? alter.produce_bytes_per_second : alter.consume_bytes_per_second) =
+        op.remove ? uint64_t{0} : static_cast<uint64_t>(op.value);
+  }
+  if (ignored.empty() || alter.produce_bytes_per_second || alter.consume_bytes_per_second)
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, ignored, " would have no effect: varve enforces only ",
+                   kProduceRateKey, " and ", kConsumeRateKey);
+}
+
 absl::StatusOr<AlterQuotaRequest> ReadQuotaChange(
-    const wire::AlterClientQuotasRequest::EntryData& entry) {
+    const wire::AlterClientQuotasRequest::EntryData& entry, std::string& ignored) {
   if (entry.entity.empty())
     return MakeError(Reason::INVALID_REQUEST, "the entity has neither a user nor a client id");
   AlterQuotaRequest alter;
@@ -120,19 +154,7 @@ absl::StatusOr<AlterQuotaRequest> ReadQuotaChange(
       return MakeError(Reason::INVALID_REQUEST, QuoteText(name), " is no ", type,
                        " name: use the default entity");
   }
-  for (const auto& op : entry.ops) {
-    if (op.key != kProduceRateKey && op.key != kConsumeRateKey)
-      return MakeError(Reason::INVALID_REQUEST, "the quota ", QuoteText(op.key),
-                       " is not supported, only ", kProduceRateKey, " and ", kConsumeRateKey);
-    std::optional<uint64_t>& rate =
-        op.key == kProduceRateKey ? alter.produce_bytes_per_second : alter.consume_bytes_per_second;
-    if (rate) return MakeError(Reason::INVALID_REQUEST, "the request changes ", op.key, " twice");
-    const bool valid =
-        op.value >= 1 && op.value <= kMaxByteRate && op.value == std::floor(op.value);
-    if (!op.remove && !valid)
-      return MakeError(Reason::INVALID_REQUEST, op.key, " must be a whole number from 1 to 2^53");
-    rate = op.remove ? uint64_t{0} : static_cast<uint64_t>(op.value);
-  }
+  VARVE_RETURN_IF_ERROR(ReadQuotaValues(entry, alter, ignored));
   return alter;
 }
 
@@ -144,13 +166,24 @@ void HandleAlterClientQuotas(const CallPtr& call, wire::AlterClientQuotasRequest
     result->entity.reserve(entry.entity.size());
     for (const auto& part : entry.entity)
       result->entity.push_back({part.entity_type, part.entity_name});
-    absl::StatusOr<AlterQuotaRequest> alter = allowed.ok() ? ReadQuotaChange(entry) : allowed;
+    std::string ignored;
+    absl::StatusOr<AlterQuotaRequest> alter =
+        allowed.ok() ? ReadQuotaChange(entry, ignored) : allowed;
     SetSecurityStatus(*call, alter.status(), result);
     if (!alter.ok()) return done();
     alter->validate_only = validate_only;
-    auto altered = [call, result,
+    if (!ignored.empty())
+      ignored = StrCat("the quota of user ", QuoteText(alter->user), " and client id ",
+                       QuoteText(alter->client_id),
+                       " has its byte rates, but varve neither stores nor enforces ", ignored);
+    auto altered = [call, result, ignored, validate_only,
                     done = std::move(done)](const absl::StatusOr<Quota>& quota) mutable {
       SetSecurityStatus(*call, quota.status(), result);
+      if (quota.ok() && !ignored.empty()) {
+        result->error_message = ignored;
+        if (!validate_only && call->options().report_ignored)
+          call->options().report_ignored(ignored);
+      }
       done();
     };
     call->services().security_service->AlterQuota(context, *std::move(alter),
