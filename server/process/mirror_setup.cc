@@ -5,13 +5,18 @@
 
 #include "server/cluster/broker_watch.h"
 #include "server/listeners/kafka/mirror/source_credentials.h"
+#include "server/process/logging.h"
 
 namespace varve::server {
 
 ProcessMirrors::ProcessMirrors(const Config& config, Broker& broker)
     : logins_(ThreadExecutor("mirror-login")), connector_(SocketConnector("mirror")) {
   const auto credentials = std::make_shared<mirror::SourceCredentials>(
-      RealFileSystem(), RealClock(), config.Text("mirror.credentials_dir"), CurlHttpClient);
+      RealFileSystem(), RealClock(), config.Text("mirror.credentials_dir"), CurlHttpClient,
+      [](const std::string& name, const std::string& key) {
+        Log(LogLevel::kWarn, "mirror", "a credentials file has a key that its login does not use",
+            {{"credentials", name}, {"key", key}});
+      });
   const auto load_login = [credentials](const std::string& name) {
     return credentials->Load(name);
   };

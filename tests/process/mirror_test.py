@@ -178,10 +178,15 @@ def test_a_tiered_copy_with_local_writers_and_a_group_that_ran_ahead(make_cluste
 
     copy[1].kill()
     copy.start()
-    assert "10 records of 1 partitions are equal" in copy.varve("mirror", "verify", "old")
-    wait_for(lambda: "has had members here" in copy.varve("mirror", "promote", "old", "--wait", "0", code=1),
+    verified = copy.varve("mirror", "verify", "old", code=1)
+    assert "10 records of 1 partitions are equal" in verified and "offsets_not_copied" in verified
+    wait_for(lambda: "has been used here" in copy.varve("mirror", "promote", "old", "--wait", "0", code=1),
              "the refusal")
     copy.varve("group", "delete", "billing", "--yes")
+    copy.varve("mirror", "pause", "old")
+    assert "the mirror is paused" in copy.varve("mirror", "verify", "old", code=1)
+    assert "Lag:     ? offsets" in copy.varve("mirror", "describe", "old")
+    copy.varve("mirror", "resume", "old")
     copy.varve("mirror", "promote", "old")
     assert committed(copy) == [2]
     wait_for(lambda: copy.api.read("orders")[10:] == [(10, "dead")], "the dead letter", pause=0.2)
@@ -266,13 +271,16 @@ def test_nothing_reports_a_complete_copy_of_a_source_that_hides_names(secured, c
     assert "may not describe every topic," in topics and "may not describe every group," in groups
     secured.api.call("CreateAcls", acls=[acl("few", "GROUP"), acl("few", "TOPIC", "eu.pay", deny=True, prefixed=True)])
     assert not hidden("orders") and not hidden(r"eu\..*", "--exclude", r"eu\.pay.*")
-    assert "may be incomplete" in log_in(copy, secured, login, topics=r"eu\..*").stderr
+    checked = log_in(copy, secured, login, topics=r"eu\..*")
+    assert checked.returncode == 1 and "may be incomplete" in checked.stderr
+    assert log_in(copy, secured, login, "check", "--allow-hidden", topics=r"eu\..*").returncode == 0
 
     created = log_in(copy, secured, login, "create", "few", "--no-acls", "--wait", topics=r"eu\..*")
     assert created.returncode == 0 and 'every topic that begins with "eu.pay"' in created.stdout
     described = copy.varve("mirror", "describe", "few")
     assert "incomplete" in described and "source_hides" in described and "100%" not in described
-    assert "hides" in copy.varve("mirror", "verify", "few")
+    assert "source_hides" in copy.varve("mirror", "verify", "few", code=1)
+    assert "hides" in copy.varve("mirror", "verify", "few", "--allow-hidden")
     copy.await_conditions("mirror_incomplete")
     assert "--allow-hidden" in copy.varve("mirror", "promote", "few", "--wait", "0", code=1)
     assert "warning source_hides" in copy.varve("mirror", "promote", "few", "--allow-hidden")
@@ -282,6 +290,18 @@ def test_nothing_reports_a_complete_copy_of_a_source_that_hides_names(secured, c
     secured.api.call("DeleteAcls", filters=[{"user": "few"}])
     secured.api.call("DeleteTopic", name="eu.sales")
     assert "source_hides" not in log_in(copy, secured, {}).stdout
+
+
+def test_a_check_names_the_topics_that_no_acl_will_open(make_cluster, secured):
+    source = make_cluster()
+    for topic in ("eu.open", "closed"):
+        source.create_topic(topic)
+    secured.api.call("CreateAcls", acls=[acl("shop", "TOPIC", "eu.", prefixed=True)])
+    secured.api.call("DeleteAcls", filters=[{"user": "group:mirrors", "resource": "ACL_RESOURCE_TOPIC"}])
+    checked = secured.varve("mirror", "check", "--from", source.bootstrap, "--topics", ".*")
+    secured.api.call("CreateAcls", acls=[acl("group:mirrors", "TOPIC")])
+    secured.api.call("DeleteAcls", filters=[{"user": "shop"}])
+    assert re.findall("acl_missing: (.*?):", checked) == ["closed"]
 
 
 def test_each_command_needs_its_right(secured):

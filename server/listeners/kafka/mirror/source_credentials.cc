@@ -31,6 +31,15 @@ constexpr std::pair<std::string_view, std::string_view> kPropertyAliases[] = {
     {"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"},
     {"sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"}};
 
+// Release 0.3.0 accepted these beside any SASL mechanism, so they cause only a warning.
+constexpr std::string_view kToleratedSaslKeys[] = {"sasl.username",
+                                                   "sasl.password",
+                                                   "sasl.oauthbearer.token.endpoint.url",
+                                                   "sasl.oauthbearer.client.id",
+                                                   "sasl.oauthbearer.client.secret",
+                                                   "sasl.oauthbearer.scope",
+                                                   "sasl.oauthbearer.token.location"};
+
 template <class... Pieces>
 absl::Status BadCredentials(const Pieces&... pieces) {
   return MakeError(Reason::SOURCE_FAILED, pieces...);
@@ -94,10 +103,16 @@ class CredentialsFile {
     if (absl::AsciiStrToLower(Take(key, value)) == value) return absl::OkStatus();
     return BadCredentials(key, " can only be ", value);
   }
-  [[nodiscard]] absl::Status CheckAllTaken() const {
-    if (values_.empty()) return absl::OkStatus();
-    return BadCredentials("remove ", values_.begin()->first.substr(0, 100),
-                          ": a mirror does not know it, or does not use it with this login");
+  // The properties that nothing has read, if all of them are tolerated.
+  [[nodiscard]] absl::StatusOr<std::vector<std::string>> Unused(bool sasl) const {
+    std::vector<std::string> keys;
+    for (const auto& [key, value] : values_) {
+      if (key != "https.ca.location" && (!sasl || std::ranges::count(kToleratedSaslKeys, key) == 0))
+        return BadCredentials("remove ", key.substr(0, 100),
+                              ": a mirror does not know it, or does not use it with this login");
+      keys.push_back(key);
+    }
+    return keys;
   }
 
  private:
@@ -186,12 +201,9 @@ absl::StatusOr<SourceLogin> ReadLogin(FileSystem& files, CredentialsFile& file) 
   const bool sasl = protocol == "sasl_plaintext" || protocol == "sasl_ssl";
   if (!tls && !sasl && protocol != "plaintext")
     return BadCredentials("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
-  for (const absl::string_view listed : absl::StrSplit(servers, ',')) {
-    const std::string server = absl::AsciiStrToLower(Stripped(listed));
-    login.servers.emplace_back(absl::StripPrefix(server, protocol + "://"));
-    if (login.servers.back().find("://") != std::string::npos)
-      return BadCredentials("bootstrap.servers names another protocol than security.protocol");
-  }
+  for (const absl::string_view server : absl::StrSplit(servers, ','))
+    login.servers.emplace_back(
+        absl::StripPrefix(absl::AsciiStrToLower(Stripped(server)), protocol + "://"));
   login.client_id = file.Take("client.id", login.client_id);
   if (login.client_id.size() > kMaxSourceClientIdBytes)
     return BadCredentials("client.id exceeds ", kMaxSourceClientIdBytes, " bytes");
@@ -215,11 +227,12 @@ Nanos TokenLifetime(const nlohmann::json& reply) {
 }  // namespace
 
 SourceCredentials::SourceCredentials(FileSystem& files, const Clock& clock, std::string directory,
-                                     HttpClientMaker make_http)
+                                     HttpClientMaker make_http, UnusedHandler on_unused)
     : files_(files),
       clock_(clock),
       directory_(std::move(directory)),
-      make_http_(std::move(make_http)) {}
+      make_http_(std::move(make_http)),
+      on_unused_(std::move(on_unused)) {}
 
 absl::StatusOr<SourceLogin> SourceCredentials::Load(const std::string& name) {
   VARVE_RETURN_IF_ERROR(CheckPlainName("credentials", name));
@@ -235,16 +248,19 @@ absl::StatusOr<SourceLogin> SourceCredentials::Read(const std::string& name) {
   CredentialsFile file(directory_);
   VARVE_RETURN_IF_ERROR(file.Parse(text));
   VARVE_ASSIGN_OR_RETURN(SourceLogin login, ReadLogin(files_, file));
-  if (login.mechanism.empty() || !login.secret.empty()) {
-    VARVE_RETURN_IF_ERROR(file.CheckAllTaken());
-    return login;
+  std::optional<HttpClientRequest> request;
+  if (!login.mechanism.empty() && login.secret.empty()) {
+    VARVE_ASSIGN_OR_RETURN(request, ReadTokenRequest(file));
   }
-  VARVE_ASSIGN_OR_RETURN(const HttpClientRequest request, ReadTokenRequest(file));
-  const std::string ca_file = file.TakePath("https.ca.location");
-  VARVE_RETURN_IF_ERROR(file.CheckAllTaken());
+  const std::string ca_file = request ? file.TakePath("https.ca.location") : "";
+  VARVE_ASSIGN_OR_RETURN(const auto unused, file.Unused(!login.mechanism.empty()));
   Token& token = tokens_[name];
-  if (token.file_text != text) token = {.file_text = text, .renew_at = clock_.Now()};
-  RenewIfDue(request, ca_file, token);
+  if (token.file_text != text) {
+    token = {.file_text = text, .renew_at = clock_.Now()};
+    for (const std::string& key : unused) on_unused_(name, key);
+  }
+  if (!request) return login;
+  RenewIfDue(*request, ca_file, token);
   VARVE_ASSIGN_OR_RETURN(login.secret, token.value);
   login.refused = token.refused;
   return login;

@@ -18,8 +18,10 @@ namespace varve::server::mirror {
 class SourceCredentials {
  public:
   using HttpClientMaker = std::function<std::unique_ptr<HttpClient>(std::string ca_file)>;
+  // Takes a property that another kind of login would use, once for each content of a file.
+  using UnusedHandler = std::function<void(const std::string& name, const std::string& key)>;
   SourceCredentials(FileSystem& files, const Clock& clock, std::string directory,
-                    HttpClientMaker make_http);
+                    HttpClientMaker make_http, UnusedHandler on_unused);
 
   // Reads `name`.properties anew. Clients see the errors, so they quote nothing from the file but
   // the names of properties, paths and the token's URL.
@@ -42,6 +44,7 @@ class SourceCredentials {
   const Clock& clock_;
   const std::string directory_;
   const HttpClientMaker make_http_;
+  const UnusedHandler on_unused_;
   std::map<std::string, Token> tokens_;  // by the file's name
 };
 

@@ -53,9 +53,11 @@ class SourceCredentialsTest : public ::testing::Test {
   SimScheduler scheduler_{1};
   SimFileSystem files_{nullptr, {.seed = 1}};
   TokenProvider provider_;
-  SourceCredentials credentials_{files_, scheduler_.clock(), "logins", [this](const std::string&) {
-                                   return std::make_unique<TokenProviderClient>(provider_);
-                                 }};
+  std::vector<std::string> unused_;
+  SourceCredentials credentials_{
+      files_, scheduler_.clock(), "logins",
+      [this](const std::string&) { return std::make_unique<TokenProviderClient>(provider_); },
+      [this](const std::string&, const std::string& key) { unused_.push_back(key); }};
 };
 
 TEST_F(SourceCredentialsTest, ToleratesAByteOrderMarkCrlfAndOtherCase) {
@@ -95,7 +97,6 @@ TEST_F(SourceCredentialsTest, SendsTheExtensionsWithTheToken) {
 TEST_F(SourceCredentialsTest, NamesAPropertyThatItWouldNotObey) {
   const std::pair<std::string, std::string> refused[] = {
       {"Session.Timeout.ms=45000", "remove session.timeout.ms"},
-      {"sasl.password=hunter2", "remove sasl.password"},
       {"ssl.key.password=hunter2", "remove ssl.key.password"},
       {"sasl.mechanism=PLAIN", "line 8 gives sasl.mechanism a second value"},
       {"sasl.oauthbearer.client.credentials.client.secret=other", "a second value"},
@@ -111,9 +112,14 @@ TEST_F(SourceCredentialsTest, NamesAPropertyThatItWouldNotObey) {
     EXPECT_THAT(error, ::testing::HasSubstr(cause));
     EXPECT_THAT(error, ::testing::Not(::testing::HasSubstr("hunter2")));
   }
-  EXPECT_THAT(Load("bootstrap.servers=ssl://a:1\nsecurity.protocol=plaintext").status().ToString(),
-              ::testing::HasSubstr("another protocol"));
   EXPECT_EQ(provider_.requests, 0);
+}
+
+TEST_F(SourceCredentialsTest, WarnsOnceOfTheKeysOfAnotherMechanism) {
+  for (int i = 0; i < 2; ++i)
+    EXPECT_EQ(Load(StrCat(kTokenLogin, "sasl.password=hunter2")).value().secret, "t1");
+  EXPECT_TRUE(Load("bootstrap.servers=a:1\nsecurity.protocol=SSL\nhttps.ca.location=ca").ok());
+  EXPECT_THAT(unused_, ::testing::ElementsAre("sasl.password", "https.ca.location"));
 }
 
 TEST_F(SourceCredentialsTest, ANameIsNoPathAndAnErrorQuotesNoSecret) {
