@@ -11,6 +11,7 @@ varve_pytest(upgrade.level_9_share_test level_9_share_test.py LABELS process TIM
 varve_pytest(upgrade.level_10_sample_test level_10_sample_test.py LABELS process TIMEOUT 300)
 varve_pytest(upgrade.level_10_share_test level_10_share_test.py LABELS process TIMEOUT 300)
 varve_pytest(upgrade.level_10_restore_test level_10_restore_test.py LABELS process TIMEOUT 300)
+varve_pytest(upgrade.level_10_mirror_test level_10_mirror_test.py LABELS process TIMEOUT 300)
 
 # These first build the earlier releases.
 varve_pytest(upgrade.rolling_upgrade_test rolling_upgrade_test.py LABELS upgrade TIMEOUT 3600)
