@@ -122,6 +122,7 @@ enum class Rpc : uint8_t {
   kResumeMirror,
   kPromoteMirror,
   kDeleteMirror,
+  kAlterMirror,
   kGetGroupConfig,
   kAlterGroupConfig,
   kConsumeGroup,  // the last one

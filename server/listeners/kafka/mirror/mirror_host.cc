@@ -60,6 +60,8 @@ AdmittedMirrorRequest Admitted(Rpc rpc, const std::string& bytes) {
       return AdmittedAs<pb::PromoteMirrorRequest>(bytes);
     case Rpc::kDeleteMirror:
       return AdmittedAs<pb::DeleteMirrorRequest>(bytes);
+    case Rpc::kAlterMirror:
+      return AdmittedAs<pb::AlterMirrorRequest>(bytes);
     default:
       return AdmittedAs<pb::ListMirrorsRequest>(bytes);
   }
@@ -72,10 +74,10 @@ void AddHealth(const std::string& name, const stored::MirrorValue& mirror, pb::M
   for (const pb::MirrorProblem& problem : status.problems()) {
     const bool stops = problem.blocking() && problem.has_partition();
     if (stops) ++metrics.stopped_partitions;
-    const bool hides = problem.code() == kSourceHides && !mirror.promoted();
-    if (!problem.blocking() && !hides && problem.code() != kSourceWritten &&
-        !IsDoubt(problem.code()))
-      continue;
+    // The source of a promoted mirror is expected to go away, and lag has its own condition.
+    const bool expected = problem.code() == kNotChecked || problem.code() == kNotCopiedYet ||
+                          (problem.code() == kSourceHides && mirror.promoted());
+    if (!problem.difference() || expected) continue;
     std::string& cause = stops ? health->stopped : health->incomplete;
     if (cause.empty()) cause = StrCat("mirror ", name, ": ", DescribeProblem(problem));
   }
@@ -139,7 +141,7 @@ class LocalMirrorHost final : public MirrorHost {
 
  private:
   struct Running {
-    std::string identity;  // differs for a mirror that was created again under its name
+    std::string identity;  // differs for a mirror that was altered, or created again
     std::unique_ptr<Copier> copier;
     std::unique_ptr<Supervisor> supervisor;
   };
@@ -234,7 +236,7 @@ class LocalMirrorHost final : public MirrorHost {
     }
   }
 
-  // Null if what runs under the name belongs to a deleted mirror, and is about to be removed.
+  // Null if what runs under the name belongs to a former spec, and is about to be removed.
   Running* Find(const std::string& name, const stored::MirrorValue& mirror) {
     const std::string identity = StrCat(mirror.created_ms(), mirror.spec());
     Running& running =
@@ -266,7 +268,7 @@ class LocalMirrorHost final : public MirrorHost {
       if (!term) continue;
       if (supervisor == nullptr) {
         auto scope = MirrorScope::Make(local_, source_, SpecOf(*mirror));
-        if (!scope.ok()) continue;  // The spec passed this check when the mirror was created.
+        if (!scope.ok()) continue;  // The spec passed this check before it was stored.
         supervisor = std::make_unique<Supervisor>(*std::move(scope), *term);
       }
       supervisor->Reconcile(*mirror);
