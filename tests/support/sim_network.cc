@@ -87,7 +87,7 @@ void SimNetwork::Connect(const LinkKey& key, uint64_t connection) {
   if (at == links_.end() || at->second.connection != connection || at->second.up) return;
   Link& link = at->second;
   if (IsCut(key) || IsCut({{link.to, link.from}, link.lane})) return Retry(key, false);
-  if (ListenerOf(link.to) == nullptr) return Retry(key, true);
+  if (ListenerOf(link.to) == nullptr || rejected_.contains(key.first)) return Retry(key, true);
   link.up = true;
   link.asks = true;
   link.failures = 0;
@@ -194,7 +194,13 @@ void SimNetwork::SetDelay(Nanos min_delay, Nanos max_delay) {
   options_.max_delay = max_delay;
 }
 
+void SimNetwork::Reject(NodeId from, NodeId to) {
+  rejected_.emplace(from, to);
+  BreakConnections(from, to);
+}
+
 void SimNetwork::Heal() {
+  rejected_.clear();
   for (const LinkKey& key : std::exchange(cut_, {}))
     if (links_.contains(key)) Break(key);
 }

@@ -36,6 +36,9 @@ class SimNetwork {
   // Nothing goes from one to the other, in this direction, on this lane or both.
   void Cut(NodeId from, NodeId to);
   void CutLane(NodeId from, NodeId to, raft::Lane lane);
+  // Until Heal, a firewall refuses the connections that `from` opens, as a dead process's host
+  // does.
+  void Reject(NodeId from, NodeId to);
   void Heal();
   // Whole again, in this direction.
   void Mend(NodeId from, NodeId to);
@@ -92,6 +95,7 @@ class SimNetwork {
   std::map<NodeId, NodeTransport*> nodes_;
   std::map<LinkKey, Link> links_;
   std::set<LinkKey> cut_;
+  std::set<std::pair<NodeId, NodeId>> rejected_;
   uint64_t last_connection_ = 0;
   Stats stats_;
 };
