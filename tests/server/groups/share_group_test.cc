@@ -24,6 +24,13 @@ struct Worker {
   Nanos interval = 0;
 };
 
+ShareProgress WithRanges(size_t count) {
+  ShareProgress progress{Offset(10)};
+  for (Offset at(11); progress.ranges.size() < count; at = at + 2)
+    progress.ranges.push_back({at, at, kAcknowledged, 1});
+  return progress;
+}
+
 // Topic "t1" has four partitions, whose logs all end at `log_end`.
 class ShareGroupTest : public testing::Test, protected ClassicHost {
  protected:
@@ -39,6 +46,7 @@ class ShareGroupTest : public testing::Test, protected ClassicHost {
     request.group = g;
     request.id.member = worker.id;
     request.epoch = worker.epoch;
+    request.max_share_members = max_members;
     if (worker.epoch == 0) request.topics = worker.topics;
     const auto got = HandleShareHeartbeat(*core, times, request);
     Fold();
@@ -88,7 +96,8 @@ class ShareGroupTest : public testing::Test, protected ClassicHost {
     return core->Find(g)->windows.at(partition).progress.start;
   }
 
-  const std::string g = "g";
+  std::string g = "g";
+  uint32_t max_members = 200;
   Offset log_end{10};
   Term log_epoch{1};
   std::vector<UnstartedWindow> unstarted;
@@ -154,10 +163,17 @@ TEST_F(ShareGroupTest, MembersAreFencedExpireAndAreLimited) {
   EXPECT_EQ(Poll(a), Reason::UNKNOWN_MEMBER);
   Poll(b);
   EXPECT_EQ(b.assigned.size(), 4u);
-  for (size_t i = 1; i <= kMaxShareGroupMembers; ++i) {
-    Worker next{std::to_string(i)};
-    ASSERT_EQ(Poll(next), i < kMaxShareGroupMembers ? Reason::OK : Reason::GROUP_FULL);
+}
+
+TEST_F(ShareGroupTest, TheBrokerSetsTheSizeOfAGroup) {
+  max_members = 210;
+  for (size_t i = 1; i <= max_members; ++i) {
+    Worker next{i == 1 ? a.id : std::to_string(i)};
+    ASSERT_EQ(Poll(next), Reason::OK);
   }
+  EXPECT_EQ(Poll(b), Reason::GROUP_FULL);
+  max_members = 1;
+  EXPECT_EQ(Poll(a), Reason::OK) << "a member may join again";
 }
 
 TEST_F(ShareGroupTest, AShareGroupKeepsItsNameAndStateUntilItIsDeleted) {
@@ -258,12 +274,10 @@ TEST_F(ShareGroupTest, ARestoredTopicStartsWhereTheRestoreSays) {
 
 TEST_F(ShareGroupTest, MemoryIsBoundedAndTheErrorNamesTheLimit) {
   Poll(a);
-  core->SetShareBudget(core->share_bytes() + sizeof(StoredShareRange));
+  core->SetShareBudget(core->share_bytes());
   const uint64_t epoch = Read(At(1, 0), 1).state_epoch;
-  ShareProgress progress{Offset(10), {{Offset(11), Offset(11), kAcknowledged, 1}}};
-  EXPECT_TRUE(Write({At(1, 0), epoch, 1, progress}).ok());
-  progress.ranges.push_back({Offset(13), Offset(13), kAcknowledged, 1});
-  const absl::Status refused = Write({At(1, 0), epoch, 2, progress});
+  EXPECT_TRUE(Write({At(1, 0), epoch, 1, WithRanges(kGuaranteedShareRanges)}).ok());
+  const absl::Status refused = Write({At(1, 0), epoch, 2, WithRanges(kGuaranteedShareRanges + 1)});
   EXPECT_EQ(ReasonOf(refused), Reason::OVERLOADED);
   EXPECT_THAT(std::string(MessageOf(refused)), HasSubstr("memory.limit"));
   EXPECT_TRUE(Write({At(1, 0), epoch, 3, ShareProgress{Offset(14)}}).ok());
@@ -272,6 +286,48 @@ TEST_F(ShareGroupTest, MemoryIsBoundedAndTheErrorNamesTheLimit) {
   EXPECT_EQ(Poll(other), Reason::GROUP_FULL);
   EXPECT_EQ(Poll(b), Reason::OK);
   EXPECT_EQ(Set("share.delivery.count.limit", "3"), Reason::GROUP_FULL);
+}
+
+TEST_F(ShareGroupTest, AGroupAtItsBoundLeavesMemoryForTheOthers) {
+  constexpr size_t kBudget = 64'000;
+  core->SetShareBudget(kBudget);
+  for (const char* name : {"first", "second", "third"}) {
+    g = name;
+    ASSERT_EQ(Alter(At(1, 0), 10), Reason::OK) << "a new group is admitted";
+    ASSERT_EQ(Alter(At(1, 1), 10), Reason::OK);
+    const size_t half = (kBudget - core->share_bytes()) / 2 / sizeof(StoredShareRange);
+    const uint64_t epochs[] = {Read(At(1, 0), 1).state_epoch, Read(At(1, 1), 1).state_epoch};
+    EXPECT_TRUE(Write({At(1, 0), epochs[0], 1, WithRanges(half)}).ok());
+    Failover();
+    core->SetShareBudget(kBudget);
+    const absl::Status refused = Write({At(1, 1), epochs[1], 1, WithRanges(5)});
+    EXPECT_EQ(ReasonOf(refused), Reason::OVERLOADED);
+    EXPECT_THAT(std::string(MessageOf(refused)), HasSubstr(name));
+    EXPECT_TRUE(Write({At(1, 0), epochs[0], 2, WithRanges(half - 5)}).ok());
+    EXPECT_TRUE(Write({At(1, 1), epochs[1], 2, WithRanges(5)}).ok());
+  }
+  EXPECT_LT(core->share_bytes(), kBudget);
+}
+
+TEST_F(ShareGroupTest, WideSettingsRequireFeatureLevel10) {
+  const std::pair<std::string, std::string> settings[] = {
+      {"share.record.lock.duration.ms", "3600000"},
+      {"share.delivery.count.limit", "25"},
+      {"share.partition.max.record.locks", "10000"},
+      {std::string(kDeadLetterTopic), "dlq.jobs"},
+      {std::string(kDeadLetterCopies), "false"}};
+  for (const auto& [name, value] : settings) {
+    EXPECT_EQ(Set(name, value), Reason::UNSUPPORTED_FEATURE) << name;
+    EXPECT_EQ(ReasonOf(Call(GroupCallOf(g, {{{name, value}}}, /*validate_only=*/true)).status()),
+              Reason::UNSUPPORTED_FEATURE);
+  }
+  SetFeatureLevel(kWideShareSettingsFeatureLevel);
+  for (const auto& [name, value] : settings) EXPECT_EQ(Set(name, value), Reason::OK) << name;
+  Failover();
+  const ShareDeliverySettings& delivery = core->SettingsOf(g).delivery;
+  EXPECT_EQ(delivery.lock_duration, 3'600 * kSecond);
+  EXPECT_EQ(delivery.delivery_count_limit, 25u);
+  EXPECT_EQ(delivery.max_record_locks, 10'000u);
 }
 
 TEST_F(ShareGroupTest, NothingIsStoredBelowFeatureLevel9) {
@@ -287,7 +343,9 @@ TEST_F(ShareGroupTest, SettingsAreCheckedAndReachTheLeaders) {
   EXPECT_EQ(DefaultGroupSettings().delivery, ShareDeliverySettings{});
   for (const auto& [name, value] : std::vector<std::pair<std::string, std::string>>{
            {"streams.session.timeout.ms", "50000"},
-           {"share.delivery.count.limit", "11"},
+           {"share.delivery.count.limit", "26"},
+           {"share.record.lock.duration.ms", "3600001"},
+           {"share.partition.max.record.locks", "10001"},
            {"share.delivery.count.limit", "two"},
            {"share.session.timeout.ms", "5000"},
            {"share.isolation.level", "serializable"},

@@ -62,7 +62,7 @@ TEST(ShareWindow, APoisonRecordReachesTheLimitAlone) {
   const ShareCounts counts = window.TakeCounts();
   EXPECT_EQ(counts.accepted, 63);
   EXPECT_EQ(counts.dropped, 1);
-  EXPECT_EQ(counts.first_dropped, Offset(21));
+  EXPECT_EQ(counts.skipped, (std::vector<FailedRange>{{Offset(21), Offset(21), 5}}));
 }
 
 TEST(ShareWindow, HugeGapsAndBatchesStayWithinTheStoredLimit) {
@@ -79,6 +79,54 @@ TEST(ShareWindow, HugeGapsAndBatchesStayWithinTheStoredLimit) {
   ASSERT_TRUE(window.Acknowledge(kAnn, acks, {}).ok());
   EXPECT_LE(window.Progress().ranges.size(), kMaxShareRanges);
   EXPECT_EQ(ShareWindow(window.Progress(), {}).Progress(), window.Progress());
+}
+
+// Each record is a transaction of its own, so a marker follows it.
+LogSlice RecordsAndMarkers(int64_t records) {
+  LogSlice slice{Offset(0), Offset(2 * records), {}};
+  for (Offset at(0); at < slice.to; at = at + 2) slice.spans.push_back({at, at});
+  return slice;
+}
+
+TEST(ShareWindow, FinishedRecordsAndMarkersBehindASlowJobTakeOneRange) {
+  ShareWindow window({Offset(0)}, {.max_record_locks = 100});
+  const LogSlice log = RecordsAndMarkers(200);
+  ASSERT_EQ(window.Acquire({kAnn, 99}, log, {}).size(), 99u);
+  EXPECT_EQ(window.Progress(), ShareProgress{Offset(0)}) << "jobs in flight store nothing";
+  for (int64_t at = 2; at < 198; at += 2)
+    ASSERT_EQ(
+        AckRange(window, kAnn, at, at, at % 3 ? ShareAckType::kAccept : ShareAckType::kReject),
+        Reason::OK);
+  EXPECT_EQ(
+      window.Progress(),
+      (ShareProgress{Offset(0), {{Offset(1), Offset(196), StoredRecordState::kAcknowledged, 1}}}));
+  EXPECT_LT(window.memory_bytes(), 1'000u);
+  EXPECT_EQ(window.Acquire({kBen}, log, {}), Ranges{RangeOf(198, 198, 1)})
+      << "the merged records count against the limit, and the markers do not";
+  ShareWindow next(window.Progress(), {});
+  EXPECT_EQ(next.Acquire({kBen, 2}, log, {}), (Ranges{RangeOf(0, 0, 1), RangeOf(198, 198, 1)}));
+}
+
+TEST(ShareWindow, TheMostRecordsInFlightFitTheStoredLimit) {
+  for (const uint32_t locks : {4'000u, kMaxShareRecordLocks}) {
+    ShareWindow window({Offset(0)}, {.max_record_locks = locks});
+    EXPECT_EQ(window.Acquire({kAnn, 2 * locks}, RecordsAndMarkers(2 * locks), {}).size(), locks);
+    window.Release(kAnn);
+    EXPECT_EQ(window.Progress().ranges.size(), 2 * locks);
+    EXPECT_LE(window.Progress().ranges.size(), kMaxShareRanges);
+  }
+}
+
+TEST(ShareWindow, AnInterruptedDeliveryDoesNotCount) {
+  ShareWindow window({Offset(0)}, {.delivery_count_limit = 2});
+  const LogSlice log = BatchesOfSize(1, 1);
+  window.Acquire({kAnn}, log, {});
+  window.Release(kAnn);
+  EXPECT_EQ(window.Acquire({kAnn}, log, {}), Ranges{RangeOf(0, 0, 2)});
+  window.Release(kAnn, /*interrupted=*/true);
+  EXPECT_EQ(window.Acquire({kAnn}, log, {}), Ranges{RangeOf(0, 0, 2)});
+  window.Expire(window.NextExpiry().value(), /*interrupted=*/true);
+  EXPECT_EQ(window.Acquire({kAnn}, log, {}), Ranges{RangeOf(0, 0, 2)});
 }
 
 TEST(ShareWindow, ForgetsOffsetsThatTheLogHasLost) {

@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "server/api/share_delivery_service.h"
 #include "server/api/share_group_service.h"
 #include "server/listeners/kafka/wire/end_txn.h"
 #include "server/listeners/kafka/wire/init_producer_id.h"
@@ -133,6 +134,45 @@ TEST_F(KafkaShareFetch, AClosedSessionOrConnectionReleasesItsRecords) {
   EXPECT_EQ(Fetch(ben), (Acquired{{5, 9, 2}}));
   ben.kafka.reset();
   EXPECT_EQ(Fetch(cat), (Acquired{{5, 9, 3}}));
+}
+
+TEST_F(KafkaShareFetch, OnAStoppingBrokerOnlyAMembersOwnReleaseCounts) {
+  Produce(1);
+  Worker ann(*this, "ann"), ben(*this, "ben"), cat(*this, "cat");
+  EXPECT_EQ(Fetch(ann), (Acquired{{0, 0, 1}}));
+  sim_.broker().share_delivery().BeginStop();
+  ann.kafka.reset();
+  EXPECT_EQ(Fetch(ben), (Acquired{{0, 0, 1}}));
+  EXPECT_EQ(Fetch(cat, 500, 31'000), (Acquired{{0, 0, 1}})) << "after the lock has expired";
+  EXPECT_EQ(Acknowledge(cat, 0, 0, kRelease), ErrorCode::NONE);
+  EXPECT_EQ(Fetch(ben), (Acquired{{0, 0, 2}}));
+}
+
+TEST_F(KafkaShareFetch, ASessionOutlastsALockOfAnHour) {
+  Configure("share.record.lock.duration.ms", "3600000");
+  Produce(1);
+  Worker ann(*this, "ann"), ben(*this, "ben");
+  EXPECT_EQ(Fetch(ann), (Acquired{{0, 0, 1}}));
+  sim_.scheduler.RunFor(3'590 * kSecond);
+  EXPECT_EQ(Fetch(ben), Acquired{});  // A new session sweeps out the idle ones.
+  EXPECT_EQ(Acknowledge(ann, 0, 0, kAccept), ErrorCode::NONE);
+}
+
+TEST_F(KafkaShareFetch, AGroupIsSlowedDownBeforeItTakesTheMemoryOfOthers) {
+  Configure("share.partition.max.record.locks", "2000");
+  Produce(2'000);
+  Worker ann(*this, "ann");
+  EXPECT_EQ(Fetch(ann, 1'000), (Acquired{{0, 999, 1}}));
+  Gate& gate = sim_.broker().services().gate;
+  const size_t budget = gate.memory_limit(MemoryUse::kStreams) / 4 * 3;
+  const MemoryPermit held = gate.Charge(nullptr, MemoryUse::kStreams,
+                                        budget - gate.memory_used(MemoryUse::kStreams) - 200'000);
+  for (int64_t at = 1; at < 1'000; at += 2) Acknowledge(ann, at, at, kAccept);
+  EXPECT_EQ(Fetch(ann), Acquired{});
+  EXPECT_LT(gate.memory_used(MemoryUse::kStreams), budget);
+  EXPECT_EQ(sim_.broker().metrics().share_groups.Rows().at(0).second->state_full.value(), 1u);
+  for (int64_t at = 998; at > 0; at -= 2) Acknowledge(ann, at, at, kAccept);
+  EXPECT_EQ(Fetch(ann), (Acquired{{1'000, 1'499, 1}}));
 }
 
 TEST_F(KafkaShareFetch, ConfirmedAcknowledgementsSurviveACrashAndAResetTakesEffect) {
