@@ -259,8 +259,22 @@ def test_a_message_that_can_never_fit_stays_and_blocks_no_other(source, target, 
     assert '"large"' in target.varve(*command, code=8)
 
 
+def test_follow_takes_an_unfit_message_only_once(source, target, old, new, name):
+    old.queue_declare(name)
+    new.queue_declare(name, arguments={"x-max-length-bytes": 100})
+    old.confirm_delivery()
+    old.basic_publish("", name, b"x" * 101)
+    mover = target.spawn([target.cli.program, *move(source, name, "--follow")], stdout=subprocess.DEVNULL)
+    for count in (1, 2, 3):
+        old.basic_publish("", name, b"1")
+        wait_for(lambda count=count: depth(new, name) == count, "the message behind it")
+    assert source.cli.json("queue", "describe", name)[0]["redelivered"] == 0
+    mover.send_signal(signal.SIGINT)
+    assert mover.wait() == 8
+
+
 def test_all_virtual_hosts_move_at_once_after_a_dry_run(make_cluster):
-    source, target = make_cluster(1), make_cluster(1)
+    source, target = make_cluster(1, {"security.authentication": "optional"}, login=True), make_cluster(1)
     for cluster in (source, target):
         for host in ("a", "b"):
             Management.of(cluster[1]).call("PUT", f"vhosts/{host}")
@@ -270,6 +284,8 @@ def test_all_virtual_hosts_move_at_once_after_a_dry_run(make_cluster):
     target.varve("queue", "create", "jobs")
     target.varve("queue", "create", "jobs", "--vhost", "b")
     command = move(source, "--all-vhosts", "--management", f"http://{source[1].http}")
+    assert "may not see every virtual host" in target.cli.attempt(*command).stderr
+    command[3] = "amqp://{}:{}@{}".format(*source[1].login, source[1].amqp)
 
     def outcome(*more, code):
         return [(each["virtual_host"], each["moved"], each["left"], bool(each["error"]))
