@@ -115,12 +115,8 @@ absl::Status CheckKafkaMetadata(const std::string& metadata) {
 absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, GroupCore& core,
                                                   const GroupTimes& times,
                                                   KafkaCommitRequest request) {
-  KafkaCommit commit{std::move(request.group),
-                     std::move(request.id),
-                     request.generation,
-                     {},
-                     std::move(request.transaction),
-                     request.copied};
+  KafkaCommit commit{std::move(request.group),       std::move(request.id), request.generation, {},
+                     std::move(request.transaction), request.copied};
   CommitOffsetsReply reply;
   for (CommitOffsetsRequest::Item& item : request.offsets) {
     const auto partition = FindKafkaPartition(catalogue, item.topic, item.partition);

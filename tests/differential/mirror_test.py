@@ -23,7 +23,8 @@ CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 WORDS = [f"word-{number}" for number in range(5)]
 USERS = ("mirror", "shop", "billing", "dispatch")
 MODULES = {"scram-sha-256": "scram.ScramLoginModule required;", "scram-sha-512": "scram.ScramLoginModule required;",
-           "plain": "plain.PlainLoginModule required " + " ".join(f'user_{user}="{password_of(user)}"' for user in USERS) + ";"}
+           "plain": "plain.PlainLoginModule required "
+                    + " ".join(f'user_{user}="{password_of(user)}"' for user in USERS) + ";"}
 Record = collections.namedtuple("Record", "offset timestamp key value headers")
 
 

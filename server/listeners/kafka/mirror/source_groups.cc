@@ -58,18 +58,19 @@ AsyncOr<GroupOffsets> FetchGroupOffsets(SourceClient& source, const std::string&
   co_return out;
 }
 
+Async<SourceOffsets> ReadTopicEnds(const GroupReading& reading) {
+  std::vector<SourceRoute> routes;
+  for (const auto& [name, topic] : reading.metadata.topics)
+    if (reading.topics.contains(name))
+      routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
+  return reading.scope.source.ListOffsets(std::move(routes), SourceClient::Bound::kHighWatermark);
+}
+
 // Kafka stores a start offset late, and tells only how many later records are unfinished, not
 // which. So the start moves only if none is.
 AsyncOr<GroupOffsets> ShareStartsOf(GroupReading& reading, const ListedGroup& group,
                                     bool* concerned) {
-  if (!reading.ends) {
-    std::vector<SourceRoute> routes;
-    for (const auto& [name, topic] : reading.metadata.topics)
-      if (reading.topics.contains(name))
-        routes.insert(routes.end(), topic.partitions.begin(), topic.partitions.end());
-    reading.ends =
-        co_await reading.scope.source.ListOffsets(routes, SourceClient::Bound::kHighWatermark);
-  }
+  if (!reading.ends) reading.ends = co_await ReadTopicEnds(reading);
   kafka::wire::DescribeShareGroupOffsetsRequest request;
   request.groups.emplace_back().group_id = group.name;
   request.groups.back().topics.reset();
