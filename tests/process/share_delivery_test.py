@@ -7,7 +7,7 @@ from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
 NOT_LEADER_OR_FOLLOWER = 6
-ACCEPT, RELEASE, RENEW = 1, 2, 4
+ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 TIERED = {"remote.storage.enable": "true", "segment.bytes": 65536, "local.retention.bytes": 1}
 
 
@@ -228,12 +228,27 @@ def test_the_log_names_every_record_that_reaches_the_delivery_limit(cluster, nam
         Member(client, name, topic_id).fetch()  # The window closes, and logs the rest at once.
 
     def lines():
-        found = re.findall(rf"group=\S*{name}.* first_offset=(\d+) last_offset=(\d+) records=(\d+)", leader.log())
-        return found if sum(int(line[2]) for line in found) == 100 else None
+        found = re.findall(rf"group=\S*{name}.* records=(\d+) offsets=\"?([-,\d]+)", leader.log())
+        return found if sum(int(records) for records, _ in found) == 100 else None
 
-    ranges = wait_for(lines, "the log lines")
-    assert len(ranges) < 10
-    assert {at for first, last, _ in ranges for at in range(int(first), int(last) + 1)} == set(range(100))
+    ranges = [each.split("-") for _, offsets in wait_for(lines, "the log lines") for each in offsets.split(",")]
+    assert sorted(at for ends in ranges for at in range(int(ends[0]), int(ends[-1]) + 1)) == list(range(100))
+
+
+def test_a_large_dead_letter_reaches_another_broker(cluster, name):
+    large = {"max.message.bytes": 8 << 20}
+    cluster.create_topic(name, settings=large)
+    cluster.create_topic(dead := f"dlq.{name}", settings=large | {"errors.deadletterqueue.group.enable": "true"})
+    leader = cluster.api.leader(name)
+    cluster.api.move_leader(dead, next(broker.node for broker in cluster if broker is not leader))
+    cluster.api.produce(name, [job := "x" * (5 << 20)])
+    configure(cluster, name, {"errors.deadletterqueue.topic.name": dead,
+                              "errors.deadletterqueue.copy.record.enable": "true"})
+    with WireClient(leader.kafka) as client:
+        member = Member(client, name, start_group(cluster, name))
+        wait_for(lambda: member.fetch() and member.held, "the record")
+        member.fetch(REJECT)
+    assert wait_for(lambda: cluster.api.read(dead), "the dead letter")[0] == (0, job)
 
 
 def test_the_log_counts_the_records_that_are_deleted_before_their_delivery(cluster, name):

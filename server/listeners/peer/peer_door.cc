@@ -32,7 +32,8 @@ constexpr int kMaxStreamsPerConnection = 16'384;
 constexpr int kMaxCalls = 64;
 // A sender may have so much under way before this side has read it.
 constexpr int kStreamWindowBytes = 4 << 20;
-// Above the largest request, a forwarded creation of a topic with the replicas of each partition.
+// Above the request with the most fields, a forwarded creation of a topic with the replicas of each
+// partition. Only a forwarded batch of dead letters may have more bytes.
 constexpr DecodeLimits kPeerRequestLimits{.bytes = limits::kMiB,
                                           .fields = 400'000,
                                           .objects = 4 * size_t{limits::kMaxRequestItems},
@@ -149,8 +150,9 @@ class PeerCalls final : public RawService {
                                         grpc::ByteBuffer& bytes, const PeerCall::State& state) {
     constexpr bool kOfClient = std::is_same_v<Request, ClientCall>;
     RequestProtoOf<Request> proto;
-    VARVE_RETURN_IF_ERROR(
-        DecodeRequest(bytes, kOfClient ? kClientCallLimits : kPeerRequestLimits, &proto));
+    DecodeLimits most = kOfClient ? kClientCallLimits : kPeerRequestLimits;
+    if (std::is_same_v<Request, ForwardRequest>) most.bytes = limits::kMaxPeerMessageBytes;
+    VARVE_RETURN_IF_ERROR(DecodeRequest(bytes, most, &proto));
     bytes.Clear();
     VARVE_ASSIGN_OR_RETURN(Request request, FromProto(std::move(proto)));
     if constexpr (kOfClient) {
