@@ -221,6 +221,24 @@ def test_describe_topic_partitions_pages_through_what_is_visible():
         assert pages == [everything[at:at + limit] for at in range(0, 6, limit)], pages
 
 
+def test_dead_letters_need_write_on_their_topic_and_read_on_what_they_copy():
+    def configure(name, value):
+        configs = [{"name": "errors.deadletterqueue." + name, "value": value}]
+        with cluster.connect("dora") as dora:
+            return error_codes(dora.ask("IncrementalAlterConfigs", 1, resources=[
+                {"resource_type": 32, "resource_name": "failing", "configs": configs}]))
+
+    with cluster.connect("admin") as admin:
+        wait_for(lambda: not error_codes(admin.ask("AlterShareGroupOffsets", 0, **SHARE_OFFSETS | {
+            "group_id": "failing"})), "the group")
+    cluster.add_user("dora", ("AlterConfigs", "group", "failing"), ("Write", "topic", "dlq.own"))
+    assert configure("topic.name", "dlq.other") == {DENIALS["topic"]}
+    assert not configure("topic.name", "dlq.own")
+    assert configure("copy.record.enable", "true") == {DENIALS["topic"]}
+    cluster.administer("CreateAcls", 3, creations=[acl("dora", "Read", "topic", "t")])
+    assert not configure("copy.record.enable", "true")
+
+
 users = set()
 with SecureCluster() as cluster:
     SHARE_TOPIC["topic_id"] = cluster.create_topics("t")[0]["topic_id"]

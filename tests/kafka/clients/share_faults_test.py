@@ -1,8 +1,8 @@
 """Share consumers account for every record while workers, partition leaders and coordinators are killed and frozen.
 
-A worker takes `BOOTSTRAP` and reads the topic "jobs" in the group "workers". It releases some records once, rejects
-some, and accepts the rest. All workers append to one file, so its lines are in order. A record is
-PARTITION:OFFSET:VALUE.
+A worker takes `BOOTSTRAP` and reads the topic "jobs" in the group "workers". It releases the offsets that end in 3
+once, rejects those that end in 7, and accepts the rest. Each rejected record must get a dead letter.
+All workers append to one file, so its lines are in order. A record is PARTITION:OFFSET:VALUE.
 
     got RECORD...        a poll returned them
     processed RECORD...  the worker is about to accept or reject them
@@ -31,7 +31,8 @@ from varve_harness import run, wait_for
 PARTITIONS = range(2)
 GROUP = 32  # The resource type.
 SETTINGS = {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": 2000,
-            "share.delivery.count.limit": 10, "share.heartbeat.interval.ms": 500, "share.session.timeout.ms": 4000}
+            "share.delivery.count.limit": 10, "share.heartbeat.interval.ms": 500, "share.session.timeout.ms": 4000,
+            "errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"}
 
 
 def command_of(client, directory):
@@ -140,6 +141,7 @@ class Workforce:
         leaders = [broker for broker in self.cluster if broker.node != coordinator]
         for partition, leader in zip(PARTITIONS, leaders, strict=True):
             self.cluster.api.move_leader("jobs", leader.node, partition)
+            self.cluster.api.move_leader("dlq.jobs", leader.node, 1 - partition)  # The letters cross the network.
         self.await_work("after the leaders moved")
         return {"leader": leaders[0], "coordinator": self.cluster[coordinator]}
 
@@ -157,6 +159,21 @@ class Workforce:
     def await_end(self):
         self.until(lambda _: self.lag() == [0, 0], "the lag to end")
         assert self.ledger.read().processed == set(self.written)
+        assert self.dead_letters() == {each for each in self.written if int(each.split(":")[1]) % 10 == 7}
+
+    def dead_letters(self):
+        """The lag ends only when they are stored. A fault can repeat one."""
+        found = set()
+        for partition in PARTITIONS:
+            offset, end = 0, self.cluster.api.offset("dlq.jobs", "end", partition)
+            while offset < end:
+                result = self.cluster.api.fetch("dlq.jobs", offset, partition)
+                offset = result.next_offset
+                for letter in result.records:
+                    headers = {each.key: each.value for each in letter.headers}
+                    parts = headers["__dlq.errors.partition"], headers["__dlq.errors.offset"], letter.value
+                    found.add(b":".join(parts).decode())
+        return found
 
 
 def harm_workers(force):
@@ -185,6 +202,7 @@ def test_every_record_is_processed_and_no_confirmed_one_returns(client, make_clu
     command = command_of(client, tmp_path)
     cluster = make_cluster(3, {"rebalance.auto": False})
     cluster.create_topic("jobs", len(PARTITIONS))
+    cluster.create_topic("dlq.jobs", len(PARTITIONS), settings={"errors.deadletterqueue.group.enable": "true"})
     wait_for(lambda: not alter(cluster[1], GROUP, "workers", SETTINGS), "the group's settings")
     force = Workforce(cluster, command)
     with feeding(cluster.bootstrap, force.written):

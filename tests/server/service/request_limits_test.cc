@@ -11,7 +11,9 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "server/api/work_pool.h"
+#include "server/cluster/topic_settings.h"
 #include "server/groups/group_state.h"
+#include "server/service/batch_intake.h"
 #include "tests/support/server/sim_broker.h"
 
 namespace varve::server {
@@ -301,6 +303,19 @@ TEST_F(RequestLimitsTest, AHeaderKeyThatIsNotUtf8IsRefusedAndAStoredOneCanBePass
   const FetchResult result = FetchPlain({0})[0];
   EXPECT_EQ(ReasonOf(result.status), Reason::RECORD_UNREADABLE);
   EXPECT_EQ(result.next_offset, Offset(1));
+}
+
+TEST_F(RequestLimitsTest, ATopicLimitsTheRecordsOfCompressedBatches) {
+  TopicEntry topic;
+  ASSERT_TRUE(SetTopicSetting("max.decompressed.message.bytes", "1000", &topic.config).ok());
+  const auto check = [&](size_t bytes, Codec codec) {
+    const std::string value(bytes, 'v');
+    return CheckBatch(topic, Batch({value, value}, codec), broker_.scheduler.clock().Wall(), false)
+        .status();
+  };
+  EXPECT_EQ(check(900, Codec::kGzip), absl::OkStatus());
+  EXPECT_EQ(check(1'100, Codec::kNone), absl::OkStatus());
+  EXPECT_EQ(ReasonOf(check(1'100, Codec::kGzip)), Reason::INVALID_BATCH);
 }
 
 }  // namespace

@@ -140,6 +140,8 @@ void World::TendTopics() {
     request.replication_factor =
         todo->second.replicas > 0 ? todo->second.replicas : options.replicas;
     request.config.segment_bytes = options.segment_bytes;
+    if (todo->second.dead_letters)
+      request.settings = {{"errors.deadletterqueue.group.enable", "true"}};
     Note("create", node);
     return Call<server::TopicInfo>(
         node, &BrokerService::CreateTopic, std::move(request),

@@ -21,6 +21,7 @@ void ShareWorker::Act() {
   if (world_.random->OneIn(100)) world_.TransferAny(server::kGroupsTopic);
   if (world_.Now() >= next_beat_) Coordinate();
   if (!book_->configured) return;
+  if (!book_->reads_letters) ReadDeadLetters();
   for (const Place& place : world_.Places())
     if (!busy_.contains(place)) Fetch(place);
 }
@@ -36,7 +37,9 @@ void ShareWorker::Coordinate() {
     request.change.values = {{"share.auto.offset.reset", "earliest"},
                              {"share.record.lock.duration.ms", StrCat(kShareLock / kMillisecond)},
                              {"share.delivery.count.limit", StrCat(kShareAttempts)},
-                             {"share.partition.max.record.locks", "300"}};
+                             {"share.partition.max.record.locks", "300"},
+                             {"errors.deadletterqueue.topic.name", kDeadLettersOfShareGroup},
+                             {"errors.deadletterqueue.copy.record.enable", "true"}};
     return world_.CallAt<server::GroupSettingsReply>(
         node, &server::Broker::share_groups, &server::ShareGroupService::AlterSettings,
         std::move(request), [this](const absl::StatusOr<server::GroupSettingsReply>& reply) {
@@ -100,11 +103,13 @@ void ShareWorker::Take(const Source& source, MonoTime asked_at,
     for (Offset at = range.first; at <= range.last; ++at) {
       if (!present.contains(at)) world_.oracle.Violate("acquired offset ", at, " has no record");
       CheckDelivery(place, at, asked_at, result, range.delivery_count);
-      const uint64_t choice = world_.random->Below(1000);
+      const bool poison = at.value() % 300 == 7;
+      const uint64_t choice = poison ? 2 : world_.random->Below(1000);
       if (choice == 0) continue;
       acks.push_back({at, at,
                       choice == 1   ? ShareAckType::kRenew
                       : choice < 50 ? ShareAckType::kRelease
+                      : choice < 80 ? ShareAckType::kReject
                                     : ShareAckType::kAccept});
     }
   }
@@ -123,12 +128,11 @@ void ShareWorker::CheckDelivery(const Place& place, Offset offset, MonoTime aske
   world_.group.Deliver(place, offset);
   if (record.confirmed_at && *record.confirmed_at <= asked_at && epoch >= record.confirmed_in)
     world_.oracle.Violate("offset ", offset, " of ", World::RouteOf(place),
-                          " came again after its acceptance was confirmed");
+                          " came again after its end was confirmed");
   if (epoch == record.state_epoch &&
       (deliveries == record.deliveries ||
        (deliveries > record.deliveries && world_.Now() < record.held_until)))
     world_.oracle.Violate("two members hold offset ", offset, " of ", World::RouteOf(place));
-  record.may_be_finished = record.may_be_finished || deliveries == kShareAttempts;
   if (std::pair(epoch, deliveries) < std::pair(record.state_epoch, record.deliveries)) return;
   record.state_epoch = epoch;
   record.deliveries = deliveries;
@@ -137,23 +141,23 @@ void ShareWorker::CheckDelivery(const Place& place, Offset offset, MonoTime aske
 
 void ShareWorker::Acknowledge(const Source& source, std::vector<server::ShareAck> acks) {
   ShareBook::Partition& partition = book_->partitions[source.place];
-  std::vector<Offset> accepted;
+  std::vector<Offset> ended;
   for (const server::ShareAck& ack : acks) {
     ShareBook::Record& record = partition.records[ack.first];
     if (ack.type == ShareAckType::kRelease) record.held_until = {};
-    if (ack.type != ShareAckType::kAccept) continue;
-    record.may_be_finished = true;
-    accepted.push_back(ack.first);
+    if (ack.type != ShareAckType::kAccept && ack.type != ShareAckType::kReject) continue;
+    (ack.type == ShareAckType::kAccept ? record.may_be_finished : record.may_be_rejected) = true;
+    ended.push_back(ack.first);
   }
   busy_.insert(source.place);
   world_.CallAt<server::ShareAcknowledgeReply>(
       source.node, &server::Broker::share_delivery, &server::ShareDeliveryService::Acknowledge,
       server::ShareAcknowledgeRequest{kShareGroup, member_, {{source.partition, std::move(acks)}}},
       [this, place = source.place, &partition,
-       accepted](const absl::StatusOr<server::ShareAcknowledgeReply>& reply) {
+       ended](const absl::StatusOr<server::ShareAcknowledgeReply>& reply) {
         busy_.erase(place);
         if (!reply.ok() || !reply->results.at(0).ok()) return;
-        for (const Offset offset : accepted) {
+        for (const Offset offset : ended) {
           ShareBook::Record& record = partition.records[offset];
           if (record.confirmed_at) continue;
           record.confirmed_at = world_.Now();
@@ -175,6 +179,38 @@ void ShareWorker::FindEnd(const Source& source) {
         world_.group.Commit(place, partition.finished);
         world_.group.ReachEnd(place, reply->results[0].bounds.high_watermark);
       });
+}
+
+void ShareWorker::ReadDeadLetters() {
+  const Place place{kDeadLettersOfShareGroup, PartitionId(0)};
+  const size_t node = world_.Route(World::RouteOf(place));
+  if (!world_.Serves(node)) return;
+  server::FetchRequest request;
+  request.partitions.push_back({place.topic, place.partition, book_->next_letter, 1 << 20});
+  request.plain_records = true;
+  book_->reads_letters = true;
+  world_.Call<server::FetchReply>(
+      node, &server::BrokerService::Fetch, std::move(request),
+      [this, place, node](const absl::StatusOr<server::FetchReply>& reply) {
+        book_->reads_letters = false;
+        const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
+        world_.Learn(World::RouteOf(place), node, status);
+        if (!status.ok()) return;
+        for (const server::PlainRecord& letter : reply->results[0].records) CheckDeadLetter(letter);
+        book_->next_letter = reply->results[0].next_offset;
+      });
+}
+
+void ShareWorker::CheckDeadLetter(const server::PlainRecord& letter) {
+  const auto header = [&](size_t i) { return letter.headers.at(i).second.value(); };
+  const Place place{header(0), PartitionId(static_cast<uint32_t>(std::stoul(header(1))))};
+  const Offset offset(std::stoll(header(2)));
+  world_.oracle.Found(place, offset, letter.value.value_or(""));
+  ShareBook::Record& record = book_->partitions[place].records[offset];
+  if (!record.may_be_rejected && std::stoi(header(4)) != kShareAttempts)
+    world_.oracle.Violate("offset ", offset, " of ", World::RouteOf(place),
+                          " has a dead letter, but was neither rejected nor at its last attempt");
+  record.may_be_finished = true;
 }
 
 }  // namespace varve::clustersim

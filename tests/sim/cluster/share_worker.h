@@ -14,6 +14,8 @@
 
 namespace varve::clustersim {
 
+inline constexpr char kDeadLettersOfShareGroup[] = "dead";
+
 // What the members of the group have been told.
 struct ShareBook {
   struct Record {
@@ -21,9 +23,11 @@ struct ShareBook {
     uint64_t state_epoch = 0;
     uint16_t deliveries = 0;
     MonoTime held_until;
-    // An acceptance was sent, or the record had its last attempt.
+    // An acceptance was sent, or the record has a dead letter.
     bool may_be_finished = false;
-    // When an acceptance was confirmed, and the highest state epoch that was known then.
+    bool may_be_rejected = false;
+    // When an acceptance or a rejection was confirmed, and the highest state epoch that was known
+    // then.
     std::optional<MonoTime> confirmed_at;
     uint64_t confirmed_in = 0;
   };
@@ -34,10 +38,13 @@ struct ShareBook {
   };
   std::map<Place, Partition> partitions;
   bool configured = false;
+  Offset next_letter;
+  bool reads_letters = false;
 };
 
-// Fetches from all partitions, and accepts most records. It releases, renews or forgets the others.
-// World::group judges that nothing is skipped.
+// Fetches from all partitions, and accepts most records. It rejects, releases, renews or forgets
+// the others, and always releases a few. World::group judges that each is accepted or has a dead
+// letter.
 class ShareWorker {
  public:
   ShareWorker(World& world, uint32_t number, std::shared_ptr<ShareBook> book)
@@ -58,6 +65,8 @@ class ShareWorker {
                      const server::ShareFetchResult& result, uint16_t deliveries);
   void Acknowledge(const Source& source, std::vector<server::ShareAck> acks);
   void FindEnd(const Source& source);
+  void ReadDeadLetters();
+  void CheckDeadLetter(const server::PlainRecord& letter);
 
   World& world_;
   const std::string member_;

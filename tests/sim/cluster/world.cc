@@ -24,6 +24,8 @@ World::World(const ClusterOptions& drawn)
     idempotent_writers_.push_back(std::make_unique<IdempotentWriter>(*this));
   const auto generations = std::make_shared<GenerationBook>();
   const auto shares = std::make_shared<ShareBook>();
+  if (options.share_group)
+    topics[kDeadLettersOfShareGroup] = {.partitions = 1, .dead_letters = true};
   for (uint32_t i = 0; i < options.group_members; ++i) {
     if (options.share_group) {
       share_workers_.push_back(std::make_unique<ShareWorker>(*this, i, shares));
@@ -88,7 +90,9 @@ void World::Lose(uint64_t id) {
 std::vector<Place> World::Places(bool transactional) const {
   std::vector<Place> out;
   for (const auto& [name, topic] : topics) {
-    if (topic.state != KnownTopic::State::kExists || topic.transactional != transactional) continue;
+    if (topic.state != KnownTopic::State::kExists || topic.transactional != transactional ||
+        topic.dead_letters)
+      continue;
     for (uint32_t p = 0; p < topic.partitions; ++p) out.push_back({name, PartitionId(p)});
   }
   return out;

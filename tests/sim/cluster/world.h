@@ -34,6 +34,7 @@ struct KnownTopic {
   uint32_t partitions = 0;
   bool transactional = false;  // only transactions write to it
   uint32_t replicas = 0;       // by an explicit choice; 0: as the options say
+  bool dead_letters = false;   // only the share group writes to it
 };
 
 // Driven from outside events. Brokers crash through Crash only, so that clients notice.
