@@ -134,10 +134,6 @@ INTENDED_FOR_SHARING = {
         lambda m: m.kind == "start_offset" and None not in (m.varve, m.reference) and m.varve > m.reference >= 0
         and any(map(m.after, ("acquire", "outlast", "poison"))),
         [Op("create"), Op("acquire"), Op("produce"), Op("acquire"), Op("ack"), Op("offsets")]),
-    "added_partition": Difference(
-        "A partition that appears while the group subscribes to its topic is read from its beginning",
-        lambda m: m.kind == "acquired" and m.after("grow") and [each[0] for each in m.varve] == [1] and not m.reference,
-        [Op("create"), Op("acquire"), Op("grow"), Op("produce", partition=1), Op("acquire")], diverges=True),
     "duration_without_records": Difference(
         "`by_duration` starts at the end of the log if no record is that new.",
         lambda m: (m.kind, m.varve, m.reference) == ("partition_error_code", None, 78),
@@ -149,6 +145,18 @@ INTENDED_FOR_SHARING = {
             and all(each[1] >= op["offset"] for each in m.varve) for op in m.ops),
         [Op("create"), Op("acquire"), Op("produce"), Op("acquire"), Op("produce", keys="abc"),
          Op("delete_records", offset=3), Op("acquire")], diverges=True),
+    "dead_letters_wait": Difference(
+        "A failed record stays in flight until its dead letter is stored.",
+        lambda m: m.kind in ("start_offset", "lag") and m.after("name_dead_letter_topic")
+        and not m.after("create_dead_letter_topic"),
+        [Op("create"), Op("name_dead_letter_topic"), Op("acquire"), Op("produce"), Op("acquire"),
+         Op("ack", types="j"), Op("idle", ms=500), Op("offsets")], diverges=True),
+    "dead_letter_prefix": Difference(
+        "The topic's name needs no prefix",
+        lambda m: m.kind == "dead_letters" and m.varve and not m.reference
+        and any(op.name == "create_dead_letter_topic" and op["prefix"] for op in m.ops),
+        [Op("create"), Op("create_dead_letter_topic", prefix="failed."), Op("name_dead_letter_topic"), Op("acquire"),
+         Op("produce"), Op("acquire"), Op("ack", types="j"), Op("idle", ms=500)], diverges=True),
     "consumer_defaults": Difference(
         "KIP-848 groups have a heartbeat interval of 3 s and no assignment interval.",
         lambda m: (m.key, m.varve, m.reference) in [

@@ -20,7 +20,8 @@ def reference(start_reference):
 
 @pytest.fixture(scope="module")
 def shared_cluster(make_shared_cluster):
-    return make_shared_cluster(1, {"storage.sync_interval": "500ms"})  # Compaction waits for a sync of the segment.
+    return make_shared_cluster(1, {"storage.sync_interval": "500ms",  # Compaction waits for a sync of the segment.
+                                   "group.share.max.size": references.SHARE_GROUP_SIZE})
 
 
 @pytest.fixture

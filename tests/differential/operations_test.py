@@ -1,5 +1,6 @@
 """Kafka and varve answer an operator's changes of the cluster's defaults alike."""
 import pytest
+from kafka.record.default_records import DefaultRecordBatchBuilder
 
 import references
 from operator_calls import BROKER, TOPIC
@@ -8,6 +9,7 @@ from wire_client import WireClient, error_codes
 
 SET, DELETE = range(2)
 BUILT_IN = 5
+INVALID_RECORD = 87
 
 
 @pytest.fixture
@@ -20,6 +22,13 @@ def change(client, operation, name, value=None, kind=BROKER, resource=""):
     return error_codes(client.ask("IncrementalAlterConfigs", 1, resources=[{
         "resource_type": kind, "resource_name": resource,
         "configs": [{"name": name, "config_operation": operation, "value": value}]}]))
+
+
+def produce(client, gzip, size):
+    builder = DefaultRecordBatchBuilder(2, gzip, False, -1, -1, -1, 1 << 20)
+    builder.append(0, None, None, b"x" * size, [])
+    return error_codes(client.ask("Produce", 9, acks=-1, timeout_ms=30_000, topic_data=[
+        {"name": "t", "partition_data": [{"index": 0, "records": bytes(builder.build())}]}]))
 
 
 def describe(client, kind, name):
@@ -35,6 +44,18 @@ def dynamic(client, kind, name):
             for key, each in describe(client, kind, name).items() if each["config_source"] <= 3}
 
 
+def test_a_compressed_record_above_the_decompressed_limit_is_refused(both):
+    def answers(client):
+        assert not error_codes(client.ask("CreateTopics", 5, timeout_ms=30_000, topics=[
+            {"name": "t", "num_partitions": 1, "replication_factor": 1,
+             "configs": [{"name": "max.decompressed.message.bytes", "value": "1000"}]}]))
+        wait_for(lambda: not produce(client, 0, 1), "the topic")
+        return [produce(client, gzip, size) for gzip in (0, 1) for size in (900, 1100)]
+
+    kafka, varve = map(answers, both)
+    assert varve == kafka == [set(), set(), set(), {INVALID_RECORD}]
+
+
 def test_defaults_have_the_same_names_sources_and_errors(both):
     kafka, varve = both
     for client in both:
@@ -45,7 +66,7 @@ def test_defaults_have_the_same_names_sources_and_errors(both):
     defaults = {each["synonyms"][-1]["name"]: each["value"] for each in shown.values()
                 if each["synonyms"] and each["synonyms"][-1]["source"] == BUILT_IN}
     defaults |= {"log.roll.ms": "9000", "log.retention.ms": "7000"}
-    assert len(defaults) == 28
+    assert len(defaults) == 29
     cases = [*((SET, name, value) for name, value in defaults.items()),
              (SET, "log.retention.ms", "soon"), (SET, "log.retention.hours", "1"), (SET, "log.cleanup.policy", "no"),
              (DELETE, "log.preallocate"), (DELETE, "log.preallocate"), (SET, "message.max.bytes", "2000")]

@@ -10,6 +10,7 @@ import java_programs
 import registry_clients
 from varve_harness import HOST, reserved_address, reserved_ports, run, wait_for
 
+SHARE_GROUP_SIZE = 10
 KAFKA_ROLL_MS = 300_000  # Kafka starts a segment for a record that is this much newer than the segment's first.
 
 
@@ -43,6 +44,8 @@ def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_s
         "transaction.state.log.num.partitions": 1, "broker.session.timeout.ms": 600_000,
         "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
         "share.coordinator.state.topic.num.partitions": 1, "group.share.min.record.lock.duration.ms": 1000,
+        "group.share.max.record.lock.duration.ms": 3_600_000, "group.share.max.delivery.count.limit": 25,
+        "group.share.max.partition.max.record.locks": 10_000, "group.share.max.size": SHARE_GROUP_SIZE,
         "log.roll.ms": KAFKA_ROLL_MS, "log.cleaner.backoff.ms": 200, "log.cleaner.min.cleanable.ratio": 0,
         "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16, **(more or {})})
     run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings, "--cluster-id", "A" * 20 + "BA"))
@@ -63,10 +66,10 @@ def rabbitmq_prefix() -> pathlib.Path:
 
 @contextlib.contextmanager
 def rabbitmq(directory: pathlib.Path, management: str | None = None) -> Iterator[str]:
-    """Yields the address. `management` is the address for the management plugin, which is otherwise off."""
+    """Yields the address. `management` is the address for the management plugin. Shovels work only with it."""
     prefix, plugin = rabbitmq_prefix(), ""
     if management:
-        (directory / "plugins").write_text("[rabbitmq_management].")
+        (directory / "plugins").write_text("[rabbitmq_management, rabbitmq_shovel].")
         plugin = f"management.tcp.ip = {HOST}\nmanagement.tcp.port = {management.rsplit(':', 1)[1]}\n"
     address, (epmd, distribution) = reserved_address(), reserved_ports(2)
     (directory / "rabbitmq.conf").write_text(

@@ -7,7 +7,7 @@ from typing import Any
 
 from comparison import Op, View
 from kafka_driver import Compactor, KafkaDriver, outcome
-from kafka_reader import batches
+from kafka_reader import batches, visible_records
 from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
@@ -59,6 +59,7 @@ class ShareDriver(KafkaDriver):
         self._members: dict[str, Member] = {}
         self._topic_id = bytes(range(16))
         self._most_aborted = 0  # An upper bound of the topic's aborted records.
+        self._letter_topic, self._letter_partitions = "dlq." + self._name, 0
 
     def apply(self, op: Op) -> View:
         view = super().apply(op)
@@ -81,12 +82,13 @@ class ShareDriver(KafkaDriver):
             view[f"member {each['member_id'][0]}"] = (
                 each["client_id"], each["rack_id"], self._plain(each["subscribed_topic_names"]),
                 self._plain(topic["topic_name"] for topic in assigned))
-        return view | {"assigned": self._assigned()}
+        return view | {"assigned": self._assigned()} | self._dead_letters()
 
     def close(self) -> None:
         for name in list(self._members):
             self._heartbeat(member := self._members.pop(name), FINAL_EPOCH)
             member.client.socket.close()
+        self._ask("DeleteTopics", 5, topic_names=[self._letter_topic], timeout_ms=30_000)
         super().close()
 
     def _plain(self, topics: Iterable[str]) -> list[str]:
@@ -299,6 +301,51 @@ class ShareDriver(KafkaDriver):
             wait_for(lambda: self._settings()[name] != before, f"a new value of {name}", 30, 0.01)
             self.idle(20)
         return view | ({} if view["error"] else {"value": self._settings().get(name)})
+
+    def quota(self, **others: float) -> View:
+        """Sets a byte rate together with other quotas, reads the rate back, and removes them all."""
+        def alter(remove: bool) -> View:
+            return outcome(self._ask("AlterClientQuotas", 1, entries=[{
+                "entity": [{"entity_type": "client-id", "entity_name": self._name}],
+                "ops": [{"key": key, "value": value, "remove": remove}
+                        for key, value in {"consumer_byte_rate": 1000, **others}.items()]}]))
+
+        def rates() -> list[float]:
+            found = self._ask("DescribeClientQuotas", 1, components=[{"entity_type": "client-id", "match": self._name}])
+            return [each["value"] for entry in found["entries"] for each in entry["values"]
+                    if each["key"] == "consumer_byte_rate"]
+
+        if (view := alter(remove=False))["error"]:
+            return view
+        view |= {"rates": wait_for(rates, "the byte rate"), "removed": alter(remove=True)}
+        wait_for(lambda: not rates(), "the removal of the byte rate")
+        return view
+
+    def create_dead_letter_topic(self, partitions: int = 1, prefix: str = "dlq.") -> View:
+        name = self._letter_topic = prefix + self._name
+        response = self._ask("CreateTopics", 7, topics=[{
+            "name": name, "num_partitions": partitions, "replication_factor": 1,
+            "configs": [{"name": "errors.deadletterqueue.group.enable", "value": "true"}]}])
+        if not error_codes(response):
+            self._letter_partitions = partitions
+            wait_for(lambda: not any(self._read_letters(each)["error_code"] for each in range(partitions)), name)
+        return outcome(response)
+
+    def name_dead_letter_topic(self) -> View:
+        return {"error": self.configure("errors.deadletterqueue.topic.name", self._letter_topic)["error"]}
+
+    def _read_letters(self, partition: int) -> Any:
+        wanted = [{"partition": partition, "fetch_offset": 0, "partition_max_bytes": 1 << 20}]
+        return self._ask("Fetch", 12, topics=[{"topic": self._letter_topic, "partitions": wanted}])[
+            "responses"][0]["partitions"][0]
+
+    def _dead_letters(self) -> View:
+        """Neither broker promises their order."""
+        name = self._name.encode()
+        return {f"dead_letters {partition}": sorted(
+            ([(key, value.replace(name, b"name")) for key, value in each.headers], each.key, each.value)
+            for each in visible_records(self._read_letters(partition), 0)[0])
+            for partition in range(self._letter_partitions)}
 
     def offsets(self, partitions: Sequence[int] | None = None, suffix: str = "") -> View:
         """Without `partitions`, it asks for all that the group has."""

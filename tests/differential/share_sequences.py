@@ -3,6 +3,7 @@ from comparison import Op
 from sequences import FLAG, RARE, Area, _, area, op
 
 RESET, LIMIT, LOCK = "share.auto.offset.reset", "share.delivery.count.limit", "share.record.lock.duration.ms"
+DEAD_LETTERS, COPY = "errors.deadletterqueue.topic.name", "errors.deadletterqueue.copy.record.enable"
 HOURS_AGO = -7_200_000
 
 
@@ -26,6 +27,13 @@ def _areas() -> dict[str, Area]:
         "acknowledgements": area([create, earliest, op("configure", name=[LIMIT], value=(2, 3, 5)), produce], {
             produce: 3, acquire: 10, ack: 12, op("offsets"): 1, op("disconnect", member=member): 1,
             op("end_session", member=member, types=(_, _, "a", "rj"), fetch=FLAG): 1.5}, drain),
+        "dead_letters": area([
+            op("create", partitions=(1, 3)), earliest, op("configure", name=[LIMIT], value=(2, 3)),
+            op("create_dead_letter_topic", partitions=(1, 2)), op("name_dead_letter_topic"),
+            op("configure", name=[COPY], value=("true", "true", "false")), produce], {
+            op("produce", partition=(_, _, 1, 2), keys=(_, "abc", [None]), gzip=RARE, headers=RARE, tombstone=RARE): 4,
+            op("acquire", member=member): 10, op("ack", types=("r", "r", "j", "g", "rja"), **held): 12,
+            op("disconnect", member=member): 1, op("end_session", member=member, types=(_, "rj")): 1}, drain),
         "offsets": area([create, op("produce", keys=keys, at=[HOURS_AGO]), produce,
                          op("configure", value=("earliest", "latest", "by_duration:PT1H"))], {
             produce: 4, op("acquire", records=(_, 1, 2)): 6, op("ack", types=(_, _, "r", "ar")): 5, op("leave"): 5,
@@ -47,12 +55,13 @@ def _settings() -> list[Op]:
     values: dict[str, list[object]] = {
         RESET: ["earliest", "latest", "none", "EARLIEST", "by_duration:P1DT2H3M4.5S", "by_duration:pt5m",
                 "by_duration", "by_duration:", "by_duration:-PT1H", "by_duration:1h", "by_duration:P1M", ""],
-        LIMIT: [1, 2, 10, 26, "two"], LOCK: [999, 1000, 60_000, 3_600_001, "1s"],
-        "share.partition.max.record.locks": [99, 100, 4000, 1_000_000],
+        LIMIT: [1, 2, 25, 26, "two"], LOCK: [999, 1000, 3_600_000, 3_600_001, "1s"],
+        "share.partition.max.record.locks": [99, 100, 10_000, 10_001],
         "share.isolation.level": ["read_committed", "READ_COMMITTED", "serializable"],
         "share.renew.acknowledge.enable": ["false", "no"],
         "share.session.timeout.ms": [0, 45_000, 60_000, 2**31], "share.heartbeat.interval.ms": [0, 5000, 15_000],
         "consumer.session.timeout.ms": [0, 45_000, 60_000], "consumer.heartbeat.interval.ms": [0, 5000, 15_000],
+        DEAD_LETTERS: ["dlq.jobs", "jobs", "", "__jobs", "dlq." + "x" * 245], COPY: ["true", "no"],
         "share.unknown": [1], "retention.ms": [1]}
     return [Op("settings"), Op("configure", value="earliest", validate_only=True),
             Op("configure", value="earliest", operation=2),
@@ -108,14 +117,12 @@ def _scenarios() -> dict[str, list[Op]]:
             Op("ack", types="n"), Op("ack", types="an", fetch=True), Op("ack")],
         "delivery_limit": [*start, Op("produce"), *[Op("acquire"), Op("ack", types="r")] * 6, Op("offsets")],
         "poison_record": [*start, Op("produce", keys="a" * 16), Op("poison", offset=15), Op("offsets")],
-        "record_locks": [
-            *start, Op("configure", name="share.partition.max.record.locks", value=100),
-            *[Op("produce", keys="a" * 25)] * 6, Op("acquire"), other, Op("ack", skip=1), other, Op("ack", types="r"),
-            other, Op("ack", member="b"), other],
         "latest": [Op("create"), Op("produce"), Op("acquire"), Op("produce"), Op("acquire"), Op("ack"), Op("leave"),
                    Op("produce"), Op("acquire")],
         "added_partition": [*start, Op("acquire"), Op("grow"), Op("produce", partition=1), Op("end_session"),
                             Op("acquire")],
+        "added_partition_with_latest": [Op("create"), Op("acquire"), Op("grow"), Op("produce", partition=1),
+                                        Op("acquire")],
         "recreated_topic": [*six, Op("acquire"), Op("ack", count=2), Op("delete"), Op("ack"), Op("disconnect"),
                             Op("create"), Op("produce"), Op("acquire"), Op("ack"), Op("offsets")],
         "compacted_topic": [Op("create", policy="compact"), start[1], *[Op("produce", keys="aab")] * 3,
@@ -130,6 +137,47 @@ def _scenarios() -> dict[str, list[Op]]:
         "settings": _settings(),
         "consumer_settings": [Op("create"), Op("configure", name="consumer.heartbeat.interval.ms", value=9000),
                               Op("join_consumer"), Op("join_consumer", leave=True)],
+    }
+
+
+def _bounds() -> dict[str, list[Op]]:
+    start = [Op("create"), Op("configure", value="earliest")]
+    six = [*start, Op("produce", keys="abc"), Op("produce", keys="def")]
+    other = Op("acquire", member="b")
+    return {
+        "lock_of_an_hour": [*six, Op("configure", name=LOCK, value=3_600_000), Op("acquire"), Op("ack")],
+        "most_deliveries": [*start, Op("configure", name=LIMIT, value=25), Op("produce"),
+                            *[Op("acquire"), Op("ack", types="r")] * 26],
+        "record_locks": [
+            *start, Op("configure", name="share.partition.max.record.locks", value=100),
+            *[Op("produce", keys="a" * 25)] * 6, Op("acquire"), other, Op("ack", skip=1), other, Op("ack", types="r"),
+            other, Op("ack", member="b"), other],
+        "most_record_locks": [
+            *start, Op("configure", name="share.partition.max.record.locks", value=10_000),
+            *[Op("produce", keys="a" * 500)] * 21, Op("acquire", records=20_000), other],
+        "group_size": [Op("create"), *(Op("join", member=name) for name in "abcdefghijk"), Op("leave"),
+                       Op("join", member="k")],
+        "transactions_behind_a_slow_job": [
+            *start, Op("init", transactional=True), *[Op("produce", producer="p"), Op("end", producer="p")] * 20,
+            Op("acquire", records=1), other, Op("ack", member="b", types="aj"), Op("ack", types="r"), other],
+        "byte_rate_beside_other_quotas": [Op("quota", request_percentage=50), Op("quota", controller_mutation_rate=5),
+                                          Op("quota", request_percentage=-1), Op("quota", unknown=1)],
+    }
+
+
+def _dead_letters() -> dict[str, list[Op]]:
+    start = [Op("create"), Op("configure", value="earliest"), Op("configure", name=COPY, value="true"),
+             Op("name_dead_letter_topic")]
+    ready = [*start, Op("create_dead_letter_topic"), Op("produce", keys="abc")]
+    return {
+        "dead_letters_of_expired_locks": [
+            *ready, Op("configure", name=LOCK, value=1000), Op("configure", name=LIMIT, value=2),
+            *[Op("acquire", records=2), Op("idle", ms=1500)] * 2, Op("offsets")],
+        "dead_letter_of_a_rejected_last_attempt": [
+            *ready, Op("configure", name=LIMIT, value=2), Op("acquire"), Op("ack", types="r"), Op("acquire"),
+            Op("ack", types="jra"), Op("offsets")],
+        "dead_letters_of_deleted_records": [
+            *ready, Op("acquire"), Op("delete_records", offset=3), Op("ack", types="j"), Op("offsets")],
     }
 
 
@@ -150,4 +198,4 @@ def _type_clashes() -> dict[str, list[Op]]:
 
 
 SHARE_AREAS = _areas()
-SHARE_SCENARIOS = _scenarios() | _type_clashes()
+SHARE_SCENARIOS = _scenarios() | _bounds() | _dead_letters() | _type_clashes()
