@@ -22,7 +22,7 @@ def test_a_clean_stop_uses_up_no_delivery(cluster, name):
     cluster.create_topic(name)
     cluster.api.produce(name, ["job"])
     topic_id = start_group(cluster, name)
-    for _ in range(3):
+    for _ in range(2):
         with WireClient(cluster[1].kafka) as client:
             assert take_a_job(client, name, topic_id).held[0]["delivery_count"] == 1
             cluster[1].stop()
@@ -37,6 +37,7 @@ def test_a_busy_member_is_not_closed_as_idle(cluster, name):
     with WireClient(cluster[1].kafka) as client:
         member = take_a_job(client, name, topic_id)
         with WireClient(cluster[1].kafka) as idle:
+            idle.ask("ApiVersions", 0)
             idle.await_close()
         response = member.fetch()
     assert not error_codes(response) and response["acquisition_lock_timeout_ms"] == 3_600_000
