@@ -54,7 +54,29 @@ std::string AclWarning(const Acl& acl, std::string_view what) {
 constexpr std::string_view kNarrowedAcl =
     "reach beyond the mirror's topics and groups, and are not copied for the rest";
 constexpr std::string_view kSettledAcl =
-    "differ from the source's, and stay as they are for the clients of promoted topics";
+    "differ from the source's, and stay as they are for the clients that work here";
+
+// A settled user may gain a right on a group or a transactional id, but loses none. An allowance
+// must not arrive without a denial that restricts it.
+void Withhold(const AclScope& scope, const Acls& present, Acls* wanted, Names* warnings) {
+  std::vector<Acl> denials;
+  for (const bool allow : {false, true}) {
+    std::erase_if(*wanted, [&](const Acl& acl) {
+      if (acl.allow != allow || present.contains(acl)) return false;
+      const AclTarget target = AclTarget::Of(acl);
+      const auto restricts = [&](const Acl& denial) {
+        const AclTarget denied = AclTarget::Of(denial);
+        return denial.kind == acl.kind && MayApplyToOneOf(acl, {HolderOf(denial)}) &&
+               (denied.Covers(target) || target.Covers(denied));
+      };
+      const bool may_gain = allow && acl.kind != AclKind::kTopic && acl.kind != AclKind::kCluster;
+      if (may_gain ? std::ranges::none_of(denials, restricts) : !scope.IsSettled(acl)) return false;
+      if (!allow) denials.push_back(acl);
+      warnings->insert(AclWarning(acl, kSettledAcl));
+      return true;
+    });
+  }
+}
 
 }  // namespace
 
@@ -80,22 +102,16 @@ AclScope::AclScope(const MirrorScope& scope, const SourceMetadata& source, const
                    const Acls& created)
     : scope_(scope), present_(present), created_(created) {
   for (const auto& [name, topic] : source.topics) source_topics_.insert(name);
-  Names unselected;
+  Names in_use;
   for (const TopicRef& topic : scope.local.catalogue().List("", SIZE_MAX)) {
     if (IsInternalTopic(topic->name) || (scope.Owns(*topic) && topic->mirrored)) continue;
     writable_.insert(topic->name);
-    if (scope.Owns(*topic)) settled_.insert(topic->name);
-    if (!scope.Selects(topic->name) && source_topics_.contains(topic->name))
-      unselected.insert(topic->name);
+    if (!topic->mirrored) (topic->mirror != nullptr ? settled_ : in_use).insert(topic->name);
   }
-  // The mirror has an ACL on a topic that it does not select only if its patterns have changed.
-  for (const Acl& acl : created) {
-    const AclTarget target = AclTarget::Of(acl);
-    while (acl.kind == AclKind::kTopic && target.CoversAny(unselected))
-      settled_.insert(unselected.extract(unselected.lower_bound(target.name)));
-  }
+  // The users of promoted topics, whichever mirror has brought them, and this cluster's own.
   for (const Acl& acl : present)
-    if (acl.kind == AclKind::kTopic && acl.allow && IsSettled(acl))
+    if (acl.kind == AclKind::kTopic && acl.allow &&
+        (IsSettled(acl) || (!created.contains(acl) && AclTarget::Of(acl).CoversAny(in_use))))
       settled_users_.insert(HolderOf(acl));
 }
 
@@ -144,6 +160,7 @@ Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems)
       {AclKind::kTopic, OwnedTargets(AclKind::kTopic, source_topics_, acls)},
       {AclKind::kGroup, OwnedTargets(AclKind::kGroup, groups, acls)}};
   const bool owns_cluster = Owns(AclKind::kCluster, {});
+  const bool selects_all = MatchesAllWithPrefix(scope_.topics, "");
   Acls wanted;
   Names users;  // of the mirror's topics, whose ACLs come first
   Names warnings;
@@ -151,8 +168,12 @@ Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems)
     if (wanted.size() > kMaxMirroredAcls) break;
     const AclTarget target = AclTarget::Of(acl);
     const bool on_topic = acl.kind == AclKind::kTopic;
-    if (!on_topic && acl.allow && !owns_cluster && !MayApplyToOneOf(acl, users) && !IsSettled(acl))
+    if (!on_topic && acl.allow && !owns_cluster && !MayApplyToOneOf(acl, users) &&
+        !(IsSettled(acl) && present_.contains(acl))) {
+      // A mirror of a few topics is expected to leave out the other users.
+      if (selects_all) warnings.insert(AclWarning(acl, kNarrowedAcl));
       continue;
+    }
     const bool whole = Owns(acl.kind, target) || (IsSettled(acl) && present_.contains(acl));
     const std::set<AclTarget>& parts = owned[acl.kind];
     auto part = parts.lower_bound(target);
@@ -165,11 +186,7 @@ Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems)
       for (; covers_part(); ++part) wanted.insert(Retargeted(acl, *part));
     }
   }
-  std::erase_if(wanted, [&](const Acl& acl) {
-    const bool withheld = IsSettled(acl) && !present_.contains(acl);
-    if (withheld) warnings.insert(AclWarning(acl, kSettledAcl));
-    return withheld;
-  });
+  Withhold(*this, present_, &wanted, &warnings);
   for (const Acl& acl : created_)
     if (AclTarget::Of(acl).prefix && IsSettled(acl) && !wanted.contains(acl))
       warnings.insert(AclWarning(acl, kSettledAcl));

@@ -37,7 +37,7 @@ class AclScope {
   AclScope(const MirrorScope& scope, const SourceMetadata& source, const Acls& present,
            const Acls& created);
 
-  // Whether clients of a promoted topic may depend on the ACL, or on its absence.
+  // Whether clients that work here may depend on the ACL, or on its absence.
   [[nodiscard]] bool IsSettled(const Acl& acl) const;
   // The source's ACLs, narrowed to the mirror's topics and groups. `groups` are the source's. Warns
   // of what differs from the source on purpose. It stops soon after kMaxMirroredAcls.
@@ -54,7 +54,7 @@ class AclScope {
   const Acls& created_;
   Names source_topics_;
   Names writable_;  // the topics here that do not follow this mirror
-  Names settled_;   // those of them that once did
+  Names settled_;   // those of them that were promoted, by any mirror
   Names settled_users_;
 };
 

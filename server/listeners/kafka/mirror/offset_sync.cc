@@ -184,13 +184,15 @@ AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& c
     if (topic != nullptr && !topic->mirrored) continue;
     const auto at = here.find({one.topic(), one.partition()});
     const CommittedOffset current = at == here.end() ? CommittedOffset{Offset{-1}} : at->second;
-    const bool own = commit.copied ? current.copied : !answer.had_members();
     const bool equal = current.offset == Offset(one.offset());
+    // An offset that release 0.3.0 has copied lacks the mark, and gets it here.
+    const bool own = current.copied || (!answer.had_members() && (equal || !commit.copied));
     const bool may_move = !answer.has_members() && (own || current.offset < Offset(one.offset()));
     if (!equal && !may_move) answer.set_used_here(true);
     // Setting a start offset again would discard the acknowledgements after it.
-    const bool stale = !call.share() && (current.metadata != one.metadata() ||
-                                         now - current.committed > kOffsetRefreshMs);
+    const bool stale =
+        !call.share() && (current.metadata != one.metadata() || current.copied != commit.copied ||
+                          now - current.committed > kOffsetRefreshMs);
     if (may_move && (!equal || stale))
       commit.offsets.push_back(
           {one.topic(), {}, PartitionId(one.partition()), Offset(one.offset()), one.metadata()});

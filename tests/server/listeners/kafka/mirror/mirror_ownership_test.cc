@@ -144,6 +144,21 @@ TEST_F(MirrorOwnershipTest, AWholeMirrorCopiesEveryAclUntilTheClusterHasATopicOf
   ASSERT_TRUE(copy.CreateTopic("own", 1, 1).ok());
   EXPECT_THAT(SettledAcls(), ElementsAre(Grant("ann", kOnTopic, "t")));
   EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "ann" on the topic "*" reach beyond)"));
+  EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "bob" on the cluster)"));
+}
+
+TEST_F(MirrorOwnershipTest, ADenialTakesNoRightFromThisClustersOwnUsers) {
+  ASSERT_TRUE(copy.CreateTopic("own", 1, 1).ok());
+  std::vector<Acl> kept = {Grant("bob", kOnTopic, "own"), Grant("bob", kOnTransaction, "mine")};
+  Must(*Of(copy).security_service, &SecurityService::CreateAcls, CreateAclsRequest{kept});
+  const std::vector<Acl> copied = {Grant("ann", kOnTopic, "t"),
+                                   Grant("ann", kOnTransaction, "till")};
+  AddAtSource(copied);
+  AddAtSource({Grant("*", kOnTransaction, "m+", false), Grant("ann", kOnTransaction, "*")});
+  Start({"t"}, "t");
+  kept.insert(kept.end(), copied.begin(), copied.end());
+  EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(kept));
+  EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "*" on the transactional id prefix "m" differ)"));
 }
 
 TEST_F(MirrorOwnershipTest, TheSourceChangesNoRightOfThePromotedTopicsClients) {
@@ -179,6 +194,8 @@ TEST_F(MirrorOwnershipTest, TopicsAndGroupsThatLeaveTheMirrorKeepTheirAcls) {
   request.set_keep_topics(true);
   ASSERT_EQ(Call<api::ChangeMirrorReply>(Rpc::kAlterMirror, request).status(), absl::OkStatus());
   EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(all));
+  ASSERT_TRUE(source.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"u", {}, {}}).ok());
+  EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(all));
 }
 
 TEST_F(MirrorOwnershipTest, OnlyACopiedOffsetMovesBack) {
@@ -201,6 +218,15 @@ TEST_F(MirrorOwnershipTest, OnlyACopiedOffsetMovesBack) {
   Commit("t", 5);
   Promote();
   EXPECT_EQ(Committed().offset, Offset(5));
+}
+
+TEST_F(MirrorOwnershipTest, AnUnmarkedOffsetThatEqualsTheSourcesCountsAsCopied) {
+  Start({"t"}, "t");
+  CommitHere(3);
+  Commit("t", 3);
+  ASSERT_TRUE(RunUntil([&] { return Committed().copied; }, 20 * kSecond));
+  Commit("t", 1);
+  EXPECT_TRUE(AwaitOffset(1));
 }
 
 // A client may commit between the mirror's look at an offset and its own commit.
