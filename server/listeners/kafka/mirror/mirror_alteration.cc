@@ -13,6 +13,8 @@
 namespace varve::server::mirror {
 namespace {
 
+constexpr Nanos kLeavingLookPatience = 20 * kSecond;
+
 absl::StatusOr<pb::MirrorSpec> AlteredSpec(pb::MirrorSpec spec,
                                            const pb::AlterMirrorRequest& request) {
   using google::protobuf::util::FieldMaskUtil;
@@ -90,6 +92,20 @@ Async<absl::Status> CheckAlteredScope(const stored::MirrorValue& mirror, const M
   co_return MakeErrorText(Reason::MIRROR_REFUSED, DescribeProblem(ToMessage(*obstacle)));
 }
 
+// Nothing watches the source of these topics afterwards, so they must lack nothing.
+absl::Status CheckNothingLeftBehind(const std::vector<TopicRef>& leaving, const ProblemList& list) {
+  for (const pb::MirrorProblem& problem : list) {
+    const bool unknown = problem.topic().empty() &&
+                         (problem.code() == kNotChecked || problem.code() == kSourceUnavailable ||
+                          problem.code() == kSourceRecreated);
+    const auto is_named = [&](const TopicRef& topic) { return topic->name == problem.topic(); };
+    if (problem.difference() && (unknown || std::ranges::any_of(leaving, is_named)))
+      return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(problem),
+                       "; --keep-topics lets the topics leave the mirror anyway");
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 // The topics leave first, while their copies know their ends. After a crash in between, the mirror
@@ -113,6 +129,11 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Alter(const pb::AlterMirrorRequest& 
       co_return MakeError(Reason::MIRROR_REFUSED, "the patterns leave out topic \"", topic->name,
                           "\", which is not promoted; --keep-topics makes it writable with the "
                           "records that it has");
+  if (!leaving.empty() && !request.keep_topics()) {
+    VARVE_CO_ASSIGN_OR_RETURN(const ProblemList list,
+                              co_await CompareNow(name, kLeavingLookPatience));
+    VARVE_CO_RETURN_IF_ERROR(CheckNothingLeftBehind(leaving, list));
+  }
   if (!leaving.empty()) VARVE_CO_RETURN_IF_ERROR(co_await Detach(name, leaving));
   const LocalCluster::MirrorEdit replace = [mirror, bytes = spec.SerializeAsString()](
                                                const MirrorRef& now) -> absl::StatusOr<MirrorRef> {

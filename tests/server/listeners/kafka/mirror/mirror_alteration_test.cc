@@ -67,6 +67,19 @@ TEST_F(MirrorAlterationTest, ACopiedTopicLeavesOnlyOnRequest) {
   EXPECT_EQ(Conditions(), "");
 }
 
+TEST_F(MirrorAlterationTest, APromotedTopicLeavesOnlyIfItLacksNothing) {
+  AddTopic("whole");
+  ASSERT_TRUE(AwaitCopy("whole"));
+  Promote();
+  Write("t", 1);
+  EXPECT_THAT(Exclude("t").ToString(), ::testing::HasSubstr("reaches 6 at the source"));
+  Pause();
+  EXPECT_THAT(Exclude("whole").ToString(), ::testing::HasSubstr("paused"));
+  Resume();
+  EXPECT_EQ(Exclude("whole"), absl::OkStatus());
+  EXPECT_EQ(Exclude("whole|t", /*keep_topics=*/true), absl::OkStatus());
+}
+
 TEST_F(MirrorAlterationTest, BadChangesAreRefused) {
   api::MirrorSpec spec;
   spec.set_groups("(");
