@@ -40,6 +40,31 @@ std::optional<Problem> CompareWithPromotion(const TopicEntry& topic, uint32_t pa
                  topic.name, false};
 }
 
+// Clients write only in the terms of the new history, so a copy ends where these begin. Returns
+// whether every partition has answered. An end is -1 if the log no longer shows it.
+Async<bool> FindEndsOfCopies(LocalCluster& local, const std::vector<TopicRef>& topics,
+                             std::map<GroupId, int64_t>* ends) {
+  std::vector<LookUpItem> items;
+  size_t wanted = 0;
+  for (const TopicRef& topic : topics) {
+    const Term first(topic->mirror->first_term());
+    if (first == Term{}) continue;
+    wanted += topic->partitions.size();
+    for (const PartitionPlacement& partition : topic->partitions)
+      if (const auto leader = local.view().LeaderOf(partition.group);
+          leader && leader->term >= first && !ends->contains(partition.group))
+        items.push_back({partition.group, Offset(INT64_MAX), false, first - 1});
+  }
+  const auto found = co_await local.LookUp(items);
+  for (size_t i = 0; found.ok() && i < items.size(); ++i) {
+    const LookUpResult& one = (*found)[i];
+    if (!one.status.ok() || one.offset > one.bounds.high_watermark) continue;
+    const bool trimmed = one.offset > Offset{0} && one.offset <= one.bounds.log_start;
+    (*ends)[items[i].group] = trimmed ? -1 : one.offset.value();
+  }
+  co_return ends->size() == wanted;
+}
+
 }  // namespace
 
 int64_t PromotedEndOf(const TopicEntry& topic, uint32_t partition) {
@@ -97,31 +122,14 @@ Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
   co_return ends;
 }
 
-// Clients write only in the terms of the new history, so the copy ends where these begin.
 Job CorrectPromotedEnds(LocalCluster& local, std::vector<TopicRef> topics, Nanos patience) {
   const MonoTime give_up = local.Now() + patience;
-  std::vector<LookUpItem> items;
-  for (const TopicRef& topic : topics) {
-    const Term first(topic->mirror->first_term());
-    for (const PartitionPlacement& partition : topic->partitions) {
-      const auto has_begun = [&] {
-        const auto leader = local.view().LeaderOf(partition.group);
-        return leader && leader->term >= first;
-      };
-      while (!has_begun() && local.Now() < give_up)
-        co_await Sleep(local.runtime(), 20 * kMillisecond);
-      if (first != Term{} && has_begun())
-        items.push_back({partition.group, Offset(INT64_MAX), false, first - 1});
-    }
-  }
-  const auto found = co_await local.LookUp(items);
   std::map<GroupId, int64_t> ends;
-  for (size_t i = 0; found.ok() && i < items.size(); ++i)
-    // At the log's start, retention may have removed the beginning of the new history.
-    if (const LookUpResult& one = (*found)[i];
-        one.status.ok() && one.offset <= one.bounds.high_watermark &&
-        (one.offset > one.bounds.log_start || one.offset == Offset{0}))
-      ends[items[i].group] = one.offset.value();
+  for (;;) {
+    const bool complete = co_await FindEndsOfCopies(local, topics, &ends);
+    if (complete || local.Now() >= give_up) break;
+    co_await Sleep(local.runtime(), 50 * kMillisecond);
+  }
   const auto raise = [ends](const TopicEntry& topic, stored::TopicMirror& mirror) {
     for (int i = 0; i < mirror.promoted_ends_size(); ++i)
       if (const auto end = ends.find(topic.partitions[i].group); end != ends.end())
