@@ -243,8 +243,11 @@ CommandEnd MirrorCommand::Alter() {
   request.mutable_fields()->Add(options_.changed.begin(), options_.changed.end());
   request.set_keep_topics(options_.keep_topics);
   const auto reply = Call<v1::ChangeMirrorReply>("AlterMirror", request);
-  if (reply.ok()) Note(global_, StrCat("altered mirror ", options_.name));
-  return reply.status();
+  if (!reply.ok()) return reply.status();
+  Note(global_, StrCat("altered mirror ", options_.name));
+  if (options_.keep_topics)
+    Note(global_, "not checked: whether the source has later records of the topics that left");
+  return {};
 }
 
 CommandEnd MirrorCommand::List() {
