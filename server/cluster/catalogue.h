@@ -52,7 +52,7 @@ struct PartitionPlacement {
   ReplicaEpoch abandoned_through{};
   MoveReason move_reason = MoveReason::kOther;  // of the move in progress; stored from level 10 on
   UnusedOffsets gaps = {};                      // stored from level 10 on; see TopicEntry::GapsOf
-  Term recovery_term = {};  // the least term since the latest recovery; stored from level 10 on
+  Term recovery_term = {};  // the least term since the latest recovery or restore; level 10
   [[nodiscard]] bool IsAbandoned(ReplicaId replica) const {
     return replica.epoch <= abandoned_through && !founders.empty() && replica != founders.front();
   }
