@@ -64,6 +64,10 @@ class ImportPlanner {
   ImportPlanner(ClusterCalls& calls, Definitions wanted)
       : calls_(calls), wanted_(std::move(wanted)) {
     plan_.missing.omissions = std::move(wanted_.omissions);
+    for (const v1::CreateVirtualHostRequest& request : wanted_.virtual_hosts)
+      defined_hosts_.insert(request.virtual_host());
+    for (const v1::SetPolicyRequest& request : wanted_.policies)
+      defined_hosts_.insert(HostName(request.policy().virtual_host()));
   }
 
   absl::Status PlanVirtualHosts();
@@ -90,6 +94,7 @@ class ImportPlanner {
   }
   absl::Status CheckHost(const std::string& virtual_host) const;
   absl::Status CheckEnds(const v1::Binding& binding);
+  absl::StatusOr<std::map<std::string, v1::Policy>> ReviewCurrentPolicies();
   absl::Status KeepIfDifferent(const std::string& kind, const HostedName& name,
                                const absl::Status& trial);
   void Omit(std::string kind, const HostedName& name, std::string reason) {
@@ -101,6 +106,7 @@ class ImportPlanner {
   Definitions wanted_;
   ImportPlan plan_;
   std::set<std::string> old_hosts_, new_hosts_;
+  std::set<std::string> defined_hosts_;  // which the definitions list, or give policies
   std::set<HostedName> old_exchanges_;
   // Whether each known exchange or queue will exist after the import.
   std::map<HostedName, bool> exchanges_, queues_;
@@ -291,25 +297,40 @@ absl::Status ImportPlanner::PlanBindings() {
   return absl::OkStatus();
 }
 
-absl::Status ImportPlanner::PlanPolicies() {
-  if (wanted_.policies.empty()) return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListPoliciesReply>(
-                                                ListingOf<v1::ListPoliciesRequest>("")));
-  std::set<std::string> hosts;
-  for (const v1::SetPolicyRequest& request : wanted_.policies)
-    hosts.insert(HostName(request.policy().virtual_host()));
+// Returns the cluster's policies by KeyOf, and notes those that the definitions lack.
+absl::StatusOr<std::map<std::string, v1::Policy>> ImportPlanner::ReviewCurrentPolicies() {
   std::map<std::string, v1::Policy> current;
+  const auto listed = calls_.Call<v1::ListPoliciesReply>(ListingOf<v1::ListPoliciesRequest>(""));
+  if (wanted_.policies.empty() && ReasonOf(listed.status()) == Reason::PERMISSION_DENIED)
+    return current;
+  VARVE_RETURN_IF_ERROR(listed.status());
+  std::set<std::string> keys, hosts_with_policies;
+  for (const v1::SetPolicyRequest& request : wanted_.policies) {
+    keys.insert(KeyOf(request));
+    hosts_with_policies.insert(HostName(request.policy().virtual_host()));
+  }
   for (const bool is_operator : {false, true}) {
-    for (const v1::Policy& policy : is_operator ? listed.operator_policies() : listed.policies()) {
+    for (const v1::Policy& policy :
+         is_operator ? listed->operator_policies() : listed->policies()) {
       v1::SetPolicyRequest request;
       *request.mutable_policy() = policy;
       request.set_operator_policy(is_operator);
       current[KeyOf(request)] = policy;
-      if (policy.name().starts_with("varve.import.") &&
-          hosts.contains(HostName(policy.virtual_host())))
+      const std::string host = HostName(policy.virtual_host());
+      if (policy.name().starts_with("varve.import.") && hosts_with_policies.contains(host)) {
         plan_.leftover_policies.push_back(request);
+      } else if (defined_hosts_.contains(host) && !keys.contains(KeyOf(request))) {
+        plan_.warnings.push_back(
+            {is_operator ? "operator policy" : "policy", host, policy.name(),
+             "The definitions lack it, and it stays in effect until you delete it."});
+      }
     }
   }
+  return current;
+}
+
+absl::Status ImportPlanner::PlanPolicies() {
+  VARVE_ASSIGN_OR_RETURN(const auto current, ReviewCurrentPolicies());
   std::erase_if(wanted_.policies, [&](const v1::SetPolicyRequest& request) {
     if (IsPolicyOfMove(request)) {
       Omit("operator policy", NameOf(request),

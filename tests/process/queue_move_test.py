@@ -259,6 +259,27 @@ def test_a_message_that_can_never_fit_stays_and_blocks_no_other(source, target, 
     assert '"large"' in target.varve(*command, code=8)
 
 
+def test_nothing_moves_into_a_queue_that_would_lose_it(make_cluster):
+    source, target = make_cluster(1), make_cluster(1)
+    old, new = Management.of(source[1]), Management.of(target[1])
+    old.call("PUT", "queues/%2F/delay", {"durable": True, "arguments": {"x-dead-letter-exchange": ""}})
+    old.call("PUT", "policies/%2F/short", {"pattern": "^delay$", "definition": {"message-ttl": 3_600_000}})
+
+    def import_definitions():
+        return target.varve("definitions", "import", "-", stdin=json.dumps(old.get("definitions")))
+
+    import_definitions()
+    old.call("PUT", "queues/%2F/work", {"durable": True, "arguments": {"x-expires": 3_600_000}})
+    old.call("DELETE", "policies/%2F/short")
+    source.varve("queue", "send", "delay", "task")
+    command = move(source, "--all", "--management", f"http://{source[1].http}")
+    assert 'varve has no queue "work"' in target.varve(*command, code=8)
+    assert 'policy "short"' in import_definitions()
+    assert "message-ttl of 3600000" in target.varve(*command, code=8)
+    new.call("DELETE", "policies/%2F/short")
+    assert target.cli.json(*command)["moved"] == 1
+
+
 def test_follow_takes_an_unfit_message_only_once(source, target, old, new, name):
     old.queue_declare(name)
     new.queue_declare(name, arguments={"x-max-length-bytes": 100})

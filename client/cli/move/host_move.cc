@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 #include <utility>
+#include <variant>
 
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/terminal.h"
@@ -18,6 +19,29 @@ constexpr uint64_t kTurnMessages = 10'000;
 
 Status NotEmpty(const std::string& what, std::string advice) {
   return SourceError(Reason::QUEUE_NOT_EMPTY, what, std::move(advice));
+}
+
+const QueueField* FieldNamed(const QueueTable& table, const std::string& name) {
+  const auto found = std::ranges::find(table, name, &QueueField::name);
+  return found == table.end() ? nullptr : &*found;
+}
+
+bool HasSetting(const QueueDescription& queue, const std::string& key) {
+  return FieldNamed(queue.arguments, "x-" + key) != nullptr ||
+         FieldNamed(queue.effective_policy, key) != nullptr;
+}
+
+// An import deletes no policy, so varve may still have one that the source has given up.
+Status CheckPolicyOfTarget(const QueueDescription& target, const ListedQueue& source) {
+  for (const auto& [key, limit] : source.limits) {
+    const QueueField* const field = FieldNamed(target.effective_policy, key);
+    const int64_t* const value = field == nullptr ? nullptr : std::get_if<int64_t>(&field->value);
+    if (value != nullptr && std::cmp_less(*value, limit))
+      return NotEmpty(StrCat("a policy in varve gives it a ", key, " of ", *value,
+                             ", which is stricter than what the source shows"),
+                      "Change or delete that policy, or set it at the source too.");
+  }
+  return {};
 }
 
 }  // namespace
@@ -64,7 +88,6 @@ Status HostMove::List() {
   const Result<std::vector<ListedQueue>> listed = ListSourceQueues(address_, barred ? 0 : *version);
   if (barred && !(listed.ok() && listed->empty())) return version.status();
   if (!listed.ok()) return listed.status();
-  next_listing_ = now + kListingInterval;
   std::set<std::string> names;
   for (const ListedQueue& each : *listed) {
     if (each.exclusive) continue;  // It ends with its connection, and no other one can read it.
@@ -76,6 +99,42 @@ Status HostMove::List() {
   }
   if (all)
     std::erase_if(queues_, [&names](const auto& each) { return !names.contains(each.first); });
+  Status compared = CompareWithTarget();
+  if (compared.ok()) next_listing_ = now + kListingInterval;
+  return compared;
+}
+
+// Any queue may be the target of dead letters, so an empty one must exist and stay alive too.
+Status HostMove::CompareWithTarget() {
+  const Result<std::vector<QueueDescription>> listed = target_.List();
+  if (!listed.ok())
+    return listed.status().reason() == "UNKNOWN_VIRTUAL_HOST" ? Status() : listed.status();
+  std::map<std::string, const QueueDescription*> targets;
+  for (const QueueDescription& each : *listed) targets[each.name] = &each;
+  const auto missing = std::ranges::find_if(queues_, [&](const auto& each) {
+    const std::optional<ListedQueue>& source = each.second.listed;
+    return source && !source->stream && !source->auto_delete && !each.first.starts_with("amq.") &&
+           !targets.contains(each.first);
+  });
+  for (auto& [name, queue] : queues_) {
+    queue.unsafe_target = {};
+    if (!queue.listed || !targets.contains(name)) continue;
+    const QueueDescription& target = *targets.at(name);
+    queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
+    if (missing != queues_.end() && HasSetting(target, "dead-letter-exchange"))
+      queue.unsafe_target =
+          NotEmpty("varve has no queue " + QuoteText(missing->first) +
+                       ", which may be the target of its dead letters",
+                   "Create it with 'varve definitions import', and run the command again.");
+    if (options_.dry_run || !HasSetting(target, "expires")) continue;
+    // A declaration starts x-expires again. If it is refused, a later listing finds the queue gone.
+    const NewQueue same{.name = name,
+                        .arguments = target.arguments,
+                        .transient = !target.durable,
+                        .auto_delete = target.auto_delete};
+    if (const Result<bool> renewed = target_.Create(same); !renewed.ok())
+      warn_(About(queue, renewed.status()));
+  }
   return {};
 }
 
@@ -127,6 +186,7 @@ Status HostMove::Obstacle(const Queue& queue) const {
   if (queue.listed->stream)
     return NotEmpty("it is a stream, which cannot be moved",
                     "Copy what you need of it into a topic, and delete it.");
+  if (!queue.unsafe_target.ok()) return queue.unsafe_target;
   if (!queue.listed->drops_returned || options_.accept_last_delivery) return {};
   return NotEmpty(
       "it has a delivery limit, or the management API does not show its "

@@ -35,6 +35,7 @@ class HostMove {
     QueueMover mover;
     std::optional<ListedQueue> listed = std::nullopt;
     Status error = {};
+    Status unsafe_target = {};  // why varve would lose messages that the source keeps
     bool given_up = false;  // Another attempt would only use up deliveries of its first message.
   };
 
@@ -63,6 +64,7 @@ class HostMove {
  private:
   Queue& Add(const std::string& name);
   Status List();
+  Status CompareWithTarget();
   Status Measure();
   [[nodiscard]] Status Obstacle(const Queue& queue) const;
   void GiveTurn(Queue& queue);

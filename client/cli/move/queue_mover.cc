@@ -47,8 +47,11 @@ Result<QueueMover::Room> QueueMover::RoomInTarget() const {
   const Result<QueueDescription> queue = parts_->target.Describe(name_);
   if (queue.status().reason() == "UNKNOWN_QUEUE" ||
       queue.status().reason() == "UNKNOWN_VIRTUAL_HOST")
-    return SourceError(Reason::UNKNOWN_QUEUE, "varve has no queue of this name",
-                       "Create it with 'varve definitions import', and run the command again.");
+    return SourceError(
+        Reason::UNKNOWN_QUEUE, "varve has no queue of this name",
+        name_.starts_with("amq.")
+            ? "Let its consumers empty it, because only the broker gives such names."
+            : "Create it with 'varve definitions import', and run the command again.");
   if (!queue.ok()) return queue.status();
   const QueueStatistics& held = queue->statistics;
   const auto left = [](uint64_t limit, uint64_t used) {

@@ -202,6 +202,11 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
                       each.contains("type") && each["type"] == "stream",
                       counted ? std::optional(each["messages"].get<uint64_t>()) : std::nullopt,
                       DropsReturnedMessages(each, version)});
+    for (const char* key : kDroppingLimits) {
+      uint64_t& limit = queues.back().limits[key] = UINT64_MAX;
+      for (const nlohmann::json& value : ValuesOf(each, key))
+        if (value.is_number_unsigned()) limit = std::min(limit, value.get<uint64_t>());
+    }
   }
   return queues;
 }

@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_MOVE_SOURCE_ADDRESS_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -37,6 +38,9 @@ Result<SourceAddress> ParseSourceUrl(std::string_view url);
 // An error of the source. It is retryable if its reason is.
 Status SourceError(Reason reason, const std::string& what, std::string advice);
 
+// The settings by which a queue drops messages that nobody has read.
+inline constexpr const char* kDroppingLimits[] = {"message-ttl", "max-length", "max-length-bytes"};
+
 struct ListedQueue {
   std::string name;
   bool exclusive = false;
@@ -46,6 +50,8 @@ struct ListedQueue {
   std::optional<uint64_t> messages = std::nullopt;
   // It has a delivery limit, so it may drop a message that returns.
   bool drops_returned = false;
+  // The lowest value that its arguments and policies give to each key of kDroppingLimits.
+  std::map<std::string, uint64_t> limits = {};
 };
 // The queues of the address's virtual host, from RabbitMQ's management API. AMQP itself cannot list
 // them. `version` is that of MessageSource::RabbitMqVersion.
