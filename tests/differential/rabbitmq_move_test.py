@@ -1,4 +1,4 @@
-"""The steps of docs/guides/moving-from-rabbitmq.md, against a real RabbitMQ and with applications that have narrow rights."""
+"""The steps of docs/guides/moving-from-rabbitmq.md, against a real RabbitMQ and applications with narrow rights."""
 import contextlib
 import functools
 import os
