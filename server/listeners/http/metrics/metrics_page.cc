@@ -242,9 +242,11 @@ void AddMirrors(Page& page, const std::vector<MirrorMetrics>& mirrors) {
     Page::AddGauge(seconds, static_cast<double>(one.lag_ms) / 1e3, {{"mirror", one.mirror}});
   MetricFamily& records =
       page.Add("varve_mirror_lag_records", MetricType::Gauge,
-               "Offsets that the mirrored partitions led here still have to copy.");
+               "Offsets that the mirrored partitions led here still have to copy; absent while "
+               "that is not known.");
   for (const MirrorMetrics& one : mirrors)
-    Page::AddGauge(records, static_cast<double>(one.lag_records), {{"mirror", one.mirror}});
+    if (one.lag_records >= 0)
+      Page::AddGauge(records, static_cast<double>(one.lag_records), {{"mirror", one.mirror}});
   MetricFamily& stopped = page.Add("varve_mirror_stopped_partitions", MetricType::Gauge,
                                    "Mirrored partitions led here that a problem has stopped.");
   for (const MirrorMetrics& one : mirrors)

@@ -71,6 +71,8 @@ void AddHealth(const std::string& name, const stored::MirrorValue& mirror, pb::M
                uint64_t copied_bytes, MirrorHealth* health) {
   AddUpPartitions(&status);
   MirrorMetrics metrics{name, status.lag_ms(), status.lag_records(), 0, copied_bytes};
+  if (!std::ranges::all_of(status.partitions(), &pb::MirrorPartition::checked))
+    metrics.lag_records = -1;
   for (const pb::MirrorProblem& problem : status.problems()) {
     const bool stops = problem.blocking() && problem.has_partition();
     if (stops) ++metrics.stopped_partitions;
