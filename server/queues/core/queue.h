@@ -124,7 +124,7 @@ class Queue {
   std::string saved_progress_;
   MonoTime used_at_;
   bool had_pending_messages_ = false;  // at the end of the last Advance
-  bool holds_moved_ = false;  // It has not been empty since a moved message arrived.
+  bool holds_moved_ = false;           // It has not been empty since a moved message arrived.
 };
 
 }  // namespace varve::server::queues
