@@ -42,7 +42,7 @@ def mirror_maker(cluster: Cluster, kafka: System, topic: str) -> Iterator[list[i
     with (cluster.directory / "mirror-maker.log").open("w") as log:
         process = subprocess.Popen(
             ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp",
-             registry_clients.java_classpath(), "org.apache.kafka.connect.mirror.MirrorMaker", settings,
+             registry_clients.connect_classpath(), "org.apache.kafka.connect.mirror.MirrorMaker", settings,
              "--clusters", "varve"], stdout=log, stderr=log)
     try:
         yield [process.pid]

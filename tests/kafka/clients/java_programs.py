@@ -3,7 +3,7 @@ import contextlib
 import subprocess
 import sys
 
-from registry_clients import java_classpath
+from registry_clients import connect_classpath, java_classpath
 from kafka_cluster import run, wait_for
 
 # These programs are short-lived, so the optimising compiler would only cost time.
@@ -32,7 +32,8 @@ TOOLS = {
 
 
 def java(program, *arguments):
-    return [*JAVA, "-cp", java_classpath(), program, *arguments]
+    classpath = connect_classpath() if str(program).startswith("org.apache.kafka.connect.") else java_classpath()
+    return [*JAVA, "-cp", classpath, program, *arguments]
 
 
 def tool(bootstrap, name, *arguments, stdin=None):

@@ -59,7 +59,12 @@ def python(requirements=HERE / "requirements.txt"):
 def java_classpath(pom=HERE / "java/pom.xml"):
     need("java", "mvn")
     return install("Maven Central", [pom],
-                   ["mvn", "--batch-mode", "--quiet", COPY_DEPENDENCIES, "-DoutputDirectory=lib"]) / "lib/*"
+                   ["mvn", "--batch-mode", "--quiet", "--file", pom.name, COPY_DEPENDENCIES,
+                    "-DoutputDirectory=lib"]) / "lib/*"
+
+
+def connect_classpath():
+    return java_classpath(HERE / "java/connect.pom.xml")
 
 
 def node_modules():

@@ -1,4 +1,4 @@
-<!-- Kafka's own jars: the tools, Streams, Connect, MirrorMaker 2, and a broker to migrate from. -->
+<!-- Kafka's own jars: the tools, Streams, and a broker to migrate from. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>varve</groupId>
@@ -7,8 +7,6 @@
   <packaging>pom</packaging>
   <properties>
     <kafka.version>4.4.0</kafka.version>
-    <!-- The file connectors and MirrorMaker 2 run on the newer Connect runtime. -->
-    <connectors.version>4.3.1</connectors.version>
   </properties>
   <dependencies>
     <dependency>
@@ -25,26 +23,6 @@
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-streams</artifactId>
       <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-runtime</artifactId>
-      <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-file</artifactId>
-      <version>${connectors.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-json</artifactId>
-      <version>${kafka.version}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>connect-mirror</artifactId>
-      <version>${connectors.version}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
