@@ -334,6 +334,24 @@ def test_a_queue_with_moved_messages_does_not_expire(source, target, old, new, n
     wait_for(lambda: api.send("GET", f"queues/%2F/{name}").status == 404, "the emptied queue to expire")
 
 
+def test_delayed_messages_stay_until_their_expiring_target_has_a_consumer(source, target, old, new, name):
+    delay = {"x-message-ttl": 600_000, "x-dead-letter-exchange": "amq.direct"}
+    for channel in (old, new):
+        channel.queue_declare(name, arguments=delay)
+        channel.queue_declare(name + "-work", arguments={"x-expires": 600_000})
+        channel.queue_bind(name + "-work", "amq.direct", name)
+    fill(old, name, range(3))
+    command = move(source, name, "--management", f"http://{source[1].http}")
+    [report] = target.cli.json(*command, code=8)["queues"]
+    assert report["left"] == 3 and "would expire first" in report["error"]
+    tag = new.basic_consume(name + "-work", lambda *_: None)
+    assert target.cli.json(*command)["moved"] == 3
+    new.basic_cancel(tag)
+    assert "would expire first" in target.cli.json(*command, code=8)["queues"][0]["error"]
+    for channel in (old, new):
+        channel.queue_delete(name + "-work")
+
+
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):
     for channel in (old, new):
         channel.queue_declare(name)

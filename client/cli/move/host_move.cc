@@ -26,9 +26,32 @@ const QueueField* FieldNamed(const QueueTable& table, const std::string& name) {
   return found == table.end() ? nullptr : &*found;
 }
 
-bool HasSetting(const QueueDescription& queue, const std::string& key) {
-  return FieldNamed(queue.arguments, "x-" + key) != nullptr ||
-         FieldNamed(queue.effective_policy, key) != nullptr;
+const QueueField* SettingOf(const QueueDescription& queue, const std::string& key) {
+  const QueueField* const argument = FieldNamed(queue.arguments, "x-" + key);
+  return argument != nullptr ? argument : FieldNamed(queue.effective_policy, key);
+}
+
+const std::string* TextSettingOf(const QueueDescription& queue, const std::string& key) {
+  const QueueField* const field = SettingOf(queue, key);
+  return field == nullptr ? nullptr : std::get_if<std::string>(&field->value);
+}
+
+// The dead letters of a queue without consumers must not go to one of the `expiring` queues.
+Status CheckDeadLetterTargets(const QueueDescription& from,
+                              const std::vector<QueueDescription>& expiring) {
+  const std::string* const exchange = TextSettingOf(from, "dead-letter-exchange");
+  const std::string* const key = TextSettingOf(from, "dead-letter-routing-key");
+  if (exchange == nullptr || from.statistics.consumers > 0) return {};
+  for (const QueueDescription& to : expiring) {
+    const bool reached =
+        exchange->empty() ? key == nullptr || *key == to.name
+                          : std::ranges::count(to.bindings, *exchange, &QueueBinding::exchange) > 0;
+    if (reached && to.name != from.name)
+      return NotEmpty("its dead letters may go to " + QuoteText(to.name) +
+                          ", which has no consumer in varve and would expire first",
+                      "Start that queue's consumers, or keep it alive with --follow.");
+  }
+  return {};
 }
 
 // An import deletes no policy, so varve may still have one that the source has given up.
@@ -104,6 +127,18 @@ Status HostMove::List() {
   return compared;
 }
 
+// The queues whose x-expires runs out after this command, with their bindings.
+std::vector<QueueDescription> HostMove::FindExpiring(const std::vector<QueueDescription>& all) {
+  std::vector<QueueDescription> expiring;
+  if (options_.follow || options_.dry_run) return expiring;
+  for (const QueueDescription& each : all) {
+    if (each.statistics.consumers > 0 || SettingOf(each, "expires") == nullptr) continue;
+    const Result<QueueDescription> described = target_.Describe(each.name);
+    expiring.push_back(described.ok() ? *described : each);
+  }
+  return expiring;
+}
+
 // Any queue may be the target of dead letters, so an empty one must exist and stay alive too.
 Status HostMove::CompareWithTarget() {
   const Result<std::vector<QueueDescription>> listed = target_.List();
@@ -116,17 +151,21 @@ Status HostMove::CompareWithTarget() {
     return source && !source->stream && !source->auto_delete && !each.first.starts_with("amq.") &&
            !targets.contains(each.first);
   });
+  const std::vector<QueueDescription> expiring = FindExpiring(*listed);
   for (auto& [name, queue] : queues_) {
     queue.unsafe_target = {};
+    queue.moved_are_unsafe = false;
     if (!queue.listed || !targets.contains(name)) continue;
     const QueueDescription& target = *targets.at(name);
-    queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
-    if (missing != queues_.end() && HasSetting(target, "dead-letter-exchange"))
+    queue.unsafe_target = CheckDeadLetterTargets(target, expiring);
+    queue.moved_are_unsafe = !queue.unsafe_target.ok() && target.statistics.ready > 0;
+    if (queue.unsafe_target.ok()) queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
+    if (missing != queues_.end() && SettingOf(target, "dead-letter-exchange") != nullptr)
       queue.unsafe_target =
           NotEmpty("varve has no queue " + QuoteText(missing->first) +
                        ", which may be the target of its dead letters",
                    "Create it with 'varve definitions import', and run the command again.");
-    if (options_.dry_run || !HasSetting(target, "expires")) continue;
+    if (options_.dry_run || SettingOf(target, "expires") == nullptr) continue;
     // A declaration starts x-expires again. If it is refused, a later listing finds the queue gone.
     const NewQueue same{.name = name,
                         .arguments = target.arguments,
@@ -182,6 +221,7 @@ void HostMove::GiveTurn(Queue& queue) {
 // Why the command takes none of the queue's ready messages. A dry run also finds the obstacles of
 // messages that arrive later.
 Status HostMove::Obstacle(const Queue& queue) const {
+  if (queue.moved_are_unsafe) return queue.unsafe_target;
   if (!queue.listed || (queue.mover.depth().ready == 0 && !options_.dry_run)) return {};
   if (queue.listed->stream)
     return NotEmpty("it is a stream, which cannot be moved",

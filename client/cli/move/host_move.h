@@ -35,7 +35,8 @@ class HostMove {
     QueueMover mover;
     std::optional<ListedQueue> listed = std::nullopt;
     Status error = {};
-    Status unsafe_target = {};  // why varve would lose messages that the source keeps
+    Status unsafe_target = {};      // why varve would lose messages that the source keeps
+    bool moved_are_unsafe = false;  // That also holds for messages that varve has already.
     bool given_up = false;  // Another attempt would only use up deliveries of its first message.
   };
 
@@ -64,6 +65,7 @@ class HostMove {
  private:
   Queue& Add(const std::string& name);
   Status List();
+  std::vector<QueueDescription> FindExpiring(const std::vector<QueueDescription>& all);
   Status CompareWithTarget();
   Status Measure();
   [[nodiscard]] Status Obstacle(const Queue& queue) const;
