@@ -24,6 +24,12 @@ void LinkTable::NoteConnection(NodeId node, raft::Lane lane, bool up) {
   if (!up) link.report = {};
 }
 
+void LinkTable::NoteHeard(NodeId node, MonoTime now) {
+  Link& link = links_.at(node);
+  if (!Hears(node, now)) link.heard_since = now;
+  link.heard = now;
+}
+
 void LinkTable::NoteReport(NodeId node, LinkReport report) {
   links_.at(node).report = std::move(report);
 }
@@ -50,6 +56,13 @@ bool LinkTable::ShowsLife(NodeId node, MonoTime now) const {
   return Hears(node, now) || std::ranges::any_of(links_, [node](const auto& other) {
            return std::ranges::count(other.second.report.links, node) > 0;
          });
+}
+
+bool LinkTable::HeardMajoritySince(MonoTime since, MonoTime now) const {
+  const auto heard = std::ranges::count_if(links_, [&](const auto& one) {
+    return Hears(one.first, now) && one.second.heard_since <= since;
+  });
+  return 2 * (heard + 1) > std::ssize(links_) + 1;
 }
 
 bool LinkTable::Works(NodeId node, MonoTime now) const {

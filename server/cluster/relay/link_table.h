@@ -30,7 +30,7 @@ class LinkTable {
   void Remove(NodeId node);
   void NoteConnection(NodeId node, raft::Lane lane, bool up);
   // Something has arrived on the node's own control connection.
-  void NoteHeard(NodeId node, MonoTime now) { links_.at(node).heard = now; }
+  void NoteHeard(NodeId node, MonoTime now);
   void NoteReport(NodeId node, LinkReport report);
   // The node's host refused a connection. That ends a route whose relay has lost the node too.
   void NoteRefused(NodeId node, MonoTime now);
@@ -40,6 +40,8 @@ class LinkTable {
   [[nodiscard]] bool IsConnected(NodeId node, raft::Lane lane) const;
   // Whether this broker has heard the node lately, or another reports a working link to it.
   [[nodiscard]] bool ShowsLife(NodeId node, MonoTime now) const;
+  // Whether this broker and those that it has heard without a break since then are a majority.
+  [[nodiscard]] bool HeardMajoritySince(MonoTime since, MonoTime now) const;
   [[nodiscard]] LinkReport ReportFor(NodeId node, MonoTime now) const;
   // The relay for `node`, or the node itself.
   [[nodiscard]] NodeId NextHop(NodeId node) const { return links_.at(node).hop; }
@@ -48,6 +50,7 @@ class LinkTable {
   struct Link {
     std::array<bool, raft::kLanes> up{};
     std::optional<MonoTime> heard;
+    MonoTime heard_since;  // the end of its last silence
     LinkReport report;
     NodeId hop;
     NodeId best_hop;

@@ -82,7 +82,9 @@ bool RelayTransport::HasStopped(NodeId node) const {
   const MonoTime now = clock_.Now();
   if (!refused || now - *refused > kRecently) return false;
   const std::lock_guard lock(mutex_);
-  return peers_.contains(node) && !links_.ShowsLife(node, now);
+  // After a break in the network, the links return one by one.
+  return peers_.contains(node) && !links_.ShowsLife(node, now) &&
+         links_.HeardMajoritySince(now - kRecently, now);
 }
 
 bool RelayTransport::IsConnected(NodeId node) const {

@@ -132,6 +132,11 @@ TEST_F(HandoverTest, ABrokerThatMayLiveKeepsItsExclusiveQueues) {
       [&] { cluster_.node(owner).Freeze(); }, [&] { cluster_.Isolate(owner); },
       [&] { RejectBetween(leader, owner); },
       [&] {
+        for (size_t node = 0; node < 3; ++node) RejectBetween(node, (node + 1) % 3);
+        cluster_.scheduler.RunFor(kSecond);
+        cluster_.network.Heal();
+      },
+      [&] {
         for (const size_t other : {leader, (leader + 2) % 3})
           cluster_.network.Reject(cluster_.node(other).id(), owner_id);
       }};
