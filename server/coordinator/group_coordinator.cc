@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 
 namespace varve::server {
 namespace {
@@ -16,6 +17,17 @@ constexpr size_t kMarkBytes = 256 * limits::kKiB;
 // What a heartbeat writes beside its subscription, and each name of that beside its bytes.
 constexpr size_t kHeartbeatBytes = 512;
 constexpr size_t kNameBytes = 4;
+// The letters of the last member's records are normally written within this time.
+constexpr int64_t kDeadLetterPatienceMs = 10'000;
+
+bool AwaitsDeadLetters(const Group& group) {
+  return std::ranges::any_of(group.windows, [](const auto& window) {
+    return std::ranges::any_of(window.second.progress.ranges, [](const StoredShareRange& range) {
+      return range.state == StoredRecordState::kExhausted ||
+             range.state == StoredRecordState::kRejected;
+    });
+  });
+}
 
 size_t BytesToWrite(const MemberHeartbeat& beat) {
   size_t bytes = kHeartbeatBytes + beat.client_id.size();
@@ -41,7 +53,11 @@ GroupCoordinator::GroupCoordinator(uint32_t number, Partition& partition,
              }}),
       self_(std::make_shared<GroupCoordinator*>(this)),
       log_("the groups", partition, parts.store, parts.clock, parts.flusher, parts.flush_interval,
-           MakeOwner()) {}
+           MakeOwner()),
+      conditions_(std::make_shared<Partition::ConditionSource>(
+          [this](std::vector<Condition>* out) { AddConditions(out); })) {
+  partition.AddConditionSource(conditions_);
+}
 
 GroupCoordinator::~GroupCoordinator() {
   *self_ = nullptr;
@@ -99,6 +115,23 @@ void GroupCoordinator::OnSettled(GroupCore* core) {
   if (core != nullptr) WakeWaiting(*core);
   WakeForTransactions(std::exchange(transaction_ended_, false));
   ArmTimer();
+}
+
+// Only a member's fetch makes a partition's new leader load a window and write its dead letters.
+void GroupCoordinator::AddConditions(std::vector<Condition>* out) const {
+  const GroupCore* const core = log_.deciding();
+  if (core == nullptr) return;
+  for (const auto& [name, settings] : core->settings()) {
+    const auto group = core->groups().find(name);
+    if (group == core->groups().end() || !group->second.members.empty()) continue;
+    const int64_t idle_ms = parts_.clock.Wall() - group->second.idle_since.value_or(WallTime{});
+    if (idle_ms >= kDeadLetterPatienceMs && AwaitsDeadLetters(group->second))
+      out->push_back({ConditionCode::kDeadLettersBlocked, 0,
+                      absl::StrCat("share group \"", EscapeText(name),
+                                   "\" has failed records without dead letters, and no member; "
+                                   "they are written when a member fetches again"),
+                      NodeId{}, partition_.group()});
+  }
 }
 
 // --- Transactions

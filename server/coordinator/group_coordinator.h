@@ -167,6 +167,7 @@ class GroupCoordinator final : public Coordinator {
   void ArmTimer();
   void Review();
   void Count(GroupCore& core);
+  void AddConditions(std::vector<Condition>* out) const;
   void Charge(size_t share_bytes);
   void ForgetCounts(const std::set<std::string>& groups);
 
@@ -186,6 +187,7 @@ class GroupCoordinator final : public Coordinator {
   size_t charged_ = 0;             // to BrokerMemory::share_groups
   std::shared_ptr<GroupCoordinator*> self_;
   Log log_;
+  std::shared_ptr<const Partition::ConditionSource> conditions_;
 };
 
 }  // namespace varve::server

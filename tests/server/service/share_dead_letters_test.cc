@@ -106,10 +106,12 @@ class ShareDeadLetters : public GroupCluster {
   }
   std::string Blocked() {
     std::string causes;
-    const auto broker =
-        cluster.Ask(Leader(), &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-    for (const Condition& condition : broker.value().conditions)
-      if (condition.code == ConditionCode::kDeadLettersBlocked) causes += condition.cause;
+    for (size_t node = 0; node < 3; ++node) {
+      const auto broker =
+          cluster.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+      for (const Condition& condition : broker.value().conditions)
+        if (condition.code == ConditionCode::kDeadLettersBlocked) causes += condition.cause;
+    }
     return causes;
   }
   void Trim(int64_t offset) {
@@ -162,6 +164,7 @@ TEST_F(ShareDeadLetters, WaitForTheirTopicAcrossACrashAndAreReported) {
   cluster.node(victim).Start();
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.scheduler.RunFor(120 * kSecond);
+  EXPECT_THAT(Blocked(), HasSubstr("and no member"));
   EXPECT_THAT(Fetch(), IsEmpty());
   ASSERT_TRUE(cluster.CreateTopic("dead", 2, 3).ok());
   cluster.scheduler.RunFor(10 * kSecond);
