@@ -54,28 +54,15 @@ std::string AclWarning(const Acl& acl, std::string_view what) {
 constexpr std::string_view kNarrowedAcl =
     "reach beyond the mirror's topics and groups, and are not copied for the rest";
 constexpr std::string_view kSettledAcl =
-    "differ from the source's, and stay as they are for the clients that work here";
+    "differ from the source's: they are neither created nor deleted, because clients work here";
 
-// A settled user may gain a right on a group or a transactional id, but loses none. An allowance
-// must not arrive without a denial that restricts it.
-void Withhold(const AclScope& scope, const Acls& present, Acls* wanted, Names* warnings) {
-  std::vector<Acl> denials;
-  for (const bool allow : {false, true}) {
-    std::erase_if(*wanted, [&](const Acl& acl) {
-      if (acl.allow != allow || present.contains(acl)) return false;
-      const AclTarget target = AclTarget::Of(acl);
-      const auto restricts = [&](const Acl& denial) {
-        const AclTarget denied = AclTarget::Of(denial);
-        return denial.kind == acl.kind && MayApplyToOneOf(acl, {HolderOf(denial)}) &&
-               (denied.Covers(target) || target.Covers(denied));
-      };
-      const bool may_gain = allow && acl.kind != AclKind::kTopic && acl.kind != AclKind::kCluster;
-      if (may_gain ? std::ranges::none_of(denials, restricts) : !scope.IsSettled(acl)) return false;
-      if (!allow) denials.push_back(acl);
-      warnings->insert(AclWarning(acl, kSettledAcl));
-      return true;
-    });
-  }
+bool IsOnGroupOrId(const Acl& acl) {
+  return acl.kind != AclKind::kTopic && acl.kind != AclKind::kCluster;
+}
+
+Acl ForUser(Acl acl, const std::string& user) {
+  acl.user = user;
+  return acl;
 }
 
 }  // namespace
@@ -108,11 +95,16 @@ AclScope::AclScope(const MirrorScope& scope, const SourceMetadata& source, const
     writable_.insert(topic->name);
     if (!topic->mirrored) (topic->mirror != nullptr ? settled_ : in_use).insert(topic->name);
   }
-  // The users of promoted topics, whichever mirror has brought them, and this cluster's own.
-  for (const Acl& acl : present)
-    if (acl.kind == AclKind::kTopic && acl.allow &&
-        (IsSettled(acl) || (!created.contains(acl) && AclTarget::Of(acl).CoversAny(in_use))))
+  // The users of promoted topics, whichever mirror has brought them, and this cluster's own. An own
+  // topic that is open to all counts as one user without a name, so that it freezes nobody else.
+  for (const Acl& acl : present) {
+    if (acl.kind != AclKind::kTopic || !acl.allow) continue;
+    if (IsSettled(acl)) {
       settled_users_.insert(HolderOf(acl));
+    } else if (!created.contains(acl) && AclTarget::Of(acl).CoversAny(in_use)) {
+      settled_users_.insert(HolderOf(acl) == kWildcard ? "" : acl.user);
+    }
+  }
 }
 
 bool AclScope::IsSettled(const Acl& acl) const {
@@ -155,6 +147,36 @@ std::set<AclTarget> AclScope::OwnedTargets(AclKind kind, const Names& names,
   return owned;
 }
 
+// A settled user may gain a right on a group or a transactional id, but loses none. So a denial for
+// everybody arrives only for the other `users`, and no allowance arrives without its denials.
+void AclScope::Withhold(const Names& users, Acls* wanted, Names* warnings) const {
+  std::vector<Acl> denials;
+  const auto lacks_denial = [&](const Acl& acl) {
+    return std::ranges::any_of(denials, [&, target = AclTarget::Of(acl)](const Acl& denial) {
+      const AclTarget denied = AclTarget::Of(denial);
+      return denial.kind == acl.kind && MayApplyToOneOf(acl, {HolderOf(denial)}) &&
+             (denied.Covers(target) || target.Covers(denied)) &&
+             !wanted->contains(ForUser(denial, acl.user));
+    });
+  };
+  for (const bool allow : {false, true}) {
+    for (const Acl& acl : Acls(*wanted)) {
+      if (acl.allow != allow || present_.contains(acl)) continue;
+      const bool by_name = IsOnGroupOrId(acl) && HolderOf(acl) != kWildcard;
+      const bool settled = by_name ? settled_users_.contains(acl.user) : IsSettled(acl);
+      if (allow && IsOnGroupOrId(acl) ? !lacks_denial(acl) : !settled) continue;
+      wanted->erase(acl);
+      warnings->insert(AclWarning(acl, kSettledAcl));
+      if (allow || !IsOnGroupOrId(acl)) continue;
+      denials.push_back(acl);
+      for (const std::string& user : users)
+        if (acl.user == kWildcard && user != kWildcard && !settled_users_.contains(user) &&
+            wanted->size() <= kMaxMirroredAcls)
+          wanted->insert(ForUser(acl, user));
+    }
+  }
+}
+
 Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems) const {
   std::map<AclKind, std::set<AclTarget>> owned = {
       {AclKind::kTopic, OwnedTargets(AclKind::kTopic, source_topics_, acls)},
@@ -186,7 +208,7 @@ Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems)
       for (; covers_part(); ++part) wanted.insert(Retargeted(acl, *part));
     }
   }
-  Withhold(*this, present_, &wanted, &warnings);
+  Withhold(users, &wanted, &warnings);
   for (const Acl& acl : created_)
     if (AclTarget::Of(acl).prefix && IsSettled(acl) && !wanted.contains(acl))
       warnings.insert(AclWarning(acl, kSettledAcl));

@@ -48,6 +48,7 @@ class AclScope {
   // The widest targets that the mirror owns, of those that `names` or `acls` mention.
   [[nodiscard]] std::set<AclTarget> OwnedTargets(Resource::Kind kind, const Names& names,
                                                  const Acls& acls) const;
+  void Withhold(const Names& users, Acls* wanted, Names* warnings) const;
 
   const MirrorScope& scope_;
   const Acls& present_;

@@ -157,8 +157,22 @@ TEST_F(MirrorOwnershipTest, ADenialTakesNoRightFromThisClustersOwnUsers) {
   AddAtSource({Grant("*", kOnTransaction, "m+", false), Grant("ann", kOnTransaction, "*")});
   Start({"t"}, "t");
   kept.insert(kept.end(), copied.begin(), copied.end());
+  kept.push_back(Grant("ann", kOnTransaction, "m+", false));
+  kept.push_back(Grant("ann", kOnTransaction, "*"));
   EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(kept));
   EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "*" on the transactional id prefix "m" differ)"));
+}
+
+TEST_F(MirrorOwnershipTest, AnOwnTopicThatIsOpenToAllFreezesNoUser) {
+  ASSERT_TRUE(copy.CreateTopic("own", 1, 1).ok());
+  const Acl open = Grant("*", kOnTopic, "own");
+  Must(*Of(copy).security_service, &SecurityService::CreateAcls, CreateAclsRequest{{open}});
+  AddAtSource({Grant("ann", kOnTopic, "t"), Grant("ann", kOnGroup, "g", false)});
+  Start({"t"}, "t");
+  EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray({open, Grant("ann", kOnTopic, "t"),
+                                                        Grant("ann", kOnGroup, "g", false)}));
+  RevokeAllAtSource();
+  EXPECT_THAT(SettledAcls(), ElementsAre(open));
 }
 
 TEST_F(MirrorOwnershipTest, TheSourceChangesNoRightOfThePromotedTopicsClients) {
