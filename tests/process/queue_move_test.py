@@ -348,8 +348,11 @@ def test_delayed_messages_stay_until_their_expiring_target_has_a_consumer(source
     assert target.cli.json(*command)["moved"] == 3
     new.basic_cancel(tag)
     assert "would expire first" in target.cli.json(*command, code=8)["queues"][0]["error"]
-    for channel in (old, new):
-        channel.queue_delete(name + "-work")
+    new.queue_delete(name + "-work")
+    command[command.index(name)] = "--all"
+    reports = target.cli.json(*command, code=8)["queues"]
+    assert "varve has no queue" in next(each["error"] for each in reports if each["name"] == name)
+    old.queue_delete(name + "-work")
 
 
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):

@@ -16,6 +16,9 @@ namespace {
 constexpr auto kListingInterval = std::chrono::seconds(5);
 // With --follow, a long queue makes way for the others after so many messages.
 constexpr uint64_t kTurnMessages = 10'000;
+// The messages of a queue without a TTL may have their own, which the command does not see.
+constexpr int64_t kAssumedDelayMs = 86'400'000;
+constexpr int64_t kExpiryMarginMs = 60'000;
 
 Status NotEmpty(const std::string& what, std::string advice) {
   return SourceError(Reason::QUEUE_NOT_EMPTY, what, std::move(advice));
@@ -36,20 +39,33 @@ const std::string* TextSettingOf(const QueueDescription& queue, const std::strin
   return field == nullptr ? nullptr : std::get_if<std::string>(&field->value);
 }
 
-// The dead letters of a queue without consumers must not go to one of the `expiring` queues.
+int64_t MillisecondsOf(const QueueDescription& queue, const std::string& key, int64_t if_absent) {
+  const QueueField* const field = SettingOf(queue, key);
+  const int64_t* const value = field == nullptr ? nullptr : std::get_if<int64_t>(&field->value);
+  return value == nullptr ? if_absent : *value;
+}
+
+// The dead letters of a queue must not go to one of the `expiring` queues after its end.
 Status CheckDeadLetterTargets(const QueueDescription& from,
                               const std::vector<QueueDescription>& expiring) {
   const std::string* const exchange = TextSettingOf(from, "dead-letter-exchange");
   const std::string* const key = TextSettingOf(from, "dead-letter-routing-key");
   if (exchange == nullptr || from.statistics.consumers > 0) return {};
+  const int64_t delay_ms = MillisecondsOf(from, "message-ttl", kAssumedDelayMs);
+  const auto routes = [&](const QueueBinding& binding) {
+    const std::string& bound = binding.routing_key;
+    return binding.exchange == *exchange && (key == nullptr || bound == *key || bound.empty() ||
+                                             bound.find_first_of("*#") != std::string::npos);
+  };
   for (const QueueDescription& to : expiring) {
-    const bool reached =
-        exchange->empty() ? key == nullptr || *key == to.name
-                          : std::ranges::count(to.bindings, *exchange, &QueueBinding::exchange) > 0;
-    if (reached && to.name != from.name)
+    const bool reached = exchange->empty() ? key == nullptr || *key == to.name
+                                           : std::ranges::any_of(to.bindings, routes);
+    if (reached && to.name != from.name &&
+        MillisecondsOf(to, "expires", 0) - kExpiryMarginMs <= delay_ms)
       return NotEmpty("its dead letters may go to " + QuoteText(to.name) +
                           ", which has no consumer in varve and would expire first",
-                      "Start that queue's consumers, or keep it alive with --follow.");
+                      "Start that queue's consumers, or run the command with --follow until this "
+                      "queue is empty in varve.");
   }
   return {};
 }
@@ -158,13 +174,14 @@ Status HostMove::CompareWithTarget() {
     if (!queue.listed || !targets.contains(name)) continue;
     const QueueDescription& target = *targets.at(name);
     queue.unsafe_target = CheckDeadLetterTargets(target, expiring);
-    queue.moved_are_unsafe = !queue.unsafe_target.ok() && target.statistics.ready > 0;
-    if (queue.unsafe_target.ok()) queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
     if (missing != queues_.end() && SettingOf(target, "dead-letter-exchange") != nullptr)
       queue.unsafe_target =
           NotEmpty("varve has no queue " + QuoteText(missing->first) +
                        ", which may be the target of its dead letters",
                    "Create it with 'varve definitions import', and run the command again.");
+    queue.moved_are_unsafe = !queue.unsafe_target.ok() && target.statistics.ready > 0 &&
+                             target.statistics.consumers == 0;
+    if (queue.unsafe_target.ok()) queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
     if (options_.dry_run || SettingOf(target, "expires") == nullptr) continue;
     // A declaration starts x-expires again. If it is refused, a later listing finds the queue gone.
     const NewQueue same{.name = name,
