@@ -269,7 +269,7 @@ def test_nothing_moves_into_a_queue_that_would_lose_it(make_cluster):
         return target.varve("definitions", "import", "-", stdin=json.dumps(old.get("definitions")))
 
     import_definitions()
-    old.call("PUT", "queues/%2F/work", {"durable": True, "arguments": {"x-expires": 3_600_000}})
+    old.call("PUT", "queues/%2F/work", {"durable": True, "arguments": {"x-expires": 360_000_000}})
     old.call("DELETE", "policies/%2F/short")
     source.varve("queue", "send", "delay", "task")
     command = move(source, "--all", "--management", f"http://{source[1].http}")
