@@ -58,9 +58,10 @@ bool LinkTable::ShowsLife(NodeId node, MonoTime now) const {
          });
 }
 
-bool LinkTable::HeardMajoritySince(MonoTime since, MonoTime now) const {
+bool LinkTable::HasWitnesses(NodeId silent, MonoTime since, MonoTime now) const {
   const auto heard = std::ranges::count_if(links_, [&](const auto& one) {
-    return Hears(one.first, now) && one.second.heard_since <= since;
+    return Hears(one.first, now) && one.second.heard_since <= since &&
+           !Hears(silent, *one.second.heard);
   });
   return 2 * (heard + 1) > std::ssize(links_) + 1;
 }

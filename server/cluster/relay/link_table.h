@@ -40,8 +40,9 @@ class LinkTable {
   [[nodiscard]] bool IsConnected(NodeId node, raft::Lane lane) const;
   // Whether this broker has heard the node lately, or another reports a working link to it.
   [[nodiscard]] bool ShowsLife(NodeId node, MonoTime now) const;
-  // Whether this broker and those that it has heard without a break since then are a majority.
-  [[nodiscard]] bool HeardMajoritySince(MonoTime since, MonoTime now) const;
+  // Whether this broker and its witnesses are a majority. It has heard a witness without a break
+  // from `since` until after `silent` had been silent for too long.
+  [[nodiscard]] bool HasWitnesses(NodeId silent, MonoTime since, MonoTime now) const;
   [[nodiscard]] LinkReport ReportFor(NodeId node, MonoTime now) const;
   // The relay for `node`, or the node itself.
   [[nodiscard]] NodeId NextHop(NodeId node) const { return links_.at(node).hop; }

@@ -82,9 +82,9 @@ bool RelayTransport::HasStopped(NodeId node) const {
   const MonoTime now = clock_.Now();
   if (!refused || now - *refused > kRecently) return false;
   const std::lock_guard lock(mutex_);
-  // After a break in the network, the links return one by one.
+  // In a break of the network, the links fail one by one, and they return one by one.
   return peers_.contains(node) && !links_.ShowsLife(node, now) &&
-         links_.HeardMajoritySince(now - kRecently, now);
+         links_.HasWitnesses(node, now - kRecently, now);
 }
 
 bool RelayTransport::IsConnected(NodeId node) const {
