@@ -18,14 +18,18 @@ constexpr size_t kMarkBytes = 256 * limits::kKiB;
 constexpr size_t kHeartbeatBytes = 512;
 constexpr size_t kNameBytes = 4;
 // The letters of the last member's records are normally written within this time.
-constexpr int64_t kDeadLetterPatienceMs = 10'000;
+constexpr Nanos kUnattendedPatience = 5 * kSecond;
 
-bool AwaitsDeadLetters(const Group& group) {
-  return std::ranges::any_of(group.windows, [](const auto& window) {
-    return std::ranges::any_of(window.second.progress.ranges, [](const StoredShareRange& range) {
-      return range.state == StoredRecordState::kExhausted ||
-             range.state == StoredRecordState::kRejected;
-    });
+bool HasUnattendedDeadLetters(const Group& group, const TopicTable& topics) {
+  const auto awaits_letter = [](const StoredShareRange& range) {
+    return range.state == StoredRecordState::kExhausted ||
+           range.state == StoredRecordState::kRejected;
+  };
+  return std::ranges::any_of(group.windows, [&](const auto& window) {
+    const TopicId topic = window.first.topic;
+    const auto reads = [topic](const auto& member) { return member.second.topics.contains(topic); };
+    return topics.partitions.contains(topic) && std::ranges::none_of(group.members, reads) &&
+           std::ranges::any_of(window.second.progress.ranges, awaits_letter);
   });
 }
 
@@ -118,18 +122,22 @@ void GroupCoordinator::OnSettled(GroupCore* core) {
 }
 
 // Only a member's fetch makes a partition's new leader load a window and write its dead letters.
-void GroupCoordinator::AddConditions(std::vector<Condition>* out) const {
+void GroupCoordinator::AddConditions(std::vector<Condition>* out) {
+  const auto before = std::exchange(unattended_since_, {});
   const GroupCore* const core = log_.deciding();
   if (core == nullptr) return;
+  const MonoTime now = parts_.clock.Now();
   for (const auto& [name, settings] : core->settings()) {
     const auto group = core->groups().find(name);
-    if (group == core->groups().end() || !group->second.members.empty()) continue;
-    const int64_t idle_ms = parts_.clock.Wall() - group->second.idle_since.value_or(WallTime{});
-    if (idle_ms >= kDeadLetterPatienceMs && AwaitsDeadLetters(group->second))
-      out->push_back({ConditionCode::kDeadLettersBlocked, 0,
+    if (settings.delivery.dead_letter_topic.empty() || group == core->groups().end() ||
+        !HasUnattendedDeadLetters(group->second, *parts_.topics.Now()))
+      continue;
+    const MonoTime since = unattended_since_[name] = before.contains(name) ? before.at(name) : now;
+    if (now - since >= kUnattendedPatience)
+      out->push_back({ConditionCode::kDeadLettersBlocked, now - since,
                       absl::StrCat("share group \"", EscapeText(name),
-                                   "\" has failed records without dead letters, and no member; "
-                                   "they are written when a member fetches again"),
+                                   "\" has failed records without dead letters, and no member "
+                                   "reads their topic; start one, so that they are written"),
                       NodeId{}, partition_.group()});
   }
 }

@@ -167,7 +167,7 @@ class GroupCoordinator final : public Coordinator {
   void ArmTimer();
   void Review();
   void Count(GroupCore& core);
-  void AddConditions(std::vector<Condition>* out) const;
+  void AddConditions(std::vector<Condition>* out);
   void Charge(size_t share_bytes);
   void ForgetCounts(const std::set<std::string>& groups);
 
@@ -182,9 +182,10 @@ class GroupCoordinator final : public Coordinator {
   Term permitted_in_;  // where the gate's permits are from
   TransactionGate gate_;
   TimerId timer_;
-  bool reviewing_ = false;         // it is asked which sessions have ended
-  std::set<std::string> counted_;  // groups that have cells
-  size_t charged_ = 0;             // to BrokerMemory::share_groups
+  bool reviewing_ = false;                            // it is asked which sessions have ended
+  std::set<std::string> counted_;                     // groups that have cells
+  std::map<std::string, MonoTime> unattended_since_;  // groups whose dead letters wait for a member
+  size_t charged_ = 0;                                // to BrokerMemory::share_groups
   std::shared_ptr<GroupCoordinator*> self_;
   Log log_;
   std::shared_ptr<const Partition::ConditionSource> conditions_;

@@ -164,6 +164,8 @@ TEST_F(ShareDeadLetters, WaitForTheirTopicAcrossACrashAndAreReported) {
   cluster.node(victim).Start();
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.scheduler.RunFor(120 * kSecond);
+  Blocked();  // The condition counts its age from the first look.
+  cluster.scheduler.RunFor(6 * kSecond);
   EXPECT_THAT(Blocked(), HasSubstr("and no member"));
   EXPECT_THAT(Fetch(), IsEmpty());
   ASSERT_TRUE(cluster.CreateTopic("dead", 2, 3).ok());
@@ -198,6 +200,17 @@ TEST_F(ShareDeadLetters, AreGivenUpWhenTheSettingIsRemoved) {
   Set(kDeadLetterTopic, std::nullopt);
   cluster.scheduler.RunFor(5 * kSecond);
   EXPECT_EQ(Start(), 1);
+  EXPECT_EQ(Blocked(), "");
+}
+
+TEST_F(ShareDeadLetters, OfADeletedTopicAreNotReported) {
+  Reject({"a"});
+  ASSERT_TRUE(cluster
+                  .Ask(*cluster.Controller(), &BrokerService::DeleteTopic,
+                       DeleteTopicRequest{"orders", {}, {}})
+                  .ok());
+  Blocked();
+  cluster.scheduler.RunFor(15 * kSecond);
   EXPECT_EQ(Blocked(), "");
 }
 
