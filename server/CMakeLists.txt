@@ -95,7 +95,7 @@ if(VARVE_GRPC)
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
-  varve_library(varve_mirror DATA_PATH FOLDERS listeners/kafka/mirror
+  varve_library(varve_mirror DATA_PATH FOLDERS mirror
     DEPS varve_kafka varve_proto_v1 PRIVATE_DEPS PkgConfig::RE2 nlohmann_json::nlohmann_json)
   # In a unity build, GCC 12 warns about each coroutine that holds a type of an unnamed namespace.
   target_compile_options(varve_mirror PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)

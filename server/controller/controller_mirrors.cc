@@ -1,4 +1,4 @@
-// Controller: the metadata of mirrors. server/listeners/kafka/mirror decides what it is to be.
+// Controller: the metadata of mirrors. server/mirror decides what it is to be.
 #include <algorithm>
 #include <utility>
 

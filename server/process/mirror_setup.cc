@@ -4,7 +4,7 @@
 #include <string>
 
 #include "server/cluster/broker_watch.h"
-#include "server/listeners/kafka/mirror/source_credentials.h"
+#include "server/mirror/source_credentials.h"
 #include "server/process/logging.h"
 
 namespace varve::server {

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "server/config/config.h"
-#include "server/listeners/kafka/mirror/mirror_host.h"
+#include "server/mirror/mirror_host.h"
 
 namespace varve::server {
 

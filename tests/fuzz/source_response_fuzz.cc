@@ -9,11 +9,11 @@
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "common/record/record_batch_layout.h"
-#include "server/listeners/kafka/mirror/source_client.h"
 #include "server/listeners/kafka/wire/describe_acls.h"
 #include "server/listeners/kafka/wire/describe_configs.h"
 #include "server/listeners/kafka/wire/list_groups.h"
 #include "server/listeners/kafka/wire/offset_fetch.h"
+#include "server/mirror/source_client.h"
 #include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server::mirror {

@@ -19,7 +19,7 @@
 #include "common/record/record_batch_builder.h"
 #include "server/broker.h"
 #include "server/listeners/grpc/grpc_server.h"
-#include "server/listeners/kafka/mirror/mirror_host.h"
+#include "server/mirror/mirror_host.h"
 #include "storage/state_store/state_store.h"
 #include "varve/v1/group.grpc.pb.h"
 #include "varve/v1/log.grpc.pb.h"

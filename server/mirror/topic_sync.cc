@@ -1,0 +1,239 @@
+#include "server/mirror/topic_sync.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "common/base/text.h"
+#include "server/api/broker_service.h"
+#include "server/cluster/topic_settings.h"
+#include "server/controller/entity_key.h"
+#include "server/listeners/kafka/wire/describe_configs.h"
+#include "server/mirror/partition_copy.h"
+
+namespace varve::server::mirror {
+namespace {
+
+// A topic has about 40 settings, and the decoder limits a response's elements.
+constexpr size_t kTopicsPerConfigRequest = 200;
+constexpr int8_t kTopicResource = 2;
+constexpr int8_t kSetOnTopic = 1;
+
+using DescribedTopic = kafka::wire::DescribeConfigsResponse::DescribeConfigsResult;
+
+// These describe the source's brokers and object store, not the records.
+bool IsLocalDecision(std::string_view name) {
+  return name.starts_with("remote.") || name.starts_with("local.retention.") ||
+         name.ends_with(".throttled.replicas");
+}
+
+// Kafka's empty cleanup.policy, and Redpanda's "none", turn retention and compaction off.
+bool KeepsEverything(const DescribedTopic& described) {
+  const auto policy = std::ranges::find_if(
+      described.configs, [](const auto& config) { return config.name == "cleanup.policy"; });
+  if (policy == described.configs.end() || !policy->value) return false;
+  const std::string_view value = ToStd(absl::StripAsciiWhitespace(*policy->value));
+  return value.empty() || value == "none";
+}
+
+// The value that has the same effect here. Redpanda shows a setting that is turned off as -1.
+std::string LocalValue(const std::string& name, const std::string& value, bool keeps_everything) {
+  if (keeps_everything && name == "cleanup.policy") return "delete";
+  if (keeps_everything && (name == "retention.ms" || name == "retention.bytes")) return "-1";
+  if (value == "-1" && name == "delete.retention.ms") return StrCat(kLongestSettingMs);
+  if (value == "-1" && name == "min.cleanable.dirty.ratio") return "0";
+  if (value == "none" && name == "compression.type") return "uncompressed";
+  return value;
+}
+
+Problem TopicWarning(const std::string& topic, std::string message) {
+  return {kTopicRefused, std::move(message), topic, false};
+}
+
+class TopicFollower {
+ public:
+  TopicFollower(MirrorScope& scope, bool dry_run, Problems* problems)
+      : scope_(scope), local_(scope.local), dry_run_(dry_run), problems_(problems) {}
+
+  Async<absl::Status> Follow(const SourceTopic& source, const DescribedTopic& described) {
+    if (described.error_code != kafka::ErrorCode::NONE)
+      co_return MakeError(Reason::SOURCE_FAILED, "its settings cannot be read: ",
+                          DescribeSourceError(described.error_code));
+    const TopicRef topic = local_.catalogue().Find(described.resource_name);
+    if (topic == nullptr) co_return co_await Create(source, described);
+    if (!topic->mirrored || !scope_.Owns(*topic)) co_return absl::OkStatus();
+    if (source.partitions.size() > topic->partitions.size()) {
+      const AddPartitionsRequest more{
+          .name = topic->name,
+          .id = topic->id,
+          .partitions = static_cast<uint32_t>(source.partitions.size())};
+      VARVE_CO_RETURN_IF_ERROR(co_await local_.AddPartitions(more));
+    }
+    AlterTopicRequest alter{.name = topic->name, .id = topic->id, .kafka_ranges = true};
+    alter.set = Settings(described,
+                         std::max(topic->replication_factor, topic->promised_replication_factor));
+    // The source lists this one only while it is set.
+    constexpr char kSegmentOverride[] = "internal.segment.bytes";
+    if (std::ranges::count(alter.set, kSegmentOverride, &TopicSetting::name) == 0)
+      alter.unset.emplace_back(kSegmentOverride);
+    TopicConfig wanted = topic->config;
+    VARVE_CO_RETURN_IF_ERROR(ApplySettings(alter, &wanted));
+    if (wanted == topic->config) co_return absl::OkStatus();
+    const auto altered =
+        co_await local_.Ask(local_.services().broker, &BrokerService::AlterTopic, alter);
+    co_return altered.status();
+  }
+
+ private:
+  Async<absl::Status> Create(const SourceTopic& source, const DescribedTopic& described) {
+    CreateTopicRequest request{.name = described.resource_name,
+                               .partitions = static_cast<uint32_t>(source.partitions.size()),
+                               .replication_factor = scope_.spec.replicas(),
+                               .validate_only = dry_run_,
+                               .kafka_ranges = true};
+    const size_t by_default =
+        std::clamp<size_t>(local_.view().brokers().size(), 1, kMaxDefaultReplicas);
+    request.settings =
+        Settings(described, scope_.spec.replicas() != 0 ? scope_.spec.replicas() : by_default);
+    if (dry_run_) {
+      const auto created =
+          co_await local_.Ask(local_.services().broker, &BrokerService::CreateTopic, request);
+      co_return created.status();
+    }
+    auto mirror = std::make_shared<stored::TopicMirror>();
+    mirror->set_mirror(scope_.spec.name());
+    mirror->set_source_topic_id(StoredId(source.id));
+    const SourceOffsets ends =
+        co_await scope_.source.ListOffsets(source.partitions, SourceClient::Bound::kHighWatermark);
+    VARVE_CO_RETURN_IF_ERROR(ends.status);
+    for (const SourceRoute& route : source.partitions)
+      mirror->add_promoted_ends(ends.offsets.at(route.name).value());
+    request.mirror = std::move(mirror);
+    co_return co_await local_.CreateTopic(request);
+  }
+
+  // The effective values, so that the source's defaults do not turn into this cluster's.
+  std::vector<TopicSetting> Settings(const DescribedTopic& described, size_t replicas) const {
+    const std::string& topic = described.resource_name;
+    const bool keeps_everything = KeepsEverything(described);
+    std::vector<TopicSetting> out;
+    for (const auto& config : described.configs) {
+      const TopicSettingRow* row = FindTopicSetting(config.name);
+      const bool own = config.config_source == kSetOnTopic;
+      if (row == nullptr && own)
+        problems_->push_back(
+            TopicWarning(topic, StrCat("varve has no setting ", QuotedSetting(config.name))));
+      if (row == nullptr || !config.value || IsLocalDecision(config.name) || (!own && !row->acts))
+        continue;
+      TopicSetting setting{config.name, LocalValue(config.name, *config.value, keeps_everything)};
+      TopicConfig trial;
+      if (const absl::Status taken = SetTopicSetting(setting.name, setting.value, &trial, true);
+          !taken.ok()) {
+        problems_->push_back({kTopicRefused, std::string(MessageOf(taken)), topic, row->acts});
+        continue;
+      }
+      if (trial.min_insync_replicas.value_or(1) > static_cast<int64_t>(replicas)) {
+        problems_->push_back(
+            TopicWarning(topic, StrCat("min.insync.replicas is lowered from ", setting.value,
+                                       " to the ", replicas, " replicas here")));
+        setting.value = StrCat(replicas);
+      }
+      out.push_back(std::move(setting));
+    }
+    return out;
+  }
+
+  MirrorScope& scope_;
+  LocalCluster& local_;
+  const bool dry_run_;
+  Problems* const problems_;
+};
+
+// The selected topics of the source that this mirror may create or change.
+std::vector<std::string> FollowedTopics(const MirrorScope& scope, const MirrorRef& mirror,
+                                        const SourceMetadata& metadata, Problems* problems) {
+  for (const std::string& name : metadata.left_out)
+    if (scope.Selects(name))
+      problems->push_back(TopicWarning(name, "it is not copied, because its name begins with __"));
+  std::map<std::string, std::string> by_folded_name;
+  std::vector<std::string> names;
+  for (const auto& [name, source] : metadata.topics) {
+    if (!scope.Selects(name)) continue;
+    const TopicRef topic = scope.local.catalogue().Find(name);
+    const auto refuse = [&, &named = name](std::string message) {
+      problems->push_back({kTopicRefused, std::move(message), named});
+    };
+    const auto [twin, fresh] = by_folded_name.try_emplace(FoldedTopicName(name), name);
+    if (topic != nullptr && mirror != nullptr && scope.Owns(*topic)) {
+      // The copies of its partitions report a topic that cannot follow.
+      if (topic->mirrored && !CheckSameTopic(*topic, metadata)) names.push_back(name);
+    } else if (mirror != nullptr && mirror->promoted()) {
+      continue;  // WatchSource reports its records.
+    } else if (topic != nullptr) {
+      refuse("a topic of this name exists here");
+    } else if (!fresh) {
+      refuse(StrCat("its name differs from ", twin->second, " only in '.' and '_'"));
+    } else if (source.partitions.empty()) {
+      refuse("the source describes it without partitions, and with " +
+             DescribeSourceError(source.error));
+    } else {
+      names.push_back(name);
+    }
+  }
+  return names;
+}
+
+// Event Hubs has no DescribeConfigs. Its topics then keep every record.
+AsyncOr<kafka::wire::DescribeConfigsResponse> DescribeTopics(
+    SourceClient& source, bool has_settings, kafka::wire::DescribeConfigsRequest request) {
+  if (has_settings) co_return co_await source.Ask(source.any_broker(), request, 1, 4);
+  kafka::wire::DescribeConfigsResponse response;
+  for (const auto& asked : request.resources) {
+    DescribedTopic& topic = response.results.emplace_back();
+    topic.resource_name = asked.resource_name;
+    for (const char* name : {"retention.ms", "retention.bytes"}) {
+      auto& config = topic.configs.emplace_back();
+      config.name = name;
+      config.value = "-1";
+      config.config_source = kSetOnTopic;
+    }
+  }
+  co_return response;
+}
+
+}  // namespace
+
+Async<absl::Status> SyncTopics(MirrorScope& scope, MirrorRef mirror, const SourceMetadata& metadata,
+                               Problems* problems) {
+  const std::vector<std::string> names = FollowedTopics(scope, mirror, metadata, problems);
+  TopicFollower follower(scope, mirror == nullptr, problems);
+  const bool has_settings =
+      scope.source.NewestVersion(kafka::wire::DescribeConfigsRequest::kApi) >= 0;
+  if (!has_settings && !names.empty())
+    problems->push_back({kNotCopied,
+                         "the source does not describe topic settings, so the topics keep all "
+                         "records; set their retention after the promotion",
+                         {},
+                         false});
+  for (size_t first = 0; first < names.size(); first += kTopicsPerConfigRequest) {
+    kafka::wire::DescribeConfigsRequest request;
+    for (size_t i = first; i < std::min(names.size(), first + kTopicsPerConfigRequest); ++i)
+      request.resources.push_back({kTopicResource, names[i]});
+    VARVE_CO_ASSIGN_OR_RETURN(const auto response,
+                              co_await DescribeTopics(scope.source, has_settings, request));
+    for (const auto& asked : request.resources) {
+      const std::string& name = asked.resource_name;
+      const auto described =
+          std::ranges::find(response.results, name, &DescribedTopic::resource_name);
+      absl::Status status =
+          MakeError(Reason::SOURCE_FAILED, "the source did not describe its settings");
+      if (described != response.results.end())
+        status = co_await follower.Follow(metadata.topics.at(name), *described);
+      if (!status.ok()) problems->push_back({kTopicRefused, std::string(MessageOf(status)), name});
+    }
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace varve::server::mirror
