@@ -24,7 +24,7 @@ varve_library(varve_server BROKER
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka listeners/kafka/quota listeners/kafka/share SOURCES ${kafka_messages}
+varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages}
   ADMIN "_apis\\.cc$" dynamic_broker_configs
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_kafka_listener DATA_PATH BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
@@ -74,7 +74,7 @@ if(VARVE_GRPC)
 
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc DATA_PATH BROKER
-    FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/peer
+    FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/grpc/services listeners/peer
     ADMIN "_api\\.cc$" "/(exchange|policy|virtual_host)_calls" /convert_ "/(reflection|standard_services)"
       "/peer_(forward|lookup|transaction)_codec"
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal

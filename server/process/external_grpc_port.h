@@ -13,7 +13,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/config/config.h"
 #include "server/listeners/grpc/external_rewriter.h"
-#include "server/listeners/grpc/grpc_server.h"
+#include "server/listeners/grpc/services/grpc_server.h"
 
 namespace varve::server {
 

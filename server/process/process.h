@@ -20,7 +20,7 @@
 #include "server/controller/formation.h"
 #include "server/listeners/console/console.h"
 #include "server/listeners/forward/broker_calls.h"
-#include "server/listeners/grpc/grpc_server.h"
+#include "server/listeners/grpc/services/grpc_server.h"
 #include "server/listeners/http/http_server.h"
 #include "server/listeners/peer/peer_client.h"
 #include "server/listeners/peer/peer_door.h"

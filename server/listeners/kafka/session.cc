@@ -7,7 +7,7 @@
 #include "common/base/error.h"
 #include "server/api/connection_memory.h"
 #include "server/api/connection_registry.h"
-#include "server/listeners/kafka/share/share_sessions.h"
+#include "server/listeners/kafka/share_sessions.h"
 #include "server/listeners/kafka/wire/api_versions.h"
 #include "server/listeners/kafka/wire/fetch.h"
 

@@ -18,7 +18,7 @@
 #include "common/env/random.h"
 #include "common/record/record_batch_builder.h"
 #include "server/broker.h"
-#include "server/listeners/grpc/grpc_server.h"
+#include "server/listeners/grpc/services/grpc_server.h"
 #include "server/mirror/mirror_host.h"
 #include "storage/state_store/state_store.h"
 #include "varve/v1/group.grpc.pb.h"

@@ -1,0 +1,19 @@
+// The methods of varve.v1.BackupService, each bound to the in-process service.
+#ifndef VARVE_SERVER_LISTENERS_GRPC_SERVICES_BACKUP_API_H_
+#define VARVE_SERVER_LISTENERS_GRPC_SERVICES_BACKUP_API_H_
+
+#include <memory>
+
+#include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/raw_service.h"
+
+namespace varve::server {
+
+class BackupService;
+
+// Both arguments must outlive the result.
+std::unique_ptr<RawService> NewBackupApi(const DoorParts& parts, BackupService& service);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_SERVICES_BACKUP_API_H_

@@ -1,0 +1,193 @@
+#include "server/listeners/grpc/services/grpc_server.h"
+
+#include <grpcpp/generic/async_generic_service.h>
+#include <grpcpp/grpcpp.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/api/broker_memory.h"
+#include "server/api/token_login.h"
+#include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/grpc_port.h"
+#include "server/listeners/grpc/http2_meter.h"
+#include "server/listeners/grpc/local_calls.h"
+#include "server/listeners/grpc/queues/queue_api.h"
+#include "server/listeners/grpc/services/backup_api.h"
+#include "server/listeners/grpc/services/login_handler.h"
+#include "server/listeners/grpc/services/mirror_api.h"
+#include "server/listeners/grpc/services/public_api.h"
+#include "server/listeners/grpc/services/security_api.h"
+#include "server/listeners/grpc/services/standard_services.h"
+#include "server/listeners/grpc/stalled_connections.h"
+
+namespace varve::server {
+
+namespace {
+
+// Takes the calls that no method takes.
+class UnknownMethods final : public grpc::CallbackGenericService {
+ public:
+  explicit UnknownMethods(const GrpcPort& port) : port_(port) {}
+  grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override {
+    return port_.Refuse(*call, {grpc::StatusCode::UNIMPLEMENTED, ""});
+  }
+
+ private:
+  const GrpcPort& port_;
+};
+
+class GrpcServerImpl final : public GrpcServer {
+ public:
+  GrpcServerImpl(BrokerService& service, GroupService& groups, TransactionService& transactions,
+                 Gate& gate, WorkPool& workers, const Clock& clock, Executor& timers)
+      : parts_{service, gate, workers, clock, timers, streams_, clients_, nullptr, &local_calls_},
+        api_(NewPublicApi(parts_, groups, transactions)),
+        standard_(parts_) {}
+  ~GrpcServerImpl() override { Shutdown(0); }
+
+  absl::Status Listen(const GrpcServerOptions& options);
+  [[nodiscard]] int port() const override { return port_.number(); }
+  LocalCalls& local_calls() override { return local_calls_; }
+  void SetServing(bool serving) override { standard_.SetServing(serving); }
+  void Shutdown(Nanos grace) override {
+    if (!server_ || std::exchange(down_, true)) return;
+    SetServing(false);
+    port_.Stop();
+    if (grace > 0) streams_.MoveAll();
+    server_->Shutdown(std::chrono::system_clock::now() + std::chrono::nanoseconds(grace));
+    server_->Wait();
+    local_calls_.Close();
+    port_.Close(std::chrono::nanoseconds(std::min(grace, kSecond)));
+  }
+
+ private:
+  absl::Status OpenPort(const GrpcServerOptions& options, grpc::ServerBuilder& builder);
+  void Register(grpc::ServerBuilder& builder, RawService& service) {
+    if (logins_ != nullptr) RequireLogins(service, *logins_, parts_.gate);
+    builder.RegisterService(&service);
+    standard_.Publish(service);
+  }
+
+  OpenStreams streams_;
+  ClientShares clients_;
+  LocalCalls local_calls_;
+  DoorParts parts_;
+  const std::unique_ptr<RawService> api_;
+  std::unique_ptr<RawService> queue_api_;
+  StandardServices standard_;
+  std::unique_ptr<RawService> security_api_;
+  std::unique_ptr<RawService> backup_api_;
+  std::unique_ptr<RawService> mirror_api_;
+  std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
+  UnknownMethods unknown_{port_};
+  std::unique_ptr<grpc::Server> server_;
+  GrpcPort port_;
+  std::shared_ptr<StalledConnections> stalled_;
+  bool down_ = false;
+};
+
+absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
+                                      grpc::ServerBuilder& builder) {
+  Security* security = parts_.gate.security();
+  if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
+  if (security != nullptr || options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc)
+    logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
+  parts_.logins = logins_.get();
+  const auto meter = [this](const RelayClient& client, std::function<void()> wake) {
+    return NewHttp2Meter(
+        parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
+        [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake));
+  };
+  const char* const name = options.external != nullptr ? "external_grpc" : "grpc";
+  if (options.budget != nullptr) {
+    stalled_ = std::make_shared<StalledConnections>(options.budget, name);
+    stalled_->Watch(parts_.clock, parts_.timers);
+  }
+  return port_.Open(
+      {.acceptor = {.name = name, .address = options.address, .budget = options.budget},
+       .tls = options.tls,
+       .relay_threads = options.relay_threads,
+       .relay_all = logins_ != nullptr,
+       .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
+       .token_bytes =
+           security != nullptr && security->authenticator().accepts_tokens() ? kMaxTokenBytes : 0,
+       .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
+       .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); },
+       .meter = meter},
+      builder);
+}
+
+absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
+  parts_.external = options.external;
+  parts_.forwarder = options.forwarder;
+  grpc::ServerBuilder builder;
+  VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
+  Register(builder, *api_);
+  if (options.queues != nullptr) {
+    queue_api_ = NewQueueApi(parts_, *options.queues);
+    Register(builder, *queue_api_);
+  }
+  Register(builder, standard_);
+  if (options.backup != nullptr) {
+    backup_api_ = NewBackupApi(parts_, *options.backup);
+    Register(builder, *backup_api_);
+  }
+  if (options.mirrors != nullptr) {
+    mirror_api_ = NewMirrorApi(parts_, *options.mirrors);
+    Register(builder, *mirror_api_);
+  }
+  if (options.security != nullptr) {
+    security_api_ = NewSecurityApi(parts_, *options.security);
+    Register(builder, *security_api_);
+  }
+  builder.RegisterCallbackGenericService(&unknown_);
+  // The library checks the size of a message only when it holds all of it, decompressed. So
+  // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
+  const MemoryPlan& memory = parts_.gate.memory().plan;
+  builder.SetResourceQuota(grpc::ResourceQuota().Resize(memory.grpc_transport));
+  builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxGrpcRequestBytes));
+  builder.SetMaxSendMessageSize(static_cast<int>(limits::kMaxGrpcReplyBytes));
+  builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
+                             static_cast<int>(limits::kMaxMetadataBytes));
+  builder.AddChannelArgument(
+      GRPC_ARG_MAX_CONCURRENT_STREAMS,
+      static_cast<int>(std::min<size_t>(1000, memory.streams / 4 / kGrpcCallBytes)));
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody reads its counts
+  builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 20'000);
+  // Clients may ping (the library's default punishes that).
+  builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+  // A vanished client is noticed within the 45 s of a group member's default session timeout.
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 20'000);
+  if (options.faults != nullptr) {
+    std::vector<std::unique_ptr<grpc::experimental::ServerInterceptorFactoryInterface>> creators;
+    creators.push_back(InterceptAnswers(*options.faults, parts_.clock, parts_.timers));
+    builder.experimental().SetInterceptorCreators(std::move(creators));
+  }
+  server_ = builder.BuildAndStart();
+  if (!server_) return MakeError(Reason::INTERNAL, "gRPC cannot serve ", options.address);
+  SetServing(false);
+  port_.Start();
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
+    GrpcServerOptions options, BrokerService& service, GroupService& groups,
+    TransactionService& transactions, Gate& gate, WorkPool& workers, const Clock& clock,
+    Executor& timers) {
+  auto server =
+      std::make_unique<GrpcServerImpl>(service, groups, transactions, gate, workers, clock, timers);
+  VARVE_RETURN_IF_ERROR(server->Listen(options));
+  return std::unique_ptr<GrpcServer>(std::move(server));
+}
+
+}  // namespace varve::server

@@ -1,0 +1,174 @@
+#include "server/listeners/grpc/services/public_api.h"
+
+#include <deque>
+#include <utility>
+
+#include "server/listeners/grpc/external_rewriter.h"
+#include "server/listeners/grpc/raw_service.h"
+#include "server/listeners/grpc/services/consume_group_stream.h"
+#include "server/listeners/grpc/services/group_session_stream.h"
+#include "server/listeners/grpc/services/produce_stream.h"
+#include "server/listeners/grpc/services/subscribe_stream.h"
+#include "server/listeners/grpc/unary_call.h"
+
+namespace varve::server {
+namespace {
+
+namespace v1 = varve::v1;
+
+class PublicApi final : public RawService {
+ public:
+  explicit PublicApi(const DoorParts& parts) : parts_(parts) {}
+
+  void AddLog(BrokerService& broker);
+  void AddTopics(BrokerService& broker);
+  void AddCluster(BrokerService& broker);
+  void AddGroups(GroupService& groups);
+  void AddTransactions(TransactionService& transactions);
+
+ private:
+  template <class ProtoRequest, class ProtoReply, class Service, class Request, class Answer>
+  void Add(Rpc rpc, Service& service,
+           void (Service::*method)(RequestContext, Request, Reply<Answer>)) {
+    const auto invoke = [this, &service, method](RequestContext context,
+                                                 const google::protobuf::Message& message,
+                                                 UnaryCall& call) {
+      absl::StatusOr<Request> request =
+          server::FromProto(static_cast<const ProtoRequest&>(message));
+      if (!request.ok()) return call.Refuse(request.status());
+      (service.*method)(std::move(context), *std::move(request),
+                        [this, &call](const absl::StatusOr<Answer>& answer) {
+                          if (!answer.ok()) return call.Refuse(answer.status());
+                          ProtoReply reply;
+                          server::ToProto(*answer, &reply);
+                          if (parts_.external != nullptr) parts_.external->Rewrite(&reply);
+                          call.Answer(reply);
+                        });
+    };
+    AddCall({rpc, &ProtoRequest::default_instance(), invoke});
+  }
+  void AddCall(UnaryMethod added) {
+    const UnaryMethod& method = methods_.emplace_back(std::move(added));
+    parts_.local_calls->Add(parts_, method);
+    AddUnary(RowOf(method.rpc).method,
+             [this, &method](grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
+                             grpc::ByteBuffer* reply) {
+               return UnaryCall::Begin(parts_, method, call, request, reply);
+             });
+  }
+
+  const DoorParts& parts_;
+  std::deque<UnaryMethod> methods_;
+};
+
+void PublicApi::AddLog(BrokerService& broker) {
+  Add<v1::ProduceRequest, v1::ProduceReply>(Rpc::kProduce, broker, &BrokerService::Produce);
+  Add<v1::InitProducerRequest, v1::InitProducerReply>(Rpc::kInitProducer, broker,
+                                                      &BrokerService::InitProducer);
+  Add<v1::DescribeProducerRequest, v1::DescribeProducerReply>(Rpc::kDescribeProducer, broker,
+                                                              &BrokerService::DescribeProducer);
+  Add<v1::FetchRequest, v1::FetchReply>(Rpc::kFetch, broker, &BrokerService::Fetch);
+  Add<v1::ListOffsetsRequest, v1::ListOffsetsReply>(Rpc::kListOffsets, broker,
+                                                    &BrokerService::ListOffsets);
+  Add<v1::DeleteRecordsRequest, v1::DeleteRecordsReply>(Rpc::kDeleteRecords, broker,
+                                                        &BrokerService::DeleteRecords);
+  AddStream<v1::ProduceStreamReply>(RowOf(Rpc::kProduceStream).method,
+                                    [this](auto* call) { return new ProduceStream(parts_, call); });
+  AddStream<grpc::ByteBuffer>(RowOf(Rpc::kSubscribe).method,
+                              [this](auto* call) { return new SubscribeStream(parts_, call); });
+}
+
+void PublicApi::AddTopics(BrokerService& broker) {
+  Add<v1::CreateTopicRequest, v1::CreateTopicReply>(Rpc::kCreateTopic, broker,
+                                                    &BrokerService::CreateTopic);
+  Add<v1::GetTopicRequest, v1::GetTopicReply>(Rpc::kGetTopic, broker, &BrokerService::GetTopic);
+  Add<v1::ListTopicsRequest, v1::ListTopicsReply>(Rpc::kListTopics, broker,
+                                                  &BrokerService::ListTopics);
+  Add<v1::AlterTopicRequest, v1::AlterTopicReply>(Rpc::kAlterTopic, broker,
+                                                  &BrokerService::AlterTopic);
+  Add<v1::GetTopicDefaultsRequest, v1::GetTopicDefaultsReply>(Rpc::kGetTopicDefaults, broker,
+                                                              &BrokerService::GetTopicDefaults);
+  Add<v1::AlterTopicDefaultsRequest, v1::AlterTopicDefaultsReply>(
+      Rpc::kAlterTopicDefaults, broker, &BrokerService::AlterTopicDefaults);
+  Add<v1::CompactTopicRequest, v1::CompactTopicReply>(Rpc::kCompactTopic, broker,
+                                                      &BrokerService::CompactTopic);
+  Add<v1::AddPartitionsRequest, v1::AddPartitionsReply>(Rpc::kAddPartitions, broker,
+                                                        &BrokerService::AddPartitions);
+  Add<v1::MovePartitionRequest, v1::MovePartitionReply>(Rpc::kMovePartition, broker,
+                                                        &BrokerService::MovePartition);
+  Add<v1::TransferLeaderRequest, v1::TransferLeaderReply>(Rpc::kTransferLeader, broker,
+                                                          &BrokerService::TransferLeader);
+  Add<v1::DeleteTopicRequest, v1::DeleteTopicReply>(Rpc::kDeleteTopic, broker,
+                                                    &BrokerService::DeleteTopic);
+}
+
+void PublicApi::AddCluster(BrokerService& broker) {
+  Add<v1::GetFeaturesRequest, v1::GetFeaturesReply>(Rpc::kGetFeatures, broker,
+                                                    &BrokerService::GetFeatures);
+  Add<v1::GetClusterRequest, v1::GetClusterReply>(Rpc::kGetCluster, broker,
+                                                  &BrokerService::GetCluster);
+  Add<v1::SetBrokerDutyRequest, v1::SetBrokerDutyReply>(Rpc::kSetBrokerDuty, broker,
+                                                        &BrokerService::SetBrokerDuty);
+  Add<v1::RebalanceRequest, v1::RebalanceReply>(Rpc::kRebalance, broker, &BrokerService::Rebalance);
+  Add<v1::PinPartitionsRequest, v1::PinPartitionsReply>(Rpc::kPinPartitions, broker,
+                                                        &BrokerService::PinPartitions);
+  Add<v1::ConfirmClockRequest, v1::ConfirmClockReply>(Rpc::kConfirmClock, broker,
+                                                      &BrokerService::ConfirmClock);
+  Add<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>(Rpc::kDescribeBroker, broker,
+                                                          &BrokerService::DescribeBroker);
+  Add<v1::DescribePartitionsRequest, v1::DescribePartitionsReply>(
+      Rpc::kDescribePartitions, broker, &BrokerService::DescribePartitions);
+}
+
+void PublicApi::AddGroups(GroupService& groups) {
+  Add<v1::HeartbeatRequest, v1::HeartbeatReply>(Rpc::kHeartbeat, groups, &GroupService::Heartbeat);
+  Add<v1::LeaveGroupRequest, v1::LeaveGroupReply>(Rpc::kLeaveGroup, groups,
+                                                  &GroupService::LeaveGroup);
+  Add<v1::CommitOffsetsRequest, v1::CommitOffsetsReply>(Rpc::kCommitOffsets, groups,
+                                                        &GroupService::CommitOffsets);
+  Add<v1::FetchOffsetsRequest, v1::FetchOffsetsReply>(Rpc::kFetchOffsets, groups,
+                                                      &GroupService::FetchOffsets);
+  Add<v1::ListGroupsRequest, v1::ListGroupsReply>(Rpc::kListGroups, groups,
+                                                  &GroupService::ListGroups);
+  Add<v1::DescribeGroupRequest, v1::DescribeGroupReply>(Rpc::kDescribeGroup, groups,
+                                                        &GroupService::DescribeGroup);
+  Add<v1::ResetOffsetsRequest, v1::ResetOffsetsReply>(Rpc::kResetOffsets, groups,
+                                                      &GroupService::ResetOffsets);
+  Add<v1::DeleteGroupRequest, v1::DeleteGroupReply>(Rpc::kDeleteGroup, groups,
+                                                    &GroupService::DeleteGroup);
+  Add<v1::GetGroupConfigRequest, v1::GetGroupConfigReply>(Rpc::kGetGroupConfig, groups.share(),
+                                                          &ShareGroupService::GetSettings);
+  Add<v1::AlterGroupConfigRequest, v1::AlterGroupConfigReply>(
+      Rpc::kAlterGroupConfig, groups.share(), &ShareGroupService::AlterSettings);
+  AddStream<grpc::ByteBuffer>(RowOf(Rpc::kConsumeGroup).method,
+                              [this](auto* call) { return NewConsumeGroupStream(parts_, call); });
+  AddStream<v1::HeartbeatReply>(RowOf(Rpc::kSession).method, [this, &groups](auto* call) {
+    return GroupSessionStream::Begin(parts_, groups, call);
+  });
+}
+
+void PublicApi::AddTransactions(TransactionService& transactions) {
+  Add<v1::EndTransactionRequest, v1::EndTransactionReply>(Rpc::kEndTransaction, transactions,
+                                                          &TransactionService::EndTransaction);
+  Add<v1::AbortTransactionRequest, v1::AbortTransactionReply>(
+      Rpc::kAbortTransaction, transactions, &TransactionService::AbortTransaction);
+  Add<v1::ListTransactionsRequest, v1::ListTransactionsReply>(
+      Rpc::kListTransactions, transactions, &TransactionService::ListTransactions);
+  Add<v1::DescribeTransactionRequest, v1::DescribeTransactionReply>(
+      Rpc::kDescribeTransaction, transactions, &TransactionService::DescribeTransaction);
+}
+
+}  // namespace
+
+std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& groups,
+                                         TransactionService& transactions) {
+  auto api = std::make_unique<PublicApi>(parts);
+  api->AddLog(parts.service);
+  api->AddTopics(parts.service);
+  api->AddCluster(parts.service);
+  api->AddGroups(groups);
+  api->AddTransactions(transactions);
+  return api;
+}
+
+}  // namespace varve::server
