@@ -11,7 +11,7 @@ endif()
 varve_library(varve_server BROKER
   FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
     controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
-    object_storage/backup/restore
+    object_storage/backup/restore object_storage/backup/engine
     queues/routes queues/coordinator queues/service queues/service/clients .
   ADMIN ${simulated_admin} ^object_storage/backup/ "^api/(broker_metrics|rpc_table)" "^broker"
     "^service/(change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"

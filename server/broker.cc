@@ -17,7 +17,7 @@
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/groups/group_call.h"
 #include "server/object_storage/archive/broker_archive.h"
-#include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/engine/broker_backup.h"
 #include "server/object_storage/backup/restore/inheriting_store.h"
 #include "server/object_storage/backup/restore/share_plan.h"
 #include "server/partition/clock_file.h"

@@ -8,7 +8,7 @@
 #include "common/base/error.h"
 #include "server/broker.h"
 #include "server/cluster/relay/relay_transport.h"
-#include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/engine/broker_backup.h"
 
 namespace varve::server {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "server/api/broker_memory.h"
 #include "server/api/version.h"
-#include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/engine/broker_backup.h"
 #include "server/process/logging.h"
 
 namespace varve::server {

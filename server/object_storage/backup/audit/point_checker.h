@@ -10,8 +10,8 @@
 
 #include "server/object_storage/backup/archive_audits.h"
 #include "server/object_storage/backup/audit/object_verifier.h"
+#include "server/object_storage/backup/audit/store_inventory.h"
 #include "server/object_storage/backup/image_reader.h"
-#include "server/object_storage/backup/store_inventory.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/store_inventory.h"
+#include "server/object_storage/backup/audit/store_inventory.h"
 
 namespace varve::server {
 

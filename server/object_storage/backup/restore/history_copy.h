@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "server/cluster/catalogue.h"
-#include "server/object_storage/backup/archive_copy.h"
 #include "server/object_storage/backup/backup_round.h"
+#include "server/object_storage/backup/restore/archive_copy.h"
 #include "server/object_storage/backup/store_memory.h"
 
 namespace varve::server {

@@ -8,7 +8,7 @@
 #include "server/controller/entity_key.h"
 #include "server/object_storage/backup/partition_jobs.h"
 #include "server/object_storage/backup/restore/lost_records.h"
-#include "server/object_storage/backup/restored_state.h"
+#include "server/object_storage/backup/restore/restored_state.h"
 
 namespace varve::server {
 

@@ -7,7 +7,7 @@
 
 #include "server/groups/group_state.h"
 #include "server/object_storage/backup/image_reader.h"
-#include "server/object_storage/backup/log_tail.h"
+#include "server/object_storage/backup/restore/log_tail.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "server/object_storage/backup/image_reader.h"
-#include "server/object_storage/backup/log_tail.h"
+#include "server/object_storage/backup/restore/log_tail.h"
 #include "server/object_storage/backup/restore/lost_records.h"
 
 namespace varve::server {

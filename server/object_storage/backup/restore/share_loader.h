@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/log_loader.h"
 #include "server/object_storage/backup/restore/accepted_losses.h"
+#include "server/object_storage/backup/restore/log_loader.h"
 #include "server/object_storage/backup/restore/point_state.h"
 #include "server/object_storage/backup/restore/restore_options.h"
 #include "server/object_storage/backup/restore/restored_groups.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/log_loader.h"
+#include "server/object_storage/backup/restore/log_loader.h"
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/object_storage/backup/restore/point_state.h"
 #include "server/object_storage/backup/restore/term_reservation.h"

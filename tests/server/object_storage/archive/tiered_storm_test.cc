@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <map>
 
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 
 namespace varve::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 
 namespace varve::server {
 

@@ -11,7 +11,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
-#include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/engine/broker_backup.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
 #include "tests/support/object_store/sim_object_store.h"
 #include "tests/support/server/sim_cluster.h"

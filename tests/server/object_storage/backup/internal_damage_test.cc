@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "server/partition/partition_host.h"
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
 
 namespace varve::server::internal_damage_test {

@@ -6,7 +6,7 @@
 
 #include "server/partition/log_search.h"
 #include "server/service/offset_lookup.h"
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 
 namespace varve::server::offset_gap_test {
 

@@ -12,7 +12,7 @@
 #include "server/cluster/new_history.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/partition/partition_host.h"
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
 
 namespace varve::server::restore_invariants_test {

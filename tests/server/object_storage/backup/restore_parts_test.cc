@@ -12,7 +12,7 @@
 #include "server/cluster/broker_watch.h"
 #include "server/object_storage/backup/restore/queue_progress.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
 
 namespace varve::server::restore_parts_test {

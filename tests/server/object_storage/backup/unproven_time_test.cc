@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "server/partition/partition_host.h"
-#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/support/server/sim_suspension.h"
 
 namespace varve::server::unproven_time_test {

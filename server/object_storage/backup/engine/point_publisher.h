@@ -1,14 +1,14 @@
 // PointPublisher: turns a round into a restore point, if the store has all that the point needs.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_POINT_PUBLISHER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_POINT_PUBLISHER_H_
 
 #include <cstdint>
 #include <set>
 #include <string>
 
 #include "server/object_storage/backup/audit/point_checker.h"
+#include "server/object_storage/backup/audit/store_inventory.h"
 #include "server/object_storage/backup/point_chain.h"
-#include "server/object_storage/backup/store_inventory.h"
 
 namespace varve::server {
 
@@ -54,4 +54,4 @@ class PointPublisher {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_POINT_PUBLISHER_H_

@@ -1,6 +1,6 @@
 // LogTail: the entries that a restore appends to a log before the log is opened.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_TAIL_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_TAIL_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_TAIL_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_TAIL_H_
 
 #include <string_view>
 #include <vector>
@@ -39,4 +39,4 @@ class LogTail {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_TAIL_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_TAIL_H_

@@ -1,6 +1,6 @@
 // How a restore changes the metadata and the transactions that it finds. All functions are pure.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORED_STATE_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORED_STATE_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_STATE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_STATE_H_
 
 #include <map>
 #include <vector>
@@ -9,7 +9,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/controller/entity_values.h"
 #include "server/object_storage/backup/image_reader.h"
-#include "server/object_storage/backup/log_tail.h"
+#include "server/object_storage/backup/restore/log_tail.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
@@ -49,4 +49,4 @@ void EndTransactions(const StateItems& state, const PendingMarkers& decided, Log
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORED_STATE_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_STATE_H_

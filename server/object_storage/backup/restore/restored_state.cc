@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/restored_state.h"
+#include "server/object_storage/backup/restore/restored_state.h"
 
 #include <algorithm>
 #include <utility>

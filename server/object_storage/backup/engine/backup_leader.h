@@ -1,6 +1,6 @@
 // BackupLeader: makes restore points while this broker is the controller.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_LEADER_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_LEADER_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_
 
 #include <map>
 #include <memory>
@@ -10,7 +10,7 @@
 
 #include "server/object_storage/backup/audit/verification_schedule.h"
 #include "server/object_storage/backup/backup_status.h"
-#include "server/object_storage/backup/point_publisher.h"
+#include "server/object_storage/backup/engine/point_publisher.h"
 #include "server/object_storage/backup/restore/history_copy.h"
 #include "server/object_storage/backup/store_cleaner.h"
 
@@ -124,4 +124,4 @@ class BackupLeader {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_LEADER_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/log_loader.h"
+#include "server/object_storage/backup/restore/log_loader.h"
 
 #include <algorithm>
 #include <utility>

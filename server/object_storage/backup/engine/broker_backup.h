@@ -1,6 +1,6 @@
 // BrokerBackup: all that a broker does about the backup, behind one thread-safe object.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BROKER_BACKUP_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BROKER_BACKUP_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BROKER_BACKUP_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BROKER_BACKUP_H_
 
 #include <memory>
 #include <optional>
@@ -62,4 +62,4 @@ class BrokerBackup final : public BackupService {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_BROKER_BACKUP_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BROKER_BACKUP_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/store_inventory.h"
+#include "server/object_storage/backup/audit/store_inventory.h"
 
 #include <algorithm>
 #include <memory>

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/archive_copy.h"
+#include "server/object_storage/backup/restore/archive_copy.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 // BackupEngine: serves the calls about the backup that reach this broker, from itself or another.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_ENGINE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_ENGINE_H_
 
 #include <list>
 #include <map>
@@ -8,8 +8,8 @@
 #include <optional>
 
 #include "server/object_storage/backup/audit/point_verifier.h"
-#include "server/object_storage/backup/backup_leader.h"
 #include "server/object_storage/backup/cut_taker.h"
+#include "server/object_storage/backup/engine/backup_leader.h"
 #include "server/object_storage/backup/restore/queue_restore.h"
 #include "server/object_storage/backup/restore/topic_restore.h"
 #include "server/object_storage/backup/uploader.h"
@@ -71,4 +71,4 @@ class BackupEngine {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_ENGINE_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/log_tail.h"
+#include "server/object_storage/backup/restore/log_tail.h"
 
 #include <string>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/point_publisher.h"
+#include "server/object_storage/backup/engine/point_publisher.h"
 
 #include <algorithm>
 #include <utility>

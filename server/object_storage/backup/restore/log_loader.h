@@ -1,6 +1,6 @@
 // LogLoader: fills a new replica in a data directory from the image of a log.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_LOADER_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_LOADER_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_LOADER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_LOADER_H_
 
 #include <functional>
 #include <memory>
@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "common/log/derived_state.h"
-#include "server/object_storage/backup/archive_copy.h"
 #include "server/object_storage/backup/image_reader.h"
-#include "server/object_storage/backup/log_tail.h"
 #include "server/object_storage/backup/partition_jobs.h"
+#include "server/object_storage/backup/restore/archive_copy.h"
 #include "server/object_storage/backup/restore/log_patcher.h"
+#include "server/object_storage/backup/restore/log_tail.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
 
@@ -118,4 +118,4 @@ class LogLoader {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_LOG_LOADER_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_LOG_LOADER_H_

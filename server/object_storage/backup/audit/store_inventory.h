@@ -1,6 +1,6 @@
 // StoreInventory: which restore points the store has now, whose they are, and which are sound.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_STORE_INVENTORY_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_STORE_INVENTORY_H_
 
 #include <functional>
 #include <map>
@@ -128,4 +128,4 @@ class StoreInventory {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_STORE_INVENTORY_H_

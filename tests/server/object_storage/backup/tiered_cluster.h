@@ -1,6 +1,6 @@
 // TieredCluster: a BackedUpCluster with the calls that tests of tiered topics make.
-#ifndef VARVE_TESTS_SERVER_OBJECT_STORAGE_ARCHIVE_TIERED_CLUSTER_H_
-#define VARVE_TESTS_SERVER_OBJECT_STORAGE_ARCHIVE_TIERED_CLUSTER_H_
+#ifndef VARVE_TESTS_SERVER_OBJECT_STORAGE_BACKUP_TIERED_CLUSTER_H_
+#define VARVE_TESTS_SERVER_OBJECT_STORAGE_BACKUP_TIERED_CLUSTER_H_
 
 #include <string>
 #include <vector>
@@ -134,4 +134,4 @@ class TieredCluster : public BackedUpCluster {
 
 }  // namespace varve::server
 
-#endif  // VARVE_TESTS_SERVER_OBJECT_STORAGE_ARCHIVE_TIERED_CLUSTER_H_
+#endif  // VARVE_TESTS_SERVER_OBJECT_STORAGE_BACKUP_TIERED_CLUSTER_H_

@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/backup_engine.h"
+#include "server/object_storage/backup/engine/backup_engine.h"
 
 #include <algorithm>
 #include <functional>

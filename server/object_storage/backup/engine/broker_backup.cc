@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/broker_backup.h"
+#include "server/object_storage/backup/engine/broker_backup.h"
 
 #include <algorithm>
 #include <string>
@@ -7,7 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/broker_watch.h"
-#include "server/object_storage/backup/backup_engine.h"
+#include "server/object_storage/backup/engine/backup_engine.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/partition/partition_host.h"
 

@@ -1,6 +1,6 @@
 // ArchiveCopy: verifies the archived segments of a log, and copies them to another place.
-#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ARCHIVE_COPY_H_
-#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ARCHIVE_COPY_H_
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_ARCHIVE_COPY_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_ARCHIVE_COPY_H_
 
 #include <functional>
 #include <map>
@@ -62,4 +62,4 @@ class ArchiveCopy final : private ArchiveCheck {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_ARCHIVE_COPY_H_
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_ARCHIVE_COPY_H_

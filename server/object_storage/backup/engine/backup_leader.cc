@@ -1,4 +1,4 @@
-#include "server/object_storage/backup/backup_leader.h"
+#include "server/object_storage/backup/engine/backup_leader.h"
 
 #include <algorithm>
 #include <utility>
