@@ -9,7 +9,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Quick")  # the simulators spend much of their time
   set(simulated_admin ^controller/ ^security/ ^queues/routes/)
 endif()
 varve_library(varve_server BROKER
-  FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
+  FOLDERS api security cluster cluster/relay partition partition/producers partition/log partition/state_machine
     controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore object_storage/backup/engine
     queues/routes queues/coordinator queues/service queues/service/clients .

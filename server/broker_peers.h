@@ -22,8 +22,8 @@
 #include "server/controller/controller.h"
 #include "server/coordinator/group_links.h"
 #include "server/coordinator/transaction_links.h"
+#include "server/partition/lag_survey.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/replicas/lag_survey.h"
 #include "server/service/offset_lookup.h"
 #include "storage/data_directory.h"
 

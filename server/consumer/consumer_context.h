@@ -13,10 +13,10 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "server/api/gate.h"
 #include "server/api/topology.h"
 #include "server/cluster/call_retries.h"
-#include "server/partition/lifetime.h"
 #include "varve/v1/group.pb.h"
 
 namespace varve::server {

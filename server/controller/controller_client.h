@@ -12,11 +12,11 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 

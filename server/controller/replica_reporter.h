@@ -13,7 +13,7 @@
 #include "common/env/executor.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
-#include "server/partition/replicas/replica_reports.h"
+#include "server/partition/replica_reports.h"
 
 namespace varve::server {
 

@@ -17,7 +17,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
-#include "server/partition/clock_watch.h"
+#include "server/cluster/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/state_machine/decision_log.h"
 #include "server/transactions/marker_holds.h"

@@ -17,7 +17,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/mirror/async.h"
 #include "server/mirror/batch_copy.h"
-#include "server/partition/partition_types.h"
+#include "server/partition/log/partition_types.h"
 #include "varve/state/v1/mirror.pb.h"
 #include "varve/v1/mirror.pb.h"
 

@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/env/lifetime.h"
 #include "server/broker.h"
 #include "server/mirror/copier.h"
 #include "server/mirror/mirror_admin.h"
-#include "server/partition/lifetime.h"
 #include "server/service/admission.h"
 
 namespace varve::server::mirror {

@@ -8,10 +8,10 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "server/api/broker_service.h"
 #include "server/cluster/call_retries.h"
 #include "server/cluster/cluster_view.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 

@@ -7,8 +7,8 @@
 #include "absl/time/time.h"
 #include "common/base/error.h"
 #include "server/api/defect.h"
-#include "server/partition/appender.h"
-#include "server/partition/clock_watch.h"
+#include "server/cluster/clock_watch.h"
+#include "server/partition/log/appender.h"
 
 namespace varve::server {
 namespace {

@@ -10,10 +10,10 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/api/status_messages.h"
-#include "server/partition/local_replica.h"
+#include "server/partition/log/local_replica.h"
+#include "server/partition/log/partition_types.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/log_compactor.h"
-#include "server/partition/partition_types.h"
-#include "server/partition/shard_timer.h"
 #include "server/partition/trim_eraser.h"
 
 namespace varve::server {

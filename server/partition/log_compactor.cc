@@ -7,11 +7,11 @@
 #include "common/base/check.h"
 #include "common/base/limits.h"
 #include "server/api/defect.h"
+#include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
-#include "server/partition/appender.h"
-#include "server/partition/clock_watch.h"
+#include "server/partition/log/appender.h"
+#include "server/partition/log/partition_metrics.h"
 #include "server/partition/partition_census.h"
-#include "server/partition/partition_metrics.h"
 
 namespace varve::server {
 namespace {

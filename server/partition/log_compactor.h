@@ -6,9 +6,9 @@
 #include <optional>
 
 #include "absl/status/statusor.h"
-#include "server/partition/local_replica.h"
-#include "server/partition/partition_types.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/local_replica.h"
+#include "server/partition/log/partition_types.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/partition/local_replica.h"
+#include "server/partition/log/local_replica.h"
 #include "server/partition/log_cleaner.h"
 #include "server/partition/producers/state_keeper.h"
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "common/env/clock.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {

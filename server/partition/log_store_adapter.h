@@ -10,7 +10,7 @@
 #include "common/env/executor.h"
 #include "raft/log_store.h"
 #include "server/cluster/replication_throttle.h"
-#include "server/partition/replicas/recovery_pace.h"
+#include "server/partition/recovery_pace.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"

@@ -15,9 +15,9 @@
 #include "raft/shell/group.h"
 #include "server/api/messages.h"
 #include "server/api/status_messages.h"
-#include "server/partition/append_outcome.h"
-#include "server/partition/partition_types.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/append_outcome.h"
+#include "server/partition/log/partition_types.h"
+#include "server/partition/log/shard_timer.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

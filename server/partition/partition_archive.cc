@@ -1,7 +1,7 @@
 // Partition: what a tiered topic adds.
 #include <utility>
 
-#include "server/partition/archiver.h"
+#include "server/partition/log/archiver.h"
 #include "server/partition/log_cleaner.h"
 #include "server/partition/partition.h"
 #include "server/partition/producers/state_keeper.h"

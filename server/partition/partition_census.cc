@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/log/transaction_state.h"
-#include "server/partition/archive_edits.h"
-#include "server/partition/archiver.h"
+#include "server/partition/log/archive_edits.h"
+#include "server/partition/log/archiver.h"
 #include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {

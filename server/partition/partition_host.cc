@@ -7,8 +7,8 @@
 #include "common/base/error.h"
 #include "common/env/wake_batch.h"
 #include "server/api/defect.h"
-#include "server/partition/replicas/forced_voter.h"
-#include "server/partition/replicas/missing_voters.h"
+#include "server/partition/forced_voter.h"
+#include "server/partition/missing_voters.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "server/cluster/cluster_view.h"
-#include "server/partition/appender.h"
+#include "server/partition/log/appender.h"
 
 namespace varve::server {
 namespace {

@@ -5,10 +5,10 @@
 #include <functional>
 #include <memory>
 
-#include "server/partition/local_replica.h"
-#include "server/partition/partition_types.h"
-#include "server/partition/replicas/segment_mender.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/local_replica.h"
+#include "server/partition/log/partition_types.h"
+#include "server/partition/log/shard_timer.h"
+#include "server/partition/segment_mender.h"
 
 namespace varve::server {
 

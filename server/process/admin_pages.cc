@@ -12,7 +12,7 @@
 #include "common/base/host_port.h"
 #include "common/base/units.h"
 #include "server/listeners/http/metrics/metrics_page.h"
-#include "server/partition/client_errors.h"
+#include "server/partition/log/client_errors.h"
 #include "server/process/metrics_source.h"
 #include "server/process/replica_sync_probe.h"
 

@@ -10,7 +10,7 @@
 #include "server/api/feature_level.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller_client.h"
-#include "server/partition/replicas/insync_guard.h"
+#include "server/partition/insync_guard.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 

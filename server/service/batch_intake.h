@@ -11,7 +11,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/messages.h"
 #include "server/cluster/catalogue.h"
-#include "server/partition/appender.h"
+#include "server/partition/log/appender.h"
 
 namespace varve::server {
 

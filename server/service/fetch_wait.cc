@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/partition/partition_reader.h"
+#include "server/partition/log/partition_reader.h"
 
 namespace varve::server {
 

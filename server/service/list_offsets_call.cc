@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/partition/partition_reader.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

@@ -8,8 +8,8 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/partition/offset_gaps.h"
-#include "server/partition/partition_reader.h"
+#include "server/partition/log/offset_gaps.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/service/local_service.h"
 #include "storage/partition_log.h"
 

@@ -8,10 +8,10 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/request_scope.h"
+#include "server/cluster/clock_watch.h"
 #include "server/groups/group_call.h"
 #include "server/groups/share_protocol.h"
 #include "server/groups/share_windows.h"
-#include "server/partition/clock_watch.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {

@@ -10,7 +10,7 @@
 #include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
-#include "server/partition/replicas/missing_voters.h"
+#include "server/partition/missing_voters.h"
 #include "server/service/listener_conditions.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"

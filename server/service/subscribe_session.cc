@@ -7,7 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/throttle.h"
-#include "server/partition/partition_reader.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/subscribe_lane.h"
 

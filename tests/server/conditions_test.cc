@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
-#include "server/partition/client_errors.h"
+#include "server/partition/log/client_errors.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_broker.h"
 #include "tests/support/server/sim_cluster.h"

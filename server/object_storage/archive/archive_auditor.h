@@ -13,8 +13,8 @@
 
 #include "server/object_storage/archive/archive_check.h"
 #include "server/object_storage/archive/archive_parts.h"
-#include "server/partition/archive.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/archive.h"
+#include "server/partition/log/shard_timer.h"
 #include "varve/state/v1/backup.pb.h"
 
 namespace varve::server {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/object_storage/archive/download_cache.h"
-#include "server/partition/archive.h"
+#include "server/partition/log/archive.h"
 
 namespace varve::server {
 

@@ -11,7 +11,7 @@
 #include "common/env/file_system.h"
 #include "server/object_storage/archive/archive_auditor.h"
 #include "server/object_storage/archive/archive_parts.h"
-#include "server/partition/archive.h"
+#include "server/partition/log/archive.h"
 
 namespace varve::server {
 

@@ -7,9 +7,9 @@
 #include <string>
 
 #include "common/env/clock.h"
+#include "common/env/lifetime.h"
 #include "common/object_store/object_store.h"
 #include "server/api/broker_service.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 

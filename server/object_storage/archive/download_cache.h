@@ -11,11 +11,11 @@
 #include <utility>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/api/broker_service.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/archive/archive_parts.h"
-#include "server/partition/lifetime.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

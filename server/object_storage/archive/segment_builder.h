@@ -8,7 +8,7 @@
 
 #include "common/record/record_batch.h"
 #include "server/object_storage/archive/archive_objects.h"
-#include "server/partition/archive.h"
+#include "server/partition/log/archive.h"
 
 namespace varve::server {
 

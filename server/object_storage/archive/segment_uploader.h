@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/object_storage/archive/archive_parts.h"
 #include "server/object_storage/archive/segment_builder.h"
-#include "server/partition/lifetime.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/object_storage/backup/backup_round.h"
-#include "server/partition/archive.h"
+#include "server/partition/log/archive.h"
 
 namespace varve::server {
 

@@ -8,9 +8,9 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/topic_settings.h"
-#include "server/partition/archiver.h"
+#include "server/partition/forced_voter.h"
+#include "server/partition/log/archiver.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/replicas/forced_voter.h"
 
 namespace varve::server {
 namespace {

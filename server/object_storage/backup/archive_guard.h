@@ -9,7 +9,7 @@
 
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/store_calls.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

@@ -9,8 +9,8 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/object_storage/backup/backup_options.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::state::v1 {
 class QueuePublish;

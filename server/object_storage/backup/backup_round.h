@@ -14,7 +14,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/manifest.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

@@ -10,8 +10,8 @@
 #include "server/api/defect.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/archive_audits.h"
-#include "server/partition/archive_edits.h"
-#include "server/partition/archiver.h"
+#include "server/partition/log/archive_edits.h"
+#include "server/partition/log/archiver.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/producers/state_keeper.h"
 

@@ -8,8 +8,8 @@
 #include "server/api/broker_service.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/manifest.h"
-#include "server/partition/archive.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/archive.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

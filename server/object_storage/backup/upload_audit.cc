@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/partition_reader.h"
 
 namespace varve::server {
 namespace {

@@ -8,7 +8,7 @@
 #include "server/api/broker_service.h"
 #include "server/object_storage/backup/pack_writer.h"
 #include "server/object_storage/backup/upload_plan.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

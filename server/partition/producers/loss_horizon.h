@@ -6,8 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include "common/env/lifetime.h"
 #include "common/log/derived_state.h"
-#include "server/partition/lifetime.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
-#include "server/partition/clock_watch.h"
+#include "server/cluster/clock_watch.h"
 
 namespace varve::server {
 namespace {

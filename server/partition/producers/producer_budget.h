@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "server/partition/client_limits.h"
+#include "server/partition/producers/client_limits.h"
 
 namespace varve::server {
 

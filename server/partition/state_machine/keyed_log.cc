@@ -7,7 +7,7 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_builder.h"
 #include "server/api/defect.h"
-#include "server/partition/client_errors.h"
+#include "server/partition/log/client_errors.h"
 
 namespace varve::server {
 namespace {

@@ -10,8 +10,8 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/partition/applied_values.h"
 #include "server/partition/partition.h"
-#include "server/partition/replicas/applied_values.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {

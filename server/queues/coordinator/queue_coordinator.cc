@@ -6,7 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/api/feature_level.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "server/queues/coordinator/chunk_fetch.h"
 #include "server/queues/coordinator/disk_headroom.h"

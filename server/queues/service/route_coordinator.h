@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/partition/coordinator.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/decision_log.h"
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/policy_distributor.h"

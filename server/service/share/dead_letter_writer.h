@@ -9,7 +9,7 @@
 
 #include "server/api/status_messages.h"
 #include "server/cluster/catalogue.h"
-#include "server/partition/partition_types.h"
+#include "server/partition/log/partition_types.h"
 #include "server/service/share/dead_letter_batch.h"
 #include "server/service/share/local_share_delivery.h"
 #include "server/service/share/window_store.h"

@@ -8,8 +8,8 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/partition_reader.h"
 
 namespace varve::server {
 namespace {

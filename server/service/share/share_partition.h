@@ -12,10 +12,10 @@
 #include <string>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/api/broker_metrics.h"
-#include "server/partition/lifetime.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/partition.h"
-#include "server/partition/shard_timer.h"
 #include "server/service/share/dead_letter_writer.h"
 #include "server/service/share/local_share_delivery.h"
 #include "server/service/share/share_read.h"

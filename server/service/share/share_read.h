@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/groups/share_window.h"
-#include "server/partition/partition_types.h"
+#include "server/partition/log/partition_types.h"
 
 namespace varve::server {
 

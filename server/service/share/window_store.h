@@ -8,9 +8,9 @@
 #include <optional>
 #include <string>
 
+#include "common/env/lifetime.h"
 #include "server/api/share_group_service.h"
 #include "server/groups/share_window.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "server/partition/client_limits.h"
+#include "server/partition/producers/client_limits.h"
 #include "tests/support/server/sim_broker.h"
 #include "tests/support/server/sim_suspension.h"
 #include "tests/support/server/transaction_cluster.h"

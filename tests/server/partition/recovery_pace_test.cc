@@ -1,5 +1,5 @@
 // How fast replicas are filled: one limit for all that a broker copies.
-#include "server/partition/replicas/recovery_pace.h"
+#include "server/partition/recovery_pace.h"
 
 #include <gtest/gtest.h>
 

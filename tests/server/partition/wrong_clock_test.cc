@@ -8,8 +8,8 @@
 
 #include "absl/strings/escaping.h"
 #include "common/base/error.h"
+#include "server/cluster/clock_file.h"
 #include "server/cluster/mark_note.h"
-#include "server/partition/clock_file.h"
 #include "tests/server/queues/service/queue_client.h"
 #include "tests/support/server/sim_cluster.h"
 #include "tests/support/server/sim_suspension.h"

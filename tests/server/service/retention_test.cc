@@ -3,8 +3,8 @@
 
 #include "common/base/error.h"
 #include "common/record/record_batch_builder.h"
+#include "server/cluster/clock_watch.h"
 #include "server/cluster/topic_settings.h"
-#include "server/partition/clock_watch.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_broker.h"
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/object_storage/backup/audit/point_checker.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

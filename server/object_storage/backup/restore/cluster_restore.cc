@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/clock_watch.h"
 #include "server/cluster/new_history.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/restore/restore_settings.h"
-#include "server/partition/clock_watch.h"
 
 namespace varve::server {
 namespace {

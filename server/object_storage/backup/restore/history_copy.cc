@@ -7,7 +7,7 @@
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/object_storage/backup/restore/source_store.h"
-#include "server/partition/client_errors.h"
+#include "server/partition/log/client_errors.h"
 
 namespace varve::server {
 namespace {

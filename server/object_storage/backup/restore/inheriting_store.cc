@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/backup/restore/source_store.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 namespace {

@@ -9,7 +9,7 @@
 #include "server/api/peer_service.h"
 #include "server/object_storage/backup/restore/restore_options.h"
 #include "server/object_storage/backup/restore/share_plan.h"
-#include "server/partition/shard_timer.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 

@@ -7,10 +7,10 @@
 #include <optional>
 #include <string>
 
+#include "common/env/lifetime.h"
 #include "common/object_store/object_store.h"
 #include "server/object_storage/backup/backup_options.h"
 #include "server/object_storage/backup/object_keys.h"
-#include "server/partition/lifetime.h"
 
 namespace varve::server {
 

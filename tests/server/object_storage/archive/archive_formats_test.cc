@@ -12,7 +12,7 @@
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "server/object_storage/archive/archive_objects.h"
-#include "server/partition/archive_edits.h"
+#include "server/partition/log/archive_edits.h"
 
 namespace varve::server {
 namespace {

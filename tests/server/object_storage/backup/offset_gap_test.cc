@@ -4,7 +4,7 @@
 
 #include <deque>
 
-#include "server/partition/log_search.h"
+#include "server/partition/log/log_search.h"
 #include "server/service/offset_lookup.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
 

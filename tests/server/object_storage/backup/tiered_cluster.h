@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/partition/archive_edits.h"
+#include "server/partition/log/archive_edits.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"
 
 namespace varve::server {

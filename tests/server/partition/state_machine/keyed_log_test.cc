@@ -6,8 +6,8 @@
 #include <map>
 
 #include "common/base/error.h"
+#include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
-#include "server/partition/clock_watch.h"
 #include "server/partition/partition_census.h"
 #include "server/partition/state_machine/decision_log.h"
 #include "server/partition/state_machine/stored_fold.h"

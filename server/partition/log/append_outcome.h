@@ -1,0 +1,41 @@
+// The options and the outcome of an append.
+#ifndef VARVE_SERVER_PARTITION_LOG_APPEND_OUTCOME_H_
+#define VARVE_SERVER_PARTITION_LOG_APPEND_OUTCOME_H_
+
+#include <optional>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "common/base/types.h"
+
+namespace varve::server {
+
+struct AppendOptions {
+  // An unknown producer may begin at any sequence, as in Kafka, unless the log never had records.
+  bool any_first_sequence = false;
+  // A transactional batch does not add the partition to its transaction (classic protocol).
+  bool verify_only = false;
+  // The records get the append time of the entry as their timestamp.
+  bool log_append_time = false;
+  // When the partition was created or restored. A restore may have lost the latest batches of a
+  // producer that has not written since, so `any_first_sequence` lets that one skip ahead too.
+  WallTime restored = {};
+  // Set by a mirror: the batch is appended at this offset or not at all.
+  std::optional<Offset> mirror_offset = {};
+  // The broker has chosen timestamps of the batch, so they do not show how old it is.
+  bool dated_by_broker = false;
+  // The producer has one counter for the topic, so the batch may have any later sequence.
+  bool sequence_may_skip = false;
+};
+
+struct AppendOutcome {
+  Offset base_offset;
+  WallTime append_time;
+  Term leader_epoch;
+  bool duplicate = false;  // an earlier attempt of the producer had appended it
+};
+using AppendDone = absl::AnyInvocable<void(absl::StatusOr<AppendOutcome>)>;
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_LOG_APPEND_OUTCOME_H_

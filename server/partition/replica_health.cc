@@ -1,0 +1,417 @@
+#include "server/partition/replica_health.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/producers/state_keeper.h"
+#include "storage/lost_entries.h"
+#include "storage/missing_file.h"
+
+namespace varve::server {
+namespace {
+
+// An ordinary election ends within this time and is not reported.
+constexpr Nanos kLeaderlessPatience = kSecond;
+// A follower counts as in sync until it has been behind for this long.
+constexpr Nanos kBehindPatience = 2 * kSecond;
+constexpr Nanos kLossReportedFor = 24 * 3600 * kSecond;
+constexpr Nanos kTick = 50 * kMillisecond;
+
+PartitionRole RoleOf(raft::Role role) {
+  switch (role) {
+    case raft::Role::kFollower:
+      return PartitionRole::kFollower;
+    case raft::Role::kPreCandidate:
+    case raft::Role::kCandidate:
+      return PartitionRole::kCandidate;
+    case raft::Role::kLeader:
+      return PartitionRole::kLeader;
+  }
+  return PartitionRole::kFollower;
+}
+
+ReplicaState StateOf(raft::ProgressState state) {
+  switch (state) {
+    case raft::ProgressState::kProbe:
+      return ReplicaState::kProbe;
+    case raft::ProgressState::kReplicate:
+      return ReplicaState::kReplicate;
+    case raft::ProgressState::kInstall:
+      return ReplicaState::kInstall;
+  }
+  return ReplicaState::kNone;
+}
+
+ConfigurationChange ChangeOf(const raft::Core& core) {
+  const Configuration& now = core.log().configuration();
+  if (!now.outgoing.empty()) return ConfigurationChange::kJoint;
+  if (core.configurations().uncommitted) return ConfigurationChange::kUncommitted;
+  return now.learners.empty() ? ConfigurationChange::kNone : ConfigurationChange::kLearning;
+}
+
+bool Holds(const std::vector<ReplicaId>& replicas, ReplicaId replica) {
+  return std::find(replicas.begin(), replicas.end(), replica) != replicas.end();
+}
+
+std::string WhyNotInSync(const ReplicaStatus& replica) {
+  if (replica.membership == Membership::kMissing) return "is no member";
+  if (!replica.live) return "its broker is unresponsive";
+  if (replica.state == ReplicaState::kInstall) return "gets the log as files";
+  return StrCat(replica.lag_entries, " entries behind");
+}
+
+// A state machine cannot continue behind a gap, as a consumer can.
+std::string WithoutAdviceToSkip(const absl::Status& why) {
+  std::string text(MessageOf(why));
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  if (!gap) return text;
+  const std::string advice = StrCat("; continue at offset ", gap->next_offset);
+  if (const size_t at = text.find(advice); at != std::string::npos) text.erase(at, advice.size());
+  return text;
+}
+
+std::string AdviceOnMissingFile(const absl::Status& why) {
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  return StrCat("a segment file is missing",
+                gap && gap->has_records()
+                    ? StrCat(" with offsets ", gap->first_offset, " to ", gap->next_offset - 1)
+                    : "",
+                "; if no other replica has it, stop the broker and put the file back, or give it "
+                "up by creating an empty file of that name; ");
+}
+
+std::string AdviceOnSilence(NodeId awaited) {
+  if (awaited == NodeId{}) return "";
+  return StrCat("the repair waits for the replica on node ", awaited,
+                ", so start that broker or follow its conditions; ");
+}
+
+// No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
+// partition's state loaded.
+void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
+  // A minute more than the longest native timeout. A Kafka producer may have a longer one, but its
+  // transaction holds back consumers just the same.
+  constexpr int64_t kHangingMs = 16 * 60'000LL;
+  if (!replica.serving() || !replica.state().current()) return;
+  const auto open = FirstOpenTransaction(replica.state().items());
+  if (!open) return;
+  const int64_t age_ms = replica.clock().Wall() - open->begun;
+  if (age_ms <= kHangingMs) return;
+  out->push_back({ConditionCode::kTransactionHanging, age_ms * kMillisecond,
+                  StrCat("the transaction of producer ", open->pair.producer,
+                         " is open from offset ", open->first_offset,
+                         "; if 'varve txn list' shows it, its producer may still commit, and an "
+                         "abort discards its records"),
+                  NodeId{}, replica.group()});
+}
+
+}  // namespace
+
+ReplicaHealth::ReplicaHealth(const LocalReplica& replica, bool has_peers)
+    : replica_(replica),
+      has_peers_(has_peers),
+      role_since_(replica.clock().Now()),
+      leaderless_since_(role_since_),
+      watch_timer_(replica.shard(), replica.clock()) {
+  if (!replica.log().suspicion().ok()) suspect_since_ = role_since_;
+  if (!replica.log().damaged_ranges().empty()) damaged_since_ = role_since_;
+}
+
+void ReplicaHealth::Track(bool present, std::optional<MonoTime>* since) const {
+  if (!present) {
+    since->reset();
+  } else if (!*since) {
+    *since = replica_.clock().Now();
+  }
+}
+
+void ReplicaHealth::NoteLeaderKnown() { Track(!replica_.leader_is_known(), &leaderless_since_); }
+void ReplicaHealth::NoteSuspect() { Track(true, &suspect_since_); }
+
+void ReplicaHealth::NoteDamage(bool damaged) {
+  Track(damaged, &damaged_since_);
+  if (damaged) return;
+  unreadable_.clear();
+  blocked_.clear();
+  awaited_ = {};
+}
+
+void ReplicaHealth::NoteWithheld(const absl::Status& why) {
+  withheld_ = why.ok() ? ""
+                       : StrCat(
+                             "; it is not replaced, because no other replica can read entries "
+                             "that it may hold: ",
+                             storage::IsFileMissing(why) ? AdviceOnMissingFile(why) : "",
+                             WithoutAdviceToSkip(why));
+}
+
+void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere, NodeId awaited) {
+  awaited_ = awaited;
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  unreadable_.clear();
+  if (gap && storage::IsFileMissing(why)) {
+    unreadable_ = AdviceOnMissingFile(why);
+    return;
+  }
+  if (!gap || !gap->has_records()) return;
+  unreadable_ = StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1);
+  if (!everywhere) {
+    unreadable_ += " are damaged; ";
+  } else if (replica_.group() >= kFirstTopicGroup) {
+    unreadable_ += StrCat(" are damaged on every replica, and consumers can continue at offset ",
+                          gap->next_offset, "; ");
+  } else {
+    unreadable_ +=
+        " of this internal log are damaged on every replica, and a broker that has applied them "
+        "writes them again after two minutes; ";
+  }
+}
+
+void ReplicaHealth::NoteLoss(const absl::Status& why) {
+  loss_ = why;
+  loss_seen_ = replica_.clock().Now();
+}
+
+void ReplicaHealth::NoteFoldFailure(const absl::Status& why) {
+  fold_failure_ = why;
+  Track(!why.ok(), &fold_failed_since_);
+}
+
+void ReplicaHealth::OnRoleChange() {
+  role_since_ = replica_.clock().Now();
+  watch_.Clear();
+  NoteLeaderKnown();
+  ArmWatch();
+}
+
+void ReplicaHealth::ArmWatch() {
+  if (replica_.stopped() || watch_timer_.armed() || replica_.core().followers().empty()) return;
+  watch_timer_.Arm(ReplicaWatch::kInterval, [this] {
+    if (watch_.Look(replica_.core(), replica_.view(), replica_.clock().Now())) ArmWatch();
+  });
+}
+
+std::optional<MonoTime> ReplicaHealth::NotCurrentSince(ReplicaId follower) const {
+  std::optional<MonoTime> since = watch_.BehindSince(follower);
+  if (replica_.view().IsLive(follower.node)) return since;
+  const MonoTime lost = replica_.view().LostSince(follower.node).value_or(role_since_);
+  return since ? std::min(*since, lost) : lost;
+}
+
+// Agrees with the conditions but builds no text, so it is cheap enough for every scrape.
+size_t ReplicaHealth::VotersOutOfSync() const {
+  if (replica_.core().role() != raft::Role::kLeader) return 0;
+  size_t out = 0;
+  for (const ReplicaId voter : replica_.core().log().configuration().voters) {
+    if (voter == replica_.self()) continue;
+    const auto since = NotCurrentSince(voter);
+    if (!replica_.view().IsLive(voter.node) ||
+        (since && replica_.clock().Now() - *since > kBehindPatience))
+      ++out;
+  }
+  return out;
+}
+
+// An estimate: the entries of the segment that holds `match` are taken to be of equal size.
+uint64_t ReplicaHealth::BytesAbove(Index match) const {
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const Index last = replica_.core().end().last_index;
+  uint64_t bytes = 0;
+  for (size_t i = 0; i < segments.size(); ++i) {
+    const Index first = segments[i].first_index;
+    const Index end = i + 1 < segments.size() ? segments[i + 1].first_index : last + 1;
+    if (end <= match + 1 || end <= first) continue;
+    const double missing = static_cast<double>(end - std::max(first, match + 1));
+    const double share = missing / static_cast<double>(end - first);
+    bytes += static_cast<uint64_t>(share * static_cast<double>(segments[i].bytes));
+  }
+  return bytes;
+}
+
+ReplicaStatus ReplicaHealth::DescribeMember(ReplicaId member, Membership as) const {
+  ReplicaStatus out;
+  out.replica = member;
+  out.membership = as;
+  const raft::Core& core = replica_.core();
+  if (member == replica_.self()) {
+    out.state = ReplicaState::kLeader;
+    out.live = true;
+    out.in_sync = as == Membership::kVoter;
+    out.match = core.durable_index();
+    out.commit = core.commit_index();
+    return out;
+  }
+  out.live = replica_.view().IsLive(member.node);
+  const auto at = core.followers().find(member);
+  if (at == core.followers().end()) return out;
+  const raft::Progress& progress = at->second;
+  out.state = StateOf(progress.state);
+  out.match = progress.match;
+  out.commit = progress.known_commit;
+  out.full = progress.room != raft::Room::kFree;
+  const Index last = core.end().last_index;
+  if (progress.match < last) {
+    out.lag_entries = last - progress.match;
+    out.lag_bytes = BytesAbove(progress.match);
+    out.stalled = static_cast<Nanos>(progress.ticks_no_news) * kTick;
+  }
+  if (const auto since = NotCurrentSince(member)) out.behind = replica_.clock().Now() - *since;
+  // A quiescent group counts no ticks while it waits for a broker.
+  if (!out.live && out.lag_entries > 0) out.stalled = std::max(out.stalled, out.behind);
+  out.in_sync = as == Membership::kVoter && out.live && out.behind <= kBehindPatience;
+  return out;
+}
+
+std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(
+    const std::vector<ReplicaId>& placed) const {
+  const Configuration& now = replica_.core().log().configuration();
+  std::vector<ReplicaStatus> out;
+  out.reserve(now.voters.size() + now.learners.size());
+  for (const ReplicaId member : now.voters)
+    out.push_back(DescribeMember(member, Membership::kVoter));
+  for (const ReplicaId member : now.learners)
+    out.push_back(DescribeMember(member, Membership::kLearner));
+  for (const ReplicaId member : now.outgoing)
+    if (!Holds(now.voters, member) && !Holds(now.learners, member))
+      out.push_back(DescribeMember(member, Membership::kLeaving));
+  for (const ReplicaId wanted : placed)
+    if (std::none_of(out.begin(), out.end(),
+                     [&](const ReplicaStatus& r) { return r.replica == wanted; }))
+      out.push_back(DescribeMember(wanted, Membership::kMissing));
+  std::sort(out.begin(), out.end(),
+            [](const auto& a, const auto& b) { return a.replica < b.replica; });
+  return out;
+}
+
+PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
+  const raft::Core& core = replica_.core();
+  PartitionStatus out;
+  out.group = replica_.group();
+  out.self = replica_.self();
+  out.role = replica_.log().suspicion().ok() ? RoleOf(core.role()) : PartitionRole::kSuspect;
+  out.term = core.term();
+  out.leader = core.leader().node;
+  out.serving = replica_.serving();
+  const LogBounds now = replica_.bounds();
+  out.log_start = now.log_start;
+  out.high_watermark = now.high_watermark;
+  out.log_end = core.end().next_offset;
+  out.size_bytes = replica_.log().size_bytes();
+  out.local_start = replica_.local_start();
+  if (const auto& list = replica_.archived()) out.remote_bytes = list->bytes();
+  out.commit = core.commit_index();
+  out.durable = core.durable_index();
+  out.last = core.end().last_index;
+  out.damaged_ranges = static_cast<uint32_t>(replica_.log().damaged_ranges().size());
+  if (out.role != PartitionRole::kLeader) return out;
+  if (watch_.Look(core, replica_.view(), replica_.clock().Now())) ArmWatch();
+  out.replicas = DescribeMembers(placed);
+  out.change = ChangeOf(core);
+  const size_t wanted = placed.empty() ? core.log().configuration().voters.size() : placed.size();
+  const auto in_sync = std::count_if(out.replicas.begin(), out.replicas.end(),
+                                     [](const ReplicaStatus& r) { return r.in_sync; });
+  out.under_replicated = static_cast<size_t>(in_sync) < wanted;
+  // A status request must not load the state of an idle partition.
+  const StateKeeper& state = replica_.state();
+  if (!state.current()) return out;
+  out.last_stable = now.last_stable;
+  if (const auto first = FirstOpenTransaction(state.items())) out.holding_producer = first->pair;
+  return out;
+}
+
+// A learner holds no elections and would follow a dead leader forever, so liveness counts too.
+std::optional<MonoTime> ReplicaHealth::LeaderlessSince() const {
+  const NodeId leader = replica_.core().leader().node;
+  if (leaderless_since_ || leader == NodeId{} || leader == replica_.self().node || !has_peers_ ||
+      replica_.view().IsLive(leader))
+    return leaderless_since_;
+  return replica_.view().LostSince(leader).value_or(role_since_);
+}
+
+std::string ReplicaHealth::WhyLeaderless() const {
+  const raft::Core& core = replica_.core();
+  if (core.role() == raft::Role::kLeader)
+    return StrCat("node ", replica_.self().node, " was elected in term ", replica_.leader_epoch(),
+                  " and has committed nothing in it: no majority acknowledges");
+  if (!core.leader().empty())
+    return StrCat("the leader that node ", replica_.self().node, " knows, node ",
+                  core.leader().node, ", is unresponsive, and no replica has taken over");
+  return StrCat("node ", replica_.self().node, " knows no leader in term ", replica_.leader_epoch(),
+                ": no majority of its voters is reachable from here");
+}
+
+void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
+  const MonoTime now = replica_.clock().Now();
+  const auto add = [&](ConditionCode code, MonoTime since, std::string cause, NodeId node) {
+    out->push_back({code, now - since, std::move(cause), node, replica_.group()});
+  };
+  const absl::Status suspicion = replica_.log().suspicion();
+  if (!suspicion.ok()) {
+    if (!suspect_since_) suspect_since_ = now;
+    return add(ConditionCode::kSuspect, *suspect_since_, StrCat(MessageOf(suspicion), withheld_),
+               replica_.self().node);
+  }
+  if (const absl::Status& failure = replica_.state().failure(); storage::IsFileMissing(failure)) {
+    add(ConditionCode::kDamaged, damaged_since_.value_or(role_since_),
+        StrCat("the replica on node ", replica_.self().node,
+               " cannot serve without its producer state, for which ", AdviceOnMissingFile(failure),
+               WithoutAdviceToSkip(failure)),
+        replica_.self().node);
+  } else if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
+    if (!damaged_since_) damaged_since_ = now;
+    add(ConditionCode::kDamaged, *damaged_since_,
+        StrCat(unreadable_, blocked_, AdviceOnSilence(awaited_), "entries ", damaged.front().first,
+               " to ", damaged.front().last, " on node ", replica_.self().node,
+               " do not verify: ", damaged.front().why),
+        replica_.self().node);
+  }
+  if (const std::optional<storage::LogGap> lost = storage::GapOf(loss_);
+      !loss_.ok() && (!lost || lost->next_offset > replica_.log_start()) &&
+      now - loss_seen_ < kLossReportedFor)
+    add(ConditionCode::kRecordsLost, loss_seen_, std::string(MessageOf(loss_)),
+        replica_.self().node);
+  if (fold_failed_since_)
+    add(ConditionCode::kFoldFailed, *fold_failed_since_,
+        StrCat("node ", replica_.self().node,
+               " cannot apply this log: ", WithoutAdviceToSkip(fold_failure_)),
+        replica_.self().node);
+  if (replica_.stopped()) return;
+  if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)
+    add(ConditionCode::kLeaderless, *since, WhyLeaderless(), NodeId{});
+  if (replica_.core().role() == raft::Role::kLeader) AddReplicationConditions(now, out);
+  AddHangingTransaction(replica_, out);
+}
+
+void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {
+  if (watch_.Look(replica_.core(), replica_.view(), now)) ArmWatch();
+  std::string missing;
+  Nanos oldest = 0;
+  size_t voters = 0, in_sync = 0;
+  for (const ReplicaStatus& replica : DescribeMembers({})) {
+    const bool votes = replica.membership == Membership::kVoter;
+    voters += votes ? 1 : 0;
+    in_sync += replica.in_sync ? 1 : 0;
+    if (replica.in_sync || replica.state == ReplicaState::kLeader) continue;
+    const NodeId node = replica.replica.node;
+    if (votes) {
+      missing +=
+          StrCat(missing.empty() ? "" : ", ", "node ", node, " (", WhyNotInSync(replica), ")");
+      oldest = std::max(oldest, replica.behind);
+    }
+    // A learner that keeps up is not reported as catching up.
+    if (!replica.live || replica.behind <= kBehindPatience) continue;
+    out->push_back(
+        {ConditionCode::kCatchingUp, replica.behind,
+         StrCat("node ", node, ": ", WhyNotInSync(replica), ", about ", replica.lag_bytes,
+                " bytes; no progress for ", replica.stalled / kMillisecond, " ms"),
+         node, replica_.group()});
+  }
+  if (missing.empty()) return;
+  out->push_back({ConditionCode::kUnderReplicated, oldest,
+                  StrCat(in_sync, " of ", voters, " replicas in sync; not: ", missing), NodeId{},
+                  replica_.group()});
+}
+
+}  // namespace varve::server

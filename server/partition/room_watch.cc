@@ -1,0 +1,36 @@
+#include "server/partition/room_watch.h"
+
+#include <utility>
+
+namespace varve::server {
+
+RoomWatch::RoomWatch(PartitionHost& host, const storage::DataDirectory& directory, Executor& shard,
+                     const Clock& clock)
+    : host_(host),
+      directory_(directory),
+      shard_(shard),
+      clock_(clock),
+      self_(std::make_shared<RoomWatch*>(this)) {
+  Arm();
+}
+
+RoomWatch::~RoomWatch() { *self_ = nullptr; }
+
+void RoomWatch::Arm() {
+  shard_.RunAt(clock_.Now() + kInterval, [self = self_] {
+    if (*self != nullptr) (*self)->Look();
+  });
+}
+
+void RoomWatch::Look() {
+  const bool full = !directory_.AdmitData().ok();
+  const bool changed = std::exchange(full_, full) != full;
+  if (changed || (full && clock_.Now() >= told_ + kReminder)) {
+    told_ = clock_.Now();
+    host_.ForEach([](Partition& partition) { partition.ReviewRoom(); });
+  }
+  if (changed && full) host_.ReviewRetention();
+  Arm();
+}
+
+}  // namespace varve::server
