@@ -1,7 +1,7 @@
 # The pure state machines of consumer groups, transactions and queues.
 varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
-varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/commands queues/core/policies
+varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/commands
   DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.
@@ -12,7 +12,7 @@ varve_library(varve_server BROKER
   FOLDERS api security cluster cluster/relay partition partition/producers partition/log partition/state_machine
     controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore object_storage/backup/engine
-    queues/routes queues/coordinator queues/service queues/service/clients .
+    queues/routes queues/coordinator queues/service .
   ADMIN ${simulated_admin} ^object_storage/backup/ "^api/(broker_metrics|rpc_table)" "^broker"
     "^service/(change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"

@@ -11,7 +11,7 @@
 #include "server/queues/coordinator/chunk_fetch.h"
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_store.h"
-#include "server/queues/core/queue_core.h"
+#include "server/queues/core/commands/queue_core.h"
 
 namespace varve::server {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {

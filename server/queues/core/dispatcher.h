@@ -12,7 +12,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "server/queues/core/backlog.h"
-#include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/core/refused_letters.h"
 

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string>
 
-#include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/core/rate_meter.h"
 #include "server/queues/core/ready_order.h"
 

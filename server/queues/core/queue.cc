@@ -6,7 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_problems.h"
 #include "server/queues/core/stored_keys.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "server/queues/core/policies/partition_policies.h"
+#include "server/queues/core/partition_policies.h"
 #include "server/queues/core/queue.h"
 
 namespace varve::server::queues {

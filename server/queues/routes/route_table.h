@@ -13,7 +13,7 @@
 
 #include "absl/status/status.h"
 #include "server/api/queue_types/virtual_host.h"
-#include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/routes/topic_trie.h"
 #include "varve/state/v1/route.pb.h"
 

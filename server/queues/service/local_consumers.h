@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/api/work_pool.h"
-#include "server/queues/service/clients/client_registry.h"
+#include "server/queues/service/client_registry.h"
 
 namespace varve::server::queueing {
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/service/dispatcher.h"
 
 namespace varve::server::queueing {

@@ -4,7 +4,7 @@
 #include "common/base/text.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/routes/exchange_type.h"
 
 namespace varve::server::queueing {

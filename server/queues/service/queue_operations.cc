@@ -9,8 +9,8 @@
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
-#include "server/queues/service/clients/queue_count_limit.h"
 #include "server/queues/service/queue_audit.h"
+#include "server/queues/service/queue_count_limit.h"
 #include "server/service/delegation.h"
 
 namespace varve::server::queueing {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/queues/service/clients/client_connection.h"
+#include "server/queues/service/client_connection.h"
 
 // They keep no state in the channel. Each authorises its request and calls its reply once, perhaps
 // within the call. They run on the connection's shard.

@@ -13,7 +13,7 @@
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
-#include "server/queues/service/clients/delivery_book.h"
+#include "server/queues/service/delivery_book.h"
 #include "server/queues/service/move_rights.h"
 #include "server/queues/service/queue_audit.h"
 #include "server/queues/service/queue_operations.h"

@@ -2,7 +2,7 @@
 #ifndef VARVE_SERVER_QUEUES_SERVICE_ROUTE_LISTING_H_
 #define VARVE_SERVER_QUEUES_SERVICE_ROUTE_LISTING_H_
 
-#include "server/queues/service/clients/client_connection.h"
+#include "server/queues/service/client_connection.h"
 
 namespace varve::server::queueing {
 

@@ -20,9 +20,9 @@
 #include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
-#include "server/queues/service/clients/connection_lease.h"
-#include "server/queues/service/clients/delivery_windows.h"
-#include "server/queues/service/clients/exchange_counts.h"
+#include "server/queues/service/connection_lease.h"
+#include "server/queues/service/delivery_windows.h"
+#include "server/queues/service/exchange_counts.h"
 #include "server/queues/service/large_publish_window.h"
 #include "varve/state/v1/queue_link.pb.h"
 

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "server/queues/service/clients/client_registry.h"
+#include "server/queues/service/client_registry.h"
 #include "server/queues/service/virtual_host_cleaner.h"
 
 namespace varve::server {

@@ -10,7 +10,7 @@
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/topic_lineage.h"
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/service/feed_monitor.h"
 #include "server/service/offset_lookup.h"
 

@@ -1,6 +1,6 @@
 # Whole brokers and their clients in one thread.
 varve_library(varve_cluster_sim
-  FOLDERS . operator
+  FOLDERS .
   DEPS varve_sim_cluster varve_raft_sim_world varve_inspect PkgConfig::JEMALLOC)
 add_executable(varve-sim main.cc)
 varve_cold_target(varve-sim)

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/sim/cluster/operator/operator.h"
+#include "tests/sim/cluster/operator.h"
 
 namespace varve::clustersim {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "common/env/clock.h"
 #include "tests/sim/cluster/fault_kind.h"
-#include "tests/sim/cluster/operator/step.h"
+#include "tests/sim/cluster/step.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::clustersim {

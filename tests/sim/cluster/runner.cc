@@ -2,7 +2,7 @@
 
 #include "tests/sim/cluster/judge.h"
 #include "tests/sim/cluster/lasting_fault.h"
-#include "tests/sim/cluster/operator/operator.h"
+#include "tests/sim/cluster/operator.h"
 
 namespace varve::clustersim {
 namespace {

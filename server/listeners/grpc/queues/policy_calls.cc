@@ -6,7 +6,7 @@
 #include "common/base/error.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 #include "varve/v1/queue_admin.pb.h"
 

@@ -12,7 +12,7 @@
 #include "server/listeners/grpc/convert/status_codec.h"
 #include "server/queues/core/field_codec.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/policies/policy_keys.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/property_codec.h"
 #include "server/queues/core/queue_health.h"
 #include "server/queues/core/queue_limits.h"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/queues/core/queue_lifecycle.h"
+#include "server/queues/core/commands/queue_lifecycle.h"
 
 namespace varve::server::queues {
 

@@ -6,8 +6,8 @@
 
 #include "absl/strings/escaping.h"
 #include "common/env/xoshiro.h"
-#include "server/queues/core/policies/policy_keys.h"
-#include "server/queues/core/policies/policy_set.h"
+#include "server/queues/core/policy_keys.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/core/stored_keys.h"
 #include "tests/server/queues/core/queue_host.h"
 

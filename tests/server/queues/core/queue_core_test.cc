@@ -1,4 +1,4 @@
-#include "server/queues/core/queue_core.h"
+#include "server/queues/core/commands/queue_core.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "server/queues/core/queue_core.h"
+#include "server/queues/core/commands/queue_core.h"
 
 namespace varve::server::queues {
 

@@ -1,0 +1,227 @@
+#include "tests/sim/cluster/operations.h"
+
+#include <algorithm>
+
+#include "server/api/rebalance_messages.h"
+#include "tests/sim/cluster/availability.h"
+
+namespace varve::clustersim {
+namespace {
+
+using server::BrokerService;
+using server::RebalanceAction;
+
+absl::Status SetDuty(Operator& op, size_t node, server::SetBrokerDutyRequest request) {
+  request.node = op.world.cluster.node(node).id();
+  return op.admin.AskController(&BrokerService::SetBrokerDuty, request).status();
+}
+
+bool BeginRemoval(Operator& op, size_t node, NodeId replacement) {
+  op.machines.ExpectRemoval(node);
+  return op.admin.Require("the removal of a broker",
+                          SetDuty(op, node, {.leave = true, .replacement = replacement}));
+}
+
+bool AwaitRemoval(Operator& op, size_t node) {
+  return op.Attend(StrCat("broker ", node + 1, " has left"), [&](const Diagnosis& diagnosis) {
+    return op.world.removed.contains(node) ? "" : StrCat("it is a member", diagnosis.text);
+  });
+}
+
+void CancelRemoval(Operator& op, size_t node) {
+  op.admin.Wait(static_cast<Nanos>(op.world.random->Below(kSecond)));
+  const absl::Status cancelled = SetDuty(op, node, {.leave = false});
+  if (ReasonOf(cancelled) == Reason::UNKNOWN_BROKER) {
+    AwaitRemoval(op, node);
+  } else if (op.admin.Require("the cancellation of a removal", cancelled)) {
+    op.admin.Wait(kSecond);
+    if (op.world.removed.contains(node))
+      op.world.oracle.Violate("broker ", node + 1, " has left although its removal was cancelled");
+  }
+}
+
+// The partitions that are to have a replica on the node.
+std::set<GroupId> AssignedTo(Operator& op, size_t node) {
+  std::set<GroupId> out;
+  for (const server::TopicRef& topic : op.machines.Topics())
+    for (const server::PartitionPlacement& placement : topic->partitions)
+      if (placement.OnNode(op.world.cluster.node(node).id()) != nullptr)
+        out.insert(placement.group);
+  return out;
+}
+
+std::string LeadershipOf(Operator& op, size_t node) {
+  if (op.machines.LeaderOf(kMetadataGroup) == node) return "it is the controller";
+  for (const server::TopicRef& topic : op.machines.Topics())
+    for (const server::PartitionPlacement& placement : topic->partitions)
+      if (placement.replicas.size() > 1 && op.machines.LeaderOf(placement.group) == node)
+        return StrCat("it leads group ", placement.group);
+  return "";
+}
+
+std::optional<server::RebalanceReply> AskRebalance(Operator& op,
+                                                   const server::RebalanceRequest& request) {
+  auto reply = op.admin.AskController(&BrokerService::Rebalance, request);
+  if (!op.admin.Require("a request to rebalance", reply.status())) return std::nullopt;
+  return *std::move(reply);
+}
+
+// The moves in progress that have so much left to copy that they cannot end within a second.
+std::vector<server::ReplicaMove> LongMoves(Operator& op, uint64_t rate) {
+  auto plan = AskRebalance(op, {.dry_run = true});
+  if (!plan) return {};
+  std::erase_if(plan->moves, [rate](const server::ReplicaMove& move) {
+    return !move.active || move.bytes < move.copied_bytes + 4 * rate;
+  });
+  return std::move(plan->moves);
+}
+
+// Empty if the partition rests on the brokers on which its move began.
+std::string NotBackAtStart(Operator& op, const server::ReplicaMove& move) {
+  const server::Broker* newest = op.machines.Newest();
+  if (newest == nullptr) return "no broker answers";
+  const auto& placement = newest->catalogue().Find(move.topic)->partitions[move.partition.value()];
+  if (!placement.moving() && std::ranges::is_permutation(placement.nodes(), move.from)) return "";
+  return StrCat(move.topic, "/", move.partition, placement.moving() ? " moves" : " is elsewhere");
+}
+
+void CancelMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
+  if (!AskRebalance(op, {.action = RebalanceAction::kCancel})) return;
+  for (const server::ReplicaMove& move : moves)
+    op.admin.Await("a cancelled move is taken back", [&] { return NotBackAtStart(op, move); });
+  op.counts.Count(OperatorCounts::kMovesTakenBack, moves.size());
+}
+
+// The rate is lifted, so only the pause holds the moves.
+void PauseMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
+  if (!AskRebalance(op, {.action = RebalanceAction::kPause, .rate = 0})) return;
+  op.admin.Wait(2 * kSecond);
+  if (op.world.random->OneIn(2)) {
+    // The pause must outlast the controller.
+    const size_t controller = op.machines.LeaderOf(kMetadataGroup).value_or(op.AnyMember());
+    op.machines.Stop(controller);
+    op.machines.Start(controller);
+    op.admin.Wait(2 * kSecond);
+  }
+  const auto plan = AskRebalance(op, {.dry_run = true});
+  if (plan && (!plan->paused || plan->active_moves < moves.size()))
+    op.world.oracle.Violate("rebalancing was paused with ", moves.size(), " long moves, and now ",
+                            plan->paused ? "is paused" : "runs", " with ", plan->active_moves);
+}
+
+}  // namespace
+
+bool RemoveBrokers(Operator& op, const std::set<size_t>& nodes, NodeId replacement) {
+  return std::ranges::all_of(nodes,
+                             [&](size_t node) { return BeginRemoval(op, node, replacement); }) &&
+         std::ranges::all_of(nodes, [&](size_t node) { return AwaitRemoval(op, node); });
+}
+
+void Grow(Operator& op) {
+  const size_t wanted = op.world.Members().size() + 1 + op.world.random->Below(2);
+  if (op.GrowTo(std::min(wanted, kMostBrokers))) op.AwaitMoves();
+}
+
+void Decommission(Operator& op) {
+  if (!op.GrowTo(4)) return;
+  const size_t node = op.AnyMember();
+  const bool dead = op.world.random->OneIn(3);
+  if (dead) {
+    op.PredictLoss({node});
+    op.machines.Kill(node);
+  }
+  if (!BeginRemoval(op, node, {})) return;
+  if (!dead && op.world.random->OneIn(2)) return CancelRemoval(op, node);
+  // A cluster is healthy while one of its brokers is leaving.
+  if (dead || op.ProveHealthy()) AwaitRemoval(op, node);
+}
+
+void Replace(Operator& op) {
+  if (!op.GrowTo(3)) return;
+  const size_t node = op.AnyMember();
+  const bool same_id = op.world.Members().size() == kMostBrokers || op.world.random->OneIn(3);
+  if (same_id || op.world.random->OneIn(2)) {
+    op.PredictLoss({node});
+    op.machines.SwapVolume(node);
+  }
+  if (same_id) return op.machines.Start(node);
+  const size_t added = op.machines.Add();
+  if (op.admin.Await("the new broker has joined",
+                     [&] { return op.world.Serves(added) ? "" : "it has not started"; }))
+    RemoveBrokers(op, {node}, op.world.cluster.node(added).id());
+}
+
+void Maintain(Operator& op) {
+  if (!op.GrowTo(3) || !op.AwaitMoves()) return;
+  const size_t node = op.AnyMember();
+  if (!op.admin.Require("the start of maintenance", SetDuty(op, node, {.maintenance = true})) ||
+      !op.admin.Await(StrCat("broker ", node + 1, " in maintenance leads nothing"),
+                      [&] { return LeadershipOf(op, node); }))
+    return;
+  const std::set<GroupId> assigned = AssignedTo(op, node);
+  op.machines.Kill(node);
+  if (!CheckAllServe(op.world, op.machines, op.admin, "during maintenance")) return;
+  if (op.world.random->OneIn(2))
+    op.admin.Wait(op.world.options.node.rebalance.dead_after + 2 * kSecond);
+  if (!op.world.oracle.broken() && !std::ranges::includes(AssignedTo(op, node), assigned))
+    op.world.oracle.Violate("replicas of broker ", node + 1,
+                            " were rebuilt during its maintenance");
+  op.machines.Start(node);
+  op.admin.Require("the end of maintenance", SetDuty(op, node, {.maintenance = false}));
+}
+
+void RestartInTurn(Operator& op) {
+  for (const size_t node : op.world.Members()) {
+    if (!op.AwaitHealthy()) return;
+    op.machines.Stop(node);
+    if (op.world.Members().size() >= 3) {
+      op.counts.Count(OperatorCounts::kStopsWhileHealthy);
+      CheckAllServe(op.world, op.machines, op.admin,
+                    StrCat("while broker ", node + 1, " restarts"));
+    }
+    op.machines.Start(node);
+  }
+}
+
+void Rebalance(Operator& op) {
+  constexpr uint64_t kRate = 16 << 10;
+  if (!op.GrowTo(3) || !op.FillBulkTopic() || !op.AwaitMoves()) return;
+  if (op.world.Members().size() == kMostBrokers && !RemoveBrokers(op, {op.AnyMember()})) return;
+  if (!AskRebalance(op, {.rate = kRate})) return;
+  op.machines.Add();
+  std::vector<server::ReplicaMove> moves;
+  // The plan need not move a large partition at all.
+  for (int look = 0; look < 30 && moves.empty(); ++look) {
+    op.admin.Wait(200 * kMillisecond);
+    moves = LongMoves(op, kRate);
+  }
+  const uint64_t choice = op.world.random->Below(3);
+  if (choice != 0) PauseMoves(op, moves);
+  if (choice != 1) CancelMoves(op, moves);
+  if (AskRebalance(op, {.action = RebalanceAction::kResume, .rate = 0}) && op.ProveHealthy())
+    op.AwaitMoves();
+}
+
+void ChangeReplication(Operator& op) {
+  if (!op.GrowTo(3)) return;
+  const auto place = op.world.AnyPlace();
+  const uint64_t most = std::min<uint64_t>(op.world.Members().size(), 5);
+  const auto replicas = static_cast<uint32_t>(1 + op.world.random->Below(most));
+  if (!place || !op.SetReplication(place->topic, replicas) || !op.ProveHealthy()) return;
+  // Later steps count on three replicas for the removal of brokers and for their disks.
+  if (replicas != 3) op.SetReplication(place->topic, 3);
+}
+
+void ChangeTopics(Operator& op) {
+  if (const auto place = op.world.AnyPlace(); place && place->topic != kBulkTopic)
+    op.world.topics.at(place->topic).state = KnownTopic::State::kUnwanted;
+  op.world.WantTopic();
+  // A broker that is down meanwhile must catch up before it is ready.
+  const size_t node = op.AnyMember();
+  const bool stops = op.world.Members().size() >= 3;
+  if (stops) op.machines.Stop(node);
+  if (op.admin.ChangeUsers()) op.AwaitTopics();
+  if (stops) op.machines.Start(node);
+}
+
+}  // namespace varve::clustersim
