@@ -32,7 +32,7 @@ def bundle(esbuild: str, folders: list[Path]) -> dict[str, bytes]:
     """Returns the contents of the console's files by name."""
     with tempfile.TemporaryDirectory() as output:
         done = subprocess.run(
-            [esbuild, "app=src/main.tsx", "--bundle", "--minify", "--target=es2020", "--jsx=automatic",
+            [esbuild, "app=src/app/main.tsx", "--bundle", "--minify", "--target=es2020", "--jsx=automatic",
              '--define:process.env.NODE_ENV="production"', f"--alias:chart.js={find_chart_module(folders)}",
              "--legal-comments=eof", "--log-level=warning", f"--outdir={output}"],
             cwd=CONSOLE, env={**os.environ, "NODE_PATH": os.pathsep.join(map(str, folders))}, check=False)

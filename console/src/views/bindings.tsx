@@ -3,7 +3,7 @@ import type { ReactNode } from 'react';
 import type { Binding } from 'wire';
 import { allPages, change, read } from '../api';
 import { visible } from '../format';
-import { parseTable, tableText } from '../queue_values';
+import { parseTable, tableText } from '../ui/queue_values';
 import { Action, Fields, Input, Select } from '../ui/dialog';
 import { Badge, NameLink } from '../ui/layout';
 import { Column, Table } from '../ui/table';

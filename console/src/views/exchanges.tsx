@@ -2,7 +2,7 @@
 import type { Exchange } from 'wire';
 import { allPages, ApiError, change, read } from '../api';
 import { usePoll } from '../poll';
-import { parseTable } from '../queue_values';
+import { parseTable } from '../ui/queue_values';
 import { navigate } from '../route';
 import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
 import { Card, Empty, Facts, Loaded, NameLink, Page } from '../ui/layout';

@@ -3,7 +3,7 @@ import type { ReactNode } from 'react';
 import { read } from '../api';
 import { visible } from '../format';
 import { usePoll } from '../poll';
-import { QueueTable, TABLE_HINT, tableText, valueText } from '../queue_values';
+import { QueueTable, TABLE_HINT, tableText, valueText } from '../ui/queue_values';
 import { navigate } from '../route';
 import { Field } from '../ui/dialog';
 import { Badge, Page, Tabs } from '../ui/layout';

@@ -3,7 +3,7 @@ import type { Policy } from 'wire';
 import { change, read } from '../api';
 import { visible } from '../format';
 import { usePoll } from '../poll';
-import { parseTable, tableLines } from '../queue_values';
+import { parseTable, tableLines } from '../ui/queue_values';
 import { Action, Fields, Input, Select } from '../ui/dialog';
 import { Card, Empty, Loaded } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';

@@ -1,7 +1,7 @@
 // The dialog that publishes one message to a queue or an exchange.
 import { ApiError, change } from '../api';
 import { fromHex, textToBase64, toBase64 } from '../bytes';
-import { parseTable } from '../queue_values';
+import { parseTable } from '../ui/queue_values';
 import { Action, Field, Fields, Input, Select } from '../ui/dialog';
 import { TableField } from './messaging';
 

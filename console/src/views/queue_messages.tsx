@@ -4,7 +4,7 @@ import type { QueueDelivery } from 'wire';
 import { ApiError, read } from '../api';
 import { byteLength } from '../bytes';
 import { preciseTime, size, visible } from '../format';
-import { valueText } from '../queue_values';
+import { valueText } from '../ui/queue_values';
 import { Dialog } from '../ui/dialog';
 import { Card, Empty, Facts, Failure } from '../ui/layout';
 import { Column, Table } from '../ui/table';

@@ -3,7 +3,7 @@ import type { Queue } from 'wire';
 import { allPages, change, read } from '../api';
 import { duration, perSecond, visible } from '../format';
 import { usePoll } from '../poll';
-import { parseTable } from '../queue_values';
+import { parseTable } from '../ui/queue_values';
 import { navigate } from '../route';
 import { Action, Checkbox, Fields, Input } from '../ui/dialog';
 import { Card, Empty, Loaded, NameLink } from '../ui/layout';

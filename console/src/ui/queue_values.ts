@@ -1,8 +1,8 @@
 // The values of arguments, headers and policies, as the pages show them and as users type them.
 import type { QueueValue } from 'wire';
-import { fromBase64, hex } from './bytes';
-import { oneLine, time } from './format';
-import { parsePairs } from './ui/dialog';
+import { fromBase64, hex } from '../bytes';
+import { oneLine, time } from '../format';
+import { parsePairs } from './dialog';
 
 export type QueueTable = Record<string, QueueValue>;
 
