@@ -38,6 +38,7 @@ class Tree:
             cwd=self.root, capture_output=True, check=True).stdout.decode()
         names = sorted(set(name for name in listing.split("\0") if name))
         self.files = [name for name in names if (self.root / name).is_file()]
+        self.known = set(self.files)
         self._texts = {}
 
     def text(self, name):

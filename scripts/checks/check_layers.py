@@ -71,9 +71,8 @@ class Layers:
 def resolve(tree, header, includer):
     """The file of ours that an include names, or None."""
     beside = includer.rsplit("/", 1)[0] + "/" + header
-    known = set(tree.files)
     for candidate in (header, "client/include/" + header, "server/testing/include/" + header, beside):
-        if candidate in known:
+        if candidate in tree.known:
             return candidate
     return None
 

@@ -199,15 +199,17 @@ def _plant(root, work, rule, name, text, says=""):
 
 
 def _folder_problems(root):
-    """Each limit accepts a folder that is exactly full, and reports it with one more entry."""
-    tree, failures = Tree(root), []
-    for folder, pattern, limit in (("raft/core", "{}.cc", check_folders.MOST_FILES),
-                                   ("server", "{}/a.cc", check_folders.MOST_SERVER_FOLDERS),
-                                   ("scripts", "{}", check_folders.MOST_SCRIPTS_ENTRIES)):
-        for count, expected in ((limit, []), (limit + 1, [folder])):
-            tree.files = [f"{folder}/{pattern.format(number)}" for number in range(count)]
-            if [one.path for one in check_folders.check_folders(tree)] != expected:
-                failures.append(Problem("rule folders", 0, "self-test", f"misjudged {count} entries in {folder}"))
+    """A chain of folders is accepted, and each step is reported once the chain closes."""
+    failures = []
+    for suffix, line in ((".h", '#include "{}/x.h"\n'), (".ts", "import {{ x }} from '../{}/x';\n")):
+        for chain, expected in (("ab bc", ""), ("ab bc ca", "abc")):
+            for folder, other in chain.split():
+                _write(root, f"{folder}/x{suffix}", line.format(other))
+            found = "".join(sorted(one.path[0] for one in check_folders.check_folders(Tree(root))))
+            if found != expected:
+                failures.append(Problem("rule folders", 0, "self-test", f"misjudged the chain {chain} of {suffix}"))
+        for folder in "abc":
+            shutil.rmtree(root / folder)
     return failures
 
 
