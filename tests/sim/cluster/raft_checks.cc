@@ -1,8 +1,10 @@
 #include "tests/sim/cluster/raft_checks.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "common/base/bytes.h"
+#include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "tests/sim/raft/core_view.h"
 #include "tests/support/sim/trace_hash.h"
@@ -36,12 +38,27 @@ raftsim::SimEntry SeenEntry(const Entry& entry) {
   return seen;
 }
 
-// Trimmed records are erased from their batches. The judge checks that no other record is missing.
-bool LacksRecords(const Entry& entry) {
-  if (entry.header.kind != EntryKind::kData) return false;
-  const auto batch = RecordBatchView::Parse(entry.payload());
-  return batch.ok() &&
-         entry.header.base_offset + batch->record_count() < entry.header.next_offset();
+// Whether `copy` is `original` without some of its records before `trim`. A transaction marker is
+// never erased.
+bool DiffersOnlyByTrim(std::string_view original, std::string_view copy, Offset trim) {
+  const auto whole = RecordBatchView::Parse(original), rest = RecordBatchView::Parse(copy);
+  if (!whole.ok() || !rest.ok() || whole->is_control()) return false;
+  if (rest->record_count() >= whole->record_count()) return false;
+  const auto identity = [](const RecordBatchView& batch) {
+    return std::tuple(batch.base_offset(), batch.last_offset(), batch.producer_id(),
+                      batch.producer_epoch(), batch.base_sequence(), batch.is_transactional());
+  };
+  RecordBatchReader written(*whole), remaining(*rest);
+  const RecordView* kept = remaining.Next();
+  while (const RecordView* record = written.Next()) {
+    if (kept != nullptr && kept->offset == record->offset) {
+      if (CopyRecord(*kept) != CopyRecord(*record)) return false;
+      kept = remaining.Next();
+    } else if (record->offset >= trim) {
+      return false;
+    }
+  }
+  return kept == nullptr && remaining.status().ok() && identity(*whole) == identity(*rest);
 }
 
 }  // namespace
@@ -271,13 +288,31 @@ void RaftChecks::AddWrites(const raft::DiskOperation& operation,
   }
   write.truncate_from = operation.write.truncate_from;
   write.hard_state = operation.write.hard_state;
-  for (const Entry& entry : operation.write.entries) {
-    raftsim::SimEntry& seen = write.entries.emplace_back(SeenEntry(entry));
-    const auto original = entries_.try_emplace({seen.index, seen.term}, seen).first;
-    if (seen.index <= ledger_.last() && LacksRecords(entry))
-      seen.payload = original->second.payload;
-  }
+  for (const Entry& entry : operation.write.entries) write.entries.push_back(NoteWritten(entry));
   out->push_back(std::move(write));
+}
+
+// A batch that has lost only trimmed records counts as its original. Nothing else that removes
+// records shows here: compacted entries travel as files, and placeholders follow damage.
+raftsim::SimEntry RaftChecks::NoteWritten(const Entry& entry) {
+  raftsim::SimEntry seen = SeenEntry(entry);
+  const std::pair key(seen.index, seen.term);
+  const auto [original, first] = entries_.try_emplace(key, seen);
+  if (first && seen.kind == EntryKind::kData) batches_[key] = entry.payload();
+  if (first && seen.kind == EntryKind::kMeta)
+    if (const std::optional<Offset> trim = TrimOf(entry.payload())) trims_[key] = *trim;
+  if (seen.payload != original->second.payload && seen.kind == EntryKind::kData &&
+      DiffersOnlyByTrim(batches_[key], entry.payload(), CommittedTrim()))
+    seen.payload = original->second.payload;
+  return seen;
+}
+
+Offset RaftChecks::CommittedTrim() const {
+  Offset highest;
+  for (const auto& [key, trim] : trims_)
+    if (key.first <= ledger_.last() && Committed(key.first).term == key.second)
+      highest = std::max(highest, trim);
+  return highest;
 }
 
 std::shared_ptr<const raftsim::LogImage> RaftChecks::InstalledLog(const raft::InstallPoint& point) {

@@ -81,6 +81,8 @@ class RaftChecks final : public raftsim::Disks {
   static void Settle(Replica* replica);
   static void ReadAfter(const raft::Core& core, Replica* replica);
   void AddWrites(const raft::DiskOperation& operation, std::vector<raftsim::DiskWrite>* out);
+  raftsim::SimEntry NoteWritten(const Entry& entry);
+  [[nodiscard]] Offset CommittedTrim() const;
   bool Take(const raftsim::DiskWrite& write, const raftsim::ReplicaState& before, ReplicaId id,
             Replica* replica);
   void AddResult(const raft::ProposalResult& result, Replica* replica, raftsim::Outbox* out) const;
@@ -89,6 +91,8 @@ class RaftChecks final : public raftsim::Disks {
   raftsim::Ledger ledger_;
   // All that was ever written: equal index and term mean equal entries (I4).
   std::map<std::pair<Index, Term>, raftsim::SimEntry> entries_;
+  std::map<std::pair<Index, Term>, std::string> batches_;  // as they were first written
+  std::map<std::pair<Index, Term>, Offset> trims_;
   std::map<ReplicaId, Replica> replicas_;
   std::vector<std::unique_ptr<raftsim::Checker>> checkers_;  // the last: of single inputs
   uint64_t last_read_ = 0, steps_ = 0, messages_ = 0;
