@@ -101,6 +101,16 @@ Result<bool> QueueClient::Create(const NewQueue& queue) {
   return reply->created();
 }
 
+Status QueueClient::Keep(const std::string& queue) {
+  client::wire::CreateQueueRequest request;
+  client::SetVirtualHost(virtual_host_, &request);
+  request.set_queue(queue);
+  request.set_keep(true);
+  request.add_required_features("kept_queues");
+  return client::AwaitReply<client::wire::CreateQueueReply>(*core_, "CreateQueue", request)
+      .status();
+}
+
 Result<std::vector<QueueDescription>> QueueClient::List(const std::string& prefix) {
   client::wire::ListQueuesRequest request;
   client::SetVirtualHost(virtual_host_, &request);

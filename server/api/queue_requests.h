@@ -38,6 +38,7 @@ struct DeclareQueueRequest {
   bool passive = false;                   // Only checks that the queue exists.
   // If neither x-queue-type nor the virtual host makes it a quorum queue; otherwise it has no type.
   bool classic_by_default = false;
+  bool keep = false;  // with `passive`: x-expires waits for a consumer; needs kFeatureLevel10
 };
 struct DeclareQueueReply {
   std::string name;

@@ -334,25 +334,23 @@ def test_a_queue_with_moved_messages_does_not_expire(source, target, old, new, n
     wait_for(lambda: api.send("GET", f"queues/%2F/{name}").status == 404, "the emptied queue to expire")
 
 
-def test_delayed_messages_stay_until_their_expiring_target_has_a_consumer(source, target, old, new, name):
-    delay = {"x-message-ttl": 600_000, "x-dead-letter-exchange": "amq.direct"}
+def test_the_target_of_delayed_messages_waits_for_its_consumer(source, target, old, new, name):
+    work = name + "-work"
     for channel in (old, new):
-        channel.queue_declare(name, arguments=delay)
-        channel.queue_declare(name + "-work", arguments={"x-expires": 600_000})
-        channel.queue_bind(name + "-work", "amq.direct", name)
+        channel.queue_declare(name, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": work})
+        channel.queue_declare(work, arguments={"x-expires": 600_000})
+    new.queue_declare(name + "-unused")
     fill(old, name, range(3))
-    command = move(source, name, "--management", f"http://{source[1].http}")
-    [report] = target.cli.json(*command, code=8)["queues"]
-    assert report["left"] == 3 and "would expire first" in report["error"]
-    tag = new.basic_consume(name + "-work", lambda *_: None)
-    assert target.cli.json(*command)["moved"] == 3
-    new.basic_cancel(tag)
-    assert "would expire first" in target.cli.json(*command, code=8)["queues"][0]["error"]
-    new.queue_delete(name + "-work")
-    command[command.index(name)] = "--all"
-    reports = target.cli.json(*command, code=8)["queues"]
-    assert "varve has no queue" in next(each["error"] for each in reports if each["name"] == name)
-    old.queue_delete(name + "-work")
+    assert target.cli.json(*move(source, name, "--management", f"http://{source[1].http}"))["moved"] == 3
+    api = Management.of(target[1])
+    api.call("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}-", "definition": {"expires": 1}})
+    wait_for(lambda: api.send("GET", f"queues/%2F/{name}-unused").status == 404, "the other queue to expire")
+    for _ in range(3):
+        new.basic_reject(new.basic_get(name)[0].delivery_tag, requeue=False)
+    wait_for(lambda: depth(new, work) == 3, "the dead letters")
+    new.basic_cancel(new.basic_consume(work, lambda *_: None, auto_ack=True))
+    wait_for(lambda: api.send("GET", f"queues/%2F/{work}").status == 404, "the used queue to expire")
+    old.queue_delete(work)
 
 
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):

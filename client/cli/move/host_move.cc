@@ -16,9 +16,6 @@ namespace {
 constexpr auto kListingInterval = std::chrono::seconds(5);
 // With --follow, a long queue makes way for the others after so many messages.
 constexpr uint64_t kTurnMessages = 10'000;
-// The messages of a queue without a TTL may have their own, which the command does not see.
-constexpr int64_t kAssumedDelayMs = 86'400'000;
-constexpr int64_t kExpiryMarginMs = 60'000;
 
 Status NotEmpty(const std::string& what, std::string advice) {
   return SourceError(Reason::QUEUE_NOT_EMPTY, what, std::move(advice));
@@ -32,42 +29,6 @@ const QueueField* FieldNamed(const QueueTable& table, const std::string& name) {
 const QueueField* SettingOf(const QueueDescription& queue, const std::string& key) {
   const QueueField* const argument = FieldNamed(queue.arguments, "x-" + key);
   return argument != nullptr ? argument : FieldNamed(queue.effective_policy, key);
-}
-
-const std::string* TextSettingOf(const QueueDescription& queue, const std::string& key) {
-  const QueueField* const field = SettingOf(queue, key);
-  return field == nullptr ? nullptr : std::get_if<std::string>(&field->value);
-}
-
-int64_t MillisecondsOf(const QueueDescription& queue, const std::string& key, int64_t if_absent) {
-  const QueueField* const field = SettingOf(queue, key);
-  const int64_t* const value = field == nullptr ? nullptr : std::get_if<int64_t>(&field->value);
-  return value == nullptr ? if_absent : *value;
-}
-
-// The dead letters of a queue must not go to one of the `expiring` queues after its end.
-Status CheckDeadLetterTargets(const QueueDescription& from,
-                              const std::vector<QueueDescription>& expiring) {
-  const std::string* const exchange = TextSettingOf(from, "dead-letter-exchange");
-  const std::string* const key = TextSettingOf(from, "dead-letter-routing-key");
-  if (exchange == nullptr || from.statistics.consumers > 0) return {};
-  const int64_t delay_ms = MillisecondsOf(from, "message-ttl", kAssumedDelayMs);
-  const auto routes = [&](const QueueBinding& binding) {
-    const std::string& bound = binding.routing_key;
-    return binding.exchange == *exchange && (key == nullptr || bound == *key || bound.empty() ||
-                                             bound.find_first_of("*#") != std::string::npos);
-  };
-  for (const QueueDescription& to : expiring) {
-    const bool reached = exchange->empty() ? key == nullptr || *key == to.name
-                                           : std::ranges::any_of(to.bindings, routes);
-    if (reached && to.name != from.name &&
-        MillisecondsOf(to, "expires", 0) - kExpiryMarginMs <= delay_ms)
-      return NotEmpty("its dead letters may go to " + QuoteText(to.name) +
-                          ", which has no consumer in varve and would expire first",
-                      "Start that queue's consumers, or run the command with --follow until this "
-                      "queue is empty in varve.");
-  }
-  return {};
 }
 
 // An import deletes no policy, so varve may still have one that the source has given up.
@@ -138,58 +99,53 @@ Status HostMove::List() {
   }
   if (all)
     std::erase_if(queues_, [&names](const auto& each) { return !names.contains(each.first); });
-  Status compared = CompareWithTarget();
+  Status compared = CompareWithTarget(*listed);
   if (compared.ok()) next_listing_ = now + kListingInterval;
   return compared;
 }
 
-// The queues whose x-expires runs out after this command, with their bindings.
-std::vector<QueueDescription> HostMove::FindExpiring(const std::vector<QueueDescription>& all) {
-  std::vector<QueueDescription> expiring;
-  if (options_.follow || options_.dry_run) return expiring;
-  for (const QueueDescription& each : all) {
-    if (each.statistics.consumers > 0 || SettingOf(each, "expires") == nullptr) continue;
-    const Result<QueueDescription> described = target_.Describe(each.name);
-    expiring.push_back(described.ok() ? *described : each);
+// Any queue may be the target of dead letters, so even an empty one must exist, and must wait for
+// its consumers after this command has ended. Returns why one may not.
+Status HostMove::KeepTargets(const std::vector<ListedQueue>& sources, const Targets& targets) {
+  Status unsafe;
+  for (const ListedQueue& source : sources) {
+    const std::string& name = source.name;
+    if (source.exclusive || source.auto_delete || source.stream || name.starts_with("amq."))
+      continue;
+    const auto target = targets.find(name);
+    if (target == targets.end()) {
+      if (!queues_.contains(name) && !source.expires) continue;
+      unsafe = NotEmpty(
+          "varve has no queue " + QuoteText(name) + ", which may be the target of its dead letters",
+          "Create it with 'varve definitions import', and run the command again.");
+    } else if (!options_.dry_run && target->second->statistics.consumers == 0 &&
+               SettingOf(*target->second, "expires") != nullptr) {
+      const Status kept = target_.Keep(name);
+      if (kept.ok()) continue;
+      unsafe = NotEmpty(StrCat("its dead letters may go to ", QuoteText(name),
+                               ", which varve cannot keep from expiring: ", kept.message()),
+                        "Start that queue's consumers, or run the command again.");
+    }
   }
-  return expiring;
+  return unsafe;
 }
 
-// Any queue may be the target of dead letters, so an empty one must exist and stay alive too.
-Status HostMove::CompareWithTarget() {
+Status HostMove::CompareWithTarget(const std::vector<ListedQueue>& sources) {
   const Result<std::vector<QueueDescription>> listed = target_.List();
   if (!listed.ok())
     return listed.status().reason() == "UNKNOWN_VIRTUAL_HOST" ? Status() : listed.status();
-  std::map<std::string, const QueueDescription*> targets;
+  Targets targets;
   for (const QueueDescription& each : *listed) targets[each.name] = &each;
-  const auto missing = std::ranges::find_if(queues_, [&](const auto& each) {
-    const std::optional<ListedQueue>& source = each.second.listed;
-    return source && !source->stream && !source->auto_delete && !each.first.starts_with("amq.") &&
-           !targets.contains(each.first);
-  });
-  const std::vector<QueueDescription> expiring = FindExpiring(*listed);
+  const Status letters_unsafe = KeepTargets(sources, targets);
   for (auto& [name, queue] : queues_) {
     queue.unsafe_target = {};
     queue.moved_are_unsafe = false;
     if (!queue.listed || !targets.contains(name)) continue;
     const QueueDescription& target = *targets.at(name);
-    queue.unsafe_target = CheckDeadLetterTargets(target, expiring);
-    if (missing != queues_.end() && SettingOf(target, "dead-letter-exchange") != nullptr)
-      queue.unsafe_target =
-          NotEmpty("varve has no queue " + QuoteText(missing->first) +
-                       ", which may be the target of its dead letters",
-                   "Create it with 'varve definitions import', and run the command again.");
+    if (SettingOf(target, "dead-letter-exchange") != nullptr) queue.unsafe_target = letters_unsafe;
     queue.moved_are_unsafe = !queue.unsafe_target.ok() && target.statistics.ready > 0 &&
                              target.statistics.consumers == 0;
     if (queue.unsafe_target.ok()) queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
-    if (options_.dry_run || SettingOf(target, "expires") == nullptr) continue;
-    // A declaration starts x-expires again. If it is refused, a later listing finds the queue gone.
-    const NewQueue same{.name = name,
-                        .arguments = target.arguments,
-                        .transient = !target.durable,
-                        .auto_delete = target.auto_delete};
-    if (const Result<bool> renewed = target_.Create(same); !renewed.ok())
-      warn_(About(queue, renewed.status()));
   }
   return {};
 }

@@ -63,10 +63,13 @@ class HostMove {
   [[nodiscard]] const Status& error() const { return error_; }  // of the last Survey
 
  private:
+  using Targets = std::map<std::string, const QueueDescription*>;
+
   Queue& Add(const std::string& name);
   Status List();
-  std::vector<QueueDescription> FindExpiring(const std::vector<QueueDescription>& all);
-  Status CompareWithTarget();
+  // `sources` has all queues of the source, whether they move or not.
+  Status CompareWithTarget(const std::vector<ListedQueue>& sources);
+  Status KeepTargets(const std::vector<ListedQueue>& sources, const Targets& targets);
   Status Measure();
   [[nodiscard]] Status Obstacle(const Queue& queue) const;
   void GiveTurn(Queue& queue);

@@ -202,6 +202,7 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
                       each.contains("type") && each["type"] == "stream",
                       counted ? std::optional(each["messages"].get<uint64_t>()) : std::nullopt,
                       DropsReturnedMessages(each, version)});
+    queues.back().expires = !ValuesOf(each, "expires").empty();
     for (const char* key : kDroppingLimits) {
       uint64_t& limit = queues.back().limits[key] = UINT64_MAX;
       for (const nlohmann::json& value : ValuesOf(each, key))

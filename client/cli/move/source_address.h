@@ -52,6 +52,7 @@ struct ListedQueue {
   bool drops_returned = false;
   // The lowest value that its arguments and policies give to each key of kDroppingLimits.
   std::map<std::string, uint64_t> limits = {};
+  bool expires = false;
 };
 // The queues of the address's virtual host, from RabbitMQ's management API. AMQP itself cannot list
 // them. `version` is that of MessageSource::RabbitMqVersion.

@@ -101,6 +101,9 @@ class VARVE_API QueueClient {
   // deduplicated. It needs the right Alter on the cluster.
   Result<std::vector<Status>> SendMoved(const std::string& queue,
                                         const std::vector<MovedMessage>& messages);
+  // After this call, x-expires does not delete the queue until it has had a consumer or a week has
+  // passed. It is meant for a queue whose consumers still use another broker.
+  Status Keep(const std::string& queue);
 
   // Leases ready messages; none if the wait is over. Settle each before its lease ends, or it is
   // delivered again. A QueueConsumer is faster and renews its leases by itself.

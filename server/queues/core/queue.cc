@@ -43,6 +43,7 @@ absl::Status Queue::Restore(const Row& row) {
   window_.Restore(progress.deduplication());
   counters_ = progress.counters();
   holds_moved_ = progress.holds_moved();
+  kept_until_ms_ = progress.kept_until_ms();
   if (progress.has_topic_records_lost_ms())
     topic_records_lost_ms_ = progress.topic_records_lost_ms();
   rates_.Reset(counters_);
@@ -293,6 +294,7 @@ void Queue::DeleteRecords() {
 QueueWaits Queue::Advance() {
   if (had_pending_messages_ || has_pending_messages()) NoteUse();
   const bool consumed = consumers().size() > 0;
+  if (consumed) kept_until_ms_ = 0;
   const bool released =
       delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); },
                        [this] {
@@ -332,6 +334,7 @@ void Queue::Save() {
   rates_.Note(context_.step.clock_ms(), counters_);
   progress.set_active_ms(dispatcher_.active_ms());
   progress.set_holds_moved(holds_moved_);
+  progress.set_kept_until_ms(kept_until_ms_);
   if (context_.level_9 && topic_records_lost_ms_)
     progress.set_topic_records_lost_ms(*topic_records_lost_ms_);
   std::string value = progress.SerializeAsString();
@@ -346,7 +349,18 @@ std::optional<MonoTime> Queue::ExpiryTime() const {
   if (!settings_.expires_ms || dispatcher_.consumers().size() > 0 ||
       backlog_.taken().outbound() > 0 || had_pending_messages_ || has_pending_messages())
     return std::nullopt;
-  return used_at_ + *settings_.expires_ms * kMillisecond;
+  const MonoTime unused = used_at_ + *settings_.expires_ms * kMillisecond;
+  if (kept_until_ms_ <= context_.step.clock_ms()) return unused;
+  return std::max(unused, context_.step.TimeOf(kept_until_ms_));
+}
+
+bool Queue::Keep() {
+  constexpr int64_t kHourMs = 3'600'000;
+  constexpr int64_t kWeekMs = kHourMs * 24 * 7;
+  const int64_t until_ms = context_.step.clock_ms() + kWeekMs;
+  if (kept_until_ms_ >= until_ms) return false;
+  kept_until_ms_ = until_ms + kHourMs;
+  return true;
 }
 
 bool Queue::HasExpired() const {

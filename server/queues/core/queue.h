@@ -86,6 +86,9 @@ class Queue {
 
   // x-expires counts from the last call.
   void NoteUse() { used_at_ = context_.step.now(); }
+  // Holds x-expires back for a week, or until the queue has a consumer. Returns whether the stored
+  // state changes, which it does at most once an hour.
+  bool Keep();
   [[nodiscard]] bool HasExpired() const;
 
   [[nodiscard]] uint64_t live_bytes() const;
@@ -125,6 +128,7 @@ class Queue {
   MonoTime used_at_;
   bool had_pending_messages_ = false;  // at the end of the last Advance
   bool holds_moved_ = false;           // It has not been empty since a moved message arrived.
+  int64_t kept_until_ms_ = 0;
 };
 
 }  // namespace varve::server::queues

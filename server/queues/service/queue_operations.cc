@@ -154,8 +154,12 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           ? scope->AdmitQueue(Operation::kDescribe, asks_for_replies ? kDirectReplyTo : name)
           : scope->AdmitQueue(Operation::kCreate, name);
   if (!right.ok()) return reply(right);
+  const absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
+      request.keep ? kFeatureLevel10 : 0, "keeping a queue beyond its x-expires");
+  if (!level.ok()) return reply(level);
   RecordCreator(*scope, &definition);
   pb::QueueCommand command = scope->CommandFor(name);
+  command.mutable_declare()->set_keeps(request.keep);
   if (asks_for_replies) command.set_connection(0);
   command.mutable_declare()->set_passive(request.passive || reserved);
   if (definition.exclusive() && !command.declare().passive())

@@ -140,16 +140,20 @@ absl::Status RequireQueueName(std::string_view name) {
 
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckNewQueueName(request.queue()));
+  if (request.keep() && (request.validate_only() || !request.arguments().empty()))
+    return MakeError(Reason::INVALID_REQUEST, "keep takes neither arguments nor validate_only");
   VARVE_ASSIGN_OR_RETURN(state::v1::QueueDefinition definition, DefinitionFromProto(request));
   VARVE_RETURN_IF_ERROR(CheckQueueArguments(definition, request.virtual_host()));
-  return QueueWork([definition, validate = request.validate_only(),
-                    classic = request.classic_by_default()](const QueueCallRef& call) {
-    if (validate) return ValidateQueue(call, definition);
+  const DeclareQueueRequest declare{.definition = std::move(definition),
+                                    .passive = request.keep(),
+                                    .classic_by_default = request.classic_by_default(),
+                                    .keep = request.keep()};
+  return QueueWork([declare, validate = request.validate_only()](const QueueCallRef& call) {
+    if (validate) return ValidateQueue(call, declare.definition);
     const auto encode = [](const DeclareQueueReply& declared, varve::v1::CreateQueueReply* reply) {
       reply->set_created(declared.created);
     };
-    call->channel().DeclareQueue({.definition = definition, .classic_by_default = classic},
-                                 call->AnswerWith<varve::v1::CreateQueueReply>(encode));
+    call->channel().DeclareQueue(declare, call->AnswerWith<varve::v1::CreateQueueReply>(encode));
   });
 }
 

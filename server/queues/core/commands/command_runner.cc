@@ -326,6 +326,7 @@ void CommandRunner::Declare(Session& session, const pb::QueueCommand& command) {
     if (!status.ok()) return Answer(session, command, std::move(status));
   }
   queue.NoteUse();
+  if (declare.keeps() && queue.Keep()) return Commit(session, command, CountsOf(queue));
   Answer(session, command, CountsOf(queue));
 }
 

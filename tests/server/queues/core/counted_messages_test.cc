@@ -122,10 +122,30 @@ TEST_F(CountedMessagesTest, AfterAMovedMessageTheWaitForExpiryBeginsWhenTheQueue
   EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
 }
 
-TEST(QueueProgressSample, HoldsMoved) {
+TEST_F(CountedMessagesTest, AKeptQueueExpiresAfterItsFirstConsumerOrAfterAWeek) {
+  constexpr int64_t kDayMs = 86'400'000;
+  Declare({{"x-expires", "integer: 500"}});
+  ASSERT_EQ(Try("declare { passive: true keeps: true }"), Reason::OK);
+  ASSERT_EQ(Try("consume { consumer: 1 }"), Reason::OK);
+  ASSERT_EQ(Try("cancel { consumer: 1 }"), Reason::OK);
+  host_.Tick(500);
+  EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
+
+  Declare({{"x-expires", "integer: 500"}});
+  ASSERT_EQ(Try("declare { passive: true keeps: true }"), Reason::OK);
+  host_.Restart();
+  const pb::QueueCommand describe = CommandFrom("queue: 'q' describe {}");
+  host_.Tick(7 * kDayMs);
+  EXPECT_EQ(ReasonIn(TestSession(host_, 2).Call(describe)), Reason::OK);
+  host_.Tick(kDayMs);
+  EXPECT_EQ(ReasonIn(TestSession(host_, 3).Call(describe)), Reason::UNKNOWN_QUEUE);
+}
+
+TEST(QueueProgressSample, FieldsOfAMove) {
   pb::QueueProgressValue progress;
-  ASSERT_TRUE(progress.ParseFromString("\xa0\x10\x01"));
+  ASSERT_TRUE(progress.ParseFromString("\xa0\x10\x01\xa8\x10\x07"));
   EXPECT_TRUE(progress.holds_moved());
+  EXPECT_EQ(progress.kept_until_ms(), 7);
 }
 
 }  // namespace
