@@ -10,10 +10,16 @@ set(VARVE_PCH <algorithm> <atomic> <chrono> <cstdint> <deque> <functional> <map>
 if(VARVE_GRPC)
   set(VARVE_GRPC_PCH <google/protobuf/generated_message_reflection.h> <google/protobuf/message.h> <grpcpp/grpcpp.h>)
 endif()
+include(${CMAKE_CURRENT_LIST_DIR}/VarveSystemHeaders.cmake)
+varve_stamp_system_headers(${VARVE_PCH} ${VARVE_GRPC_PCH} <gmock/gmock.h> <CLI/CLI.hpp> <nlohmann/json.hpp>)
+list(PREPEND VARVE_PCH ${VARVE_SYSTEM_STAMP})
 
-# Development builds do not optimise code that the tests spend little time in. The quickstart's build optimises that
-# code only where records pass through it.
+# Development builds do not optimise code that the tests spend little time in. The quickstart's build optimises only
+# the code that the records of its demo pass through, so a module that the demo hardly uses names VARVE_QUICK_COLD.
 set(VARVE_COLD_OPTIONS $<$<CONFIG:Dev,Quick>:-O0>)
+if(CMAKE_BUILD_TYPE STREQUAL "Quick")
+  set(VARVE_QUICK_COLD COLD)
+endif()
 if(VARVE_FUZZ)
   # Fuzzers need coverage feedback from every library. Tracing comparisons as well makes the unit tests, which
   # share these libraries, several times slower.

@@ -14,7 +14,7 @@ target_link_libraries(varve_cli PUBLIC varve::client
   PRIVATE varve_build_commit varve_perf varve_demo varve_client_net varve_common varve_definitions varve_value
     nlohmann_json::nlohmann_json yaml-cpp PkgConfig::RE2)
 target_link_libraries(varve_cli PRIVATE varve_http_client $<TARGET_NAME_IF_EXISTS:PkgConfig::RABBITMQ>)
-target_precompile_headers(varve_cli PRIVATE <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
+target_precompile_headers(varve_cli PRIVATE ${VARVE_SYSTEM_STAMP} <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
   core/command.h core/command_options.h core/cluster_output.h)
 
 add_executable(varve main.cc)
