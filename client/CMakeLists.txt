@@ -53,7 +53,13 @@ if(NOT VARVE_PROTO_UNITY)
 endif()
 varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
-varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer admin queue EXCEPT core/grpc_connector.cc)
+set(core_folders core consumer producer admin queue)
+if(VARVE_QUICK_COLD)
+  list(REMOVE_ITEM core_folders admin queue)
+  varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue)
+  add_dependencies(varve_client_admin varve_client_wire)
+endif()
+varve_hidden_objects(varve_client_core DATA_PATH FOLDERS ${core_folders} EXCEPT core/grpc_connector.cc)
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
 target_compile_definitions(varve_client_core PRIVATE VARVE_STATUS_CHECKS=2)
@@ -62,7 +68,7 @@ target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} core/client_cor
 add_library(varve_client SHARED)
 add_library(varve::client ALIAS varve_client)
 target_link_libraries(varve_client PRIVATE varve_client_common varve_client_wire varve_client_rpc varve_client_core
-  gRPC::grpc++ protobuf::libprotobuf-lite ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy ${client_deps})
+  $<TARGET_NAME_IF_EXISTS:varve_client_admin> gRPC::grpc++ protobuf::libprotobuf-lite ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy ${client_deps})
 set_target_properties(varve_client PROPERTIES OUTPUT_NAME varve VERSION ${PROJECT_VERSION} SOVERSION 0
   EXPORT_NAME client LINKER_LANGUAGE CXX CXX_VISIBILITY_PRESET hidden)
 target_compile_features(varve_client INTERFACE cxx_std_20)
@@ -96,7 +102,7 @@ if(VARVE_CLIENT_ONLY)
 endif()
 
 # The load generators of `varve perf`. They and the command line call each other.
-varve_library(varve_perf DATA_PATH FOLDERS perf DEPS varve::client
+varve_library(varve_perf COLD FOLDERS perf DEPS varve::client
   PRIVATE_DEPS varve_cli varve_common nlohmann_json::nlohmann_json)
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below

@@ -6,11 +6,11 @@ varve_library(varve_common HOT
 
 # JSON and MessagePack values. It is a library of its own, so that the client library needs neither parser.
 find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
-varve_library(varve_value HOT FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
+varve_library(varve_value HOT ${VARVE_QUICK_COLD} FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
 
 # Regular expressions as RabbitMQ evaluates them.
-varve_library(varve_pattern FOLDERS pattern DEPS varve_common PRIVATE_DEPS PkgConfig::PCRE2)
+varve_library(varve_pattern ${VARVE_QUICK_COLD} FOLDERS pattern DEPS varve_common PRIVATE_DEPS PkgConfig::PCRE2)
 
 if(VARVE_GRPC)
   # RabbitMQ's definitions in terms of the public API, for the management API and the command line.
@@ -21,4 +21,4 @@ endif()
 add_subdirectory(credentials)
 
 # The interface to object storage. The implementation for S3 is in server/object_storage/s3.
-varve_library(varve_object_store FOLDERS object_store DEPS varve_common absl::cord)
+varve_library(varve_object_store ${VARVE_QUICK_COLD} FOLDERS object_store DEPS varve_common absl::cord)

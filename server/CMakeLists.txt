@@ -1,12 +1,12 @@
 # The pure state machines of consumer groups, transactions and queues.
-varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
-varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/commands
+varve_library(varve_groups ${VARVE_QUICK_COLD} FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
+varve_library(varve_transactions ${VARVE_QUICK_COLD} FOLDERS transactions DEPS varve_common varve_proto_state)
+varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/core queues/core/commands
   DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.
 if(CMAKE_BUILD_TYPE STREQUAL "Quick")  # the simulators spend much of their time here
-  set(simulated_admin ^controller/ ^security/ ^queues/routes/)
+  set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
 endif()
 varve_library(varve_server BROKER
   FOLDERS api security cluster cluster/relay partition partition/producers partition/log partition/state_machine
@@ -24,14 +24,13 @@ varve_library(varve_server BROKER
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka DATA_PATH BROKER FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages}
-  ADMIN "_apis\\.cc$" dynamic_broker_configs
+varve_library(varve_kafka COLD BROKER FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages}
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener DATA_PATH BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka_listener COLD BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp DATA_PATH BROKER FOLDERS listeners/amqp DEPS varve_server)
-varve_library(varve_amqp_listener DATA_PATH FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
+varve_library(varve_amqp COLD BROKER FOLDERS listeners/amqp DEPS varve_server)
+varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
 set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
@@ -55,7 +54,7 @@ varve_library(varve_s3_store COLD FOLDERS object_storage/s3
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 
 # Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
-varve_library(varve_server_tls DATA_PATH FOLDERS net/tls DEPS varve_server_net OpenSSL::SSL
+varve_library(varve_server_tls COLD FOLDERS net/tls DEPS varve_server_net OpenSSL::SSL
   PRIVATE_DEPS Threads::Threads PkgConfig::RE2 varve_credentials)
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
@@ -70,12 +69,12 @@ varve_library(varve_server_http COLD BROKER
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
-  varve_library(varve_server_consumer DATA_PATH BROKER FOLDERS consumer DEPS varve_server varve_proto_v1)
+  varve_library(varve_server_consumer COLD BROKER FOLDERS consumer DEPS varve_server varve_proto_v1)
 
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc DATA_PATH BROKER
     FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/grpc/services listeners/peer
-    ADMIN "_api\\.cc$" "/(exchange|policy|virtual_host)_calls" /convert_ "/(reflection|standard_services)"
+    ADMIN "_api\\.cc$" /grpc/queues/ /convert_ "/(reflection|standard_services|consume_group_stream)"
       "/peer_(forward|lookup|transaction)_codec"
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
@@ -95,7 +94,7 @@ if(VARVE_GRPC)
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
-  varve_library(varve_mirror DATA_PATH FOLDERS mirror
+  varve_library(varve_mirror COLD FOLDERS mirror
     DEPS varve_kafka varve_proto_v1 PRIVATE_DEPS PkgConfig::RE2 nlohmann_json::nlohmann_json)
   # In a unity build, GCC 12 warns about each coroutine that holds a type of an unnamed namespace.
   target_compile_options(varve_mirror PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
