@@ -55,7 +55,7 @@ start_node() {
   "$varved" ${kafka:+"$kafka"} ${amqp:+"$amqp"} \
     --data_dir="$directory/data$1" --node_id="$1" --grpc.address="127.0.0.1:$port" \
     --peer.address="127.0.0.1:$((port + 1))" --http.address="127.0.0.1:$((port + 4))" \
-    --bootstrap.nodes="$nodes" --ready-file="$directory/$1.ready" 2>>"$directory/$1.log" &
+    --bootstrap.nodes="$nodes" --ready-file="$directory/$1.ready" >>"$directory/$1.log" 2>&1 &
   echo $! >"$directory/$1.pid"
 }
 
