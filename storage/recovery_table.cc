@@ -1,7 +1,6 @@
 #include "storage/recovery_table.h"
 
 #include <algorithm>
-#include <cctype>
 #include <type_traits>
 #include <utility>
 
@@ -58,31 +57,27 @@ struct Row {
 
 // --- Tables
 
-struct TableInfo {
-  std::string_view name;
-  std::vector<std::string_view> fields;
-};
 template <class Observation>
-TableInfo InfoOfTable() {
+std::string_view NameOfTable() {
   if constexpr (std::is_same_v<Observation, DirectoryObservation>) {
-    return {"directory", {"lock", "identity", "journal", "groups"}};
+    return "directory";
   } else if constexpr (std::is_same_v<Observation, JournalFileObservation>) {
-    return {"journal file", {"header", "role", "checkpoint", "commits"}};
+    return "journal file";
   } else if constexpr (std::is_same_v<Observation, JournalObservation>) {
-    return {"journal", {"newest", "mark"}};
+    return "journal";
   } else if constexpr (std::is_same_v<Observation, CommitObservation>) {
-    return {"commit", {"commit", "file", "proof", "place", "list"}};
+    return "commit";
   } else if constexpr (std::is_same_v<Observation, RedoObservation>) {
-    return {"redo", {"replica", "step", "set", "file"}};
+    return "redo";
   } else if constexpr (std::is_same_v<Observation, SegmentObservation>) {
-    return {"segment", {"segment", "place", "replica"}};
+    return "segment";
   } else if constexpr (std::is_same_v<Observation, NameObservation>) {
-    return {"name", {"name", "owner", "replica"}};
+    return "name";
   } else if constexpr (std::is_same_v<Observation, IndexObservation>) {
-    return {"index", {"index"}};
+    return "index";
   } else {
     static_assert(std::is_same_v<Observation, StateObservation>);
-    return {"state", {"state"}};
+    return "state";
   }
 }
 
@@ -129,50 +124,17 @@ const RecoveryRowInfo& DecideIn(const Observation& seen, RecoveryTrace* trace) {
   const auto at = std::find_if(rows.begin(), rows.end(), [&](const Row<Observation>& row) {
     return Matches(seen, row.pattern);
   });
-  VARVE_CHECK(at != rows.end(), "recovery table ", InfoOfTable<Observation>().name, ": no row");
+  VARVE_CHECK(at != rows.end(), "recovery table ", NameOfTable<Observation>(), ": no row");
   if (trace != nullptr) trace->Count(at->row);
   return InfoOf(at->row);
 }
 
 }  // namespace
 
-std::string_view NameOf(RecoveryVerdict verdict) {
-  switch (verdict) {
-    case kBegin:
-      return "begin";
-    case kUse:
-      return "use";
-    case kRedo:
-      return "redo";
-    case kCreate:
-      return "create";
-    case kEnd:
-      return "end";
-    case kCut:
-      return "cut";
-    case kIgnore:
-      return "ignore";
-    case kRebuild:
-      return "rebuild";
-    case kRemove:
-      return "remove";
-    case kTrash:
-      return "trash";
-    case kDamaged:
-      return "damaged";
-    case kSuspect:
-      return "suspect";
-    case kRefuse:
-      return "refuse";
-  }
-  return "";
-}
-
 std::span<const RecoveryRowInfo> AllRecoveryRows() {
   static const std::vector<RecoveryRowInfo> rows = {
-#define VARVE_RECOVERY_ROW(Table, Name, verdict, error, reason, unreachable, ...)                \
-  {RecoveryRow::k##Name, #Name,       InfoOfTable<Table>().name, verdict, Reason::error, reason, \
-   unreachable,          #__VA_ARGS__},
+#define VARVE_RECOVERY_ROW(Table, Name, verdict, error, reason, unreachable, ...) \
+  {RecoveryRow::k##Name, #Name, NameOfTable<Table>(), verdict, Reason::error, reason, unreachable},
 #include "storage/recovery_table.inc"
 #undef VARVE_RECOVERY_ROW
   };
@@ -181,46 +143,6 @@ std::span<const RecoveryRowInfo> AllRecoveryRows() {
 
 const RecoveryRowInfo& InfoOf(RecoveryRow row) {
   return AllRecoveryRows()[static_cast<size_t>(row)];
-}
-
-std::string ConditionsOf(const RecoveryRowInfo& info) {
-  std::vector<std::string_view> fields;
-#define VARVE_RECOVERY_ROW(Table, Name, ...) \
-  if (info.row == RecoveryRow::k##Name) fields = InfoOfTable<Table>().fields;
-#include "storage/recovery_table.inc"
-#undef VARVE_RECOVERY_ROW
-  // "LockSeen::kTaken, AnyOf(A::kB, A::kC), kAny": one part for each field.
-  std::string out, part;
-  size_t field = 0;
-  int depth = 0;
-  const auto finish = [&] {
-    if (part != "Any") {
-      if (!out.empty()) out += ", ";
-      out += StrCat(fields.at(field), "=", part);
-    }
-    part.clear();
-    ++field;
-  };
-  std::string word;
-  const auto take_word = [&] {
-    if (word.size() > 1 && word[0] == 'k' && std::isupper(static_cast<unsigned char>(word[1]))) {
-      if (!part.empty()) part += " or ";
-      part += word.substr(1);
-    }
-    word.clear();
-  };
-  for (const char c : info.pattern) {
-    if (std::isalnum(static_cast<unsigned char>(c))) {
-      word += c;
-      continue;
-    }
-    take_word();
-    depth += c == '(' ? 1 : c == ')' ? -1 : 0;
-    if (c == ',' && depth == 0) finish();
-  }
-  take_word();
-  finish();
-  return out;
 }
 
 void RecoveryTrace::Add(const RecoveryTrace& other) {

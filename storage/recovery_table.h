@@ -1,5 +1,5 @@
 // The decisions of recovery as tables: what was seen (a closed struct of small enums) selects
-// exactly one named row, which says what is done. docs/internals/recovery.md shows the same rows.
+// exactly one named row, which says what is done. docs/internals/recovery.md explains the rows.
 //
 // Pure: no files, no clock. Whoever recovers observes, asks Decide, and does what the row says.
 // That every combination matches exactly one row is shown by recovery_table_test; that rows are
@@ -35,7 +35,6 @@ enum class RecoveryVerdict : uint8_t {
   kSuspect,  // the replica neither votes nor acknowledges; the others go on
   kRefuse,   // refuse the directory
 };
-std::string_view NameOf(RecoveryVerdict verdict);
 
 // --- The directory
 
@@ -290,14 +289,11 @@ struct RecoveryRowInfo {
   Reason error;                  // of a refusal or damage; OK otherwise
   std::string_view reason;       // one line
   std::string_view unreachable;  // why no directory leads here; empty for all others
-  std::string_view pattern;      // as in recovery_table.inc
 };
 
 // All rows, in the order of RecoveryRow.
 std::span<const RecoveryRowInfo> AllRecoveryRows();
 const RecoveryRowInfo& InfoOf(RecoveryRow row);
-// What must be seen for this row: "commit=Torn, file=LastListed, proof=None".
-std::string ConditionsOf(const RecoveryRowInfo& info);
 
 // Counts rows while a directory is recovered. Not thread-safe; a recovery runs on one thread.
 class RecoveryTrace {

@@ -1,5 +1,5 @@
-// The decision table of recovery. One row per decision; enum, lookup and the checks of
-// docs/internals/recovery.md come from it. Within one table, every combination of what may be seen matches
+// The decision table of recovery. One row per decision; enum, lookup and a page of the
+// manual (scripts/site) come from it. Within one table, every combination of what may be seen matches
 // exactly one row (recovery_table_test).
 //
 // error: of a refusal or damage; OK otherwise. unreachable: why no directory leads to the row; empty for all

@@ -2,12 +2,7 @@
 // or by a small test named after it. Rows that are marked unreachable never are.
 #include <gtest/gtest.h>
 
-#include <algorithm>
-#include <cstdlib>
-#include <fstream>
 #include <iostream>
-#include <iterator>
-#include <sstream>
 
 #include "common/base/error.h"
 #include "tests/storage/recovery/recovery_scenarios.h"
@@ -117,52 +112,6 @@ TEST(RecoveryRows, EveryRowIsReachedOrProvenUnreachable) {
       EXPECT_EQ(campaign + small, 0u) << row.name << " is reached, against: " << row.unreachable;
     }
   }
-}
-
-// The tables as docs/internals/recovery.md shows them.
-std::string TablesAsText() {
-  const std::vector<RecoveryScenario> scenarios = AllScenarios();
-  std::string text;
-  std::string_view table;
-  for (const RecoveryRowInfo& row : AllRecoveryRows()) {
-    if (row.table != table) {
-      text +=
-          StrCat("\n### ", row.table, "\n\n| row | what is seen | verdict | why | reached by |\n",
-                 "|---|---|---|---|---|\n");
-      table = row.table;
-    }
-    const bool small = std::any_of(scenarios.begin(), scenarios.end(),
-                                   [&](const RecoveryScenario& s) { return s.row == row.row; });
-    text += StrCat("| `", row.name, "` | ", ConditionsOf(row), " | ", NameOf(row.verdict),
-                   row.verdict == RecoveryVerdict::kRefuse && row.error != Reason::DATA_LOSS
-                       ? StrCat(", ", InfoOf(row.error).name)
-                       : "",
-                   " | ", row.reason, " | ",
-                   !row.unreachable.empty() ? StrCat("nothing: ", row.unreachable)
-                                            : std::string(small ? "its own test" : "the campaign"),
-                   " |\n");
-  }
-  return text;
-}
-
-// With VARVE_RECOVERY_TABLES_OUT=FILE the tables are written there, for the page.
-TEST(RecoveryRows, ThePageShowsTheTables) {
-  const std::string tables = TablesAsText();
-  if (const char* out = std::getenv("VARVE_RECOVERY_TABLES_OUT")) std::ofstream(out) << tables;
-  std::ifstream file(VARVE_RECOVERY_PAGE);
-  const std::string page(std::istreambuf_iterator<char>(file), {});
-  ASSERT_FALSE(page.empty()) << VARVE_RECOVERY_PAGE;
-  const size_t at = page.find("\n### directory\n");
-  ASSERT_NE(at, std::string::npos);
-  const size_t end = page.find("\n## ", at);
-  std::istringstream shown(page.substr(at, end == std::string::npos ? end : end - at));
-  std::istringstream meant(tables);
-  for (std::string want, have; std::getline(meant, want); have.clear()) {
-    std::getline(shown, have);
-    ASSERT_EQ(have, want) << VARVE_RECOVERY_PAGE << " differs from storage/recovery_table.inc";
-  }
-  std::string more;
-  EXPECT_FALSE(std::getline(shown, more)) << more;
 }
 
 }  // namespace

@@ -69,12 +69,7 @@ TEST(RecoveryTable, RowsSayWhatTheyAre) {
                                             info.verdict == RecoveryVerdict::kDamaged ||
                                             info.verdict == RecoveryVerdict::kSuspect)
         << info.name;
-    EXPECT_FALSE(ConditionsOf(info).empty()) << info.name;
   }
-  EXPECT_EQ(ConditionsOf(InfoOf(RecoveryRow::kTornCommit)),
-            "commit=Torn, file=LastListed, proof=None");
-  EXPECT_EQ(ConditionsOf(InfoOf(RecoveryRow::kRedoOutsideSet)),
-            "replica=Present, step=WithBytes, set=LeftSet");
 }
 
 // What may be lost must never become a shorter log: whatever was durable is told.
