@@ -74,6 +74,14 @@ void StoreBig(char* at, Int v) {
   std::memcpy(at, &v, sizeof v);
 }
 
+// Keys are big-endian, so that they sort by number.
+template <class Int>
+void AppendBig(std::string* out, Int v) {
+  const size_t at = out->size();
+  out->resize(at + sizeof v);
+  StoreBig(out->data() + at, v);
+}
+
 // Appends little-endian integers and raw bytes to a string. Not thread-safe.
 class ByteWriter {
  public:
@@ -116,6 +124,10 @@ class ByteReader {
     const Int v = LoadLittle<Int>(bytes_.data() + at_);
     at_ += sizeof(Int);
     return v;
+  }
+  template <class Int>
+  Int GetBig() {
+    return ByteSwapped(Get<Int>());
   }
   // A view into the input; empty and !ok() when fewer than `n` bytes remain.
   std::string_view GetBytes(size_t n) {

@@ -87,6 +87,16 @@ struct Id128 {
   std::array<uint8_t, 16> bytes{};
   constexpr auto operator<=>(const Id128&) const = default;
   [[nodiscard]] bool empty() const { return *this == Id128{}; }
+  // The 16 bytes, as keys and values store them.
+  [[nodiscard]] std::string_view view() const {
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+  }
+  // Takes exactly 16 bytes; returns false and changes nothing otherwise.
+  bool Read(std::string_view stored) {
+    if (stored.size() != bytes.size()) return false;
+    stored.copy(reinterpret_cast<char*>(bytes.data()), bytes.size());
+    return true;
+  }
   // 8-4-4-4-12 lower-case hexadecimal.
   [[nodiscard]] std::string ToString() const;
   // Accepts exactly what ToString writes; false and *out unchanged otherwise.

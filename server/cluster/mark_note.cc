@@ -25,8 +25,7 @@ void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
 storage::PeerMark GetMark(NodeId node, ByteReader* in) {
   storage::PeerMark mark;
   mark.node = node;
-  const std::string_view directory = in->GetBytes(mark.directory.bytes.size());
-  std::copy(directory.begin(), directory.end(), mark.directory.bytes.begin());
+  mark.directory.Read(in->GetBytes(mark.directory.bytes.size()));
   mark.process_epoch = in->Get<uint64_t>();
   mark.incarnation = in->Get<uint64_t>();
   mark.durable = CommitSequence{in->Get<uint64_t>()};

@@ -10,10 +10,6 @@ constexpr Nanos kReadPatience = 60 * kSecond;
 // A partition that was not read for long, because its client was busy, gets so many attempts.
 constexpr uint64_t kLeastReadAttempts = 20;
 
-bool IsSameId(const TopicId& id, std::string_view bytes) {
-  return std::string_view(reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()) == bytes;
-}
-
 }  // namespace
 
 absl::Status ErrorOf(const v1::Status& status) {
@@ -71,7 +67,7 @@ NodeId ConsumerContext::Coordinator() const {
 
 absl::StatusOr<NodeId> ConsumerContext::LeaderOf(const HeldPartition& partition) const {
   const absl::StatusOr<TopicSummary> topic = parts_.topology.FindTopic(partition.topic);
-  if (topic.ok() && IsSameId(topic->id, partition.topic_id)) {
+  if (topic.ok() && topic->id.view() == partition.topic_id) {
     const auto route = parts_.topology.Route(partition.topic, PartitionId(partition.partition));
     if (route && route->leader != NodeId()) return route->leader;
   }

@@ -11,35 +11,16 @@ namespace {
 
 constexpr uint8_t kKeyVersion = 1;
 
-void PutBig32(std::string* out, uint32_t v) {
-  const size_t at = out->size();
-  out->resize(at + sizeof v);
-  StoreBig(out->data() + at, v);
-}
-
-void PutBig64(std::string* out, uint64_t v) {
-  const size_t at = out->size();
-  out->resize(at + sizeof v);
-  StoreBig(out->data() + at, v);
-}
-
 void PutScope(std::string* out, std::string_view name_space) {
   VARVE_CHECK(name_space.size() <= 255, "namespace of ", name_space.size(), " bytes");
   out->push_back(static_cast<char>(name_space.size()));
   out->append(name_space);
 }
 
-void PutTopic(std::string* out, TopicId topic) {
-  out->append(reinterpret_cast<const char*>(topic.bytes.data()), topic.bytes.size());
-}
-
 // Namespace and topic id, which topic and partition keys share.
 bool GetScope(ByteReader& in, EntityKey* key) {
   key->name_space = std::string(in.GetBytes(in.Get<uint8_t>()));
-  const std::string_view id = in.GetBytes(key->topic.bytes.size());
-  if (!in.ok()) return false;
-  std::copy(id.begin(), id.end(), key->topic.bytes.begin());
-  return true;
+  return key->topic.Read(in.GetBytes(key->topic.bytes.size()));
 }
 
 }  // namespace
@@ -75,13 +56,6 @@ std::string EntityTypePrefix(EntityType type) {
   return {static_cast<char>(type), static_cast<char>(kKeyVersion)};
 }
 
-std::string TopicPartitionsPrefix(const std::string& name_space, TopicId topic) {
-  std::string out = EntityTypePrefix(EntityType::kPartition);
-  PutScope(&out, name_space);
-  PutTopic(&out, topic);
-  return out;
-}
-
 std::string EncodeEntityKey(const EntityKey& key) {
   std::string out = EntityTypePrefix(key.type);
   switch (key.type) {
@@ -91,18 +65,18 @@ std::string EncodeEntityKey(const EntityKey& key) {
       break;
     case EntityType::kTopic:
       PutScope(&out, key.name_space);
-      PutTopic(&out, key.topic);
+      out += key.topic.view();
       break;
     case EntityType::kPartition:
       PutScope(&out, key.name_space);
-      PutTopic(&out, key.topic);
-      PutBig32(&out, key.partition.value());
+      out += key.topic.view();
+      AppendBig<uint32_t>(&out, key.partition.value());
       break;
     case EntityType::kRemovedGroup:
-      PutBig64(&out, key.group.value());
+      AppendBig<uint64_t>(&out, key.group.value());
       break;
     case EntityType::kBroker:
-      PutBig32(&out, key.node.value());
+      AppendBig<uint32_t>(&out, key.node.value());
       break;
     case EntityType::kSecurity:
       out += key.security;
@@ -111,7 +85,7 @@ std::string EncodeEntityKey(const EntityKey& key) {
       out += key.setting;
       break;
     case EntityType::kBrokerSetting:
-      PutBig32(&out, key.node.value());
+      AppendBig<uint32_t>(&out, key.node.value());
       out += key.setting;
       break;
   }
@@ -138,17 +112,14 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
       break;
     case EntityType::kPartition:
       ok = GetScope(in, &key);
-      if (const std::string_view n = in.GetBytes(4); in.ok())
-        key.partition = PartitionId(LoadBig<uint32_t>(n.data()));
+      key.partition = PartitionId(in.GetBig<uint32_t>());
       break;
     case EntityType::kRemovedGroup:
-      if (const std::string_view n = in.GetBytes(8); in.ok())
-        key.group = GroupId(LoadBig<uint64_t>(n.data()));
+      key.group = GroupId(in.GetBig<uint64_t>());
       break;
     case EntityType::kBroker:
     case EntityType::kBrokerSetting:
-      if (const std::string_view n = in.GetBytes(4); in.ok())
-        key.node = NodeId(LoadBig<uint32_t>(n.data()));
+      key.node = NodeId(in.GetBig<uint32_t>());
       if (key.type == EntityType::kBrokerSetting) key.setting = in.GetBytes(in.remaining());
       break;
     case EntityType::kSecurity:

@@ -51,14 +51,13 @@ EntityKey BrokerSettingKey(NodeId node, std::string name);
 // A cluster's, directory's or topic's id as values hold it: its 16 bytes.
 template <class Id>
 std::string StoredId(const Id& id) {
-  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
+  return std::string(id.view());
 }
 
 // Equal keys have equal bytes, and the partitions of a topic are neighbours in order of number.
 std::string EncodeEntityKey(const EntityKey& key);
-// Prefix of all keys of a type (and namespace, and topic, when given).
+// Prefix of all keys of a type.
 std::string EntityTypePrefix(EntityType type);
-std::string TopicPartitionsPrefix(const std::string& name_space, TopicId topic);
 // DATA_LOSS unless the bytes are exactly one key; UNSUPPORTED_FEATURE for a type of a newer
 // version.
 absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes);

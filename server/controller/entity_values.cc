@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <utility>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -60,12 +59,9 @@ std::vector<ReplicaId> ReadReplicas(const Placements& placements) {
 }
 
 absl::StatusOr<DirectoryId> ReadDirectoryId(NodeId node, const std::string& bytes) {
-  DirectoryId id;
-  if (bytes.size() != id.bytes.size())
-    return MakeError(Reason::DATA_LOSS, "a directory id of broker ", node, " has ", bytes.size(),
-                     " bytes");
-  std::ranges::copy(bytes, id.bytes.begin());
-  return id;
+  if (DirectoryId id; id.Read(bytes)) return id;
+  return MakeError(Reason::DATA_LOSS, "a directory id of broker ", node, " has ", bytes.size(),
+                   " bytes");
 }
 
 }  // namespace

@@ -210,12 +210,10 @@ bool Formation::AcceptShare() {
   formed.known = BrokersOf(options_.seeds);
   formed.loads_share = true;
   if (first == answers_.end() || !first->second.ok() ||
-      !plan.ParseFromString(first->second->restore) ||
-      plan.cluster_id().size() != formed.cluster.bytes.size() ||
+      !plan.ParseFromString(first->second->restore) || !formed.cluster.Read(plan.cluster_id()) ||
       std::ranges::count(plan.shares(), options_.self.node.value(),
                          &::varve::state::v1::RestoreShare::node) == 0)
     return false;
-  std::ranges::copy(plan.cluster_id(), formed.cluster.bytes.begin());
   if (!RefuseIfForeign(formed.cluster)) std::exchange(done_, nullptr)(std::move(formed));
   return true;
 }
@@ -312,34 +310,6 @@ void Formation::Join(JoinRequest request, Reply<JoinReply> reply) {
   home_.Post([self = self_, caller = std::move(request.broker)] {
     if (*self != nullptr) (*self)->NoteCaller(caller);
   });
-  Refuse(std::move(reply));
-}
-
-void Formation::Report(ReportRequest /*request*/, Reply<ReportReply> reply) {
-  Refuse(std::move(reply));
-}
-void Formation::Transfer(TransferRequest /*request*/, Reply<TransferReply> reply) {
-  Refuse(std::move(reply));
-}
-
-void Formation::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<ProducerIdBlock> reply) {
-  Refuse(std::move(reply));
-}
-
-void Formation::LookUp(LookUpRequest /*request*/, Reply<LookUpReply> reply) {
-  Refuse(std::move(reply));
-}
-void Formation::Enlist(EnlistRequest /*request*/, Reply<EnlistReply> reply) {
-  Refuse(std::move(reply));
-}
-void Formation::Mark(MarkRequest /*request*/, Reply<MarkReply> reply) { Refuse(std::move(reply)); }
-void Formation::CheckLoss(CheckLossRequest /*request*/, Reply<CheckLossReply> reply) {
-  Refuse(std::move(reply));
-}
-void Formation::Forward(ForwardRequest /*request*/, Reply<ForwardReply> reply) {
-  Refuse(std::move(reply));
-}
-void Formation::RunClientCall(ClientCall /*call*/, Reply<ClientCallReply> reply) {
   Refuse(std::move(reply));
 }
 

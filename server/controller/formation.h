@@ -96,15 +96,21 @@ class Formation final : public PeerService {
   void Hello(HelloRequest request, Reply<HelloReply> reply) override;
   // STARTING: nobody decides here yet. The caller of Join is remembered.
   void Join(JoinRequest request, Reply<JoinReply> reply) override;
-  void Report(ReportRequest request, Reply<ReportReply> reply) override;
-  void Transfer(TransferRequest request, Reply<TransferReply> reply) override;
-  void TakeProducerIds(ProducerIdsRequest request, Reply<ProducerIdBlock> reply) override;
-  void LookUp(LookUpRequest request, Reply<LookUpReply> reply) override;
-  void Enlist(EnlistRequest request, Reply<EnlistReply> reply) override;
-  void Mark(MarkRequest request, Reply<MarkReply> reply) override;
-  void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) override;
-  void Forward(ForwardRequest request, Reply<ForwardReply> reply) override;
-  void RunClientCall(ClientCall call, Reply<ClientCallReply> reply) override;
+  void Report(ReportRequest, Reply<ReportReply> reply) override { Refuse(std::move(reply)); }
+  void Transfer(TransferRequest, Reply<TransferReply> reply) override { Refuse(std::move(reply)); }
+  void TakeProducerIds(ProducerIdsRequest, Reply<ProducerIdBlock> reply) override {
+    Refuse(std::move(reply));
+  }
+  void LookUp(LookUpRequest, Reply<LookUpReply> reply) override { Refuse(std::move(reply)); }
+  void Enlist(EnlistRequest, Reply<EnlistReply> reply) override { Refuse(std::move(reply)); }
+  void Mark(MarkRequest, Reply<MarkReply> reply) override { Refuse(std::move(reply)); }
+  void CheckLoss(CheckLossRequest, Reply<CheckLossReply> reply) override {
+    Refuse(std::move(reply));
+  }
+  void Forward(ForwardRequest, Reply<ForwardReply> reply) override { Refuse(std::move(reply)); }
+  void RunClientCall(ClientCall, Reply<ClientCallReply> reply) override {
+    Refuse(std::move(reply));
+  }
 
  private:
   template <class Answer>

@@ -16,13 +16,6 @@ namespace {
 
 namespace state = varve::state::v1;
 
-template <class Id>
-bool ReadId(const std::string& bytes, Id* out) {
-  if (bytes.size() != out->bytes.size()) return false;
-  std::copy(bytes.begin(), bytes.end(), out->bytes.begin());
-  return true;
-}
-
 std::vector<SecurityRecord> SecurityRecordsIn(const std::vector<KeyedChange>& records) {
   const std::string prefix = EntityTypePrefix(EntityType::kSecurity);
   std::vector<SecurityRecord> out;
@@ -130,11 +123,11 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       if (!cluster.ParseFromArray(value.data(), static_cast<int>(value.size())))
         return MakeError(Reason::DATA_LOSS, "the cluster value does not parse (", value.size(),
                          " bytes)");
-      if (!ReadId(cluster.cluster_id(), &cluster_))
+      if (!cluster_.Read(cluster.cluster_id()))
         return MakeError(Reason::DATA_LOSS, "the cluster id has ", cluster.cluster_id().size(),
                          " bytes");
       VARVE_RETURN_IF_ERROR(AdoptFeatureLevel(cluster.feature_level()));
-      if (DirectoryId id; ReadId(cluster.generation(), &id)) catalogue_.SetGeneration(id);
+      if (DirectoryId id; id.Read(cluster.generation())) catalogue_.SetGeneration(id);
       has_cluster_ = true;
       next_group_ = std::max(next_group_, GroupId(cluster.next_group_id()));
       next_producer_ = std::max(next_producer_, cluster.next_producer_id());

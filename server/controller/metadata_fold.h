@@ -3,7 +3,6 @@
 #define VARVE_SERVER_CONTROLLER_METADATA_FOLD_H_
 
 #include <map>
-#include <optional>
 #include <string>
 #include <vector>
 

@@ -3,7 +3,6 @@
 #ifndef VARVE_SERVER_GROUPS_CLASSIC_PROTOCOL_H_
 #define VARVE_SERVER_GROUPS_CLASSIC_PROTOCOL_H_
 
-#include <vector>
 #include "server/groups/group_core.h"
 
 namespace varve::server {

@@ -11,8 +11,8 @@ namespace {
 // -1 at the end of the input, which every caller refuses.
 template <class Int>
 Int TakeBlobNumber(ByteReader& in) {
-  const std::string_view bytes = in.GetBytes(sizeof(Int));
-  return in.ok() ? LoadBig<Int>(bytes.data()) : Int{-1};
+  const Int number = in.GetBig<Int>();
+  return in.ok() ? number : Int{-1};
 }
 
 std::optional<std::string_view> TakeBlobTopic(ByteReader& in) {
@@ -31,9 +31,7 @@ int32_t TakeBlobHead(ByteReader& in) {
 
 template <class Int, class From>
 void AppendBlobNumber(std::string* out, From value) {
-  const size_t at = out->size();
-  out->resize(at + sizeof(Int));
-  StoreBig(out->data() + at, static_cast<Int>(value));
+  AppendBig(out, static_cast<Int>(value));
 }
 
 void AppendBlobTopic(std::string* out, const std::string& name) {

@@ -21,11 +21,10 @@ GroupCall::Window* AddWindow(const TopicPartition& partition, uint64_t epoch, Gr
 absl::StatusOr<WriteShareStateRequest::Item> ReadCallWindow(const GroupCall::Window& in) {
   WriteShareStateRequest::Item out{{{}, PartitionId(in.partition())}, in.epoch(), in.sequence()};
   if (in.has_progress()) out.progress = ReadShareProgress(in.progress());
-  if (in.topic_id().size() != out.partition.topic.bytes.size() ||
+  if (!out.partition.topic.Read(in.topic_id()) ||
       (in.has_progress() && (!out.progress || out.progress->start < Offset(0))))
     return MakeError(Reason::INVALID_REQUEST, "a share window requires a topic id, a start offset ",
                      "and at most ", kMaxShareRanges, " ascending ranges");
-  std::ranges::copy(in.topic_id(), out.partition.topic.bytes.begin());
   return out;
 }
 

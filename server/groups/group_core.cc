@@ -25,12 +25,6 @@ RE2::Options PatternOptions() {
   return options;
 }
 
-absl::Status CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
-  if (!name.empty() && name.size() <= max_bytes) return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, "the name of a ", what, " has 1 to ", max_bytes,
-                   " bytes, not ", name.size());
-}
-
 // A member of Kafka's consumer protocol may subscribe to nothing, and reports no progress.
 absl::Status CheckSubscription(const Subscription& wants, bool consumer) {
   size_t bytes = wants.pattern.size();
@@ -95,6 +89,12 @@ bool IsOver(const GroupMember& member, MonoTime now) {
 }
 
 }  // namespace
+
+absl::Status GroupCore::CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
+  if (!name.empty() && name.size() <= max_bytes) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "the name of a ", what, " has 1 to ", max_bytes,
+                   " bytes, not ", name.size());
+}
 
 // --- Members
 // --------------------------------------------------------------------------------------

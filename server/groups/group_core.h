@@ -138,7 +138,6 @@ class GroupCore {
   [[nodiscard]] size_t unloaded_groups() const { return unloaded_groups_; }
   // Whether a pass over the unloaded groups needs further calls of Advance.
   [[nodiscard]] bool expiring() const { return expired_through_.has_value(); }
-  [[nodiscard]] Index topics_revision() const { return topics_->revision; }
   // Nobody hears the member's answer any more: unless it is heard again soon, its session ends.
   void Disconnected(MonoTime now, const std::string& group, const std::string& member,
                     uint64_t session);
@@ -258,6 +257,7 @@ class GroupCore {
   absl::StatusOr<NamedGroup*> FindOrCreate(const std::string& name, WallTime now, bool by_kafka);
   [[nodiscard]] static absl::Status CheckJoinable(const std::string& name, const Group& group,
                                                   GroupType type);
+  static absl::Status CheckName(std::string_view what, std::string_view name, size_t max_bytes);
   [[nodiscard]] absl::Status CheckJoin(const Group& group, const MemberHeartbeat& beat) const;
   void RenameMember(const std::string& from, const std::string& to, Group* group);
   void BecomeEmpty(Group* group);

@@ -258,9 +258,7 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
       changed_[at->second.id].group = true;
     return &*at;
   }
-  if (name.empty() || name.size() > kMaxGroupNameBytes)
-    return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
-                     " bytes, not ", name.size());
+  VARVE_RETURN_IF_ERROR(CheckName("group", name, kMaxGroupNameBytes));
   Group group;
   do {  // A damaged counter must not give two groups one id.
     group.id = ConsumerGroupId(NextNumber() << kCoordinatorBits | partition_);

@@ -34,9 +34,7 @@ absl::Status GroupCore::SetSettings(const std::string& group, GroupSettings sett
   VARVE_RETURN_IF_ERROR(CheckShareGroups());
   if (topics_->feature_level < kWideShareSettingsFeatureLevel)
     VARVE_RETURN_IF_ERROR(CheckFitsLevel9(settings));
-  if (group.empty() || group.size() > kMaxGroupNameBytes)
-    return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
-                     " bytes, not ", group.size());
+  VARVE_RETURN_IF_ERROR(CheckName("group", group, kMaxGroupNameBytes));
   const size_t before = SettingsMemory(group, SettingsOf(group));
   const size_t after = SettingsMemory(group, settings);
   if (after > before) VARVE_RETURN_IF_ERROR(CheckShareCapacity(after - before));

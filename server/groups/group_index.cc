@@ -27,8 +27,8 @@ std::optional<ConsumerGroupId> ReadIndexValue(storage::AppliedState& stored,
 std::string GroupIndexKey(const std::string& name) { return std::string(kIndexPrefix) + name; }
 
 std::string GroupIndexValue(ConsumerGroupId id) {
-  std::string value(sizeof(uint64_t), '\0');
-  StoreBig(value.data(), id.value());
+  std::string value;
+  AppendBig(&value, id.value());
   return value;
 }
 

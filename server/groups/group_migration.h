@@ -3,7 +3,6 @@
 #ifndef VARVE_SERVER_GROUPS_GROUP_MIGRATION_H_
 #define VARVE_SERVER_GROUPS_GROUP_MIGRATION_H_
 
-#include <optional>
 #include <string>
 #include "server/groups/group_core.h"
 

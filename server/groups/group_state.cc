@@ -1,7 +1,6 @@
 #include "server/groups/group_state.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
@@ -16,23 +15,6 @@ namespace state = varve::state::v1;
 
 constexpr uint8_t kKeyVersion = 1;
 constexpr std::string_view kDefaultNamespace = "default";
-
-template <class Int>
-void PutBig(std::string* out, Int value) {
-  const size_t at = out->size();
-  out->resize(at + sizeof value);
-  StoreBig(out->data() + at, value);
-}
-
-std::string_view BytesOf(const TopicId& id) {
-  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
-}
-
-bool ReadTopic(std::string_view bytes, TopicId* out) {
-  if (bytes.size() != out->bytes.size()) return false;
-  std::copy(bytes.begin(), bytes.end(), out->bytes.begin());
-  return true;
-}
 
 absl::Status BadValue(std::string_view what, size_t bytes) {
   return MakeError(Reason::DATA_LOSS, "the value of ", what, " does not parse (", bytes, " bytes)");
@@ -62,19 +44,15 @@ bool ReadKeyBody(ByteReader& in, GroupKey* key) {
     key->member = std::string(in.GetBytes(in.remaining()));
     return !key->member.empty();
   }
-  const std::string_view group = in.GetBytes(8);
-  if (!in.ok()) return false;
-  key->group = ConsumerGroupId(LoadBig<uint64_t>(group.data()));
+  key->group = ConsumerGroupId(in.GetBig<uint64_t>());
   if (key->type == GroupEntity::kMember || key->type == GroupEntity::kAssignment) {
     key->member = std::string(in.GetBytes(in.remaining()));
     return !key->member.empty();
   }
   if (!IsOfPartition(key->type)) return true;
-  const std::string_view topic = in.GetBytes(key->partition.topic.bytes.size());
-  const std::string_view partition = in.GetBytes(4);
-  if (!in.ok() || !ReadTopic(topic, &key->partition.topic)) return false;
-  key->partition.partition = PartitionId(LoadBig<uint32_t>(partition.data()));
-  return true;
+  key->partition.topic.Read(in.GetBytes(key->partition.topic.bytes.size()));
+  key->partition.partition = PartitionId(in.GetBig<uint32_t>());
+  return in.ok();
 }
 
 }  // namespace
@@ -102,11 +80,11 @@ std::string EncodeGroupKey(const GroupKey& key) {
     out.push_back(static_cast<char>(kDefaultNamespace.size()));
     out.append(kDefaultNamespace);
   }
-  if (key.type != GroupEntity::kSettings) PutBig(&out, key.group.value());
+  if (key.type != GroupEntity::kSettings) AppendBig(&out, key.group.value());
   out.append(key.member);
   if (!IsOfPartition(key.type)) return out;
-  out.append(BytesOf(key.partition.topic));
-  PutBig(&out, key.partition.partition.value());
+  out.append(key.partition.topic.view());
+  AppendBig(&out, key.partition.partition.value());
   return out;
 }
 
@@ -248,9 +226,9 @@ std::string AssignmentValue(const GroupMember& member) {
   state::HeldPartitions* held = nullptr;
   const Holding* last = nullptr;
   for (const auto& [p, holding] : member.held) {
-    if (held == nullptr || held->topic_id() != BytesOf(p.topic) || *last != holding) {
+    if (held == nullptr || held->topic_id() != p.topic.view() || *last != holding) {
       held = value.add_held();
-      held->set_topic_id(std::string(BytesOf(p.topic)));
+      held->set_topic_id(std::string(p.topic.view()));
       held->set_since_epoch(holding.since.value());
       held->set_revoked_epoch(holding.revoked.value());
     }
@@ -259,9 +237,9 @@ std::string AssignmentValue(const GroupMember& member) {
   }
   state::TargetPartitions* target = nullptr;
   for (const TopicPartition& p : member.target) {
-    if (target == nullptr || target->topic_id() != BytesOf(p.topic)) {
+    if (target == nullptr || target->topic_id() != p.topic.view()) {
       target = value.add_target();
-      target->set_topic_id(std::string(BytesOf(p.topic)));
+      target->set_topic_id(std::string(p.topic.view()));
     }
     target->add_partitions(p.partition.value());
   }
@@ -274,7 +252,7 @@ absl::Status ReadAssignmentValue(std::string_view value, GroupMember* member) {
   member->epoch = GroupEpoch(in.epoch());
   for (const state::HeldPartitions& held : in.held()) {
     TopicPartition p;
-    if (!ReadTopic(held.topic_id(), &p.topic)) return BadValue("an assignment", value.size());
+    if (!p.topic.Read(held.topic_id())) return BadValue("an assignment", value.size());
     for (const uint32_t partition : held.partitions()) {
       p.partition = PartitionId(partition);
       member->held[p] = {GroupEpoch(held.since_epoch()), GroupEpoch(held.revoked_epoch())};
@@ -282,7 +260,7 @@ absl::Status ReadAssignmentValue(std::string_view value, GroupMember* member) {
   }
   for (const state::TargetPartitions& target : in.target()) {
     TopicPartition p;
-    if (!ReadTopic(target.topic_id(), &p.topic)) return BadValue("an assignment", value.size());
+    if (!p.topic.Read(target.topic_id())) return BadValue("an assignment", value.size());
     for (const uint32_t partition : target.partitions()) {
       p.partition = PartitionId(partition);
       member->target.insert(p);

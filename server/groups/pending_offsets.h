@@ -4,7 +4,6 @@
 #define VARVE_SERVER_GROUPS_PENDING_OFFSETS_H_
 
 #include <cstddef>
-#include <optional>
 
 #include "server/groups/group_state.h"
 

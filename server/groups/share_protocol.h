@@ -3,7 +3,6 @@
 #ifndef VARVE_SERVER_GROUPS_SHARE_PROTOCOL_H_
 #define VARVE_SERVER_GROUPS_SHARE_PROTOCOL_H_
 
-#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"

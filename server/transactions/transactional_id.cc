@@ -1,7 +1,6 @@
 #include "server/transactions/transactional_id.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
@@ -14,13 +13,6 @@ namespace state = varve::state::v1;
 
 constexpr uint8_t kKeyVersion = 1;
 constexpr std::string_view kDefaultNamespace = "default";
-
-template <class Int>
-void AppendBig(std::string* out, Int value) {
-  const size_t at = out->size();
-  out->resize(at + sizeof value);
-  StoreBig(out->data() + at, value);
-}
 
 absl::Status NoTransactionValue(std::string_view what, size_t bytes) {
   return MakeError(Reason::DATA_LOSS, "the value of ", what, " makes no sense (", bytes, " bytes)");
@@ -53,16 +45,11 @@ absl::StatusOr<DecidedTransaction> ReadDecided(const state::DecidedTransaction& 
 
 // What follows type and version.
 bool ReadEnlistmentKey(ByteReader& in, TransactionKey* key) {
-  const std::string_view producer = in.GetBytes(8);
-  const std::string_view epoch = in.GetBytes(2);
-  const std::string_view topic = in.GetBytes(key->partition.topic.bytes.size());
-  const std::string_view partition = in.GetBytes(4);
-  if (!in.ok()) return false;
-  key->pair = {static_cast<int64_t>(LoadBig<uint64_t>(producer.data())),
-               static_cast<int16_t>(LoadBig<uint16_t>(epoch.data()))};
-  std::copy(topic.begin(), topic.end(), key->partition.topic.bytes.begin());
-  key->partition.partition = PartitionId(LoadBig<uint32_t>(partition.data()));
-  return key->pair.producer >= 0 && key->pair.epoch >= 0;
+  key->pair.producer = in.GetBig<int64_t>();
+  key->pair.epoch = in.GetBig<int16_t>();
+  key->partition.topic.Read(in.GetBytes(key->partition.topic.bytes.size()));
+  key->partition.partition = PartitionId(in.GetBig<uint32_t>());
+  return in.ok() && key->pair.producer >= 0 && key->pair.epoch >= 0;
 }
 
 }  // namespace
@@ -103,8 +90,7 @@ std::string EncodeTransactionKey(const TransactionKey& key) {
   }
   AppendBig(&out, static_cast<uint64_t>(key.pair.producer));
   AppendBig(&out, static_cast<uint16_t>(key.pair.epoch));
-  const auto& topic = key.partition.topic.bytes;
-  out.insert(out.end(), topic.begin(), topic.end());
+  out += key.partition.topic.view();
   AppendBig(&out, key.partition.partition.value());
   return out;
 }
