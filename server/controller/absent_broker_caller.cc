@@ -31,11 +31,10 @@ void AbsentBrokerCaller::Review() {
   for (const std::string& address : absent)
     client_.Call(address, call, kAbsentCallTimeout, [](const absl::StatusOr<JoinReply>&) {});
   waiting_ = true;
-  home_.RunAt(clock_.Now() + kAbsentCallInterval, [this, alive = std::weak_ptr(alive_)] {
-    if (alive.expired()) return;
+  home_.RunAt(clock_.Now() + kAbsentCallInterval, lifetime_.Guard([this] {
     waiting_ = false;
     Review();
-  });
+  }));
 }
 
 }  // namespace varve::server

@@ -2,10 +2,9 @@
 #ifndef VARVE_SERVER_CONTROLLER_ABSENT_BROKER_CALLER_H_
 #define VARVE_SERVER_CONTROLLER_ABSENT_BROKER_CALLER_H_
 
-#include <memory>
-
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
 
@@ -33,7 +32,7 @@ class AbsentBrokerCaller {
   Executor& home_;
   const Clock& clock_;
   bool waiting_ = false;
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

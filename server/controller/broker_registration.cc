@@ -32,25 +32,12 @@ absl::Status RetiredDirectoryError(NodeId node) {
 }
 
 BrokerRegistration::BrokerRegistration(BrokerRegistrationParts parts)
-    : parts_(std::move(parts)),
-      home_(parts_.host.ShardOf(kMetadataGroup)),
-      self_(std::make_shared<BrokerRegistration*>(this)) {
+    : parts_(std::move(parts)), home_(parts_.host.ShardOf(kMetadataGroup)) {
   ReviewAfter(0);
 }
 
 void BrokerRegistration::ReviewAfter(Nanos wait) {
-  home_.RunAt(parts_.clock.Now() + wait, [self = self_] {
-    if (*self != nullptr) (*self)->Review();
-  });
-}
-
-template <class T, class Handler>
-Reply<T> BrokerRegistration::OnShard(Handler handler) {
-  return [self = self_, &home = home_, handler](absl::StatusOr<T> answer) {
-    home.Post([self, handler, answer = std::move(answer)] {
-      if (*self != nullptr) handler(answer);
-    });
-  };
+  home_.RunAt(parts_.clock.Now() + wait, lifetime_.Guard([this] { Review(); }));
 }
 
 // Heartbeats prove no membership, because a controller may still send them to a removed broker.
@@ -67,7 +54,7 @@ void BrokerRegistration::Review() {
   parts_.client.Call(
       address, HelloRequest{parts_.self.node, parts_.directory.identity().cluster},
       kRegistrationHelloTimeout,
-      OnShard<HelloReply>([this, address](const auto& hello) { OnHello(address, hello); }));
+      lifetime_.GuardOn(home_, [this, address](const auto& hello) { OnHello(address, hello); }));
 }
 
 // Whether all other brokers are unresponsive, or the controller is unknown or unresponsive. A
@@ -116,9 +103,10 @@ void BrokerRegistration::OnHello(const std::string& address,
     return OnNotListed(*hello);
   }
   not_listed_since_.reset();
-  parts_.client.Call(
-      address, Request(), kRegistrationJoinTimeout,
-      OnShard<JoinReply>([this, node = hello->node](const auto& reply) { OnJoined(node, reply); }));
+  parts_.client.Call(address, Request(), kRegistrationJoinTimeout,
+                     lifetime_.GuardOn(home_, [this, node = hello->node](const auto& reply) {
+                       OnJoined(node, reply);
+                     }));
 }
 
 void BrokerRegistration::OnNotListed(const HelloReply& hello) {
@@ -186,9 +174,7 @@ void BrokerRegistration::FinishRecoveryIfCaughtUp() {
 // The removal is final. The report is repeated, because the broker may finish its start meanwhile.
 void BrokerRegistration::ReportLeft() {
   parts_.on_left();
-  home_.RunAt(parts_.clock.Now() + kRegistrationRetry, [self = self_] {
-    if (*self != nullptr) (*self)->ReportLeft();
-  });
+  home_.RunAt(parts_.clock.Now() + kRegistrationRetry, lifetime_.Guard([this] { ReportLeft(); }));
 }
 
 void BrokerRegistration::Retire(absl::Status why) {

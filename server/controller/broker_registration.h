@@ -4,11 +4,11 @@
 #define VARVE_SERVER_CONTROLLER_BROKER_REGISTRATION_H_
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/peer_address_book.h"
@@ -40,7 +40,6 @@ struct BrokerRegistrationParts {
 class BrokerRegistration {
  public:
   explicit BrokerRegistration(BrokerRegistrationParts parts);
-  ~BrokerRegistration() { *self_ = nullptr; }
 
   // Asks again at the next review, although nothing else suggests it.
   void Doubt() { in_doubt_ = true; }
@@ -50,9 +49,6 @@ class BrokerRegistration {
   void Review();
   [[nodiscard]] bool HasLostContact() const;
   [[nodiscard]] std::string RegistrarAddress(bool lost);
-  // Returns a reply that calls `handler` on the shard, unless this object is gone.
-  template <class T, class Handler>
-  Reply<T> OnShard(Handler handler);
   void OnHello(const std::string& address, const absl::StatusOr<HelloReply>& hello);
   void OnNotListed(const HelloReply& hello);
   [[nodiscard]] JoinRequest Request() const;
@@ -69,7 +65,7 @@ class BrokerRegistration {
   std::string redirect_;
   std::optional<MonoTime> not_listed_since_;  // by a controller of an older release
   std::optional<Index> awaited_commit_;       // of the recovered metadata log
-  const std::shared_ptr<BrokerRegistration*> self_;
+  Lifetime lifetime_;
 };
 
 // FOREIGN_DIRECTORY for a directory that another one has replaced.

@@ -1,7 +1,6 @@
 #include "server/controller/damaged_directory.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "common/base/error.h"
@@ -81,14 +80,7 @@ std::string WhyNotDispensable(const LossAnswers& answers) {
 
 DamagedDirectory::DamagedDirectory(DamagedDirectoryOptions options, FileSystem& files,
                                    PeerClient& client, Executor& home, const Clock& clock)
-    : options_(std::move(options)),
-      files_(files),
-      client_(client),
-      home_(home),
-      clock_(clock),
-      self_(std::make_shared<DamagedDirectory*>(this)) {}
-
-DamagedDirectory::~DamagedDirectory() { *self_ = nullptr; }
+    : options_(std::move(options)), files_(files), client_(client), home_(home), clock_(clock) {}
 
 void DamagedDirectory::Run(Progress progress, Done done) {
   progress_ = std::move(progress);
@@ -122,11 +114,7 @@ void DamagedDirectory::Ask() {
     if (broker.node == options_.node) continue;
     client_.Call(
         broker.peer_address, question_, options_.ask_timeout,
-        [self = self_, &home = home_, node = broker.node](absl::StatusOr<CheckLossReply> answer) {
-          home.Post([self, node, answer = std::move(answer)]() mutable {
-            if (*self != nullptr) (*self)->OnAnswer(node, std::move(answer));
-          });
-        });
+        lifetime_.GuardOn(home_, std::bind_front(&DamagedDirectory::OnAnswer, this, broker.node)));
   }
 }
 
@@ -161,9 +149,7 @@ void DamagedDirectory::Judge() {
 }
 
 void DamagedDirectory::AskLater() {
-  home_.RunAt(clock_.Now() + options_.retry, [self = self_] {
-    if (*self != nullptr) (*self)->Ask();
-  });
+  home_.RunAt(clock_.Now() + options_.retry, lifetime_.Guard([this] { Ask(); }));
 }
 
 }  // namespace varve::server

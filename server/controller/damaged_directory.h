@@ -3,7 +3,6 @@
 #define VARVE_SERVER_CONTROLLER_DAMAGED_DIRECTORY_H_
 
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,6 +12,7 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "common/env/file_system.h"
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/controller/formation.h"
 
@@ -52,7 +52,6 @@ class DamagedDirectory {
 
   DamagedDirectory(DamagedDirectoryOptions options, FileSystem& files, PeerClient& client,
                    Executor& home, const Clock& clock);
-  ~DamagedDirectory();
 
   // `done` runs once, as the last thing, unless this is destroyed before.
   void Run(Progress progress, Done done);
@@ -78,7 +77,7 @@ class DamagedDirectory {
   size_t missing_ = 0;
   LossAnswers answers_;
   std::string waiting_for_;
-  std::shared_ptr<DamagedDirectory*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -6,20 +6,12 @@ namespace varve::server {
 
 RoomWatch::RoomWatch(PartitionHost& host, const storage::DataDirectory& directory, Executor& shard,
                      const Clock& clock)
-    : host_(host),
-      directory_(directory),
-      shard_(shard),
-      clock_(clock),
-      self_(std::make_shared<RoomWatch*>(this)) {
+    : host_(host), directory_(directory), shard_(shard), clock_(clock) {
   Arm();
 }
 
-RoomWatch::~RoomWatch() { *self_ = nullptr; }
-
 void RoomWatch::Arm() {
-  shard_.RunAt(clock_.Now() + kInterval, [self = self_] {
-    if (*self != nullptr) (*self)->Look();
-  });
+  shard_.RunAt(clock_.Now() + kInterval, lifetime_.Guard([this] { Look(); }));
 }
 
 void RoomWatch::Look() {

@@ -2,10 +2,9 @@
 #ifndef VARVE_SERVER_PARTITION_ROOM_WATCH_H_
 #define VARVE_SERVER_PARTITION_ROOM_WATCH_H_
 
-#include <memory>
-
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
 
@@ -23,7 +22,6 @@ class RoomWatch {
   // All must outlive it.
   RoomWatch(PartitionHost& host, const storage::DataDirectory& directory, Executor& shard,
             const Clock& clock);
-  ~RoomWatch();
 
  private:
   void Arm();
@@ -36,7 +34,7 @@ class RoomWatch {
   bool full_ = false;
   MonoTime told_;
   // Tasks of the shard hold it; null when this is gone.
-  const std::shared_ptr<RoomWatch*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

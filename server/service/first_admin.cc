@@ -32,8 +32,7 @@ FirstAdmin::FirstAdmin(std::string change, const Clock& clock, Executor& home,
       clock_(clock),
       home_(home),
       security_(security),
-      controller_(controller),
-      self_(std::make_shared<FirstAdmin*>(this)) {}
+      controller_(controller) {}
 
 void FirstAdmin::Start(Task tried) {
   const size_t super_users =
@@ -41,18 +40,16 @@ void FirstAdmin::Start(Task tried) {
   if (super_users > 0 || stopped_) return tried();
   controller_.SubmitForResult(
       ChangeSecurityRequest{change_}, clock_.Now() + kFirstAdminTimeout,
-      [self = self_, tried = std::move(tried)](const absl::StatusOr<std::string>& answer) mutable {
-        if (*self == nullptr) return;
-        (*self)->OnAnswer(answer);
-        tried();
-      });
+      lifetime_.Guard(
+          [this, tried = std::move(tried)](const absl::StatusOr<std::string>& answer) mutable {
+            OnAnswer(answer);
+            tried();
+          }));
 }
 
 void FirstAdmin::OnAnswer(const absl::StatusOr<std::string>& answer) {
   if (!answer.ok()) {
-    home_.RunAt(clock_.Now() + kFirstAdminRetry, [self = self_] {
-      if (*self != nullptr) (*self)->Start([] {});
-    });
+    home_.RunAt(clock_.Now() + kFirstAdminRetry, lifetime_.Guard([this] { Start([] {}); }));
     return;
   }
   if (answer->empty()) return;  // Another broker came first.

@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/controller/controller_client.h"
 
 namespace varve::server {
@@ -23,7 +24,6 @@ class FirstAdmin {
                                                           const Clock& clock, Executor& home,
                                                           BrokerSecurity& security,
                                                           ControllerClient& controller);
-  ~FirstAdmin() { *self_ = nullptr; }
 
   // `tried` runs after the first attempt, whatever its outcome.
   void Start(Task tried);
@@ -40,7 +40,7 @@ class FirstAdmin {
   BrokerSecurity& security_;
   ControllerClient& controller_;
   bool stopped_ = false;
-  const std::shared_ptr<FirstAdmin*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

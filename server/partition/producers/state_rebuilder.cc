@@ -8,7 +8,6 @@
 #include "common/log/producer_state.h"
 #include "common/log/transaction_state.h"
 #include "storage/lost_entries.h"
-#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -86,8 +85,7 @@ StateRebuilder::StateRebuilder(storage::PartitionLog& log, DerivedState state, c
       end_(end),
       ask_others_(std::move(ask_others)),
       done_(std::move(done)),
-      next_(state_.position().index + 1),
-      self_(std::make_shared<StateRebuilder*>(this)) {
+      next_(state_.position().index + 1) {
   ReadNext();
 }
 
@@ -95,9 +93,7 @@ StateRebuilder::StateRebuilder(storage::PartitionLog& log, DerivedState state, c
 void StateRebuilder::ReadNext() {
   const size_t max_bytes = single_bytes_ > 0 ? 1 : kRebuildReadBytes;
   log_.Read(std::min(next_, end_.last_index), end_.last_index, max_bytes,
-            [self = self_](const absl::StatusOr<storage::ReadResult>& read) {
-              if (*self != nullptr) (*self)->OnRead(read);
-            });
+            lifetime_.Guard([this](const auto& read) { OnRead(read); }));
 }
 
 void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
@@ -109,10 +105,9 @@ void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
       if (entry.header.last_index >= next_) Take(entry);
   } else if (ask_others_ && next_ <= end_.last_index && (gap || single_bytes_ > 0)) {
     const Index gap_end = gap ? std::max(next_ + 1, gap->next_index) : next_ + 1;
-    return ask_others_(next_, std::min(gap_end - 1, end_.last_index),
-                       [self = self_, gap_end](const Found& found) {
-                         if (*self != nullptr) (*self)->OnFound(found, gap_end);
-                       });
+    return ask_others_(
+        next_, std::min(gap_end - 1, end_.last_index),
+        lifetime_.Guard([this, gap_end](const Found& found) { OnFound(found, gap_end); }));
   } else if (gap) {
     next_ = std::max(next_ + 1, gap->next_index);
   } else if (single_bytes_ == 0) {

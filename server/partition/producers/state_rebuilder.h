@@ -6,12 +6,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/env/lifetime.h"
 #include "common/log/derived_state.h"
 #include "storage/partition_log.h"
 
@@ -50,7 +50,6 @@ class StateRebuilder {
   // destroy the rebuilder. `ask_others` is empty if there are no other replicas.
   StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end,
                  AskOthers ask_others, Done done);
-  ~StateRebuilder() { *self_ = nullptr; }
   StateRebuilder(const StateRebuilder&) = delete;
   StateRebuilder& operator=(const StateRebuilder&) = delete;
 
@@ -77,7 +76,7 @@ class StateRebuilder {
   // After a failed read, so many bytes are read entry by entry to find the first unreadable one.
   size_t single_bytes_ = 0;
   uint64_t stride_ = 0;  // entries that the last failed read skipped; 0 outside a gap
-  std::shared_ptr<StateRebuilder*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -6,10 +6,7 @@
 
 namespace varve::server {
 
-TransactionGate::TransactionGate(TransactionGateParts parts)
-    : parts_(std::move(parts)), self_(std::make_shared<TransactionGate*>(this)) {}
-
-TransactionGate::~TransactionGate() { *self_ = nullptr; }
+TransactionGate::TransactionGate(TransactionGateParts parts) : parts_(std::move(parts)) {}
 
 void TransactionGate::Enter(std::string id, const ProducerPair& pair, Then then, bool verify_only) {
   if (parts_.enlister == nullptr)
@@ -67,11 +64,8 @@ void TransactionGate::Ask(const ProducerPair& pair) {
   const Waiting& first = waiting_.at(pair).front();
   parts_.enlister->Enlist(
       first.id, pair, parts_.group, first.verify_only,
-      [&shard = parts_.shard, self = self_, pair, question](absl::StatusOr<uint64_t> answer) {
-        shard.Post([self, pair, question, answer = std::move(answer)] {
-          if (*self != nullptr) (*self)->OnAnswer(pair, question, answer);
-        });
-      });
+      lifetime_.GuardOn(parts_.shard,
+                        std::bind_front(&TransactionGate::OnAnswer, this, pair, question)));
 }
 
 void TransactionGate::OnAnswer(const ProducerPair& pair, uint64_t question,

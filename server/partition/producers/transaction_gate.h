@@ -4,7 +4,6 @@
 
 #include <functional>
 #include <map>
-#include <memory>
 #include <string>
 #include <vector>
 
@@ -13,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/transactions/transaction_permits.h"
 
 namespace varve::server {
@@ -43,7 +43,6 @@ class TransactionGate {
   // With OK the batch is to be appended now; else it is to be refused.
   using Then = absl::AnyInvocable<void(absl::Status)>;
   explicit TransactionGate(TransactionGateParts parts);
-  ~TransactionGate();
 
   // `then` may run within the call. `verify_only`: a classic producer must have added the partition
   // to its transaction itself.
@@ -79,7 +78,7 @@ class TransactionGate {
   uint64_t questions_ = 0;
   std::map<ProducerPair, uint64_t> asked_;  // the newest question about each, until it is answered
   std::map<ProducerPair, std::vector<Waiting>> waiting_;
-  std::shared_ptr<TransactionGate*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server
