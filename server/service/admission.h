@@ -22,8 +22,8 @@ struct Admission {
 
   // Null when the request was refused (and answered, posted).
   template <class T, class Request>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
-                                         const Request& request, Reply<T> reply) const {
+  PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
+                      Reply<T> reply) const {
     const RequestScope scope = ScopeOf(request);
     auto permit = gate.Admit(context, rpc, scope);
     bool changes = audits && (RowOf(rpc).kind == RpcKind::kChange || IsRoutineChange(request));
@@ -34,15 +34,15 @@ struct Admission {
                       std::move(reply));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending =
-        std::make_shared<PendingReply<T>>(gate, context.client, metrics, clock, rpc,
+        std::make_shared<PendingReply<T>>(gate, context.client, metrics, clock, home, rpc,
                                           permit.ok() ? std::move(*permit) : MemoryPermit(),
                                           std::move(reply), MetricsApiOf(context.listener));
     if (!status.ok()) {
-      home.Post([pending, status = std::move(status)] { pending->Answer(status); });
+      pending->AnswerLater(std::move(status));
       return nullptr;
     }
-    pending->ArmDeadline(home, context.deadline);
-    pending->WatchCaller(home, *context.cancellation);
+    pending->ArmDeadline(context.deadline);
+    pending->WatchCaller(*context.cancellation);
     return pending;
   }
 };

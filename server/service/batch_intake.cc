@@ -1,6 +1,5 @@
 #include "server/service/batch_intake.h"
 
-#include <algorithm>
 #include <string>
 #include <vector>
 

@@ -100,10 +100,6 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
                                        Reply<AlterBrokerSettingsReply> reply) {
   auto pending = Admit(context, Rpc::kAlterTopic, request, std::move(reply));
   if (!pending) return;
-  const auto answer = [pending](const absl::Status& status) {
-    if (!status.ok()) return pending->Answer(status);
-    pending->Answer(AlterBrokerSettingsReply{});
-  };
   absl::Status valid = CheckBrokerSettings(request);
   if (!FitsFeatureLevel6(request))
     valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting"));
@@ -111,11 +107,10 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
   const absl::Status storable =
       parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
   if (!request.set.empty()) valid.Update(storable);
-  if (!valid.ok() || !storable.ok())
-    return parts_.host.requests().Post([answer, valid] { answer(valid); });
+  if (!valid.ok()) return pending->AnswerLater(valid);
+  if (!storable.ok()) return pending->AnswerLater(AlterBrokerSettingsReply{});
   context.forward = true;
-  AskController(context, std::move(request),
-                [answer](const absl::StatusOr<TopicRef>& result) { answer(result.status()); });
+  AskController(context, std::move(request), AnswerDone(pending));
 }
 
 void LocalService::GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
@@ -134,7 +129,7 @@ void LocalService::AlterTopicDefaults(RequestContext context, AlterTopicDefaults
   const absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
   absl::Status valid = change.status();
   valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a default for topics"));
-  if (!valid.ok()) return parts_.host.requests().Post([pending, valid] { pending->Answer(valid); });
+  if (!valid.ok()) return pending->AnswerLater(valid);
   context.forward = true;
   // When the controller has answered, this broker's catalogue has caught up with it.
   AskController(

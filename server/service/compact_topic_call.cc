@@ -11,11 +11,10 @@ namespace {
 
 // Answers when the last replica was asked.
 struct CompactionAsking {
-  explicit CompactionAsking(std::shared_ptr<PendingReply<CompactTopicReply>> to)
-      : pending(std::move(to)) {}
+  explicit CompactionAsking(PendingRef<CompactTopicReply> to) : pending(std::move(to)) {}
   ~CompactionAsking() { pending->Answer(CompactTopicReply{replicas.load(), waiting_bytes.load()}); }
 
-  const std::shared_ptr<PendingReply<CompactTopicReply>> pending;
+  const PendingRef<CompactTopicReply> pending;
   std::atomic<uint32_t> replicas{0};
   std::atomic<uint64_t> waiting_bytes{0};
 };
@@ -36,9 +35,7 @@ void LocalService::CompactTopic(RequestContext context, CompactTopicRequest requ
   auto pending = Admit(context, Rpc::kCompactTopic, request, std::move(reply));
   if (!pending) return;
   const absl::StatusOr<TopicRef> topic = FindCompacted(parts_.catalogue, request.name);
-  if (!topic.ok()) {
-    return parts_.host.requests().Post([pending, why = topic.status()] { pending->Answer(why); });
-  }
+  if (!topic.ok()) return pending->AnswerLater(topic.status());
   auto asking = std::make_shared<CompactionAsking>(std::move(pending));
   for (const PartitionPlacement& placement : (*topic)->partitions) {
     parts_.host.With(placement.group, [asking](Partition* replica) {

@@ -14,6 +14,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/required_coordinators.h"
+#include "server/partition/partition_host.h"
 #include "server/service/pending_reply.h"
 
 namespace varve::server {
@@ -38,21 +39,45 @@ struct ListedRows {
   bool cut = false;  // the coordinator has more
 };
 
-// Thread-safe. It answers after one call of Begin, and one of Add for each partition. An error
-// fails the page, except for NOT_LEADER from a coordinator that is not required.
+// Thread-safe. An error fails the page, except for NOT_LEADER from a coordinator that is not
+// required.
 template <class Page, class Row, std::vector<Row> Page::*kRows>
 class CoordinatorListing {
  public:
-  CoordinatorListing(std::shared_ptr<PendingReply<Page>> pending, size_t partitions,
-                     uint32_t page_size, const RequiredCoordinators& required)
+  CoordinatorListing(PendingRef<Page> pending, size_t partitions, uint32_t page_size,
+                     const RequiredCoordinators& required)
       : pending_(std::move(pending)),
         page_size_(page_size == 0 ? kMaxPageSize : std::min(page_size, kMaxPageSize)),
         required_(required),
         left_(partitions + 1),
         status_(required.CheckKnown(partitions)) {}
 
-  [[nodiscard]] size_t page_size() const { return page_size_; }
-  void Begin() { Merge(ListedRows<Row>{}); }
+  // Calls `list(core, limit)` on each coordinator of `topic`, which may be null, and then answers.
+  template <class CoordinatorKind, class List>
+  static void Run(PartitionHost& host, const TopicRef& topic, PendingRef<Page> pending,
+                  uint32_t page_size, const RequiredCoordinators& required, List list) {
+    const size_t count = topic ? topic->partitions.size() : 0;
+    auto self =
+        std::make_shared<CoordinatorListing>(std::move(pending), count, page_size, required);
+    host.requests().Post([self] { self->Merge(ListedRows<Row>{}); });
+    for (size_t index = 0; index < count; ++index) {
+      const GroupId at = topic->partitions[index].group;
+      host.With(at, [&host, at, index, self, list](Partition*) {
+        auto* coordinator = static_cast<CoordinatorKind*>(host.FindCoordinator(at));
+        if (coordinator == nullptr) return self->AddAbsent(index);
+        coordinator->template Ask<ListedRows<Row>>(
+            0,
+            [list, limit = self->page_size_](auto& core, const auto&) { return list(core, limit); },
+            [self, index](absl::StatusOr<ListedRows<Row>> got) {
+              self->Add(index, std::move(got));
+            });
+      });
+    }
+  }
+
+ private:
+  static constexpr uint32_t kMaxPageSize = 1'000;
+
   void Add(size_t partition, absl::StatusOr<ListedRows<Row>> part) {
     if (required_.Skips(partition)) return Merge(ListedRows<Row>{});
     if (ReasonOf(part.status()) == Reason::NOT_LEADER) return AddAbsent(partition);
@@ -64,9 +89,6 @@ class CoordinatorListing {
       return Merge(std::move(needed));
     Merge(ListedRows<Row>{});
   }
-
- private:
-  static constexpr uint32_t kMaxPageSize = 1'000;
 
   void Merge(absl::StatusOr<ListedRows<Row>> part) {
     std::unique_lock lock(mutex_);
@@ -95,7 +117,7 @@ class CoordinatorListing {
     return page;
   }
 
-  const std::shared_ptr<PendingReply<Page>> pending_;
+  const PendingRef<Page> pending_;
   const size_t page_size_;
   const RequiredCoordinators required_;
   std::mutex mutex_;

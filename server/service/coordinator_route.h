@@ -3,7 +3,6 @@
 #define VARVE_SERVER_SERVICE_COORDINATOR_ROUTE_H_
 
 #include <functional>
-#include <memory>
 #include <string>
 #include <utility>
 
@@ -25,11 +24,10 @@ class CoordinatorRoute {
 
   // Runs `use(coordinator, pending)` where the key is decided for; answers who does, if not here.
   template <class T, class Use>
-  void With(std::string key, std::shared_ptr<PendingReply<T>> pending, Use use) const {
+  void With(std::string key, PendingRef<T> pending, Use use) const {
     const TopicRef topic = catalogue_.Find(topic_.name);
     if (!topic) return OpenTopic(std::move(key), std::move(pending), std::move(use));
-    const uint32_t number = PartitionForKey(key, static_cast<uint32_t>(topic->partitions.size()));
-    const GroupId at = topic->partitions[number].group;
+    const GroupId at = PartitionOf(*topic, key);
     host_.With(at, [this, at, pending = std::move(pending),
                     use = std::move(use)](Partition* /*partition*/) mutable {
       auto* coordinator = static_cast<CoordinatorKind*>(host_.FindCoordinator(at));
@@ -37,13 +35,22 @@ class CoordinatorRoute {
       use(*coordinator, std::move(pending));
     });
   }
+  // Answers what the key's coordinator decides, once that is durable.
+  template <class T, class Decide>
+  void Ask(std::string key, PendingRef<T> pending, size_t bytes, Decide decide) const {
+    With(std::move(key), std::move(pending),
+         [bytes, decide = std::move(decide)](CoordinatorKind& coordinator,
+                                             PendingRef<T> answer) mutable {
+           coordinator.template Ask<T>(bytes, std::move(decide), AnswerWith(std::move(answer)));
+         });
+  }
+
   // Runs `use(coordinator)` if the key's coordinator is here.
   template <class Use>
   void IfHere(const std::string& key, Use use) const {
     const TopicRef topic = catalogue_.Find(topic_.name);
     if (!topic) return;
-    const uint32_t number = PartitionForKey(key, static_cast<uint32_t>(topic->partitions.size()));
-    const GroupId at = topic->partitions[number].group;
+    const GroupId at = PartitionOf(*topic, key);
     host_.With(at, [this, at, use = std::move(use)](Partition* /*partition*/) mutable {
       if (auto* coordinator = static_cast<CoordinatorKind*>(host_.FindCoordinator(at)))
         use(*coordinator);
@@ -51,9 +58,14 @@ class CoordinatorRoute {
   }
 
  private:
+  static GroupId PartitionOf(const TopicEntry& topic, const std::string& key) {
+    const auto count = static_cast<uint32_t>(topic.partitions.size());
+    return topic.partitions[PartitionForKey(key, count)].group;
+  }
+
   // The first request of all makes the topic, by way of the controller.
   template <class T, class Use>
-  void OpenTopic(std::string key, std::shared_ptr<PendingReply<T>> pending, Use use) const {
+  void OpenTopic(std::string key, PendingRef<T> pending, Use use) const {
     host_.ShardOf(kMetadataGroup)
         .Post([this, key = std::move(key), pending = std::move(pending),
                use = std::move(use)]() mutable {

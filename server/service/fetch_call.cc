@@ -50,7 +50,7 @@ Executor& FirstShard(const LocalServiceParts& parts, const FetchRequest& request
 class FetchCall : public std::enable_shared_from_this<FetchCall> {
  public:
   FetchCall(const LocalServiceParts& parts, ClientRef client, FetchRequest request,
-            std::shared_ptr<PendingReply<FetchReply>> pending)
+            PendingRef<FetchReply> pending)
       : parts_(parts),
         client_(client ? std::move(client) : std::make_shared<ClientShare>()),
         request_(std::move(request)),
@@ -375,7 +375,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   const FetchRequest request_;
   Executor& home_;  // starts the rounds that no partition wakes
   size_t max_bytes_;
-  const std::shared_ptr<PendingReply<FetchReply>> pending_;
+  const PendingRef<FetchReply> pending_;
   const std::shared_ptr<FetchWait> wait_;
   size_t needed_;  // the memory that a round reserves before it reads
   MonoTime give_up_;
@@ -447,7 +447,7 @@ void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<Fet
   if (!pending) return;
   Executor& home = parts_.host.requests();
   if (const absl::Status status = CheckItemCount(request.partitions.size()); !status.ok())
-    return home.Post([pending, status] { pending->Answer(status); });
+    return pending->AnswerLater(status);
   auto call = std::make_shared<FetchCall>(parts_, context.client, std::move(request), pending);
   if (!in_debt) return call->Begin(context.deadline);
   const auto begin = [call, pending, deadline = context.deadline](const absl::Status& status) {

@@ -109,28 +109,12 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
   const auto required = RequiredCoordinators::Take(&request.required_features);
   auto pending = Admit(context, Rpc::kListGroups, request, std::move(reply));
   if (!pending) return;
-  const TopicRef topic = parts_.catalogue.Find(kGroupsTopic);
-  auto gathering = std::make_shared<GroupsGathering>(
-      std::move(pending), topic ? topic->partitions.size() : 0, request.page_size, required);
-  parts_.host.requests().Post([gathering] { gathering->Begin(); });
-  if (!topic) return;
-  const Visibility visible(parts_.gate, context);
-  for (size_t index = 0; index < topic->partitions.size(); ++index) {
-    const GroupId at = topic->partitions[index].group;
-    parts_.host.With(
-        at, [this, at, index, gathering, visible, after = request.page_token](Partition*) {
-          auto* coordinator = static_cast<GroupCoordinator*>(parts_.host.FindCoordinator(at));
-          if (coordinator == nullptr) return gathering->AddAbsent(index);
-          coordinator->Ask<ListedRows<GroupSummary>>(
-              0,
-              [after, visible, limit = gathering->page_size()](GroupCore& core, const GroupTimes&) {
-                return GroupsAfter(core, after, visible, limit);
-              },
-              [gathering, index](absl::StatusOr<ListedRows<GroupSummary>> got) {
-                gathering->Add(index, std::move(got));
-              });
-        });
-  }
+  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token](
+                        GroupCore& core, size_t limit) {
+    return GroupsAfter(core, after, visible, limit);
+  };
+  GroupsGathering::Run<GroupCoordinator>(parts_.host, parts_.catalogue.Find(kGroupsTopic),
+                                         std::move(pending), request.page_size, required, list);
 }
 
 void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupRequest request,
@@ -150,15 +134,15 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
     VARVE_RETURN_IF_ERROR(pending->ReserveReply(offsets + DescribedMembersBytes(core, *group)));
     return Describe(core, request, *group, times.now);
   };
-  WithCoordinator(request.group, std::move(pending),
-                  [this, describe](GroupCoordinator& coordinator,
-                                   std::shared_ptr<PendingReply<DescribeGroupReply>> answer) {
-                    coordinator.Ask<DescribeGroupReply>(
-                        0, describe, [this, answer](absl::StatusOr<DescribeGroupReply> got) {
-                          if (!got.ok()) return answer->Answer(got.status());
-                          AddLag(*std::move(got), answer);
-                        });
-                  });
+  route_.With(
+      request.group, std::move(pending),
+      [this, describe](GroupCoordinator& coordinator, PendingRef<DescribeGroupReply> answer) {
+        coordinator.Ask<DescribeGroupReply>(0, describe,
+                                            [this, answer](absl::StatusOr<DescribeGroupReply> got) {
+                                              if (!got.ok()) return answer->Answer(got.status());
+                                              AddLag(*std::move(got), answer);
+                                            });
+      });
 }
 
 DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
@@ -210,13 +194,12 @@ void LocalGroupService::DeleteGroup(RequestContext context, DeleteGroupRequest r
                                     Reply<DeleteGroupReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteGroup, request, std::move(reply));
   if (!pending) return;
-  DecideThere<DeleteGroupReply>(
-      request.group, std::move(pending), 0,
-      [name = request.group](GroupCore& core,
-                             const GroupTimes&) -> absl::StatusOr<DeleteGroupReply> {
-        VARVE_RETURN_IF_ERROR(core.Delete(name));
-        return DeleteGroupReply{};
-      });
+  route_.Ask(request.group, std::move(pending), 0,
+             [name = request.group](GroupCore& core,
+                                    const GroupTimes&) -> absl::StatusOr<DeleteGroupReply> {
+               VARVE_RETURN_IF_ERROR(core.Delete(name));
+               return DeleteGroupReply{};
+             });
 }
 
 }  // namespace varve::server

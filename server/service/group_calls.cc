@@ -80,20 +80,19 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
         });
       });
   if (!connected) return;  // and the answer is CANCELLED
-  WithCoordinator(std::move(request.group), std::move(pending),
-                  [this, beat = std::move(beat), max_wait = request.max_wait, call](
-                      GroupCoordinator& coordinator,
-                      std::shared_ptr<PendingReply<HeartbeatReply>> answer) mutable {
-                    coordinator.Heartbeat(
-                        std::move(beat), max_wait, call,
-                        [this, answer](const absl::StatusOr<MemberAnswer>& got) {
-                          if (!got.ok()) return answer->Answer(got.status());
-                          HeartbeatReply out{got->epoch, {}, got->heartbeat_interval};
-                          if (got->assignment)
-                            out.assignment = NamePartitions(parts_.catalogue, *got->assignment);
-                          answer->Answer(std::move(out));
-                        });
-                  });
+  route_.With(std::move(request.group), std::move(pending),
+              [this, beat = std::move(beat), max_wait = request.max_wait, call](
+                  GroupCoordinator& coordinator, PendingRef<HeartbeatReply> answer) mutable {
+                coordinator.Heartbeat(std::move(beat), max_wait, call,
+                                      [this, answer](const absl::StatusOr<MemberAnswer>& got) {
+                                        if (!got.ok()) return answer->Answer(got.status());
+                                        HeartbeatReply out{got->epoch, {}, got->heartbeat_interval};
+                                        if (got->assignment)
+                                          out.assignment =
+                                              NamePartitions(parts_.catalogue, *got->assignment);
+                                        answer->Answer(std::move(out));
+                                      });
+              });
 }
 
 void LocalGroupService::LeaveGroup(RequestContext context, LeaveGroupRequest request,
@@ -102,14 +101,13 @@ void LocalGroupService::LeaveGroup(RequestContext context, LeaveGroupRequest req
   if (!pending) return;
   const size_t bytes = request.member.size();
   std::string group = request.group;
-  DecideThere<LeaveGroupReply>(
-      std::move(group), std::move(pending), bytes,
-      [request = std::move(request)](GroupCore& core,
-                                     const GroupTimes& times) -> absl::StatusOr<LeaveGroupReply> {
-        VARVE_RETURN_IF_ERROR(
-            core.Leave(times.now, request.group, request.member, request.session));
-        return LeaveGroupReply{};
-      });
+  route_.Ask(std::move(group), std::move(pending), bytes,
+             [request = std::move(request)](
+                 GroupCore& core, const GroupTimes& times) -> absl::StatusOr<LeaveGroupReply> {
+               VARVE_RETURN_IF_ERROR(
+                   core.Leave(times.now, request.group, request.member, request.session));
+               return LeaveGroupReply{};
+             });
 }
 
 }  // namespace varve::server

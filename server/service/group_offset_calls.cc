@@ -106,7 +106,7 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
   if (refused.ok() && bytes > limits::kMaxOffsetCommitBytes)
     refused = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
                         " bytes, more than ", limits::kMaxOffsetCommitBytes);
-  if (!refused.ok()) return Refuse(std::move(pending), std::move(refused));
+  if (!refused.ok()) return pending->AnswerLater(std::move(refused));
   std::string group = request.group;
   const std::optional<OffsetTransaction> transaction = request.transaction;
   // The topics are looked up when it is decided: then the catalogue knows all that the core does.
@@ -121,17 +121,14 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
     return std::move(commit.reply);
   };
   if (!transaction)
-    return DecideThere<CommitOffsetsReply>(std::move(group), std::move(pending), bytes,
-                                           std::move(decide));
-  WithCoordinator(
-      std::move(group), std::move(pending),
-      [transaction, bytes, decide = std::move(decide)](
-          GroupCoordinator& coordinator,
-          std::shared_ptr<PendingReply<CommitOffsetsReply>> answer) mutable {
-        coordinator.AskWithin<CommitOffsetsReply>(
-            *transaction, /*verify_only=*/false, bytes, std::move(decide),
-            [answer](absl::StatusOr<CommitOffsetsReply> got) { answer->Answer(std::move(got)); });
-      });
+    return route_.Ask(std::move(group), std::move(pending), bytes, std::move(decide));
+  route_.With(std::move(group), std::move(pending),
+              [transaction, bytes, decide = std::move(decide)](
+                  GroupCoordinator& coordinator, PendingRef<CommitOffsetsReply> answer) mutable {
+                coordinator.AskWithin<CommitOffsetsReply>(*transaction, /*verify_only=*/false,
+                                                          bytes, std::move(decide),
+                                                          AnswerWith(answer));
+              });
 }
 
 FetchedOffset LocalGroupService::NameOffset(const TopicPartition& partition,
@@ -165,7 +162,7 @@ void LocalGroupService::FetchOffsets(RequestContext context, FetchOffsetsRequest
   }
   if (!request.topics.empty()) {
     if (absl::Status refused = CheckItemCount(asked.offsets.size()); !refused.ok())
-      return Refuse(std::move(pending), std::move(refused));
+      return pending->AnswerLater(std::move(refused));
   }
   auto fetch = std::make_shared<OffsetsFetch>();
   fetch->group = request.group;
@@ -177,30 +174,29 @@ void LocalGroupService::FetchOffsets(RequestContext context, FetchOffsetsRequest
 
 // Another coordinator may have taken over meanwhile, so each attempt finds its own.
 void LocalGroupService::FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,
-                                         std::shared_ptr<PendingReply<FetchOffsetsReply>> pending) {
+                                         PendingRef<FetchOffsetsReply> pending) {
   std::string name = fetch->group;
-  WithCoordinator(
-      std::move(name), std::move(pending),
-      [this, fetch = std::move(fetch)](GroupCoordinator& coordinator,
-                                       std::shared_ptr<PendingReply<FetchOffsetsReply>> answer) {
-        coordinator.Ask<FetchOffsetsReply>(
-            0,
-            [this, fetch, answer](GroupCore& core,
-                                  const GroupTimes&) -> absl::StatusOr<FetchOffsetsReply> {
-              const Group* group = core.Find(fetch->group);
-              if (group != nullptr)
-                VARVE_RETURN_IF_ERROR(answer->ReserveReply(fetch->ReplyBytes(*group)));
-              core.Confirm();
-              return LookUpOffsets(group, *fetch);
-            },
-            [this, &coordinator, fetch, answer](absl::StatusOr<FetchOffsetsReply> got) {
-              const Nanos left = fetch->until - parts_.clock.Now();
-              if (!got.ok() || left <= 0 || !HasUndecided(*got))
-                return answer->Answer(std::move(got));
-              coordinator.AfterTransaction(
-                  left, [this, fetch, answer] { FetchWhenDecided(fetch, answer); });
-            });
-      });
+  route_.With(std::move(name), std::move(pending),
+              [this, fetch = std::move(fetch)](GroupCoordinator& coordinator,
+                                               PendingRef<FetchOffsetsReply> answer) {
+                coordinator.Ask<FetchOffsetsReply>(
+                    0,
+                    [this, fetch, answer](GroupCore& core,
+                                          const GroupTimes&) -> absl::StatusOr<FetchOffsetsReply> {
+                      const Group* group = core.Find(fetch->group);
+                      if (group != nullptr)
+                        VARVE_RETURN_IF_ERROR(answer->ReserveReply(fetch->ReplyBytes(*group)));
+                      core.Confirm();
+                      return LookUpOffsets(group, *fetch);
+                    },
+                    [this, &coordinator, fetch, answer](absl::StatusOr<FetchOffsetsReply> got) {
+                      const Nanos left = fetch->until - parts_.clock.Now();
+                      if (!got.ok() || left <= 0 || !HasUndecided(*got))
+                        return answer->Answer(std::move(got));
+                      coordinator.AfterTransaction(
+                          left, [this, fetch, answer] { FetchWhenDecided(fetch, answer); });
+                    });
+              });
 }
 
 FetchOffsetsReply LocalGroupService::LookUpOffsets(const Group* group,

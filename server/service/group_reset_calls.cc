@@ -27,7 +27,7 @@ std::optional<Offset> GroupPositionIn(const Group& group, const TopicPartition& 
 // Partitions whose leader does not answer are shown without. An answer may come when this broker is
 // gone; by then the request is answered, and nothing else is looked at.
 void LocalGroupService::AddLag(DescribeGroupReply described,
-                               std::shared_ptr<PendingReply<DescribeGroupReply>> pending) const {
+                               PendingRef<DescribeGroupReply> pending) const {
   std::vector<LookUpItem> items;
   std::vector<size_t> places;
   for (size_t i = 0; i < described.partitions.size(); ++i) {
@@ -105,35 +105,34 @@ void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest
   for (const ResetOffsetsRequest::Item& item : request.resets)
     if (reset->partitions.size() <= limits::kMaxRequestItems) reset->Add(parts_.catalogue, item);
   if (absl::Status refused = CheckItemCount(reset->partitions.size()); !refused.ok())
-    return Refuse(std::move(pending), std::move(refused));
-  WithCoordinator(request.group, std::move(pending),
-                  [this, reset](GroupCoordinator& coordinator,
-                                std::shared_ptr<PendingReply<ResetOffsetsReply>> answer) {
-                    coordinator.Ask<bool>(
-                        0,
-                        [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
-                          VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group));
-                          const Group& group = *core.Find(reset->group);
-                          for (size_t i = 0; i < reset->partitions.size(); ++i) {
-                            ResetOffsetsReply::Result& result = reset->reply.results[i];
-                            const auto former = GroupPositionIn(group, reset->partitions[i]);
-                            if (former) result.former = *former;
-                            if (result.status.ok() && !former &&
-                                std::holds_alternative<OffsetShift>(reset->to[i]))
-                              result.status = MakeError(Reason::INVALID_REQUEST,
-                                                        "there is no committed offset to shift");
-                          }
-                          return true;
-                        },
-                        [this, reset, answer](const absl::StatusOr<bool>& known) {
-                          if (!known.ok()) return answer->Answer(known.status());
-                          LookUpReset(reset, answer);
-                        });
-                  });
+    return pending->AnswerLater(std::move(refused));
+  route_.With(request.group, std::move(pending),
+              [this, reset](GroupCoordinator& coordinator, PendingRef<ResetOffsetsReply> answer) {
+                coordinator.Ask<bool>(
+                    0,
+                    [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
+                      VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group));
+                      const Group& group = *core.Find(reset->group);
+                      for (size_t i = 0; i < reset->partitions.size(); ++i) {
+                        ResetOffsetsReply::Result& result = reset->reply.results[i];
+                        const auto former = GroupPositionIn(group, reset->partitions[i]);
+                        if (former) result.former = *former;
+                        if (result.status.ok() && !former &&
+                            std::holds_alternative<OffsetShift>(reset->to[i]))
+                          result.status = MakeError(Reason::INVALID_REQUEST,
+                                                    "there is no committed offset to shift");
+                      }
+                      return true;
+                    },
+                    [this, reset, answer](const absl::StatusOr<bool>& known) {
+                      if (!known.ok()) return answer->Answer(known.status());
+                      LookUpReset(reset, answer);
+                    });
+              });
 }
 
 void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
-                                    std::shared_ptr<PendingReply<ResetOffsetsReply>> answer) {
+                                    PendingRef<ResetOffsetsReply> answer) {
   std::vector<LookUpItem> items;
   std::vector<size_t> places;
   for (size_t i = 0; i < reset->partitions.size(); ++i) {
@@ -160,28 +159,28 @@ void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
 
 // A member that joined meanwhile keeps the group from being reset.
 void LocalGroupService::FinishReset(std::shared_ptr<OffsetsReset> reset,
-                                    std::shared_ptr<PendingReply<ResetOffsetsReply>> answer) {
+                                    PendingRef<ResetOffsetsReply> answer) {
   std::string group = reset->group;
   const size_t bytes = reset->partitions.size() * kResetOffsetBytes;
-  DecideThere<ResetOffsetsReply>(
-      std::move(group), std::move(answer), bytes,
-      [reset = std::move(reset)](GroupCore& core,
-                                 const GroupTimes& times) -> absl::StatusOr<ResetOffsetsReply> {
-        std::vector<OffsetToCommit> offsets;
-        const Group* const known = core.Find(reset->group);
-        const bool share = known != nullptr && known->type == GroupType::kShare;
-        for (size_t i = 0; i < reset->partitions.size(); ++i) {
-          ResetOffsetsReply::Result& result = reset->reply.results[i];
-          // A share group's start offset holds only for the records of the epoch that it names.
-          const auto epoch = static_cast<uint32_t>(share ? reset->epochs[i].value() : 0);
-          if (result.status.ok() && share && epoch == 0)
-            result.status = MakeError(Reason::LEADER_UNKNOWN, "the partition had no leader");
-          if (result.status.ok())
-            offsets.push_back({reset->partitions[i], result.offset, "", epoch});
-        }
-        VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets));
-        return std::move(reset->reply);
-      });
+  route_.Ask(std::move(group), std::move(answer), bytes,
+             [reset = std::move(reset)](
+                 GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ResetOffsetsReply> {
+               std::vector<OffsetToCommit> offsets;
+               const Group* const known = core.Find(reset->group);
+               const bool share = known != nullptr && known->type == GroupType::kShare;
+               for (size_t i = 0; i < reset->partitions.size(); ++i) {
+                 ResetOffsetsReply::Result& result = reset->reply.results[i];
+                 // A share group's start offset holds only for the records of the epoch that it
+                 // names.
+                 const auto epoch = static_cast<uint32_t>(share ? reset->epochs[i].value() : 0);
+                 if (result.status.ok() && share && epoch == 0)
+                   result.status = MakeError(Reason::LEADER_UNKNOWN, "the partition had no leader");
+                 if (result.status.ok())
+                   offsets.push_back({reset->partitions[i], result.offset, "", epoch});
+               }
+               VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets));
+               return std::move(reset->reply);
+             });
 }
 
 }  // namespace varve::server

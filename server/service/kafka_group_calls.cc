@@ -62,12 +62,6 @@ namespace {
 template <class T>
 using CoordinatorAnswer = GroupCoordinator::Answer<T>;
 
-absl::Status CheckKafkaGroupName(const std::string& name) {
-  if (!name.empty() && name.size() <= kMaxGroupNameBytes && IsUtf8(name)) return absl::OkStatus();
-  return MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
-                   kMaxGroupNameBytes, " bytes of UTF-8");
-}
-
 // These strings are shown to gRPC clients, and some are stored in protobuf string fields.
 absl::Status CheckKafkaText(std::initializer_list<std::string_view> texts) {
   if (std::all_of(texts.begin(), texts.end(), [](auto text) { return IsUtf8(text); }))
@@ -227,21 +221,23 @@ absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, Gr
 
 }  // namespace
 
+absl::Status CheckKafkaGroupName(const std::string& name) {
+  if (!name.empty() && name.size() <= kMaxGroupNameBytes && IsUtf8(name)) return absl::OkStatus();
+  return MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
+                   kMaxGroupNameBytes, " bytes of UTF-8");
+}
+
 template <class T, class Use>
 void KafkaGroupCalls::Route(const RequestContext& context, KafkaGroupCall call, Reply<T> reply,
                             Use use) {
-  Executor& home = parts_.host.requests();
   if (absl::Status named = CheckKafkaGroupName(call.group); !named.ok()) call.valid = named;
-  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home}.Admit(
+  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
       context, call.rpc, call, std::move(reply));
   if (!pending) return;
-  if (!call.valid.ok()) return home.Post([pending, why = call.valid] { pending->Answer(why); });
+  if (!call.valid.ok()) return pending->AnswerLater(call.valid);
   route_.With(std::move(call.group), std::move(pending),
-              [use = std::move(use)](GroupCoordinator& coordinator,
-                                     std::shared_ptr<PendingReply<T>> answer) mutable {
-                use(coordinator, CoordinatorAnswer<T>([answer](absl::StatusOr<T> got) {
-                      answer->Answer(std::move(got));
-                    }));
+              [use = std::move(use)](GroupCoordinator& coordinator, PendingRef<T> answer) mutable {
+                use(coordinator, CoordinatorAnswer<T>(AnswerWith(answer)));
               });
 }
 

@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_SERVICE_KAFKA_GROUP_CALLS_H_
 #define VARVE_SERVER_SERVICE_KAFKA_GROUP_CALLS_H_
 
-#include <memory>
 #include <string>
 
 #include "server/api/kafka_group_service.h"
@@ -13,6 +12,9 @@ namespace varve::server {
 
 struct KafkaGroupCall;
 struct LocalGroupServiceParts;
+
+// Kafka's rule, which also holds for share groups. Errors: INVALID_GROUP_NAME.
+absl::Status CheckKafkaGroupName(const std::string& name);
 
 // Admits each request, translates topic names into ids, and hands the request to the shard of the
 // group's coordinator, which answers when the result is durable. Thread-safe. Owned by

@@ -1,31 +1,13 @@
 // LocalService::ListOffsets: start, end, or the first record appended at or after a time.
-#include <mutex>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/partition/log/partition_reader.h"
+#include "server/service/gathering.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {
 namespace {
-
-struct OffsetsGathering {
-  std::mutex mutex;
-  ListOffsetsReply reply;
-  size_t left = 0;
-  std::shared_ptr<PendingReply<ListOffsetsReply>> pending;
-
-  void Set(size_t item, ListOffsetsResult result) {
-    std::unique_lock lock(mutex);
-    result.topic = std::move(reply.results[item].topic);
-    result.partition = reply.results[item].partition;
-    reply.results[item] = std::move(result);
-    if (--left > 0) return;
-    ListOffsetsReply out = std::move(reply);
-    lock.unlock();
-    pending->Answer(std::move(out));
-  }
-};
 
 // Of any position but a time.
 absl::StatusOr<ResolvedOffset> Locate(const Position& position, Isolation isolation,
@@ -118,18 +100,18 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
                                Reply<ListOffsetsReply> reply) {
   auto pending = Admit(context, Rpc::kListOffsets, request, std::move(reply));
   if (!pending) return;
-  Executor& home = parts_.host.requests();
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())
-    return home.Post([pending, refused] { pending->Answer(refused); });
+    return pending->AnswerLater(refused);
 
-  auto gathering = std::make_shared<OffsetsGathering>();
-  gathering->pending = std::move(pending);
-  gathering->left = request.items.size();
-  for (const ListOffsetsItem& item : request.items) {
-    gathering->reply.results.emplace_back();
-    gathering->reply.results.back().topic = item.topic;
-    gathering->reply.results.back().partition = item.partition;
-  }
+  auto gathering = std::make_shared<Gathering<ListOffsetsResult>>(
+      request.items.size(),
+      [pending, items = request.items](std::vector<ListOffsetsResult> results) {
+        for (size_t i = 0; i < items.size(); ++i) {
+          results[i].topic = items[i].topic;
+          results[i].partition = items[i].partition;
+        }
+        pending->Answer(ListOffsetsReply{.results = std::move(results)});
+      });
   for (size_t i = 0; i < request.items.size(); ++i) {
     const ListOffsetsItem& item = request.items[i];
     const auto group = parts_.catalogue.FindGroup(item.topic, item.partition);
@@ -138,11 +120,8 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
       status =
           MakeError(Reason::INVALID_REQUEST, "ask for start, end or a time, not for an offset");
     if (!status.ok()) {
-      home.Post([gathering, i, status] {
-        ListOffsetsResult result;
-        result.status = status;
-        gathering->Set(i, std::move(result));
-      });
+      parts_.host.requests().Post(
+          [gathering, i, status] { gathering->Set(i, {.status = status}); });
       continue;
     }
     parts_.host.With(*group,

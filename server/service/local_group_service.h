@@ -69,43 +69,18 @@ class LocalGroupService final : public GroupService {
 
  private:
   template <class T, class Request>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
-                                         const Request& request, Reply<T> reply) {
+  PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
+                      Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
-  template <class T, class Use>
-  void WithCoordinator(std::string group, std::shared_ptr<PendingReply<T>> pending, Use use) {
-    route_.With(std::move(group), std::move(pending), std::move(use));
-  }
-  // Answers what the group's coordinator decides, once that is durable.
-  template <class T>
-  void DecideThere(std::string group, std::shared_ptr<PendingReply<T>> pending, size_t bytes,
-                   GroupCoordinator::Decide<T> decide) {
-    WithCoordinator(
-        std::move(group), std::move(pending),
-        [bytes, decide = std::move(decide)](GroupCoordinator& coordinator,
-                                            std::shared_ptr<PendingReply<T>> answer) mutable {
-          coordinator.Ask<T>(bytes, std::move(decide),
-                             [answer](absl::StatusOr<T> got) { answer->Answer(std::move(got)); });
-        });
-  }
-  template <class T>
-  void Refuse(std::shared_ptr<PendingReply<T>> pending, absl::Status status) {
-    parts_.host.requests().Post(
-        [pending = std::move(pending), status = std::move(status)] { pending->Answer(status); });
-  }
   // Waits for transactions that are not decided.
-  void FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,
-                        std::shared_ptr<PendingReply<FetchOffsetsReply>> pending);
+  void FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch, PendingRef<FetchOffsetsReply> pending);
   [[nodiscard]] FetchOffsetsReply LookUpOffsets(const Group* group,
                                                 const OffsetsFetch& fetch) const;
-  void AddLag(DescribeGroupReply described,
-              std::shared_ptr<PendingReply<DescribeGroupReply>> pending) const;
-  void LookUpReset(std::shared_ptr<OffsetsReset> reset,
-                   std::shared_ptr<PendingReply<ResetOffsetsReply>> answer);
-  void FinishReset(std::shared_ptr<OffsetsReset> reset,
-                   std::shared_ptr<PendingReply<ResetOffsetsReply>> answer);
+  void AddLag(DescribeGroupReply described, PendingRef<DescribeGroupReply> pending) const;
+  void LookUpReset(std::shared_ptr<OffsetsReset> reset, PendingRef<ResetOffsetsReply> answer);
+  void FinishReset(std::shared_ptr<OffsetsReset> reset, PendingRef<ResetOffsetsReply> answer);
   [[nodiscard]] DescribeGroupReply Describe(const GroupCore& core,
                                             const DescribeGroupRequest& request, const Group& group,
                                             MonoTime now) const;

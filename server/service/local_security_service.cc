@@ -66,10 +66,7 @@ std::string AuditedVirtualHost(const CreateVirtualHostRequest& request) {
 }
 
 size_t BytesOf(const VirtualHostSettings& settings) {
-  size_t bytes = settings.description ? settings.description->size() : 0;
-  if (settings.tags)
-    for (const std::string& tag : *settings.tags) bytes += sizeof(std::string) + tag.size();
-  return bytes;
+  return TextBytes(settings.description) + (settings.tags ? BytesOf(*settings.tags) : 0);
 }
 
 // A certificate does not qualify: its holder could otherwise keep access after it has expired.
@@ -107,6 +104,7 @@ absl::Status CheckLevelOfFilter(const Catalogue& catalogue, const AclFilter& fil
 
 size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
 size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 512; }
+size_t ReplyBytesOf(const ListLimitsReply& reply) { return reply.limits.size() * 512; }
 size_t ReplyBytesOf(const ListVirtualHostsReply& reply) {
   size_t bytes = 0;
   for (const VirtualHostInfo& host : reply.virtual_hosts)
@@ -125,6 +123,13 @@ size_t ReplyBytesOf(const ListAclsReply& reply) {
   size_t bytes = 0;
   for (const Acl& acl : reply.acls) bytes += BytesOf(acl);
   return bytes;
+}
+
+template <class T>
+void AnswerIfMemory(PendingReply<T>& pending, T reply) {
+  if (absl::Status memory = pending.ReserveReply(ReplyBytesOf(reply)); !memory.ok())
+    return pending.Answer(std::move(memory));
+  pending.Answer(std::move(reply));
 }
 
 // As in RabbitMQ, these tags show a user its own connections. An ACL that denies wins.
@@ -164,15 +169,15 @@ void LocalSecurityService::ConvertHash(const PasswordLogin& login, const UserVal
 }
 
 template <class T>
-LocalSecurityService::Pending<T> LocalSecurityService::Admit(const RequestContext& context,
-                                                             const Call& call, Done<T> reply) {
+PendingRef<T> LocalSecurityService::Admit(const RequestContext& context, const Call& call,
+                                          Done<T> reply) {
   const Admission admission{parts_.gate, parts_.metrics, parts_.clock, parts_.requests, false};
   return admission.Admit(context, call.rpc, call, std::move(reply));
 }
 
 // The detour keeps a pool without threads from answering within the call.
 template <class T>
-void LocalSecurityService::OnWorker(const RequestContext& context, const Pending<T>& pending,
+void LocalSecurityService::OnWorker(const RequestContext& context, const PendingRef<T>& pending,
                                     Task work) {
   ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
   parts_.requests.Post(
@@ -188,7 +193,7 @@ void LocalSecurityService::OnWorker(const RequestContext& context, const Pending
 template <class T, class Prepare, class Convert>
 void LocalSecurityService::Change(const RequestContext& context, const Call& call, Done<T> reply,
                                   Prepare prepare, Convert convert) {
-  const Pending<T> pending = Admit(context, call, std::move(reply));
+  const PendingRef<T> pending = Admit(context, call, std::move(reply));
   if (!pending) return;
   absl::Status allowed =
       parts_.catalogue.RequireFeatureLevel(kSecurityFeatureLevel, "a user, ACL or quota");
@@ -230,13 +235,10 @@ void LocalSecurityService::Change(const RequestContext& context, const Call& cal
 template <class T, class Read>
 void LocalSecurityService::List(const RequestContext& context, const Call& call, Done<T> reply,
                                 Read read) {
-  const Pending<T> pending = Admit(context, call, std::move(reply));
+  const PendingRef<T> pending = Admit(context, call, std::move(reply));
   if (!pending) return;
   OnWorker(context, pending, [this, pending, read = std::move(read)] {
-    T out = parts_.security.store().Read(read);
-    if (absl::Status room = pending->ReserveReply(ReplyBytesOf(out)); !room.ok())
-      return pending->Answer(std::move(room));
-    pending->Answer(std::move(out));
+    AnswerIfMemory<T>(*pending, parts_.security.store().Read(read));
   });
 }
 
@@ -410,9 +412,7 @@ void LocalSecurityService::ListLimits(RequestContext context, ListLimitsRequest 
           (IsOfUser(key.first) ? key.second == context.identity.user
                                : parts_.security.AllowsVirtualHost(context, key.second)))
         out.limits.push_back({key.first, key.second, value});
-    if (absl::Status room = pending->ReserveReply(out.limits.size() * 512); !room.ok())
-      return pending->Answer(std::move(room));
-    pending->Answer(std::move(out));
+    AnswerIfMemory(*pending, std::move(out));
   });
 }
 
@@ -456,11 +456,9 @@ void LocalSecurityService::DeleteVirtualHost(RequestContext context,
             parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
         return ChangeOf(request);
       },
-      [this, name](const SecurityResult& result, const Pending<DeleteVirtualHostReply>& pending) {
-        parts_.remove_contents({name, result.virtual_host_id()},
-                               [pending](absl::StatusOr<DeleteVirtualHostReply> removed) {
-                                 pending->Answer(std::move(removed));
-                               });
+      [this, name](const SecurityResult& result,
+                   const PendingRef<DeleteVirtualHostReply>& pending) {
+        parts_.remove_contents({name, result.virtual_host_id()}, AnswerWith(pending));
       });
 }
 
@@ -476,9 +474,7 @@ void LocalSecurityService::ListVirtualHosts(RequestContext context, ListVirtualH
         return !IsDefaultVirtualHost(host.name) &&
                !parts_.security.AllowsVirtualHost(context, host.name);
       });
-    if (absl::Status room = pending->ReserveReply(ReplyBytesOf(out)); !room.ok())
-      return pending->Answer(std::move(room));
-    pending->Answer(std::move(out));
+    AnswerIfMemory(*pending, std::move(out));
   });
 }
 

@@ -3,9 +3,6 @@
 #define VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_
 
 #include <functional>
-#include <memory>
-#include <string>
-#include <utility>
 
 #include "server/api/security_service.h"
 #include "server/api/work_pool.h"
@@ -74,15 +71,13 @@ class LocalSecurityService final : public SecurityService {
 
  private:
   struct Call;
-  template <class T>
-  using Pending = std::shared_ptr<PendingReply<T>>;
 
   // Null if the request was refused.
   template <class T>
-  Pending<T> Admit(const RequestContext& context, const Call& call, Done<T> reply);
+  PendingRef<T> Admit(const RequestContext& context, const Call& call, Done<T> reply);
   // Runs `work` on a worker, unless the request has been answered by then.
   template <class T>
-  void OnWorker(const RequestContext& context, const Pending<T>& pending, Task work);
+  void OnWorker(const RequestContext& context, const PendingRef<T>& pending, Task work);
   // Sends `prepare()` to the controller, and answers with `convert(result)`. A `convert` that also
   // takes the Pending answers it itself.
   template <class T, class Prepare, class Convert>

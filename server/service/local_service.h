@@ -125,14 +125,14 @@ class LocalService final : public BrokerService {
  private:
   // Admits the request and arms its deadline; null when it was refused (and answered, posted).
   template <class T, class Request>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
-                                         const Request& request, Reply<T> reply) {
+  PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
+                      Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
   // Runs `use(controller, pending)` on the metadata partition's shard.
   template <class T, class Use>
-  void WithController(std::shared_ptr<PendingReply<T>> pending, Use use) {
+  void WithController(PendingRef<T> pending, Use use) {
     parts_.host.ShardOf(kMetadataGroup)
         .Post([this, pending = std::move(pending), use = std::move(use)]() mutable {
           Controller* controller = parts_.controller();
@@ -145,8 +145,8 @@ class LocalService final : public BrokerService {
   void AskController(const RequestContext& context, ForwardRequest request,
                      Controller::TopicDone done);
   // Answers with the topic as it is once the decision about it is made.
-  absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> AnswerTopic(
-      std::shared_ptr<PendingReply<TopicInfo>> pending, bool validate_only);
+  absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> AnswerTopic(PendingRef<TopicInfo> pending,
+                                                                 bool validate_only);
   // Bounds and leaders of a topic's partitions, gathered from their shards; `done` on some shard.
   void DescribeTopic(TopicRef topic, absl::AnyInvocable<void(TopicInfo)> done);
 

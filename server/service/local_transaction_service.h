@@ -2,10 +2,8 @@
 #ifndef VARVE_SERVER_SERVICE_LOCAL_TRANSACTION_SERVICE_H_
 #define VARVE_SERVER_SERVICE_LOCAL_TRANSACTION_SERVICE_H_
 
-#include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "server/api/transaction_service.h"
 #include "server/coordinator/transaction_coordinator.h"
@@ -33,8 +31,7 @@ class LocalTransactionService final : public TransactionService {
                parts_.controller) {}
 
   // InitProducer with a transactional id.
-  void Open(const InitProducerRequest& request,
-            std::shared_ptr<PendingReply<InitProducerReply>> pending);
+  void Open(const InitProducerRequest& request, PendingRef<InitProducerReply> pending);
 
   void EndTransaction(RequestContext context, EndTransactionRequest request,
                       Reply<EndTransactionReply> reply) override;
@@ -56,37 +53,22 @@ class LocalTransactionService final : public TransactionService {
 
  private:
   template <class T, class Request>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
-                                         const Request& request, Reply<T> reply) {
+  PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
+                      Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
-  // Answers later, never within the call.
-  template <class T>
-  void AnswerLater(std::shared_ptr<PendingReply<T>> pending, absl::StatusOr<T> answer) {
-    parts_.host.requests().Post(
-        [pending = std::move(pending), answer = std::move(answer)]() mutable {
-          pending->Answer(std::move(answer));
-        });
-  }
   [[nodiscard]] absl::Status CheckClassicAllowed() const;
-  // Runs `use(partition, producers)` on the leader's shard, or answers why it cannot.
-  template <class T, class Use>
-  void WithProducers(const std::string& topic, PartitionId number,
-                     std::shared_ptr<PendingReply<T>> pending, Use use);
   // Answers what the id's coordinator decides, once that is durable.
   template <class T>
-  void DecideThere(std::string id, std::shared_ptr<PendingReply<T>> pending,
+  void DecideThere(std::string id, PendingRef<T> pending,
                    TransactionCoordinator::Log::Decide<T> decide) {
     const size_t bytes = 512 + id.size();
-    route_.With(
-        std::move(id), std::move(pending),
-        [bytes, decide = std::move(decide)](TransactionCoordinator& coordinator,
-                                            std::shared_ptr<PendingReply<T>> answer) mutable {
-          coordinator.AskCurrent<T>(bytes, std::move(decide), [answer](absl::StatusOr<T> got) {
-            answer->Answer(std::move(got));
-          });
-        });
+    route_.With(std::move(id), std::move(pending),
+                [bytes, decide = std::move(decide)](TransactionCoordinator& coordinator,
+                                                    PendingRef<T> answer) mutable {
+                  coordinator.AskCurrent<T>(bytes, std::move(decide), AnswerWith(answer));
+                });
   }
 
   const LocalTransactionServiceParts parts_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <utility>
 
 #include "common/base/error.h"
@@ -15,35 +14,10 @@
 
 namespace varve::server {
 
-// The results of several partitions, or of several brokers.
-struct LookUpGathering {
-  std::mutex mutex;
-  size_t left = 0;
-  std::vector<LookUpResult> results;
-  OffsetLookup::Done done;
-
-  void Set(size_t i, LookUpResult result) {
-    std::unique_lock lock(mutex);
-    results[i] = std::move(result);
-    if (--left > 0) return;
-    std::vector<LookUpResult> out = std::move(results);
-    lock.unlock();
-    done(std::move(out));
-  }
-};
-
 namespace {
 
 // Read at once where markers follow each other: of many transactions that end together.
 constexpr size_t kMarkersBytes = 64 * limits::kKiB;
-
-std::shared_ptr<LookUpGathering> Gather(size_t items, OffsetLookup::Done done) {
-  auto gathering = std::make_shared<LookUpGathering>();
-  gathering->left = items;
-  gathering->results.resize(items);
-  gathering->done = std::move(done);
-  return gathering;
-}
 
 // A time by which the record was appended, if it is only in the object store.
 std::optional<WallTime> ArchivedBy(const Partition& partition, Offset offset) {
@@ -167,10 +141,10 @@ Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
 }
 
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply) {
-  auto gathering = Gather(request.items.size(),
-                          [reply = std::move(reply)](std::vector<LookUpResult> results) mutable {
-                            reply(LookUpReply{std::move(results)});
-                          });
+  auto gathering = std::make_shared<LookUpGathering>(
+      request.items.size(), [reply = std::move(reply)](std::vector<LookUpResult> results) mutable {
+        reply(LookUpReply{std::move(results)});
+      });
   for (size_t i = 0; i < request.items.size(); ++i) {
     const GroupId group = request.items[i].group;
     host.With(group, [gathering, i, group, &host, item = request.items[i]](Partition* partition) {
@@ -193,7 +167,7 @@ void OffsetLookup::Find(const std::vector<LookUpItem>& items, Nanos timeout, Don
       messages.emplace_back();
     messages.back().push_back(i);
   }
-  auto gathering = Gather(items.size(), std::move(done));
+  auto gathering = std::make_shared<LookUpGathering>(items.size(), std::move(done));
   for (const auto& [node, messages] : by_leader)
     for (const std::vector<size_t>& places : messages) Ask(node, items, places, timeout, gathering);
 }

@@ -10,10 +10,11 @@
 #include "server/cluster/cluster_view.h"
 #include "server/groups/share_messages.h"
 #include "server/partition/partition_host.h"
+#include "server/service/gathering.h"
 
 namespace varve::server {
 
-struct LookUpGathering;
+using LookUpGathering = Gathering<LookUpResult>;
 
 // What lies between an offset and the high watermark. Nothing when no record does: whoever commits
 // the offset behind the last record of a transaction has its marker before it.

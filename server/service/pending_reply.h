@@ -5,7 +5,6 @@
 
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
@@ -23,12 +22,14 @@ namespace varve::server {
 template <class T>
 class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
  public:
-  PendingReply(Gate& gate, ClientRef client, BrokerMetrics& metrics, const Clock& clock, Rpc rpc,
-               MemoryPermit permit, Reply<T> reply, MetricsApi api = MetricsApi::kVarve)
+  // `home` runs the deadline and the posted answers.
+  PendingReply(Gate& gate, ClientRef client, BrokerMetrics& metrics, const Clock& clock,
+               Executor& home, Rpc rpc, MemoryPermit permit, Reply<T> reply, MetricsApi api)
       : gate_(gate),
         client_(std::move(client)),
         metrics_(metrics),
         clock_(clock),
+        home_(home),
         rpc_(rpc),
         api_(api),
         began_(clock.Now()),
@@ -37,29 +38,28 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
     ++metrics_.requests_in_flight;
   }
 
-  // Answers DEADLINE_EXCEEDED on `executor` at `deadline` unless answered before. The timer keeps
+  // Answers DEADLINE_EXCEEDED on `home` at `deadline` unless answered before. The timer keeps
   // the request: work that is dropped half way is answered then, too.
-  void ArmDeadline(Executor& executor, MonoTime deadline) {
-    const TimerId timer = executor.RunAt(deadline, [self = this->shared_from_this()] {
+  void ArmDeadline(MonoTime deadline) {
+    const TimerId timer = home_.RunAt(deadline, [self = this->shared_from_this()] {
       self->Answer(MakeError(Reason::DEADLINE_EXCEEDED, "no answer within the deadline"));
     });
     std::unique_lock lock(mutex_);
     if (!reply_) {
       lock.unlock();
-      executor.Cancel(timer);
+      home_.Cancel(timer);
       return;
     }
-    executor_ = &executor;
     timer_ = timer;
   }
 
-  // Answers CANCELLED when the caller goes away, from there or from `executor`.
-  void WatchCaller(Executor& executor, Cancellation& caller) {
+  // Answers CANCELLED when the caller goes away, from there or from `home`.
+  void WatchCaller(Cancellation& caller) {
     const auto cancel = [weak = this->weak_from_this()] {
       if (auto self = weak.lock())
         self->Answer(MakeError(Reason::CANCELLED, "the caller went away"));
     };
-    if (!caller.Notify(cancel)) executor.Post(cancel);
+    if (!caller.Notify(cancel)) home_.Post(cancel);
   }
   // Runs `task` once answered, on whichever thread that is; on this one when it is already.
   void WhenAnswered(Task task) {
@@ -90,6 +90,13 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
     return !reply_;
   }
 
+  // Answers on `home`, because a service must never answer within the call of a request.
+  void AnswerLater(absl::StatusOr<T> result) {
+    home_.Post([self = this->shared_from_this(), result = std::move(result)]() mutable {
+      self->Answer(std::move(result));
+    });
+  }
+
   void Answer(absl::StatusOr<T> result) {
     Reply<T> reply;
     Task when_answered;
@@ -100,7 +107,7 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
       when_answered = std::exchange(when_answered_, {});
       if (result.ok()) reply_memory_ = MemoryPermit();  // the listener counts the reply
     }
-    if (executor_ != nullptr) executor_->Cancel(timer_);
+    if (timer_ != TimerId{}) home_.Cancel(timer_);
     auto& cells = metrics_.rpc(rpc_, api_);
     --metrics_.requests_in_flight;
     cells.requests.Add(1);
@@ -115,6 +122,7 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   const ClientRef client_;
   BrokerMetrics& metrics_;
   const Clock& clock_;
+  Executor& home_;
   const Rpc rpc_;
   const MetricsApi api_;
   const MonoTime began_;
@@ -123,9 +131,29 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   MemoryPermit reply_memory_;
   Reply<T> reply_;
   Task when_answered_;
-  Executor* executor_ = nullptr;  // set before the work begins
-  TimerId timer_;
+  TimerId timer_;  // set before the work begins
 };
+
+template <class T>
+using PendingRef = std::shared_ptr<PendingReply<T>>;
+
+// A callback that answers with its argument.
+template <class T>
+auto AnswerWith(PendingRef<T> pending) {
+  return [pending = std::move(pending)](absl::StatusOr<T> got) { pending->Answer(std::move(got)); };
+}
+
+// A callback for a Status or a StatusOr. It answers with the error, or else with an empty reply.
+template <class T>
+auto AnswerDone(PendingRef<T> pending) {
+  return [pending = std::move(pending)](const auto& result) {
+    if (result.ok()) return pending->Answer(T{});
+    if constexpr (requires { result.status(); })
+      pending->Answer(result.status());
+    else
+      pending->Answer(result);
+  };
+}
 
 }  // namespace varve::server
 

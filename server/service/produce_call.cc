@@ -1,43 +1,25 @@
 // LocalService::Produce: append each item, and answer when all are decided.
 #include <memory>
-#include <mutex>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/api/throttle.h"
 #include "server/service/batch_append.h"
+#include "server/service/gathering.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {
 namespace {
 
-// The results of one request, filled in from several shards.
-struct Gathering {
-  std::mutex mutex;
-  ProduceReply reply;
-  size_t left = 0;
-  std::shared_ptr<PendingReply<ProduceReply>> pending;
-
-  void Set(size_t item, ProduceResult result) {
-    std::unique_lock lock(mutex);
-    reply.results[item] = std::move(result);
-    if (--left > 0) return;
-    ProduceReply out = std::move(reply);
-    lock.unlock();
-    pending->Answer(std::move(out));
-  }
-};
-
 void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
-                 ProduceRequest request, std::shared_ptr<PendingReply<ProduceReply>> pending,
-                 const TopicRef& topic) {
+                 ProduceRequest request, PendingRef<ProduceReply> pending, const TopicRef& topic) {
   const auto target = std::make_shared<const AppendTarget>(
       AppendTarget{topic, parts.metrics.TopicsOf(pending->api()).Of(topic->name),
                    request.transactional_id, request.acks, request.verify_only});
-  auto gathering = std::make_shared<Gathering>();
-  gathering->pending = std::move(pending);
-  gathering->left = request.items.size();
-  gathering->reply.results.resize(request.items.size());
+  auto gathering = std::make_shared<Gathering<ProduceResult>>(
+      request.items.size(), [pending](std::vector<ProduceResult> results) {
+        pending->Answer(ProduceReply{.results = std::move(results)});
+      });
   const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
   const uint64_t sticky = static_cast<uint64_t>(parts.clock.Now().value()) / kMillisecond;
   for (size_t i = 0; i < request.items.size(); ++i) {
@@ -46,7 +28,7 @@ void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
         {.target = target,
          .item = std::move(request.items[i]),
          .sticky = sticky,
-         .abandoned = [gathering] { return gathering->pending->answered(); },
+         .abandoned = [pending] { return pending->answered(); },
          .done = [gathering, i](ProduceResult result) { gathering->Set(i, std::move(result)); }});
   }
 }
@@ -54,7 +36,7 @@ void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
 // The wait may be long, so the caller's rights and the topic are looked up again.
 void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
                   const RequestContext& context, ProduceRequest request,
-                  const std::shared_ptr<PendingReply<ProduceReply>>& pending) {
+                  const PendingRef<ProduceReply>& pending) {
   auto start = [&parts, throttle, context, request = std::move(request),
                 pending](absl::Status status) mutable {
     const RequestScope scope = ScopeOf(request);
@@ -80,15 +62,12 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
                            Reply<ProduceReply> reply) {
   auto pending = Admit(context, Rpc::kProduce, request, std::move(reply));
   if (!pending) return;
-  const auto refuse = [&](absl::Status status) {
-    parts_.host.requests().Post([pending, status = std::move(status)] { pending->Answer(status); });
-  };
   if (absl::Status status = CheckItemCount(request.items.size()); !status.ok())
-    return refuse(std::move(status));
+    return pending->AnswerLater(std::move(status));
   if (absl::Status status = CheckNotInternal(request.topic); !status.ok())
-    return refuse(std::move(status));
+    return pending->AnswerLater(std::move(status));
   const TopicRef topic = parts_.catalogue.Find(request.topic);
-  if (!topic) return refuse(UnknownTopic(request.topic));
+  if (!topic) return pending->AnswerLater(UnknownTopic(request.topic));
   const Throttle throttle(parts_.gate, context, Traffic::kProduce);
   if (throttle.rate() != 0) {
     if (throttle.Pause() > 0)

@@ -23,9 +23,7 @@ void LocalService::DescribeProducer(RequestContext context, DescribeProducerRequ
   auto pending = Admit(context, Rpc::kDescribeProducer, request, std::move(reply));
   if (!pending) return;
   const auto group = parts_.catalogue.FindGroup(request.topic, request.partition);
-  if (!group.ok())
-    return parts_.host.requests().Post(
-        [pending, status = group.status()] { pending->Answer(status); });
+  if (!group.ok()) return pending->AnswerLater(group.status());
   parts_.host.With(*group, [pending, group = *group, &host = parts_.host,
                             producer = request.producer_id](Partition* partition) {
     if (partition == nullptr) return pending->Answer(host.WhyMissing(group));

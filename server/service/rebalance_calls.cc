@@ -12,9 +12,7 @@ void LocalService::Rebalance(RequestContext context, RebalanceRequest request,
   if (!pending) return;
   WithController(std::move(pending), [request = std::move(request)](Controller& controller,
                                                                     const auto& answer) mutable {
-    controller.Rebalance(std::move(request), [answer](absl::StatusOr<RebalanceReply> got) {
-      answer->Answer(std::move(got));
-    });
+    controller.Rebalance(std::move(request), AnswerWith(answer));
   });
 }
 
@@ -24,9 +22,7 @@ void LocalService::PinPartitions(RequestContext context, PinPartitionsRequest re
   if (!pending) return;
   WithController(std::move(pending), [request = std::move(request)](Controller& controller,
                                                                     const auto& answer) mutable {
-    controller.PinPartitions(std::move(request), [answer](absl::StatusOr<PinPartitionsReply> got) {
-      answer->Answer(std::move(got));
-    });
+    controller.PinPartitions(std::move(request), AnswerWith(answer));
   });
 }
 

@@ -97,32 +97,19 @@ absl::Status CheckDeadLetterRights(const LocalGroupServiceParts& parts,
 }  // namespace
 
 template <class T>
-ShareGroupCalls::Pending<T> ShareGroupCalls::Admit(const RequestContext& context,
-                                                   ShareGroupCall call, Reply<T> reply) const {
-  if (call.group &&
-      (call.group->empty() || call.group->size() > kMaxGroupNameBytes || !IsUtf8(*call.group)))
-    call.valid = MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
-                           kMaxGroupNameBytes, " bytes of UTF-8");
+PendingRef<T> ShareGroupCalls::Admit(const RequestContext& context, ShareGroupCall call,
+                                     Reply<T> reply) const {
+  if (absl::Status named = call.group ? CheckKafkaGroupName(*call.group) : absl::OkStatus();
+      !named.ok())
+    call.valid = named;
   Executor& home = parts_.host.requests();
   // A mirror moves start offsets every few seconds, which would flood the audit log.
   const bool audits = context.identity.method != LoginMethod::kInternal;
   auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home, audits}.Admit(
       context, call.rpc, call, std::move(reply));
   if (!pending || call.valid.ok()) return pending;
-  home.Post([pending, why = call.valid] { pending->Answer(why); });
+  pending->AnswerLater(call.valid);
   return nullptr;
-}
-
-template <class T>
-void ShareGroupCalls::Decide(std::string group, Pending<T> pending, size_t bytes,
-                             GroupCoordinator::Decide<T> decide) const {
-  route_.With(std::move(group), std::move(pending),
-              [bytes, decide = std::move(decide)](GroupCoordinator& coordinator,
-                                                  Pending<T> answer) mutable {
-                coordinator.Ask<T>(bytes, std::move(decide), [answer](absl::StatusOr<T> got) {
-                  answer->Answer(std::move(got));
-                });
-              });
 }
 
 // --- Members
@@ -144,27 +131,27 @@ void ShareGroupCalls::Heartbeat(RequestContext context, ConsumerHeartbeatRequest
   auto admitted = Admit(context, std::move(call), std::move(reply));
   if (!admitted) return;
   const auto beat = std::make_shared<const ConsumerHeartbeatRequest>(std::move(request));
-  route_.With(
-      beat->group, std::move(admitted),
-      [this, beat, bytes](GroupCoordinator& coordinator, Pending<ConsumerHeartbeatReply> pending) {
-        const auto now = std::make_shared<WallTime>();
-        coordinator.Ask<ShareHeartbeatOutcome>(
-            bytes,
-            [beat, now](GroupCore& core, const GroupTimes& times) {
-              *now = times.wall;
-              return HandleShareHeartbeat(core, times, *beat);
-            },
-            [this, beat, now, pending](absl::StatusOr<ShareHeartbeatOutcome> got) {
-              if (!got.ok()) return pending->Answer(got.status());
-              if (got->unstarted.empty()) return pending->Answer(std::move(got->reply));
-              StartWindows(*beat, *now, *std::move(got), pending);
-            });
-      });
+  route_.With(beat->group, std::move(admitted),
+              [this, beat, bytes](GroupCoordinator& coordinator,
+                                  PendingRef<ConsumerHeartbeatReply> pending) {
+                const auto now = std::make_shared<WallTime>();
+                coordinator.Ask<ShareHeartbeatOutcome>(
+                    bytes,
+                    [beat, now](GroupCore& core, const GroupTimes& times) {
+                      *now = times.wall;
+                      return HandleShareHeartbeat(core, times, *beat);
+                    },
+                    [this, beat, now, pending](absl::StatusOr<ShareHeartbeatOutcome> got) {
+                      if (!got.ok()) return pending->Answer(got.status());
+                      if (got->unstarted.empty()) return pending->Answer(std::move(got->reply));
+                      StartWindows(*beat, *now, *std::move(got), pending);
+                    });
+              });
 }
 
 void ShareGroupCalls::StartWindows(ConsumerHeartbeatRequest request, WallTime now,
                                    ShareHeartbeatOutcome first,
-                                   Pending<ConsumerHeartbeatReply> pending) const {
+                                   PendingRef<ConsumerHeartbeatReply> pending) const {
   std::vector<LookUpItem> items;
   std::vector<UnstartedWindow> windows;
   std::vector<Term> epochs;  // taken first, so that no later leader vouches for an earlier answer
@@ -193,17 +180,17 @@ void ShareGroupCalls::StartWindows(ConsumerHeartbeatRequest request, WallTime no
     if (!again.reply.assignment) again.reply.assignment = before.assignment;
     return std::move(again.reply);
   };
-  parts_.lookup.Find(
-      items, kStartLookUpTimeout,
-      [this, group = std::move(request.group), start = std::move(start),
-       pending = std::move(pending)](std::vector<LookUpResult> found) mutable {
-        if (pending->answered()) return;
-        const size_t bytes = found.size() * kOffsetBytes;
-        Decide<ConsumerHeartbeatReply>(
-            std::move(group), std::move(pending), bytes,
-            [start = std::move(start), found = std::move(found)](
-                GroupCore& core, const GroupTimes& times) { return start(found, core, times); });
-      });
+  parts_.lookup.Find(items, kStartLookUpTimeout,
+                     [this, group = std::move(request.group), start = std::move(start),
+                      pending = std::move(pending)](std::vector<LookUpResult> found) mutable {
+                       if (pending->answered()) return;
+                       const size_t bytes = found.size() * kOffsetBytes;
+                       route_.Ask(std::move(group), std::move(pending), bytes,
+                                  [start = std::move(start), found = std::move(found)](
+                                      GroupCore& core, const GroupTimes& times) {
+                                    return start(found, core, times);
+                                  });
+                     });
 }
 
 // --- Offsets. The topics are looked up on the shard, where the catalogue knows all that the core
@@ -227,7 +214,7 @@ void ShareGroupCalls::AlterOffsets(RequestContext context, AlterShareOffsetsRequ
   auto pending = Admit(context, std::move(call), std::move(reply));
   if (!pending) return;
   std::string group = request.group;
-  Decide<ShareOffsetsReply>(
+  route_.Ask(
       std::move(group), std::move(pending), items * kOffsetBytes,
       [&catalogue = parts_.catalogue, &links = parts_.links, request = std::move(request)](
           GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ShareOffsetsReply> {
@@ -268,21 +255,20 @@ void ShareGroupCalls::DeleteOffsets(RequestContext context, DeleteShareOffsetsRe
                        std::move(reply));
   if (!pending) return;
   std::string group = request.group;
-  Decide<ShareOffsetsReply>(
-      std::move(group), std::move(pending), items * kOffsetBytes,
-      [&catalogue = parts_.catalogue, request = std::move(request)](
-          GroupCore& core, const GroupTimes&) -> absl::StatusOr<ShareOffsetsReply> {
-        ShareOffsetsReply out;
-        std::set<TopicId> topics;
-        for (const std::string& name : request.topics)
-          topics.insert(out.results.emplace_back(FindShareTopic(catalogue, name)).topic);
-        VARVE_ASSIGN_OR_RETURN(topics, ShareWindows(core, request.group).Delete(topics));
-        for (ShareOffsetsReply::Result& result : out.results)
-          if (result.status.ok() && !topics.contains(result.topic))
-            result.status =
-                MakeError(Reason::UNKNOWN_PARTITION, "the group has no offsets of this topic");
-        return out;
-      });
+  route_.Ask(std::move(group), std::move(pending), items * kOffsetBytes,
+             [&catalogue = parts_.catalogue, request = std::move(request)](
+                 GroupCore& core, const GroupTimes&) -> absl::StatusOr<ShareOffsetsReply> {
+               ShareOffsetsReply out;
+               std::set<TopicId> topics;
+               for (const std::string& name : request.topics)
+                 topics.insert(out.results.emplace_back(FindShareTopic(catalogue, name)).topic);
+               VARVE_ASSIGN_OR_RETURN(topics, ShareWindows(core, request.group).Delete(topics));
+               for (ShareOffsetsReply::Result& result : out.results)
+                 if (result.status.ok() && !topics.contains(result.topic))
+                   result.status = MakeError(Reason::UNKNOWN_PARTITION,
+                                             "the group has no offsets of this topic");
+               return out;
+             });
 }
 
 // --- Settings. Kafka's admin clients do not retry these requests, so the broker does.
@@ -293,7 +279,7 @@ bool ShareGroupCalls::MayHaveSettings() const {
 }
 
 template <class T, class Use>
-void ShareGroupCalls::CallUntilAnswered(GroupCall call, Pending<T> pending, Use use) const {
+void ShareGroupCalls::CallUntilAnswered(GroupCall call, PendingRef<T> pending, Use use) const {
   parts_.links.Call(call, [this, call, pending, use = std::move(use)](
                               const absl::StatusOr<GroupAnswer>& answer) mutable {
     if (pending->answered()) return;
@@ -311,7 +297,7 @@ void ShareGroupCalls::CallUntilAnswered(GroupCall call, Pending<T> pending, Use 
 }
 
 void ShareGroupCalls::AnswerWithSettings(GroupCall call,
-                                         Pending<GroupSettingsReply> pending) const {
+                                         PendingRef<GroupSettingsReply> pending) const {
   CallUntilAnswered(ToCoordinator(std::move(call)), pending, [pending](const GroupAnswer& answer) {
     pending->Answer(GroupSettingsReply{OverridesOf(answer)});
   });
@@ -323,8 +309,7 @@ void ShareGroupCalls::GetSettings(RequestContext context, GroupSettingsRequest r
   admitted.required_features = std::move(request.required_features);
   auto pending = Admit(context, std::move(admitted), std::move(reply));
   if (!pending) return;
-  if (!MayHaveSettings())
-    return parts_.host.requests().Post([pending] { pending->Answer(GroupSettingsReply{}); });
+  if (!MayHaveSettings()) return pending->AnswerLater(GroupSettingsReply{});
   GroupCall call;
   call.set_kind(GroupCall::KIND_GET_SETTINGS);
   call.set_group(request.group);
@@ -346,7 +331,7 @@ void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest
     valid = MakeError(Reason::UNSUPPORTED_FEATURE, "group settings require feature level ",
                       kShareGroupsFeatureLevel,
                       ", which the cluster reaches when every broker has been upgraded");
-  if (!valid.ok()) return parts_.host.requests().Post([pending, valid] { pending->Answer(valid); });
+  if (!valid.ok()) return pending->AnswerLater(valid);
   GroupCall call = GroupCallOf(request.group, request.change, request.validate_only);
   if (MayHaveSettings()) return AlterIfAllowed(context, std::move(call), std::move(pending));
   parts_.broker.EnsureTopic(context, {std::string(kGroupsTopic)},
@@ -360,7 +345,7 @@ void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest
 // The broker writes dead letters without a user's rights, so whoever directs them needs these. A
 // trial run of the change tells which topics they would go to and come from.
 void ShareGroupCalls::AlterIfAllowed(const RequestContext& context, GroupCall call,
-                                     Pending<GroupSettingsReply> pending) const {
+                                     PendingRef<GroupSettingsReply> pending) const {
   const bool directs = std::ranges::any_of(call.settings(), [](const auto& setting) {
     return (setting.name() == kDeadLetterTopic || setting.name() == kDeadLetterCopies) &&
            setting.has_value();
@@ -388,11 +373,11 @@ void ShareGroupCalls::ListConfiguredGroups(RequestContext context,
   auto pending = Admit(context, {Rpc::kListGroups, std::nullopt}, std::move(filtered));
   if (!pending) return;
   if (MayHaveSettings()) return ListFrom(0, {}, std::move(pending));
-  parts_.host.requests().Post([pending] { pending->Answer(ConfiguredGroupsReply{}); });
+  pending->AnswerLater(ConfiguredGroupsReply{});
 }
 
 void ShareGroupCalls::ListFrom(uint32_t coordinator, ConfiguredGroupsReply found,
-                               Pending<ConfiguredGroupsReply> pending) const {
+                               PendingRef<ConfiguredGroupsReply> pending) const {
   if (coordinator == kGroupsPartitions) {
     std::ranges::sort(found.groups);
     return pending->Answer(std::move(found));

@@ -2,8 +2,6 @@
 #ifndef VARVE_SERVER_SERVICE_SHARE_GROUP_CALLS_H_
 #define VARVE_SERVER_SERVICE_SHARE_GROUP_CALLS_H_
 
-#include <memory>
-
 #include "server/api/share_group_service.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/group_links.h"
@@ -39,28 +37,21 @@ class ShareGroupCalls final : public ShareGroupService {
   void WriteState(WriteShareStateRequest request, Reply<WriteShareStateReply> reply) override;
 
  private:
-  template <class T>
-  using Pending = std::shared_ptr<PendingReply<T>>;
-
   // Null if the request was refused.
   template <class T>
-  Pending<T> Admit(const RequestContext& context, ShareGroupCall call, Reply<T> reply) const;
-  // Answers what the group's coordinator decides, if it is on this broker.
-  template <class T>
-  void Decide(std::string group, Pending<T> pending, size_t bytes,
-              GroupCoordinator::Decide<T> decide) const;
+  PendingRef<T> Admit(const RequestContext& context, ShareGroupCall call, Reply<T> reply) const;
   // Looks up the start offsets that the heartbeat waits for, and repeats the heartbeat with them.
   void StartWindows(ConsumerHeartbeatRequest request, WallTime now, ShareHeartbeatOutcome first,
-                    Pending<ConsumerHeartbeatReply> pending) const;
+                    PendingRef<ConsumerHeartbeatReply> pending) const;
   // Repeats the call until it succeeds, or `pending` has its answer.
   template <class T, class Use>
-  void CallUntilAnswered(varve::state::v1::GroupCall call, Pending<T> pending, Use use) const;
+  void CallUntilAnswered(varve::state::v1::GroupCall call, PendingRef<T> pending, Use use) const;
   void AnswerWithSettings(varve::state::v1::GroupCall call,
-                          Pending<GroupSettingsReply> pending) const;
+                          PendingRef<GroupSettingsReply> pending) const;
   void AlterIfAllowed(const RequestContext& context, varve::state::v1::GroupCall call,
-                      Pending<GroupSettingsReply> pending) const;
+                      PendingRef<GroupSettingsReply> pending) const;
   void ListFrom(uint32_t coordinator, ConfiguredGroupsReply found,
-                Pending<ConfiguredGroupsReply> pending) const;
+                PendingRef<ConfiguredGroupsReply> pending) const;
   [[nodiscard]] bool MayHaveSettings() const;
 
   const LocalGroupServiceParts& parts_;

@@ -11,6 +11,7 @@
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/partition/missing_voters.h"
+#include "server/service/gathering.h"
 #include "server/service/listener_conditions.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"
@@ -226,25 +227,6 @@ absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId 
   return out;
 }
 
-// The replicas of one page, filled in from several shards.
-struct Page {
-  std::mutex mutex;
-  std::vector<std::optional<PartitionStatus>> found;
-  size_t left = 0;
-  DescribePartitionsReply reply;
-  std::shared_ptr<PendingReply<DescribePartitionsReply>> pending;
-
-  void Set(size_t i, std::optional<PartitionStatus> status) {
-    std::unique_lock lock(mutex);
-    found[i] = std::move(status);
-    if (--left > 0) return;
-    for (auto& each : found)
-      if (each) reply.partitions.push_back(*std::move(each));
-    lock.unlock();
-    pending->Answer(std::move(reply));
-  }
-};
-
 }  // namespace
 
 void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest request,
@@ -350,28 +332,25 @@ void LocalService::DescribePartitions(RequestContext context, DescribePartitions
                                       Reply<DescribePartitionsReply> reply) {
   auto pending = Admit(context, Rpc::kDescribePartitions, request, std::move(reply));
   if (!pending) return;
-  Executor& home = parts_.host.requests();
-  auto page = std::make_shared<Page>();
-  page->pending = pending;
-  page->reply.node = parts_.self;
+  DescribePartitionsReply out;
+  out.node = parts_.self;
   if (request.metadata) {
-    page->left = 1;
-    page->found.resize(1);
-    return parts_.host.With(kMetadataGroup, [page](Partition* partition) {
-      page->Set(0, partition == nullptr ? std::nullopt : std::optional(partition->Describe({})));
+    return parts_.host.With(kMetadataGroup, [pending, out](Partition* partition) mutable {
+      if (partition != nullptr) out.partitions.push_back(partition->Describe({}));
+      pending->Answer(std::move(out));
     });
   }
-  absl::StatusOr<std::vector<Wanted>> wanted =
+  const absl::StatusOr<std::vector<Wanted>> wanted =
       TakePage(parts_.catalogue, parts_.self, request, Visibility(parts_.gate, context),
-               &page->reply.next_page_token);
-  if (!wanted.ok() || wanted->empty()) {
-    return home.Post([page, why = wanted.status()] {
-      if (!why.ok()) return page->pending->Answer(why);
-      page->pending->Answer(std::move(page->reply));
-    });
-  }
-  page->left = wanted->size();
-  page->found.resize(wanted->size());
+               &out.next_page_token);
+  if (!wanted.ok()) return pending->AnswerLater(wanted.status());
+  if (wanted->empty()) return pending->AnswerLater(std::move(out));
+  auto page = std::make_shared<Gathering<std::optional<PartitionStatus>>>(
+      wanted->size(), [pending, out](std::vector<std::optional<PartitionStatus>> found) mutable {
+        for (auto& each : found)
+          if (each) out.partitions.push_back(*std::move(each));
+        pending->Answer(std::move(out));
+      });
   for (size_t i = 0; i < wanted->size(); ++i) {
     const Wanted& each = (*wanted)[i];
     const GroupId group = each.topic->partitions[each.partition].group;

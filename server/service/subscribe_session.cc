@@ -1,6 +1,8 @@
-#include "server/service/subscribe_session.h"
+// LocalService::OpenSubscribe: records of this broker's partitions, pushed as credit allows.
 
 #include <algorithm>
+#include <map>
+#include <mutex>
 #include <optional>
 #include <utility>
 
@@ -9,6 +11,7 @@
 #include "server/api/throttle.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
+#include "server/service/local_service.h"
 #include "server/service/subscribe_lane.h"
 
 namespace varve::server {
@@ -20,6 +23,9 @@ constexpr size_t kLookUpBytes = 200;
 // A session that finds no memory for its next read tries again after so long.
 constexpr Nanos kReadMemoryPause = 50 * kMillisecond;
 constexpr uint64_t kMessagesPerQuotaSecond = 10;
+constexpr size_t kMaxSubscribedPartitions = 10'000;
+// A silent stream tells where it is at least so often.
+constexpr Nanos kSubscribeProgressInterval = 10 * kSecond;
 
 // What a reader that gets no further is told to go on with: what it named, or else `before`.
 ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoint& before = {}) {
@@ -27,13 +33,15 @@ ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoin
   return offset == nullptr ? before : ReadPoint{*offset, leader_epoch};
 }
 
-}  // namespace
-
+// The partitions that have data take turns, so that none starves another. One local and one
+// archived read may be in flight, so local partitions do not wait for downloads. Credit is
+// overdrawn by one message at most. A partition at its high watermark waits for the next commit and
+// costs nothing meanwhile.
 // Lives as long as reads are under way; speaks to the door only until Close.
-class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared> {
+class SubscribeState : public std::enable_shared_from_this<SubscribeState> {
  public:
-  Shared(const LocalServiceParts& parts, RequestContext context, size_t message_bytes,
-         Isolation isolation, MemoryPermit permit, SubscribeEvents& events)
+  SubscribeState(const LocalServiceParts& parts, RequestContext context, size_t message_bytes,
+                 Isolation isolation, MemoryPermit permit, SubscribeEvents& events)
       : parts_(parts),
         context_(std::move(context)),
         throttle_(parts.gate, context_, Traffic::kConsume),
@@ -114,14 +122,14 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   std::unique_ptr<Registration> rights_watch_;
 };
 
-LocalSubscribeSession::Shared::Handle* LocalSubscribeSession::Shared::Find(Ticket ticket) {
+SubscribeState::Handle* SubscribeState::Find(Ticket ticket) {
   if (events_ == nullptr) return nullptr;
   const auto at = handles_.find(ticket.id);
   return at == handles_.end() || at->second.use != ticket.use ? nullptr : &at->second;
 }
 
 // Each use has at most one ticket in a lane.
-void LocalSubscribeSession::Shared::PushReady(Ticket ticket) {
+void SubscribeState::PushReady(Ticket ticket) {
   Handle& handle = *Find(ticket);
   handle.phase = Phase::kReady;
   (handle.tier == Tier::kArchived ? archived_ : local_)
@@ -131,7 +139,7 @@ void LocalSubscribeSession::Shared::PushReady(Ticket ticket) {
 // --- From the door
 // --------------------------------------------------------------------------------
 
-void LocalSubscribeSession::Shared::AddCredit(SessionCredit more) {
+void SubscribeState::AddCredit(SessionCredit more) {
   {
     std::lock_guard lock(mutex_);
     // A client that grants without end gains nothing: the sum stays far from overflow.
@@ -144,12 +152,13 @@ void LocalSubscribeSession::Shared::AddCredit(SessionCredit more) {
   Pump();
 }
 
-absl::StatusOr<LocalSubscribeSession::Shared::Handle> LocalSubscribeSession::Shared::NewHandle(
+absl::StatusOr<SubscribeState::Handle> SubscribeState::NewHandle(
     const SubscribePartition& partition) {
   VARVE_RETURN_IF_ERROR(parts_.gate.AdmitResource(context_, Rpc::kSubscribe,
                                                   {Resource::Kind::kTopic, partition.topic}));
-  if (handles_.size() >= kMaxPartitions)
-    return MakeError(Reason::OVERLOADED, "the stream has ", kMaxPartitions, " partitions already");
+  if (handles_.size() >= kMaxSubscribedPartitions)
+    return MakeError(Reason::OVERLOADED, "the stream has ", kMaxSubscribedPartitions,
+                     " partitions already");
   Handle handle;
   handle.topic = parts_.catalogue.Find(partition.topic);
   if (!handle.topic) return UnknownTopic(partition.topic);
@@ -161,7 +170,7 @@ absl::StatusOr<LocalSubscribeSession::Shared::Handle> LocalSubscribeSession::Sha
   return handle;
 }
 
-void LocalSubscribeSession::Shared::Add(SubscribePartition partition) {
+void SubscribeState::Add(SubscribePartition partition) {
   std::unique_lock lock(mutex_);
   const Ticket ticket{partition.handle, 0, ++last_use_};
   const ReadPoint named = NamedPoint(partition.from, partition.leader_epoch);
@@ -188,8 +197,7 @@ void LocalSubscribeSession::Shared::Add(SubscribePartition partition) {
   Resolve(ticket, group, partition.from, partition.leader_epoch);
 }
 
-void LocalSubscribeSession::Shared::Seek(uint32_t id, uint64_t generation, Position to,
-                                         Term leader_epoch) {
+void SubscribeState::Seek(uint32_t id, uint64_t generation, Position to, Term leader_epoch) {
   std::unique_lock lock(mutex_);
   const auto at = handles_.find(id);
   absl::Status status;
@@ -214,7 +222,7 @@ void LocalSubscribeSession::Shared::Seek(uint32_t id, uint64_t generation, Posit
   Resolve(ticket, group, std::move(to), leader_epoch);
 }
 
-void LocalSubscribeSession::Shared::Remove(uint32_t id) {
+void SubscribeState::Remove(uint32_t id) {
   std::unique_lock lock(mutex_);
   const auto at = handles_.find(id);
   if (at == handles_.end()) return;
@@ -223,7 +231,7 @@ void LocalSubscribeSession::Shared::Remove(uint32_t id) {
   home().Post([self = shared_from_this(), ticket] { self->EndPosted(ticket, absl::OkStatus()); });
 }
 
-void LocalSubscribeSession::Shared::Close() {
+void SubscribeState::Close() {
   std::lock_guard lock(mutex_);
   if (events_ == nullptr) return;
   events_ = nullptr;
@@ -239,8 +247,7 @@ void LocalSubscribeSession::Shared::Close() {
 // --- On shards
 // ------------------------------------------------------------------------------------
 
-void LocalSubscribeSession::Shared::Resolve(Ticket ticket, GroupId group, Position position,
-                                            Term leader_epoch) {
+void SubscribeState::Resolve(Ticket ticket, GroupId group, Position position, Term leader_epoch) {
   // A client may seek faster than positions are found.
   auto reserved = parts_.gate.Reserve(context_.client, MemoryUse::kStreams, kLookUpBytes);
   if (!reserved.ok())
@@ -269,8 +276,8 @@ void LocalSubscribeSession::Shared::Resolve(Ticket ticket, GroupId group, Positi
   });
 }
 
-void LocalSubscribeSession::Shared::OnResolved(Ticket ticket, absl::StatusOr<ResolvedOffset> found,
-                                               Term leader_epoch) {
+void SubscribeState::OnResolved(Ticket ticket, absl::StatusOr<ResolvedOffset> found,
+                                Term leader_epoch) {
   if (!found.ok()) return EndPosted(ticket, found.status());
   {
     std::lock_guard lock(mutex_);
@@ -285,14 +292,14 @@ void LocalSubscribeSession::Shared::OnResolved(Ticket ticket, absl::StatusOr<Res
   Pump();
 }
 
-void LocalSubscribeSession::Shared::EndPosted(Ticket ticket, absl::Status why) {
+void SubscribeState::EndPosted(Ticket ticket, absl::Status why) {
   std::lock_guard lock(mutex_);
   if (Find(ticket) != nullptr) End(ticket, std::move(why));
 }
 
 // Posted, so that the door is never called from within its own call.
-void LocalSubscribeSession::Shared::RefusePosted(SubscribeEvents::Request request, uint32_t id,
-                                                 uint64_t generation, absl::Status why) {
+void SubscribeState::RefusePosted(SubscribeEvents::Request request, uint32_t id,
+                                  uint64_t generation, absl::Status why) {
   parts_.metrics.CountError(Rpc::kSubscribe, ReasonOf(why));
   home().Post([self = shared_from_this(), request, id, generation, why = std::move(why)] {
     std::lock_guard lock(self->mutex_);
@@ -300,14 +307,14 @@ void LocalSubscribeSession::Shared::RefusePosted(SubscribeEvents::Request reques
   });
 }
 
-void LocalSubscribeSession::Shared::End(Ticket ticket, absl::Status why) {
+void SubscribeState::End(Ticket ticket, absl::Status why) {
   const auto node = handles_.extract(ticket.id);
   StopWaiting(node.mapped());
   if (!why.ok()) parts_.metrics.CountError(Rpc::kSubscribe, ReasonOf(why));
   events_->OnEnd(ticket.id, ticket.generation, node.mapped().next, std::move(why));
 }
 
-void LocalSubscribeSession::Shared::PauseReading(Lane& lane, Nanos pause) {
+void SubscribeState::PauseReading(Lane& lane, Nanos pause) {
   lane.Pause();
   home().RunAt(parts_.clock.Now() + pause, [weak = weak_from_this(), &lane] {
     const auto self = weak.lock();
@@ -319,7 +326,7 @@ void LocalSubscribeSession::Shared::PauseReading(Lane& lane, Nanos pause) {
   });
 }
 
-void LocalSubscribeSession::Shared::WatchRights() {
+void SubscribeState::WatchRights() {
   Security* security = parts_.gate.security();
   if (security == nullptr || context_.identity.method == LoginMethod::kAnonymous) return;
   rights_watch_ = security->Watch([weak = weak_from_this(), &executor = home()] {
@@ -329,7 +336,7 @@ void LocalSubscribeSession::Shared::WatchRights() {
   });
 }
 
-void LocalSubscribeSession::Shared::ReviewRights() {
+void SubscribeState::ReviewRights() {
   const std::lock_guard lock(mutex_);
   for (auto at = handles_.begin(); at != handles_.end();) {
     const auto& [id, handle] = *at++;
@@ -340,13 +347,13 @@ void LocalSubscribeSession::Shared::ReviewRights() {
 }
 
 // Begins the next reads if credit, data and the turn are there. Any thread; mutex_ not held.
-void LocalSubscribeSession::Shared::Pump() {
+void SubscribeState::Pump() {
   const std::lock_guard lock(mutex_);
   PumpLane(local_);
   PumpLane(archived_);
 }
 
-void LocalSubscribeSession::Shared::PumpLane(Lane& lane) {
+void SubscribeState::PumpLane(Lane& lane) {
   if (!HasCredit() || !lane.HasTurn([this](const Ticket& t) { return Find(t) != nullptr; })) return;
   if (const Nanos pause = throttle_.Pause(); pause > 0)
     return PauseReading(lane, std::min(pause, kQuotaRecheck));
@@ -358,7 +365,7 @@ void LocalSubscribeSession::Shared::PumpLane(Lane& lane) {
 }
 
 // Under a low quota, a large message would be followed by a long pause.
-size_t LocalSubscribeSession::Shared::ReadBytes() const {
+size_t SubscribeState::ReadBytes() const {
   if (message_bytes_ <= limits::kMaxSubscribeMessageBytes) return message_bytes_;
   const uint64_t rate = throttle_.rate();
   if (rate == 0) return message_bytes_;
@@ -366,7 +373,7 @@ size_t LocalSubscribeSession::Shared::ReadBytes() const {
                             message_bytes_);
 }
 
-void LocalSubscribeSession::Shared::Read(Lane& lane, Lane::Read read, const Handle& handle) {
+void SubscribeState::Read(Lane& lane, Lane::Read read, const Handle& handle) {
   parts_.host.With(handle.group, [self = shared_from_this(), &lane, ticket = read.ticket,
                                   max_bytes = read.max_bytes, group = handle.group,
                                   from = handle.next, assumed = handle.tier](Partition* partition) {
@@ -384,8 +391,8 @@ void LocalSubscribeSession::Shared::Read(Lane& lane, Lane::Read read, const Hand
   });
 }
 
-void LocalSubscribeSession::Shared::OnRead(Lane& lane, Ticket ticket, Tier tier,
-                                           std::optional<absl::StatusOr<ReadOutcome>> outcome) {
+void SubscribeState::OnRead(Lane& lane, Ticket ticket, Tier tier,
+                            std::optional<absl::StatusOr<ReadOutcome>> outcome) {
   {
     std::lock_guard lock(mutex_);
     lane.Resume();
@@ -403,8 +410,7 @@ void LocalSubscribeSession::Shared::OnRead(Lane& lane, Ticket ticket, Tier tier,
   Pump();
 }
 
-void LocalSubscribeSession::Shared::Deliver(Lane& lane, Ticket ticket, Handle& handle,
-                                            ReadOutcome outcome) {
+void SubscribeState::Deliver(Lane& lane, Ticket ticket, Handle& handle, ReadOutcome outcome) {
   size_t bytes = 0;
   for (const Entry& entry : outcome.entries) bytes += entry.header.payload_bytes;
   // Without memory for a large batch, it is read again later.
@@ -443,7 +449,7 @@ void LocalSubscribeSession::Shared::Deliver(Lane& lane, Ticket ticket, Handle& h
   events_->OnData(ticket.id, ticket.generation, std::move(data));
 }
 
-void LocalSubscribeSession::Shared::AwaitMore(Ticket ticket, const Handle& handle) {
+void SubscribeState::AwaitMore(Ticket ticket, const Handle& handle) {
   // A weak reference: an idle partition must not keep a closed session alive.
   parts_.host.With(handle.group, [weak = weak_from_this(), ticket, isolation = isolation_,
                                   beyond = handle.next.offset](Partition* partition) {
@@ -469,7 +475,7 @@ void LocalSubscribeSession::Shared::AwaitMore(Ticket ticket, const Handle& handl
 }
 
 // An idle partition would keep the waiter of every reader that has come and gone.
-void LocalSubscribeSession::Shared::StopWaiting(Handle& handle) {
+void SubscribeState::StopWaiting(Handle& handle) {
   if (!handle.waiter) return;
   parts_.host.With(handle.group, [waiter = *handle.waiter](Partition* partition) {
     if (partition != nullptr) partition->CancelWait(waiter);
@@ -477,16 +483,16 @@ void LocalSubscribeSession::Shared::StopWaiting(Handle& handle) {
   handle.waiter.reset();
 }
 
-void LocalSubscribeSession::Shared::ArmProgress() {
+void SubscribeState::ArmProgress() {
   const TimerId timer =
-      home().RunAt(parts_.clock.Now() + kProgressInterval, [weak = weak_from_this()] {
+      home().RunAt(parts_.clock.Now() + kSubscribeProgressInterval, [weak = weak_from_this()] {
         if (auto self = weak.lock()) self->OnProgressTimer();
       });
   std::lock_guard lock(mutex_);
   progress_timer_ = timer;
 }
 
-void LocalSubscribeSession::Shared::OnProgressTimer() {
+void SubscribeState::OnProgressTimer() {
   {
     std::lock_guard lock(mutex_);
     if (events_ == nullptr) return;
@@ -500,28 +506,26 @@ void LocalSubscribeSession::Shared::OnProgressTimer() {
 // --- Session
 // --------------------------------------------------------------------------------------
 
-LocalSubscribeSession::LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context,
-                                             SubscribeOptions options, MemoryPermit permit,
-                                             SubscribeEvents& events) {
-  const size_t asked = options.max_message_bytes == 0 ? limits::kMaxSubscribeMessageBytes
-                                                      : options.max_message_bytes;
-  shared_ = std::make_shared<Shared>(parts, std::move(context),
-                                     std::min<size_t>(asked, limits::kMaxFetchBytes),
-                                     options.isolation, std::move(permit), events);
-  shared_->ArmProgress();
-  shared_->WatchRights();
-}
+// Closes the state when the listener lets go of it.
+class LocalSubscribeSession final : public SubscribeSession {
+ public:
+  explicit LocalSubscribeSession(std::shared_ptr<SubscribeState> state)
+      : state_(std::move(state)) {}
+  ~LocalSubscribeSession() override { state_->Close(); }
 
-void LocalSubscribeSession::AddCredit(SessionCredit more) { shared_->AddCredit(more); }
-void LocalSubscribeSession::Add(SubscribePartition partition) {
-  shared_->Add(std::move(partition));
-}
-void LocalSubscribeSession::Seek(uint32_t handle, uint64_t generation, Position to,
-                                 Term leader_epoch) {
-  shared_->Seek(handle, generation, std::move(to), leader_epoch);
-}
-void LocalSubscribeSession::Remove(uint32_t handle) { shared_->Remove(handle); }
-void LocalSubscribeSession::Close() { shared_->Close(); }
+  void AddCredit(SessionCredit more) override { state_->AddCredit(more); }
+  void Add(SubscribePartition partition) override { state_->Add(std::move(partition)); }
+  void Seek(uint32_t handle, uint64_t generation, Position to, Term leader_epoch) override {
+    state_->Seek(handle, generation, std::move(to), leader_epoch);
+  }
+  void Remove(uint32_t handle) override { state_->Remove(handle); }
+  void Close() override { state_->Close(); }
+
+ private:
+  const std::shared_ptr<SubscribeState> state_;
+};
+
+}  // namespace
 
 absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
     RequestContext context, SubscribeOptions options, SubscribeEvents& events) {
@@ -532,8 +536,14 @@ absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
     return status;
   }
   parts_.metrics.rpc(Rpc::kSubscribe).requests.Add(1);
-  return std::make_unique<LocalSubscribeSession>(parts_, std::move(context), std::move(options),
-                                                 std::move(*permit), events);
+  const size_t asked = options.max_message_bytes == 0 ? limits::kMaxSubscribeMessageBytes
+                                                      : options.max_message_bytes;
+  auto state = std::make_shared<SubscribeState>(parts_, std::move(context),
+                                                std::min<size_t>(asked, limits::kMaxFetchBytes),
+                                                options.isolation, std::move(*permit), events);
+  state->ArmProgress();
+  state->WatchRights();
+  return std::make_unique<LocalSubscribeSession>(std::move(state));
 }
 
 }  // namespace varve::server

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/api/version.h"
+#include "server/service/gathering.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"
 
@@ -41,35 +42,24 @@ std::vector<TopicRef> ListPage(const Catalogue& catalogue, const ListTopicsReque
   return out;
 }
 
-// The parts of one description, filled in from several shards.
-struct Description {
-  std::mutex mutex;
-  TopicInfo info;
-  size_t left = 0;
-  bool ready = true;
-  absl::AnyInvocable<void(TopicInfo)> done;
-
-  // What a replica here knows; of other partitions, who leads them.
-  void Set(size_t i, const Partition* partition, const ClusterView& view) {
-    std::unique_lock lock(mutex);
-    PartitionInfo& out = info.partitions[i];
-    if (partition != nullptr && !partition->out_of_service()) {
-      out.leader = partition->leader();
-      out.leader_epoch = partition->leader_epoch();
-      out.bounds = partition->bounds();
-      out.size_bytes = partition->size_bytes();
-    } else if (const auto leader = view.LeaderOf(out.group)) {
-      out.leader = leader->node;
-      out.leader_epoch = leader->term;
-    }
-    ready = ready && out.leader != NodeId{};
-    if (--left > 0) return;
-    info.ready = ready;
-    TopicInfo result = std::move(info);
-    lock.unlock();
-    done(std::move(result));
+// What a replica here knows; of other partitions, who leads them.
+PartitionInfo DescribePartition(const TopicEntry& topic, uint32_t number,
+                                const Partition* partition, const ClusterView& view) {
+  PartitionInfo out;
+  out.partition = PartitionId(number);
+  out.group = topic.partitions[number].group;
+  out.replicas = topic.partitions[number].goal();
+  if (partition != nullptr && !partition->out_of_service()) {
+    out.leader = partition->leader();
+    out.leader_epoch = partition->leader_epoch();
+    out.bounds = partition->bounds();
+    out.size_bytes = partition->size_bytes();
+  } else if (const auto leader = view.LeaderOf(out.group)) {
+    out.leader = leader->node;
+    out.leader_epoch = leader->term;
   }
-};
+  return out;
+}
 
 }  // namespace
 
@@ -82,30 +72,26 @@ LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
 }
 
 void LocalService::DescribeTopic(TopicRef topic, absl::AnyInvocable<void(TopicInfo)> done) {
-  auto description = std::make_shared<Description>();
-  description->info = Summarise(*topic);
-  description->left = topic->partitions.size();
-  description->done = std::move(done);
-  for (size_t i = 0; i < topic->partitions.size(); ++i) {
-    PartitionInfo info;
-    info.partition = PartitionId(static_cast<uint32_t>(i));
-    info.group = topic->partitions[i].group;
-    info.replicas = topic->partitions[i].goal();
-    description->info.partitions.push_back(std::move(info));
-  }
-  for (size_t i = 0; i < topic->partitions.size(); ++i)
-    parts_.host.With(topic->partitions[i].group, [this, description, i](Partition* partition) {
-      description->Set(i, partition, parts_.view);
+  auto gathering = std::make_shared<Gathering<PartitionInfo>>(
+      topic->partitions.size(), [info = Summarise(*topic), done = std::move(done)](
+                                    std::vector<PartitionInfo> partitions) mutable {
+        info.ready = std::ranges::count(partitions, NodeId{}, &PartitionInfo::leader) == 0;
+        info.partitions = std::move(partitions);
+        done(std::move(info));
+      });
+  for (uint32_t i = 0; i < topic->partitions.size(); ++i)
+    parts_.host.With(topic->partitions[i].group, [this, gathering, topic, i](Partition* partition) {
+      gathering->Set(i, DescribePartition(*topic, i, partition, parts_.view));
     });
 }
 
 absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> LocalService::AnswerTopic(
-    std::shared_ptr<PendingReply<TopicInfo>> pending, bool validate_only) {
+    PendingRef<TopicInfo> pending, bool validate_only) {
   return
       [this, pending = std::move(pending), validate_only](const absl::StatusOr<TopicRef>& topic) {
         if (!topic.ok()) return pending->Answer(topic.status());
         if (validate_only) return pending->Answer(Summarise(**topic));
-        DescribeTopic(*topic, [pending](TopicInfo info) { pending->Answer(std::move(info)); });
+        DescribeTopic(*topic, AnswerWith(pending));
       };
 }
 
@@ -153,10 +139,7 @@ void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest reques
                                Reply<DeleteTopicReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteTopic, request, std::move(reply));
   if (!pending) return;
-  AskController(context, std::move(request), [pending](const absl::StatusOr<TopicRef>& result) {
-    if (!result.ok()) return pending->Answer(result.status());
-    pending->Answer(DeleteTopicReply{});
-  });
+  AskController(context, std::move(request), AnswerDone(pending));
 }
 
 void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest request,
@@ -172,10 +155,7 @@ void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest reques
   auto pending = admission.Admit(context, Rpc::kCreateTopic, admitted_as, std::move(reply));
   if (!pending) return;
   context.forward = true;
-  AskController(context, std::move(request), [pending](const absl::StatusOr<TopicRef>& topic) {
-    if (!topic.ok()) return pending->Answer(topic.status());
-    pending->Answer(EnsureTopicReply{});
-  });
+  AskController(context, std::move(request), AnswerDone(pending));
 }
 
 void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
@@ -186,9 +166,8 @@ void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
   const absl::Status status =
       topic ? pending->ReserveReply(topic->partitions.size() * kDescribedPartitionBytes)
             : UnknownTopic(request.name);
-  if (!status.ok())
-    return parts_.host.requests().Post([pending, status] { pending->Answer(status); });
-  DescribeTopic(topic, [pending](TopicInfo info) { pending->Answer(std::move(info)); });
+  if (!status.ok()) return pending->AnswerLater(status);
+  DescribeTopic(topic, AnswerWith(pending));
 }
 
 void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
@@ -197,35 +176,27 @@ void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
   if (!pending) return;
   const uint32_t page = request.page_size == 0 ? kMaxPage : std::min(request.page_size, kMaxPage);
   auto topics = ListPage(parts_.catalogue, request, Visibility(parts_.gate, context), page + 1);
-  auto out = std::make_shared<ListTopicsReply>();
+  ListTopicsReply out;
   if (topics.size() > page) {
     topics.pop_back();
-    out->next_page_token = topics.back()->name;
+    out.next_page_token = topics.back()->name;
   }
-  out->topics.resize(topics.size());
   if (!request.with_partitions || topics.empty()) {
-    for (size_t i = 0; i < topics.size(); ++i) out->topics[i] = Summarise(*topics[i]);
-    return parts_.host.requests().Post([pending, out] { pending->Answer(std::move(*out)); });
+    for (const TopicRef& topic : topics) out.topics.push_back(Summarise(*topic));
+    return pending->AnswerLater(std::move(out));
   }
   size_t bytes = 0;
   for (const TopicRef& topic : topics) bytes += topic->partitions.size() * kDescribedPartitionBytes;
   if (const absl::Status status = pending->ReserveReply(bytes); !status.ok())
-    return parts_.host.requests().Post([pending, status] { pending->Answer(status); });
-  struct Gathered {
-    std::mutex mutex;
-    size_t left;
-  };
-  auto gathered = std::make_shared<Gathered>();
-  gathered->left = topics.size();
-  for (size_t i = 0; i < topics.size(); ++i) {
-    DescribeTopic(topics[i], [pending, out, gathered, i](TopicInfo info) {
-      std::unique_lock lock(gathered->mutex);
-      out->topics[i] = std::move(info);
-      if (--gathered->left > 0) return;
-      lock.unlock();
-      pending->Answer(std::move(*out));
-    });
-  }
+    return pending->AnswerLater(status);
+  auto gathering = std::make_shared<Gathering<TopicInfo>>(
+      topics.size(), [pending, out](std::vector<TopicInfo> described) mutable {
+        out.topics = std::move(described);
+        pending->Answer(std::move(out));
+      });
+  for (size_t i = 0; i < topics.size(); ++i)
+    DescribeTopic(topics[i],
+                  [gathering, i](TopicInfo info) { gathering->Set(i, std::move(info)); });
 }
 
 void LocalService::GetFeatures(RequestContext context, GetFeaturesRequest request,
@@ -235,8 +206,7 @@ void LocalService::GetFeatures(RequestContext context, GetFeaturesRequest reques
   GetFeaturesReply out;
   out.version = kVersion;
   for (const std::string_view feature : SupportedFeatures()) out.features.emplace_back(feature);
-  parts_.host.requests().Post(
-      [pending, out = std::move(out)]() mutable { pending->Answer(std::move(out)); });
+  pending->AnswerLater(std::move(out));
 }
 
 void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
@@ -270,8 +240,7 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     if (broker.node != parts_.self) add(broker);
   std::sort(out.brokers.begin(), out.brokers.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
-  parts_.host.requests().Post(
-      [pending, out = std::move(out)]() mutable { pending->Answer(std::move(out)); });
+  pending->AnswerLater(std::move(out));
 }
 
 void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest request,

@@ -53,27 +53,26 @@ absl::Status CheckKafkaCommit(TransactionCore& core, const std::string& id,
 }  // namespace
 
 void LocalTransactionService::Open(const InitProducerRequest& request,
-                                   std::shared_ptr<PendingReply<InitProducerReply>> pending) {
+                                   PendingRef<InitProducerReply> pending) {
   const Nanos timeout = request.transaction_timeout_ms == 0
                             ? kDefaultTransactionTimeout
                             : request.transaction_timeout_ms * kMillisecond;
   if (timeout < kMinTransactionTimeout || timeout > kMaxNativeTransactionTimeout)
-    return AnswerLater<InitProducerReply>(
-        std::move(pending),
-        MakeError(Reason::INVALID_REQUEST, "transaction_timeout_ms is ", timeout / kMillisecond,
-                  "; it must be ", kMinTransactionTimeout / kMillisecond, " to ",
-                  kMaxNativeTransactionTimeout / kMillisecond));
-  route_.With(request.transactional_id, std::move(pending),
-              [id = request.transactional_id, timeout](
-                  TransactionCoordinator& coordinator,
-                  const std::shared_ptr<PendingReply<InitProducerReply>>& answer) {
-                coordinator.Open(
-                    id, timeout, {}, [answer] { return answer->answered(); },
-                    [answer](const absl::StatusOr<ProducerPair>& pair) {
-                      if (!pair.ok()) return answer->Answer(pair.status());
-                      answer->Answer(InitProducerReply{pair->producer, pair->epoch});
-                    });
-              });
+    return pending->AnswerLater(MakeError(Reason::INVALID_REQUEST, "transaction_timeout_ms is ",
+                                          timeout / kMillisecond, "; it must be ",
+                                          kMinTransactionTimeout / kMillisecond, " to ",
+                                          kMaxNativeTransactionTimeout / kMillisecond));
+  route_.With(
+      request.transactional_id, std::move(pending),
+      [id = request.transactional_id, timeout](TransactionCoordinator& coordinator,
+                                               const PendingRef<InitProducerReply>& answer) {
+        coordinator.Open(
+            id, timeout, {}, [answer] { return answer->answered(); },
+            [answer](const absl::StatusOr<ProducerPair>& pair) {
+              if (!pair.ok()) return answer->Answer(pair.status());
+              answer->Answer(InitProducerReply{pair->producer, pair->epoch});
+            });
+      });
 }
 
 void LocalTransactionService::EndTransaction(RequestContext context, EndTransactionRequest request,
@@ -84,7 +83,7 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
       request.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
   if (absl::Status allowed = request.keeps_epoch ? CheckClassicAllowed() : absl::OkStatus();
       !allowed.ok())
-    return AnswerLater<EndTransactionReply>(std::move(pending), std::move(allowed));
+    return pending->AnswerLater(std::move(allowed));
   DecideThere<EndTransactionReply>(
       request.id, std::move(pending),
       [id = request.id, pair = request.pair, outcome, classic = request.keeps_epoch,
@@ -121,29 +120,13 @@ void LocalTransactionService::ListTransactions(RequestContext context,
   const auto required = RequiredCoordinators::Take(&request.required_features);
   auto pending = Admit(context, Rpc::kListTransactions, request, std::move(reply));
   if (!pending) return;
-  const TopicRef topic = parts_.catalogue.Find(kTransactionsTopic);
-  auto gathering = std::make_shared<TransactionsGathering>(
-      std::move(pending), topic ? topic->partitions.size() : 0, request.page_size, required);
-  parts_.host.requests().Post([gathering] { gathering->Begin(); });
-  if (!topic) return;
-  const Visibility visible(parts_.gate, context);
-  for (size_t index = 0; index < topic->partitions.size(); ++index) {
-    const GroupId at = topic->partitions[index].group;
-    parts_.host.With(
-        at, [this, at, index, gathering, visible, after = request.page_token](Partition*) {
-          auto* coordinator = static_cast<TransactionCoordinator*>(parts_.host.FindCoordinator(at));
-          if (coordinator == nullptr) return gathering->AddAbsent(index);
-          coordinator->Ask<Summaries>(
-              0,
-              [after, visible, limit = gathering->page_size()](TransactionCore& core,
-                                                               const TransactionTimes&) {
-                return TransactionsAfter(core, after, visible, limit);
-              },
-              [gathering, index](absl::StatusOr<Summaries> got) {
-                gathering->Add(index, std::move(got));
-              });
-        });
-  }
+  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token](
+                        TransactionCore& core, size_t limit) {
+    return TransactionsAfter(core, after, visible, limit);
+  };
+  TransactionsGathering::Run<TransactionCoordinator>(
+      parts_.host, parts_.catalogue.Find(kTransactionsTopic), std::move(pending), request.page_size,
+      required, list);
 }
 
 void LocalTransactionService::DescribeTransaction(RequestContext context,

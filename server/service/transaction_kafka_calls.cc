@@ -59,8 +59,7 @@ absl::StatusOr<ProducerPair> FindOpenUnder(const ProducerPair& pair,
 // replica first has to load its state.
 template <class Use>
 void WithReplicasProducers(const LocalTransactionServiceParts& parts, GroupId group,
-                           std::shared_ptr<PendingReply<PartitionProducersReply>> pending,
-                           Use use) {
+                           PendingRef<PartitionProducersReply> pending, Use use) {
   constexpr Nanos kLoadPoll = 10 * kMillisecond;
   parts.host.With(group, [&parts, group, pending, use](Partition* partition) {
     if (partition == nullptr) return pending->Answer(parts.host.WhyMissing(group));
@@ -71,6 +70,24 @@ void WithReplicasProducers(const LocalTransactionServiceParts& parts, GroupId gr
     partition->shard().RunAt(parts.clock.Now() + kLoadPoll, [&parts, group, pending, use] {
       if (!pending->answered()) WithReplicasProducers(parts, group, pending, use);
     });
+  });
+}
+
+absl::StatusOr<GroupId> FindUserPartition(const Catalogue& catalogue, const std::string& topic,
+                                          PartitionId partition) {
+  return IsInternalTopic(topic) ? UnknownTopic(topic) : catalogue.FindGroup(topic, partition);
+}
+
+void AbortOpenTransaction(PartitionHost& host, Partition& partition, ProducerPair pair,
+                          const PendingRef<AbortTransactionReply>& pending) {
+  const absl::StatusOr<ProducerPair> open =
+      FindOpenUnder(pair, ActiveProducersIn(partition.state().items(), pair.producer, 1));
+  if (!open.ok()) return pending->Answer(open.status());
+  // Posted, because the partition is in the middle of answering.
+  const GroupId group = partition.group();
+  host.With(group, [&host, group, pending, open = *open](Partition* leader) {
+    if (leader == nullptr) return pending->Answer(host.WhyMissing(group));
+    leader->Mark({open, TransactionOutcome::kAborted}, AnswerDone(pending));
   });
 }
 
@@ -89,7 +106,7 @@ void LocalTransactionService::InitTransactions(RequestContext context,
   auto pending = Admit(context, Rpc::kInitProducer, request, std::move(reply));
   if (!pending) return;
   if (absl::Status allowed = CheckClassicAllowed(); !allowed.ok())
-    return AnswerLater<InitProducerReply>(std::move(pending), std::move(allowed));
+    return pending->AnswerLater(std::move(allowed));
   route_.With(
       request.id, std::move(pending),
       [request](TransactionCoordinator& coordinator, const auto& answer) {
@@ -117,12 +134,10 @@ void LocalTransactionService::AddToTransaction(RequestContext context,
   if (!pending) return;
   std::set<TopicPartition> partitions;
   AddToTransactionReply resolved = ResolvePartitions(parts_.catalogue, request.topics, &partitions);
-  if (!resolved.unknown.empty())
-    return AnswerLater<AddToTransactionReply>(std::move(pending), std::move(resolved));
+  if (!resolved.unknown.empty()) return pending->AnswerLater(std::move(resolved));
   if (request.group) {
     const TopicRef groups = parts_.catalogue.Find(kGroupsTopic);
-    if (!groups)
-      return AnswerLater<AddToTransactionReply>(std::move(pending), UnknownTopic(kGroupsTopic));
+    if (!groups) return pending->AnswerLater(UnknownTopic(kGroupsTopic));
     const auto count = static_cast<uint32_t>(groups->partitions.size());
     partitions.insert({groups->id, PartitionId(PartitionForKey(*request.group, count))});
   }
@@ -136,32 +151,8 @@ void LocalTransactionService::AddToTransaction(RequestContext context,
   route_.With(request.id, std::move(pending),
               [id = request.id, bytes, add = std::move(add)](TransactionCoordinator& coordinator,
                                                              const auto& answer) {
-                coordinator.AskPatiently(id, bytes, add,
-                                         [answer](const absl::StatusOr<EnlistReply>& added) {
-                                           if (!added.ok()) return answer->Answer(added.status());
-                                           answer->Answer(AddToTransactionReply{});
-                                         });
+                coordinator.AskPatiently(id, bytes, add, AnswerDone(answer));
               });
-}
-
-template <class T, class Use>
-void LocalTransactionService::WithProducers(const std::string& topic, PartitionId number,
-                                            std::shared_ptr<PendingReply<T>> pending, Use use) {
-  const absl::StatusOr<GroupId> group =
-      IsInternalTopic(topic) ? UnknownTopic(topic) : parts_.catalogue.FindGroup(topic, number);
-  if (!group.ok()) return AnswerLater<T>(std::move(pending), group.status());
-  parts_.host.With(
-      *group, [&host = parts_.host, group = *group, pending, use](Partition* partition) {
-        if (partition == nullptr) return pending->Answer(host.WhyMissing(group));
-        // No batch has this producer id, so the question only waits until the leader's state is
-        // current.
-        partition->DescribeProducer(
-            kNoProducerId,
-            [partition, pending, use](const absl::StatusOr<std::optional<ProducerState>>& current) {
-              if (!current.ok()) return pending->Answer(current.status());
-              use(*partition, partition->state().items());
-            });
-      });
 }
 
 void LocalTransactionService::DescribePartitionProducers(RequestContext context,
@@ -177,10 +168,8 @@ void LocalTransactionService::DescribePartitionProducers(RequestContext context,
     }
     pending->Answer(std::move(page));
   };
-  const absl::StatusOr<GroupId> group =
-      IsInternalTopic(request.topic) ? UnknownTopic(request.topic)
-                                     : parts_.catalogue.FindGroup(request.topic, request.partition);
-  if (!group.ok()) return AnswerLater<PartitionProducersReply>(std::move(pending), group.status());
+  const auto group = FindUserPartition(parts_.catalogue, request.topic, request.partition);
+  if (!group.ok()) return pending->AnswerLater(group.status());
   WithReplicasProducers(parts_, *group, pending, describe);
 }
 
@@ -189,23 +178,19 @@ void LocalTransactionService::AbortInPartition(RequestContext context,
                                                Reply<AbortTransactionReply> reply) {
   auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
   if (!pending) return;
-  WithProducers(request.topic, request.partition, pending,
-                [pending, pair = request.pair, &host = parts_.host](Partition& partition,
-                                                                    const StateItems& items) {
-                  const absl::StatusOr<ProducerPair> open =
-                      FindOpenUnder(pair, ActiveProducersIn(items, pair.producer, 1));
-                  if (!open.ok()) return pending->Answer(open.status());
-                  // Posted, because the partition is in the middle of answering.
-                  const GroupId group = partition.group();
-                  host.With(group, [&host, group, pending, open = *open](Partition* leader) {
-                    if (leader == nullptr) return pending->Answer(host.WhyMissing(group));
-                    leader->Mark({open, TransactionOutcome::kAborted},
-                                 [pending](const absl::StatusOr<AppendOutcome>& marked) {
-                                   if (!marked.ok()) return pending->Answer(marked.status());
-                                   pending->Answer(AbortTransactionReply{});
-                                 });
-                  });
-                });
+  const auto group = FindUserPartition(parts_.catalogue, request.topic, request.partition);
+  if (!group.ok()) return pending->AnswerLater(group.status());
+  parts_.host.With(*group, [&host = parts_.host, group = *group, pending,
+                            pair = request.pair](Partition* partition) {
+    if (partition == nullptr) return pending->Answer(host.WhyMissing(group));
+    // No batch has this producer id, so the question only waits until the leader's state is
+    // current.
+    partition->DescribeProducer(kNoProducerId,
+                                [&host, partition, pair, pending](const auto& current) {
+                                  if (!current.ok()) return pending->Answer(current.status());
+                                  AbortOpenTransaction(host, *partition, pair, pending);
+                                });
+  });
 }
 
 }  // namespace varve::server

@@ -1,7 +1,6 @@
 #include "server/object_storage/backup/engine/broker_backup.h"
 
 #include <algorithm>
-#include <string>
 #include <type_traits>
 #include <utility>
 
@@ -186,9 +185,7 @@ void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRe
     return parts_.home.Post([weak = engine_, pending, limit = request.limit] {
       const auto engine = weak.lock();
       if (engine == nullptr) return pending->Answer(ListRestorePointsReply{});
-      engine->ListOtherGenerations(limit, [pending](absl::StatusOr<ListRestorePointsReply> listed) {
-        pending->Answer(std::move(listed));
-      });
+      engine->ListOtherGenerations(limit, AnswerWith(pending));
     });
   }
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_LIST);
@@ -233,9 +230,7 @@ void BrokerBackup::RestoreQueue(RequestContext context, RestoreQueueRequest requ
     const auto engine = weak.lock();
     if (engine == nullptr)
       return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-    engine->RestoreQueue(context, request, [pending](absl::StatusOr<RestorePointInfo> restored) {
-      pending->Answer(std::move(restored));
-    });
+    engine->RestoreQueue(context, request, AnswerWith(pending));
   });
 }
 
