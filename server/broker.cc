@@ -338,15 +338,13 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
 }
 
 std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& partition) {
-  auto take_producer_id = [this](absl::AnyInvocable<void(absl::StatusOr<int64_t>)> done) {
-    producer_ids_->Take(std::move(done));
-  };
   auto coordinator = std::make_unique<TransactionCoordinator>(
-      partition, TransactionCoordinatorParts{
-                     *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
-                     *transaction_links_, metrics_.transactions, std::move(take_producer_id),
-                     options_.last_transaction_epoch, &host_->clock_watch(),
-                     options_.transactional_id_expiration});
+      partition,
+      TransactionCoordinatorParts{
+          *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
+          *transaction_links_, metrics_.transactions,
+          std::bind_front(&ProducerIds::Take, producer_ids_.get()), options_.last_transaction_epoch,
+          &host_->clock_watch(), options_.transactional_id_expiration});
   coordinator->Start();
   return coordinator;
 }
@@ -369,9 +367,7 @@ BrokerInfo Broker::Self() const {
 
 std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {
   if (peers_ == nullptr) return {};
-  return [this](TransferRequest request, Reply<TransferReply> reply) {
-    peers_->AskToLead(request, std::move(reply));
-  };
+  return std::bind_front(&BrokerPeers::AskToLead, peers_.get());
 }
 
 // What it knows of the cluster grows old, so it sends clients away.
@@ -604,10 +600,8 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
 void Broker::StopPartitions(absl::AnyInvocable<void(absl::Status)> done) {
   // The answers that stopping partitions have posted must not outlive the broker.
   auto close = [this, done = std::move(done)]() mutable {
-    host_->requests().Post([this, done = std::move(done)]() mutable {
-      directory_->Close(
-          [done = std::move(done)](absl::Status status) mutable { done(std::move(status)); });
-    });
+    host_->requests().Post(
+        [this, done = std::move(done)]() mutable { directory_->Close(std::move(done)); });
   };
   host_->StopAll([this, close = std::move(close)]() mutable {
     if (peers_ == nullptr) return close();

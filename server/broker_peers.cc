@@ -393,12 +393,10 @@ void BrokerPeers::TakeLead(Partition& partition, const TransferRequest& request,
 void BrokerPeers::AskToLead(TransferRequest request, Reply<TransferReply> reply) {
   if (request.to == parts_.self.node) return Transfer(request, std::move(reply));
   const auto broker = parts_.view.FindBroker(request.to);
-  if (!broker) {
-    parts_.home.Post([reply = std::move(reply), node = request.to]() mutable {
+  if (!broker)
+    return parts_.home.Post([reply = std::move(reply), node = request.to]() mutable {
       reply(MakeError(Reason::UNKNOWN_BROKER, "node ", node, " is no broker of the cluster"));
     });
-    return;
-  }
   parts_.client.Call(broker->peer_address, request, kTransferTimeout, std::move(reply));
 }
 

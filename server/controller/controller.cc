@@ -187,13 +187,9 @@ void Controller::OnCurrent() {
     me->placed_ = true;
     me->log_.Pump();
   };
-  for (std::string after;;) {
-    const auto page = catalogue_.List(after, 1000);
-    if (page.empty()) break;
-    *left += page.size();
-    for (const TopicRef& topic : page) PlaceTopic(topic, finish);
-    after = page.back()->name;
-  }
+  const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
+  *left += topics.size();
+  for (const TopicRef& topic : topics) PlaceTopic(topic, finish);
   finish(absl::OkStatus());
 }
 

@@ -11,6 +11,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/base/error.h"
 #include "common/env/random.h"
 #include "server/api/status_messages.h"
 #include "server/controller/cluster_load.h"
@@ -282,10 +283,21 @@ class Controller final : private KeyedState {
   [[nodiscard]] absl::Status CheckRebalance(const RebalanceRequest& request) const;
   // Whether the request copies replicas, and the first report of some disk is still expected.
   [[nodiscard]] bool WaitsForLoads(const ForwardRequest& request) const;
+  // Requires that this controller decides, and that the topic is not an internal one.
+  [[nodiscard]] absl::Status CheckUserTopic(std::string_view name) const;
   // Whether the controller's own change of the topic is in flight. A request waits for that with
   // RetrySoon, because its sender has done nothing that would explain a refusal.
   [[nodiscard]] bool IsBeingMoved(std::string_view name) const;
-  void RetrySoon(absl::AnyInvocable<void(const absl::StatusOr<Controller*>&)> retry);
+  template <class Request, class Answer>
+  void RetrySoon(void (Controller::*call)(Request, Answer), Request request, Answer answer) {
+    auto retry = [self = self_, call, request = std::move(request),
+                  answer = std::move(answer)]() mutable {
+      if (*self == nullptr)
+        return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+      ((*self)->*call)(std::move(request), std::move(answer));
+    };
+    metadata_.shard().RunAt(clock_.Now() + kLedInterval, std::move(retry));
+  }
 
   // How long a new topic is waited for until it has leaders: so many times.
   static constexpr Nanos kLedInterval = 5 * kMillisecond;

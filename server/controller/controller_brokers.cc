@@ -224,17 +224,11 @@ void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
 absl::Status Controller::CheckEnoughStay(const Brokers& brokers) const {
   size_t active = 0;
   for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
-  for (std::string after;;) {
-    const auto page = catalogue_.List(after, 1000);
-    for (const TopicRef& topic : page)
-      if (topic->replication_factor > active && !IsInternalTopic(topic->name))
-        return MakeError(
-            Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
-            topic->replication_factor, " replicas, and only ", active,
-            " brokers would stay: add a broker first, or lower its replication factor");
-    if (page.empty()) break;
-    after = page.back()->name;
-  }
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
+    if (topic->replication_factor > active && !IsInternalTopic(topic->name))
+      return MakeError(Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
+                       topic->replication_factor, " replicas, and only ", active,
+                       " brokers would stay: add a broker first, or lower its replication factor");
   return active > 0 ? absl::OkStatus()
                     : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
 }

@@ -55,16 +55,12 @@ absl::Status Controller::CheckReturn(const CheckLossRequest& request) const {
 std::map<GroupId, GroupCopies> Controller::GroupsOn(NodeId node) const {
   std::map<GroupId, GroupCopies> out;
   out[kMetadataGroup].group = kMetadataGroup;
-  for (std::string after;;) {
-    const auto page = catalogue_.List(after, 1000);
-    if (page.empty()) return out;
-    for (const TopicRef& topic : page)
-      for (const PartitionPlacement& placement : topic->partitions)
-        for (const auto* list : {&placement.replicas, &placement.leaving})
-          for (const PlacedReplica& placed : *list)
-            if (placed.replica.node == node) out[placement.group].group = placement.group;
-    after = page.back()->name;
-  }
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
+    for (const PartitionPlacement& placement : topic->partitions)
+      for (const auto* list : {&placement.replicas, &placement.leaving})
+        for (const PlacedReplica& placed : *list)
+          if (placed.replica.node == node) out[placement.group].group = placement.group;
+  return out;
 }
 
 void Controller::CheckLoss(const CheckLossRequest& request, LossDone done) const {

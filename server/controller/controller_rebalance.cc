@@ -23,13 +23,8 @@ void Controller::Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply
   if (absl::Status status = CheckRebalance(request); !status.ok()) return reply(std::move(status));
   // Without the sizes, the plan would be empty, and a client would take that for the end.
   if (request.controls() ? rebalancer_.MustWait(request, [this](TopicId id) { return IsBusy(id); })
-                         : !load_.settled()) {
-    return RetrySoon([request = std::move(request),
-                      reply = std::move(reply)](const absl::StatusOr<Controller*>& self) mutable {
-      if (!self.ok()) return reply(self.status());
-      (*self)->Rebalance(std::move(request), std::move(reply));
-    });
-  }
+                         : !load_.settled())
+    return RetrySoon(&Controller::Rebalance, std::move(request), std::move(reply));
   if (!request.controls()) {
     if (!request.dry_run) rebalancer_.Start();
     return reply(rebalancer_.Describe());
@@ -56,13 +51,8 @@ void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitions
   absl::Status status = CheckDeciding();
   if (status.ok()) status = catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "a pin");
   if (!status.ok()) return reply(std::move(status));
-  if (IsBeingMoved(request.topic)) {
-    return RetrySoon([request = std::move(request),
-                      reply = std::move(reply)](const absl::StatusOr<Controller*>& self) mutable {
-      if (!self.ok()) return reply(self.status());
-      (*self)->PinPartitions(std::move(request), std::move(reply));
-    });
-  }
+  if (IsBeingMoved(request.topic))
+    return RetrySoon(&Controller::PinPartitions, std::move(request), std::move(reply));
   const auto found = FindToChange(request.topic, std::nullopt);
   if (!found.ok()) return reply(found.status());
   const TopicEntry& topic = **found;
@@ -105,15 +95,6 @@ void Controller::ProposeOperatorsChoice(TopicId topic, const std::vector<EntityC
 bool Controller::IsBeingMoved(std::string_view name) const {
   const TopicRef topic = catalogue_.Find(name);
   return topic && mover_->IsChanging(topic->id) && CheckDeciding().ok();
-}
-
-void Controller::RetrySoon(absl::AnyInvocable<void(const absl::StatusOr<Controller*>&)> retry) {
-  metadata_.shard().RunAt(
-      clock_.Now() + kLedInterval, [self = self_, retry = std::move(retry)]() mutable {
-        if (*self == nullptr)
-          return retry(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-        retry(*self);
-      });
 }
 
 }  // namespace varve::server

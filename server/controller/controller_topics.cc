@@ -260,10 +260,13 @@ absl::StatusOr<TopicRef> Controller::FindToChange(const std::string& name,
   return topic;
 }
 
+absl::Status Controller::CheckUserTopic(std::string_view name) const {
+  VARVE_RETURN_IF_ERROR(CheckDeciding());
+  return CheckNotInternal(name);
+}
+
 void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  if (absl::Status status = CheckNotInternal(request.name); !status.ok())
-    return done(std::move(status));
+  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
   const auto topic = FindToChange(request.name, request.id);
   if (!topic.ok()) return done(topic.status());
   auto altered = std::make_shared<TopicEntry>(**topic);
@@ -309,9 +312,7 @@ void Controller::ProposeAlteration(TopicId id, std::vector<EntityChange> changes
 }
 
 void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  if (absl::Status status = CheckNotInternal(request.name); !status.ok())
-    return done(std::move(status));
+  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
   const auto found = FindToChange(request.name, request.id);
   if (!found.ok()) return done(found.status());
   if ((*found)->mirrored && !request.by_mirror) return done(MirroredTopicError(**found));
@@ -344,21 +345,14 @@ void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
 }
 
 void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  if (absl::Status status = CheckNotInternal(request.name); !status.ok())
-    return done(std::move(status));
+  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
   const TopicRef topic = catalogue_.Find(request.name);
   if (!topic || (request.id && *request.id != topic->id))
     return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name, "\"",
                           topic ? " has another id" : " does not exist"));
   // What is under way may place replicas of which this decision knows nothing.
-  if (altering_.contains(topic->id) || mover_->IsChanging(topic->id)) {
-    return RetrySoon([request = std::move(request),
-                      done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
-      if (!self.ok()) return done(self.status());
-      (*self)->DeleteTopic(std::move(request), std::move(done));
-    });
-  }
+  if (altering_.contains(topic->id) || mover_->IsChanging(topic->id))
+    return RetrySoon(&Controller::DeleteTopic, std::move(request), std::move(done));
   deleting_.insert(topic->id);
   std::vector<EntityChange> changes;
   const WallTime now = clock_.Wall();
@@ -391,13 +385,8 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
 
 void Controller::Execute(ForwardRequest request, TopicDone done) {
   if (IsBeingMoved(AlteredTopicOf(request)) || WaitsForTopicDefaults(request) ||
-      WaitsForLoads(request)) {
-    return RetrySoon([request = std::move(request),
-                      done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
-      if (!self.ok()) return done(self.status());
-      (*self)->Execute(std::move(request), std::move(done));
-    });
-  }
+      WaitsForLoads(request))
+    return RetrySoon(&Controller::Execute, std::move(request), std::move(done));
   if (auto* create = std::get_if<CreateTopicRequest>(&request))
     return CreateTopic(std::move(*create), std::move(done));
   if (auto* alter = std::get_if<AlterTopicRequest>(&request))
