@@ -1,7 +1,6 @@
 #include "server/api/share_group_service.h"
 
 #include <optional>
-#include <utility>
 
 #include "common/base/error.h"
 

@@ -8,7 +8,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 #include "absl/status/status.h"
 #include "server/api/cluster_admin_messages.h"
 

@@ -1,7 +1,6 @@
 #include "server/cluster/tier_settings.h"
 
 #include <algorithm>
-#include <string>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"

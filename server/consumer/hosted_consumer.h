@@ -3,7 +3,6 @@
 #define VARVE_SERVER_CONSUMER_HOSTED_CONSUMER_H_
 
 #include <memory>
-#include <optional>
 #include <utility>
 #include <vector>
 

@@ -1,8 +1,5 @@
 #include "server/controller/lost_replicas.h"
 
-#include <algorithm>
-#include <vector>
-
 #include "common/base/strings.h"
 #include "server/cluster/new_history.h"
 

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_SECURITY_AUDIT_TEXTS_H_
 
 #include <string>
-#include <vector>
 
 #include "server/api/security_service.h"
 

@@ -1,7 +1,5 @@
 #include "server/security/broker_security.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_split.h"
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"

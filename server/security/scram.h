@@ -4,7 +4,6 @@
 #define VARVE_SERVER_SECURITY_SCRAM_H_
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_DOWNLOAD_CACHE_H_
 
 #include <deque>
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_SEGMENT_UPLOADER_H_
 
 #include <map>
-#include <memory>
 #include <string>
 #include <vector>
 

@@ -1,7 +1,6 @@
 #include "server/object_storage/backup/generations.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "server/cluster/catalogue.h"

@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOADER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOADER_H_
 
-#include <optional>
 #include <vector>
 
 #include "server/api/broker_service.h"

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_CLUSTER_RESTORE_H_
 
 #include <optional>
-#include <string>
 #include <vector>
 
 #include "server/object_storage/backup/restore/restore_options.h"

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_QUEUE_RESTORE_H_
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 

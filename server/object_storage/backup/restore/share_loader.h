@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_SHARE_LOADER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_SHARE_LOADER_H_
 
-#include <map>
 #include <set>
 #include <string>
 #include <vector>
