@@ -55,7 +55,6 @@ GroupCoordinator::GroupCoordinator(uint32_t number, Partition& partition,
                static const StateItems kNone;
                return &kNone;
              }}),
-      self_(std::make_shared<GroupCoordinator*>(this)),
       log_("the groups", partition, parts.store, parts.clock, parts.flusher, parts.flush_interval,
            MakeOwner()),
       conditions_(std::make_shared<Partition::ConditionSource>(
@@ -63,14 +62,11 @@ GroupCoordinator::GroupCoordinator(uint32_t number, Partition& partition,
   partition.AddConditionSource(conditions_);
 }
 
-GroupCoordinator::~GroupCoordinator() {
-  *self_ = nullptr;
-  ForgetCounts(counted_);
-}
+GroupCoordinator::~GroupCoordinator() { ForgetCounts(counted_); }
 
 void GroupCoordinator::Stop() {
   Charge(0);
-  partition_.shard().Cancel(timer_);
+  timer_.Cancel();
   gate_.Clear(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
   log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
 }
@@ -288,14 +284,10 @@ void GroupCoordinator::ArmTimer() {
   const GroupCore* core = log_.core();
   const bool waited_for =
       !waiting_.empty() || !classic_.empty() || !waiting_for_transaction_.empty();
-  if (timer_ != TimerId{}) return;
+  if (timer_.armed()) return;
   if (!waited_for && (core == nullptr || (!core->has_members() && !core->expiring()))) return;
   const Nanos interval = waited_for ? kWaitingInterval : kReviewInterval;
-  timer_ = partition_.shard().RunAt(parts_.clock.Now() + interval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->timer_ = {};
-    (*self)->Review();
-  });
+  timer_.Arm(interval, [this] { Review(); });
 }
 
 // Whoever sent a heartbeat that waits for a slow write is not silent. So this asks twice: the

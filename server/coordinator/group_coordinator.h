@@ -19,6 +19,7 @@
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
 #include "server/partition/coordinator.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/producers/transaction_gate.h"
 #include "server/partition/state_machine/decision_log.h"
 
@@ -180,12 +181,11 @@ class GroupCoordinator final : public Coordinator {
   bool transaction_ended_ = false;
   Term permitted_in_;  // where the gate's permits are from
   TransactionGate gate_;
-  TimerId timer_;
+  ShardTimer timer_{partition_.shard(), parts_.clock};
   bool reviewing_ = false;                            // it is asked which sessions have ended
   std::set<std::string> counted_;                     // groups that have cells
   std::map<std::string, MonoTime> unattended_since_;  // groups whose dead letters wait for a member
   size_t charged_ = 0;                                // to BrokerMemory::share_groups
-  std::shared_ptr<GroupCoordinator*> self_;
   Log log_;
   std::shared_ptr<const Partition::ConditionSource> conditions_;
 };

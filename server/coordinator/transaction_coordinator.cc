@@ -54,7 +54,7 @@ TransactionCoordinator::TransactionCoordinator(Partition& partition,
 TransactionCoordinator::~TransactionCoordinator() { *self_ = nullptr; }
 
 void TransactionCoordinator::Stop() {
-  partition_.shard().Cancel(timer_);
+  timer_.Cancel();
   log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
 }
 
@@ -261,15 +261,11 @@ void TransactionCoordinator::OnMarked(const MissingMarker& missing, const absl::
 
 // A coordinator without open transactions has no timer.
 void TransactionCoordinator::ArmTimer(const TransactionCore* core) {
-  if (timer_ != TimerId{}) return;
+  if (timer_.armed()) return;
   const bool busy = !waiting_.empty() || !sent_.empty() || (core != nullptr && core->expiring());
   if (!busy && (core == nullptr || !core->has_open())) return;
   const Nanos interval = busy ? kCompletingInterval : kOverdueInterval;
-  timer_ = partition_.shard().RunAt(parts_.clock.Now() + interval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->timer_ = {};
-    (*self)->log_.Work();
-  });
+  timer_.Arm(interval, [this] { log_.Work(); });
 }
 
 void TransactionCoordinator::AddTo(PartitionCensus* census) const {

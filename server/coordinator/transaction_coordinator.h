@@ -19,6 +19,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/partition/coordinator.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/decision_log.h"
 #include "server/transactions/marker_holds.h"
 #include "server/transactions/transaction_core.h"
@@ -126,7 +127,7 @@ class TransactionCoordinator final : public Coordinator {
   using Receiver = std::tuple<ProducerPair, uint64_t, TopicPartition>;  // with the decision number
   std::map<Receiver, MonoTime> sent_;  // markers: under way, or not to be sent again before
   MarkerHolds holds_;
-  TimerId timer_;
+  ShardTimer timer_{partition_.shard(), parts_.clock};
   size_t opening_ = 0;     // unanswered calls of Open, each of which may take a producer id
   bool fetching_ = false;  // a producer id to keep
   std::shared_ptr<TransactionCoordinator*> self_;

@@ -50,7 +50,7 @@ void LogPuller::Pull(ReplicaId from, Index first, Index last, bool with_state,
 
 void LogPuller::Cancel() {
   ++token_;
-  shard_.Cancel(std::exchange(timer_, TimerId{}));
+  timer_.Cancel();
   staged_.reset();
   done_ = nullptr;
   staging_ = false;
@@ -71,11 +71,7 @@ raft::PieceMessage LogPuller::Question() const {
 void LogPuller::AskWhenDue() {
   if (clock_.Now() >= due_) return Ask(kPatience);
   ++token_;  // a question that was repeated may be answered again meanwhile
-  timer_ = shard_.RunAt(due_, [self = self_, token = token_] {
-    if (*self == nullptr || (*self)->token_ != token) return;
-    (*self)->timer_ = TimerId{};
-    (*self)->Ask(kPatience);
-  });
+  timer_.Arm(due_ - clock_.Now(), [this] { Ask(kPatience); });
 }
 
 void LogPuller::Ask(Nanos repeat_after) {
@@ -85,19 +81,16 @@ void LogPuller::Ask(Nanos repeat_after) {
 
 void LogPuller::Send(Nanos repeat_after, MonoTime give_up) {
   peers_.SendPiece(Question());
-  const MonoTime next = std::min(clock_.Now() + repeat_after, give_up);
-  timer_ = shard_.RunAt(next, [self = self_, token = token_, repeat_after, give_up] {
-    if (*self == nullptr || (*self)->token_ != token) return;
-    (*self)->timer_ = TimerId{};
-    if ((*self)->clock_.Now() < give_up) return (*self)->Send(2 * repeat_after, give_up);
-    (*self)->Finish(token, MakeError(Reason::DEADLINE_EXCEEDED, "replica ", (*self)->from_.node,
-                                     " sent nothing in time"));
+  timer_.Arm(std::min(repeat_after, give_up - clock_.Now()), [this, repeat_after, give_up] {
+    if (clock_.Now() < give_up) return Send(2 * repeat_after, give_up);
+    Finish(token_,
+           MakeError(Reason::DEADLINE_EXCEEDED, "replica ", from_.node, " sent nothing in time"));
   });
 }
 
 void LogPuller::OnPiece(raft::Piece piece) {
   if (!pulling() || staging_ || piece.token != token_ || piece.from_replica != from_) return;
-  shard_.Cancel(std::exchange(timer_, TimerId{}));
+  timer_.Cancel();
   if (piece.entries.empty() || piece.entries.front().header.first_index != next_ ||
       piece.entries.back().header.last_index > last_)
     return Finish(token_, MakeError(Reason::OFFSET_NOT_AVAILABLE, "replica ", from_.node,
@@ -136,7 +129,7 @@ void LogPuller::OnStaged(uint64_t token, const absl::Status& status) {
 void LogPuller::OnStatePiece(raft::StatePiece piece) {
   const bool asked = pulling() && !staging_ && next_ > last_ && with_state_;
   if (!asked || piece.token != token_ || piece.from_replica != from_) return;
-  shard_.Cancel(std::exchange(timer_, TimerId{}));
+  timer_.Cancel();
   if (piece.from != state_of_ || piece.position != state_.size()) state_.clear();
   state_of_ = piece.from;
   const bool usable = piece.from >= first_ && piece.from <= last_ && piece.total <= kMaxStateBytes;

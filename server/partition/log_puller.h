@@ -10,6 +10,7 @@
 #include "common/env/executor.h"
 #include "raft/shell/group_peers.h"
 #include "server/cluster/replication_throttle.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/recovery_pace.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
@@ -72,7 +73,7 @@ class LogPuller {
   uint64_t staged_bytes_ = 0;
   std::unique_ptr<storage::StagedLog> staged_;  // null: no pull
   Done done_;
-  TimerId timer_;
+  ShardTimer timer_{shard_, clock_};
   std::shared_ptr<LogPuller*> self_;
 };
 

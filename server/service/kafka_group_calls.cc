@@ -285,9 +285,9 @@ void KafkaGroupCalls::Sync(RequestContext context, ClassicSyncRequest request,
 void KafkaGroupCalls::Heartbeat(RequestContext context, ClassicHeartbeatRequest request,
                                 Reply<ClassicHeartbeatReply> reply) {
   KafkaGroupCall call{Rpc::kHeartbeat, request.group};
-  GroupCoordinator::Decide<ClassicHeartbeatReply> decide =
-      [request = std::move(request)](
-          GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ClassicHeartbeatReply> {
+  auto decide = [request = std::move(request)](
+                    GroupCore& core,
+                    const GroupTimes& times) -> absl::StatusOr<ClassicHeartbeatReply> {
     VARVE_RETURN_IF_ERROR(HandleClassicBeat(core, times.now, request));
     return ClassicHeartbeatReply{};
   };
@@ -300,10 +300,9 @@ void KafkaGroupCalls::Heartbeat(RequestContext context, ClassicHeartbeatRequest 
 void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
                             Reply<ClassicLeaveReply> reply) {
   KafkaGroupCall call{Rpc::kLeaveGroup, request.group, 0, CheckKafkaItems(request.members.size())};
-  GroupCoordinator::Decide<ClassicLeaveReply> decide =
-      [request = std::move(request)](GroupCore& core, const GroupTimes& times) {
-        return HandleClassicLeave(core, times.now, request);
-      };
+  auto decide = [request = std::move(request)](GroupCore& core, const GroupTimes& times) {
+    return HandleClassicLeave(core, times.now, request);
+  };
   Route(context, std::move(call), std::move(reply),
         [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
           coordinator.AskClassic<ClassicLeaveReply>(0, std::move(decide), std::move(answer));
@@ -391,9 +390,8 @@ void KafkaGroupCalls::FetchOffsets(RequestContext context, KafkaFetchOffsetsRequ
                        visible.KeepTopics(&answer->offsets);
                      });
   }
-  GroupCoordinator::Decide<FetchOffsetsReply> decide = [&catalogue = parts_.catalogue,
-                                                        request = std::move(request)](
-                                                           GroupCore& core, const GroupTimes&) {
+  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](GroupCore& core,
+                                                                              const GroupTimes&) {
     core.Confirm();
     return FetchForKafka(catalogue, core, request);
   };
@@ -415,9 +413,10 @@ void KafkaGroupCalls::DeleteOffsets(RequestContext context, DeleteOffsetsRequest
                       items == 0 ? absl::OkStatus() : CheckItemCount(items)};
   for (const TopicPartitions& named : request.topics) call.topics.insert(named.topic);
   const size_t bytes = call.bytes;
-  GroupCoordinator::Decide<CommitOffsetsReply> decide =
-      [&catalogue = parts_.catalogue, request = std::move(request)](
-          GroupCore& core, const GroupTimes&) { return DeleteForKafka(catalogue, core, request); };
+  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](GroupCore& core,
+                                                                              const GroupTimes&) {
+    return DeleteForKafka(catalogue, core, request);
+  };
   Route(context, std::move(call), std::move(reply),
         [bytes, decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
           coordinator.Ask<CommitOffsetsReply>(bytes, std::move(decide), std::move(answer));
