@@ -125,11 +125,7 @@ void Admin::CreateTopicAsync(const NewTopic& topic, Callback<TopicDescription> d
   request.mutable_config()->set_max_batch_bytes(topic.settings.max_batch_bytes);
   request.mutable_config()->set_segment_bytes(topic.settings.segment_bytes);
   request.set_validate_only(topic.validate_only);
-  for (const TopicSetting& setting : topic.named_settings) {
-    wire::TopicSetting* to = request.add_settings();
-    to->set_name(setting.name);
-    to->set_value(setting.value);
-  }
+  client::SettingsToWire(topic.named_settings, request.mutable_settings());
   Ask<wire::CreateTopicReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/CreateTopic",
                               std::move(request), std::move(done), TopicOf<wire::CreateTopicReply>);
 }
@@ -160,11 +156,7 @@ void Admin::AlterTopicAsync(std::string_view name, const std::vector<TopicSettin
                             Callback<TopicDescription> done) {
   wire::AlterTopicRequest request;
   request.set_name(std::string(name));
-  for (const TopicSetting& setting : set) {
-    wire::TopicSetting* to = request.add_set();
-    to->set_name(setting.name);
-    to->set_value(setting.value);
-  }
+  client::SettingsToWire(set, request.mutable_set());
   for (const std::string& setting : unset) request.add_unset(setting);
   request.set_validate_only(validate_only);
   Ask<wire::AlterTopicReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/AlterTopic",

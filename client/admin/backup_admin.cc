@@ -16,17 +16,6 @@ namespace {
 constexpr const char* kStoresFeature = "backup_stores";
 constexpr const char* kGenerationsFeature = "backup_generations";
 
-template <class Reply, class Request, class Read>
-auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
-  using R = Result<std::invoke_result_t<Read, const Reply&>>;
-  if (core.executor().InExecutor())
-    return R(Error(Reason::INVALID_REQUEST, "this call blocks, so a callback cannot make it"));
-  return Await<R>(core, core.options().request_timeout, [&](std::function<void(R)> done) {
-    Ask<Reply>(core, kind, StrCat("/varve.v1.BackupService/", method), std::move(request),
-               std::move(done), read);
-  });
-}
-
 varve::RestorePoint ReadPoint(const wire::RestorePoint& in) {
   return {in.time_ms(),
           in.complete(),
@@ -38,8 +27,8 @@ varve::RestorePoint ReadPoint(const wire::RestorePoint& in) {
 template <class Reply, class Request>
 Result<varve::RestorePoint> AskForPoint(ClientCore& core, CallKind kind, std::string_view method,
                                         Request request) {
-  return Perform<Reply>(core, kind, method, std::move(request),
-                        [](const Reply& reply) { return ReadPoint(reply.point()); });
+  return AwaitCall<Reply>(core, kind, StrCat("BackupService/", method), std::move(request),
+                          [](const Reply& reply) { return ReadPoint(reply.point()); });
 }
 
 Status WriteSource(const varve::RestoreSource& source, wire::RestoreSource* out) {
@@ -79,8 +68,8 @@ Result<RestoredTopic> AskForTopic(ClientCore& core, const TopicToRestore& topic,
   request.set_new_name(topic.new_name);
   request.set_time_ms(topic.time_ms);
   if (Status status = WriteOptions(options, &request); !status.ok()) return status;
-  return Perform<wire::RestoreTopicReply>(
-      core, CallKind::kWrite, "RestoreTopic", std::move(request),
+  return AwaitCall<wire::RestoreTopicReply>(
+      core, CallKind::kWrite, "BackupService/RestoreTopic", std::move(request),
       [](const wire::RestoreTopicReply& reply) {
         return RestoredTopic{ReadPoint(reply.point()),
                              {reply.losses().begin(), reply.losses().end()},
@@ -100,8 +89,8 @@ Result<RestoredQueue> AskForQueue(ClientCore& core, const QueueToRestore& queue)
   request.set_time_ms(queue.time_ms);
   if (Status status = WriteSource(queue.source, request.mutable_source()); !status.ok())
     return status;
-  return Perform<wire::RestoreQueueReply>(
-      core, CallKind::kWrite, "RestoreQueue", std::move(request),
+  return AwaitCall<wire::RestoreQueueReply>(
+      core, CallKind::kWrite, "BackupService/RestoreQueue", std::move(request),
       [](const wire::RestoreQueueReply& reply) {
         return RestoredQueue{ReadPoint(reply.point()),
                              reply.messages(),
@@ -156,8 +145,8 @@ Result<std::vector<BackupGeneration>> BackupAdmin::ListOtherGenerations() {
   wire::ListRestorePointsRequest request;
   request.set_other_generations(true);
   request.add_required_features(client::backup_wire::kGenerationsFeature);
-  return client::backup_wire::Perform<wire::ListRestorePointsReply>(
-      *core_, client::CallKind::kRead, "ListRestorePoints", std::move(request),
+  return client::AwaitCall<wire::ListRestorePointsReply>(
+      *core_, client::CallKind::kRead, "BackupService/ListRestorePoints", std::move(request),
       [](const wire::ListRestorePointsReply& reply) {
         std::vector<BackupGeneration> out;
         for (const wire::BackupGeneration& one : reply.other_generations())
@@ -175,8 +164,8 @@ Result<BackupDescription> BackupAdmin::ListRestorePoints(uint32_t limit) {
 Result<BackupReport> BackupAdmin::DescribeBackup(uint32_t limit) {
   wire::ListRestorePointsRequest request;
   request.set_limit(limit);
-  return client::backup_wire::Perform<wire::ListRestorePointsReply>(
-      *core_, client::CallKind::kRead, "ListRestorePoints", std::move(request),
+  return client::AwaitCall<wire::ListRestorePointsReply>(
+      *core_, client::CallKind::kRead, "BackupService/ListRestorePoints", std::move(request),
       [](const wire::ListRestorePointsReply& reply) {
         BackupReport out{{reply.store_url(), reply.generation(), reply.failure(), {}},
                          {reply.damaged_times_ms().begin(), reply.damaged_times_ms().end()},

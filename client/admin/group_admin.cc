@@ -148,11 +148,7 @@ void Admin::AlterGroupConfigAsync(std::string_view group, const std::vector<Grou
   wire::AlterGroupConfigRequest request;
   request.set_group(std::string(group));
   request.set_validate_only(validate_only);
-  for (const GroupSetting& setting : set) {
-    wire::GroupSetting* added = request.add_set();
-    added->set_name(setting.name);
-    added->set_value(setting.value);
-  }
+  client::SettingsToWire(set, request.mutable_set());
   for (const std::string& name : unset) request.add_unset(name);
   Ask<wire::AlterGroupConfigReply>(*core_, validate_only ? CallKind::kRead : CallKind::kWrite,
                                    "/varve.v1.GroupService/AlterGroupConfig", std::move(request),

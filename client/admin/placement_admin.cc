@@ -15,15 +15,6 @@ namespace {
 // An older broker would ignore the fields of this feature, and do something else.
 constexpr char kClusterControl[] = "cluster_control";
 
-template <class T, class Reply, class Request>
-Result<T> AskClusterService(client::ClientCore& core, client::CallKind kind, const char* method,
-                            const Request& request, T (*read)(const Reply&)) {
-  return client::Await<Result<T>>(core, core.options().request_timeout, [&](auto done) {
-    client::Ask<Reply>(core, kind, std::string("/varve.v1.ClusterService/") + method, request,
-                       std::function<void(Result<T>)>(std::move(done)), read);
-  });
-}
-
 std::vector<ClusterMember> ClusterMembersOf(const client::wire::GetClusterReply& reply) {
   std::vector<ClusterMember> out;
   out.reserve(static_cast<size_t>(reply.brokers_size()));
@@ -104,7 +95,8 @@ Result<uint32_t> SetPins(client::ClientCore& core, std::string_view topic,
   request.set_topic(std::string(topic));
   for (const uint32_t partition : partitions) request.add_partitions(partition);
   request.set_release(release);
-  return AskClusterService(core, client::CallKind::kWrite, "PinPartitions", request, ChangedPinsOf);
+  return client::AwaitCall<client::wire::PinPartitionsReply>(
+      core, client::CallKind::kWrite, "ClusterService/PinPartitions", request, ChangedPinsOf);
 }
 
 }  // namespace
@@ -119,8 +111,9 @@ Result<std::vector<BrokerRegistration>> PlacementAdmin::ListBrokers() {
 }
 
 Result<std::vector<ClusterMember>> PlacementAdmin::ListMembers() {
-  return AskClusterService(*core_, client::CallKind::kRead, "GetCluster",
-                           client::wire::GetClusterRequest(), ClusterMembersOf);
+  return client::AwaitCall<client::wire::GetClusterReply>(
+      *core_, client::CallKind::kRead, "ClusterService/GetCluster",
+      client::wire::GetClusterRequest(), ClusterMembersOf);
 }
 
 Status PlacementAdmin::SetMaintenance(uint32_t node, bool on) {
@@ -128,10 +121,9 @@ Status PlacementAdmin::SetMaintenance(uint32_t node, bool on) {
   request.set_node(node);
   request.set_maintenance(on);
   request.add_required_features(kClusterControl);
-  return AskClusterService(
-             *core_, client::CallKind::kWrite, "SetBrokerDuty", request,
-             +[](const client::wire::SetBrokerDutyReply&) { return true; })
-      .status();
+  return client::AwaitCall<client::wire::SetBrokerDutyReply>(
+      *core_, client::CallKind::kWrite, "ClusterService/SetBrokerDuty", request,
+      [](const auto&) { return Status(); });
 }
 
 Result<RebalanceStatus> PlacementAdmin::DescribeRebalance() {
@@ -143,8 +135,8 @@ Result<RebalanceStatus> PlacementAdmin::StartRebalance() { return PlanOnly(Contr
 Result<RebalanceProgress> PlacementAdmin::DescribeRebalanceProgress() {
   client::wire::RebalanceRequest request;
   request.set_dry_run(true);
-  return AskClusterService(*core_, client::CallKind::kRead, "Rebalance", request,
-                           RebalanceProgressOf);
+  return client::AwaitCall<client::wire::RebalanceReply>(
+      *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceProgressOf);
 }
 
 Result<RebalanceProgress> PlacementAdmin::ControlRebalance(const RebalanceOrder& order) {
@@ -153,8 +145,8 @@ Result<RebalanceProgress> PlacementAdmin::ControlRebalance(const RebalanceOrder&
   if (order.rate) request.set_rate(*order.rate);
   if (order.max_disk_use) request.set_max_disk_use(*order.max_disk_use);
   if (!order.only_starts()) request.add_required_features(kClusterControl);
-  return AskClusterService(*core_, client::CallKind::kWrite, "Rebalance", request,
-                           RebalanceProgressOf);
+  return client::AwaitCall<client::wire::RebalanceReply>(
+      *core_, client::CallKind::kWrite, "ClusterService/Rebalance", request, RebalanceProgressOf);
 }
 
 Result<uint32_t> PlacementAdmin::PinPartitions(std::string_view topic,

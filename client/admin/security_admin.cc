@@ -15,18 +15,6 @@ namespace varve {
 namespace client::security_wire {
 namespace {
 
-template <class Reply, class Request, class Read>
-auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
-  using Value = std::invoke_result_t<Read, const Reply&>;
-  using R = std::conditional_t<std::is_same_v<Value, Status>, Status, Result<Value>>;
-  if (core.executor().InExecutor())
-    return R(Error(Reason::INVALID_REQUEST, "this call blocks, so a callback cannot make it"));
-  return Await<R>(core, core.options().request_timeout, [&](std::function<void(R)> done) {
-    Ask<Reply>(core, kind, StrCat("/varve.v1.SecurityService/", method), std::move(request),
-               std::move(done), read);
-  });
-}
-
 Status CheckTexts(std::string_view what, std::initializer_list<std::optional<std::string>> texts) {
   for (const std::optional<std::string>& text : texts)
     if (text && !IsUtf8(*text)) return CheckUtf8(what, *text);
@@ -103,9 +91,9 @@ Status Fill(const AclSelector& from, Request& request, wire::AclFilter* to) {
 }
 
 Result<std::vector<UserDescription>> Users(ClientCore& core, wire::ListUsersRequest request) {
-  return Perform<wire::ListUsersReply>(
-      core, CallKind::kRead, "ListUsers", std::move(request),
-      [](const wire::ListUsersReply& reply) { return Each(reply.users(), UserOf); });
+  return AwaitCall<wire::ListUsersReply>(
+      core, CallKind::kRead, "SecurityService/ListUsers", std::move(request),
+      [](const auto& reply) { return Each(reply.users(), UserOf); });
 }
 
 }  // namespace
@@ -113,8 +101,8 @@ Result<std::vector<UserDescription>> Users(ClientCore& core, wire::ListUsersRequ
 
 inline namespace v0 {
 
+using client::AwaitCall;
 using client::CallKind;
-using client::security_wire::Perform;
 namespace security_wire = client::security_wire;
 namespace wire = client::wire;
 
@@ -128,9 +116,9 @@ Result<UserDescription> SecurityAdmin::CreateUser(const NewUser& user) {
   request.set_user(user.name);
   if (user.password) request.set_password(*user.password);
   request.set_super_user(user.super_user);
-  return Perform<wire::CreateUserReply>(
-      *core_, CallKind::kWrite, "CreateUser", std::move(request),
-      [](const wire::CreateUserReply& reply) { return security_wire::UserOf(reply.user()); });
+  return AwaitCall<wire::CreateUserReply>(
+      *core_, CallKind::kWrite, "SecurityService/CreateUser", std::move(request),
+      [](const auto& reply) { return security_wire::UserOf(reply.user()); });
 }
 
 Result<UserDescription> SecurityAdmin::AlterUser(std::string_view name, const UserChange& change) {
@@ -145,17 +133,17 @@ Result<UserDescription> SecurityAdmin::AlterUser(std::string_view name, const Us
   if (change.remove_credential) request.set_remove_credential(*change.remove_credential);
   request.set_remove_old_credentials(change.remove_old_credentials);
   if (change.super_user) request.set_super_user(*change.super_user);
-  return Perform<wire::AlterUserReply>(
-      *core_, CallKind::kWrite, "AlterUser", std::move(request),
-      [](const wire::AlterUserReply& reply) { return security_wire::UserOf(reply.user()); });
+  return AwaitCall<wire::AlterUserReply>(
+      *core_, CallKind::kWrite, "SecurityService/AlterUser", std::move(request),
+      [](const auto& reply) { return security_wire::UserOf(reply.user()); });
 }
 
 Status SecurityAdmin::DeleteUser(std::string_view name) {
   if (Status status = client::CheckUtf8("the user name", name); !status.ok()) return status;
   wire::DeleteUserRequest request;
   request.set_user(std::string(name));
-  return Perform<wire::DeleteUserReply>(*core_, CallKind::kWrite, "DeleteUser", std::move(request),
-                                        [](const wire::DeleteUserReply&) { return Status(); });
+  return AwaitCall<wire::DeleteUserReply>(*core_, CallKind::kWrite, "SecurityService/DeleteUser",
+                                          std::move(request), [](const auto&) { return Status(); });
 }
 
 Result<UserDescription> SecurityAdmin::GetUser(std::string_view name) {
@@ -191,8 +179,8 @@ Status SecurityAdmin::CreateAcls(const std::vector<AclEntry>& acls) {
     if (security_wire::IsNamedVirtualHost(acl.virtual_host))
       security_wire::RequireVirtualHosts(request);
   }
-  return Perform<wire::CreateAclsReply>(*core_, CallKind::kWrite, "CreateAcls", std::move(request),
-                                        [](const wire::CreateAclsReply&) { return Status(); });
+  return AwaitCall<wire::CreateAclsReply>(*core_, CallKind::kWrite, "SecurityService/CreateAcls",
+                                          std::move(request), [](const auto&) { return Status(); });
 }
 
 Result<std::vector<AclEntry>> SecurityAdmin::DeleteAcls(const std::vector<AclSelector>& selectors) {
@@ -201,11 +189,9 @@ Result<std::vector<AclEntry>> SecurityAdmin::DeleteAcls(const std::vector<AclSel
     if (Status status = security_wire::Fill(selector, request, request.add_filters()); !status.ok())
       return status;
   }
-  return Perform<wire::DeleteAclsReply>(*core_, CallKind::kWrite, "DeleteAcls", std::move(request),
-                                        [](const wire::DeleteAclsReply& reply) {
-                                          return security_wire::Each(reply.deleted(),
-                                                                     security_wire::AclOf);
-                                        });
+  return AwaitCall<wire::DeleteAclsReply>(
+      *core_, CallKind::kWrite, "SecurityService/DeleteAcls", std::move(request),
+      [](const auto& reply) { return security_wire::Each(reply.deleted(), security_wire::AclOf); });
 }
 
 Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selector) {
@@ -213,11 +199,9 @@ Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selecto
   if (Status status = security_wire::Fill(selector, request, request.mutable_filter());
       !status.ok())
     return status;
-  return Perform<wire::ListAclsReply>(*core_, CallKind::kRead, "ListAcls", std::move(request),
-                                      [](const wire::ListAclsReply& reply) {
-                                        return security_wire::Each(reply.acls(),
-                                                                   security_wire::AclOf);
-                                      });
+  return AwaitCall<wire::ListAclsReply>(
+      *core_, CallKind::kRead, "SecurityService/ListAcls", std::move(request),
+      [](const auto& reply) { return security_wire::Each(reply.acls(), security_wire::AclOf); });
 }
 
 Result<UserQuota> SecurityAdmin::AlterQuota(std::string_view user, const QuotaChange& change) {
@@ -241,36 +225,36 @@ Result<ClientQuota> SecurityAdmin::AlterClientQuota(std::string_view user,
     request.set_consume_bytes_per_second(*change.consume_bytes_per_second);
   if (change.connections) request.set_connections(*change.connections);
   request.set_validate_only(change.validate_only);
-  return Perform<wire::AlterQuotaReply>(*core_, CallKind::kWrite, "AlterQuota", std::move(request),
-                                        [](const wire::AlterQuotaReply& reply) {
-                                          return security_wire::ClientQuotaOf(reply.quota());
-                                        });
+  return AwaitCall<wire::AlterQuotaReply>(
+      *core_, CallKind::kWrite, "SecurityService/AlterQuota", std::move(request),
+      [](const auto& reply) { return security_wire::ClientQuotaOf(reply.quota()); });
 }
 
 Result<std::vector<UserQuota>> SecurityAdmin::ListQuotas() {
-  return Perform<wire::ListQuotasReply>(
-      *core_, CallKind::kRead, "ListQuotas", wire::ListQuotasRequest(),
-      [](const wire::ListQuotasReply& reply) {
-        return security_wire::Each(reply.quotas(), security_wire::QuotaOf);
-      });
+  return AwaitCall<wire::ListQuotasReply>(*core_, CallKind::kRead, "SecurityService/ListQuotas",
+                                          wire::ListQuotasRequest(), [](const auto& reply) {
+                                            return security_wire::Each(reply.quotas(),
+                                                                       security_wire::QuotaOf);
+                                          });
 }
 
 Result<std::vector<ClientQuota>> SecurityAdmin::ListClientQuotas() {
   wire::ListQuotasRequest request;
   request.set_with_client_ids(true);
-  return Perform<wire::ListQuotasReply>(*core_, CallKind::kRead, "ListQuotas", std::move(request),
-                                        [](const wire::ListQuotasReply& reply) {
-                                          return security_wire::Each(reply.quotas(),
-                                                                     security_wire::ClientQuotaOf);
-                                        });
+  return AwaitCall<wire::ListQuotasReply>(*core_, CallKind::kRead, "SecurityService/ListQuotas",
+                                          std::move(request), [](const auto& reply) {
+                                            return security_wire::Each(
+                                                reply.quotas(), security_wire::ClientQuotaOf);
+                                          });
 }
 
 Result<LoginDescription> SecurityAdmin::WhoAmI() {
-  return Perform<wire::WhoAmIReply>(
-      *core_, CallKind::kRead, "WhoAmI", wire::WhoAmIRequest(), [](const wire::WhoAmIReply& reply) {
-        return LoginDescription{reply.user(), reply.method(), reply.credential_id(),
-                                reply.super_user(), reply.authentication()};
-      });
+  return AwaitCall<wire::WhoAmIReply>(*core_, CallKind::kRead, "SecurityService/WhoAmI",
+                                      wire::WhoAmIRequest(), [](const auto& reply) {
+                                        return LoginDescription{
+                                            reply.user(), reply.method(), reply.credential_id(),
+                                            reply.super_user(), reply.authentication()};
+                                      });
 }
 
 }  // namespace v0

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "client/core/blocking.h"
 #include "client/core/client_core.h"
 #include "client/core/status_mapping.h"
 
@@ -122,6 +123,30 @@ void Ask(ClientCore& core, CallKind kind, const std::string& method, Request req
          std::function<void(const Status&)> done) {
   Ask<Reply>(core, kind, method, std::move(request), std::function<void(Status)>(std::move(done)),
              [](const Reply&) { return Status(); });
+}
+
+// Makes one request and waits for it. `method` is like "SecurityService/WhoAmI". The result is what
+// `read` makes of the reply, or the error.
+template <class Reply, class Request, class Read>
+auto AwaitCall(ClientCore& core, CallKind kind, std::string_view method, Request request,
+               Read read) {
+  using Value = std::invoke_result_t<Read, const Reply&>;
+  using R = std::conditional_t<std::is_same_v<Value, Status>, Status, Result<Value>>;
+  if (core.executor().InExecutor())
+    return R(Error(Reason::INVALID_REQUEST, "this call blocks, so a callback cannot make it"));
+  return Await<R>(core, core.options().request_timeout, [&](std::function<void(R)> done) {
+    Ask<Reply>(core, kind, StrCat("/varve.v1.", method), std::move(request), std::move(done), read);
+  });
+}
+
+// Appends the names and values of `settings` to a repeated field.
+template <class Settings, class Field>
+void SettingsToWire(const Settings& settings, Field* out) {
+  for (const auto& setting : settings) {
+    auto* added = out->Add();
+    added->set_name(setting.name);
+    added->set_value(setting.value);
+  }
 }
 
 }  // namespace varve::client

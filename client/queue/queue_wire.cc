@@ -44,6 +44,8 @@ QueueValue QueueValueFromWire(const wire::QueueValue& value) {
   return items;
 }
 
+uint64_t AtLeastZero(int64_t value) { return static_cast<uint64_t>(std::max<int64_t>(0, value)); }
+
 std::string OverflowName(QueueOverflow overflow) {
   if (overflow == QueueOverflow::kDropHead) return "drop-head";
   return overflow == QueueOverflow::kRejectPublish ? "reject-publish" : "reject-publish-dlx";
@@ -115,8 +117,7 @@ std::vector<QueueProblem> QueueProblemsFromWire(const wire::QueueStatistics& fro
   std::vector<QueueProblem> problems;
   problems.reserve(static_cast<size_t>(from.problems_size()));
   for (const wire::QueueProblem& problem : from.problems())
-    problems.push_back({problem.code(), problem.cause(),
-                        static_cast<uint64_t>(std::max<int64_t>(0, problem.age_ms()))});
+    problems.push_back({problem.code(), problem.cause(), AtLeastZero(problem.age_ms())});
   return problems;
 }
 
@@ -126,8 +127,8 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
           .unacknowledged = from.unacknowledged(),
           .delayed = from.delayed(),
           .consumers = from.consumers(),
-          .oldest_age_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.oldest_age_ms())),
-          .stalled_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.stalled_ms())),
+          .oldest_age_ms = AtLeastZero(from.oldest_age_ms()),
+          .stalled_ms = AtLeastZero(from.stalled_ms()),
           .published = from.published(),
           .delivered = from.delivered(),
           .redelivered = from.redelivered(),
@@ -139,15 +140,14 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
           .refused = from.refused(),
           .topic_records_lost = from.topic_records_lost(),
           .refused_dead_letters = from.refused_dead_letters(),
-          .refused_dead_letters_ms =
-              static_cast<uint64_t>(std::max<int64_t>(0, from.refused_dead_letters_ms())),
+          .refused_dead_letters_ms = AtLeastZero(from.refused_dead_letters_ms()),
           .dead_letter_refusal = from.dead_letter_refusal(),
           .topic_lag = from.topic_lag(),
-          .topic_lag_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.topic_lag_ms())),
+          .topic_lag_ms = AtLeastZero(from.topic_lag_ms()),
           .problems = QueueProblemsFromWire(from),
           .rates = {from.rates().published(), from.rates().delivered(), from.rates().acknowledged(),
                     from.rates().redelivered()},
-          .idle_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.idle_ms()))};
+          .idle_ms = AtLeastZero(from.idle_ms())};
 }
 
 }  // namespace
@@ -261,7 +261,7 @@ QueueConsumerDescription QueueConsumerFromWire(const wire::QueueConsumer& consum
           .active = consumer.active(),
           .priority = consumer.priority(),
           .unacknowledged = consumer.unacknowledged(),
-          .oldest_held_ms = static_cast<uint64_t>(std::max<int64_t>(0, consumer.oldest_held_ms()))};
+          .oldest_held_ms = AtLeastZero(consumer.oldest_held_ms())};
 }
 
 std::vector<QueueDelivery> DeliveriesFromWire(
