@@ -31,6 +31,11 @@ Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
                timeout.count(), " ms");
 }
 
+Status NotAssignedToMember(Reason reason, const TopicPartition& partition) {
+  return Error(reason, "partition ", partition.partition, " of topic \"", partition.topic,
+               "\" is not assigned to this member");
+}
+
 TopicPartition PartitionOf(const Status& status) {
   const std::string number(status.Detail("partition"));
   return {std::string(status.Detail("topic")),
@@ -49,7 +54,7 @@ int64_t DivergentOffset(const Status& status) {
 
 ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options,
                            ReaderHooks hooks)
-    : core_(std::move(core)),
+    : WeaklyHeld(std::move(core)),
       options_(std::move(options)),
       session_(NewSession()),
       member_name_(MemberName(options_, core_->options().client_id, session_)),
@@ -60,39 +65,23 @@ ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions opt
       returned_(core_->Now()) {}
 
 void ConsumerCore::Start() {
-  const auto weak = weak_from_this();
-  reader_->OnReady([weak] {
-    const std::shared_ptr<ConsumerCore> self = weak.lock();
-    if (self == nullptr) return;
-    std::lock_guard lock(self->mutex_);
-    self->signalled_ = true;
-    self->changed_.notify_all();
-    if (self->has_callback_) self->Post([](ConsumerCore& core) { core.Deliver(); });
-  });
+  reader_->OnReady(IfAlive([](ConsumerCore& self) {
+    std::lock_guard lock(self.mutex_);
+    self.signalled_ = true;
+    self.changed_.notify_all();
+    if (self.has_callback_) self.Post([](ConsumerCore& core) { core.Deliver(); });
+  }));
   reader_->Start();
   reader_->inbox().SetMaxRecords(kDefaultMaxPollRecords);
-  link_ = std::make_shared<CoordinatorLink>(core_, [weak](const Status& trouble) {
-    const std::shared_ptr<ConsumerCore> self = weak.lock();
-    if (self == nullptr) return;
-    std::lock_guard lock(self->mutex_);
-    self->trouble_ = trouble;
-  });
+  const auto on_trouble = [](ConsumerCore& self, const Status& trouble) {
+    std::lock_guard lock(self.mutex_);
+    self.trouble_ = trouble;
+  };
+  link_ = std::make_shared<CoordinatorLink>(core_, IfAlive(on_trouble));
   Post([](ConsumerCore& self) {
     self.SendBeat();
     self.ArmAutoCommit();
     self.WatchTopics(0);
-  });
-}
-
-void ConsumerCore::Post(std::function<void(ConsumerCore&)> task) {
-  core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ConsumerCore> self = weak.lock()) task(*self);
-  });
-}
-
-void ConsumerCore::After(Nanos delay, std::function<void(ConsumerCore&)> task) {
-  core_->RunAfter(delay, [weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ConsumerCore> self = weak.lock()) task(*self);
   });
 }
 
@@ -344,10 +333,7 @@ void ConsumerCore::RunRecordsCallback() {
 // --- What the application asks for
 
 Status ConsumerCore::NotHeld(const TopicPartition& partition) {
-  return WithDetails(
-      Error(Reason::PARTITION_NOT_HELD, "partition ", partition.partition, " of topic \"",
-            std::string_view(partition.topic), "\" is not assigned to this member"),
-      {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+  return WithPartition(NotAssignedToMember(Reason::PARTITION_NOT_HELD, partition), partition);
 }
 
 void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
@@ -423,9 +409,7 @@ void ConsumerCore::OnTransactionEnd(bool committed) {
 
 Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to) {
   std::lock_guard lock(mutex_);
-  if (!member_.Seek(partition, to))
-    return Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
-                 std::string_view(partition.topic), "\" is not assigned to this member");
+  if (!member_.Seek(partition, to)) return NotAssignedToMember(Reason::INVALID_REQUEST, partition);
   Changed();
   return {};
 }
@@ -435,8 +419,7 @@ Status ConsumerCore::Pause(const Partitions& partitions, bool paused) {
   Status status;
   for (const TopicPartition& partition : partitions) {
     if (!member_.Pause(partition, paused) && status.ok())
-      status = Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
-                     std::string_view(partition.topic), "\" is not assigned to this member");
+      status = NotAssignedToMember(Reason::INVALID_REQUEST, partition);
   }
   Changed();
   return status;

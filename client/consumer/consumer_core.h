@@ -34,7 +34,7 @@ class HeartbeatReply;
 // turns (Poll, or a task of the executor with a callback) in which it hears of its partitions and
 // gets records; the executor talks to the coordinator. After each change the reader is given the
 // partitions that the member wants to read, so that nothing of another one can be returned.
-class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
+class ConsumerCore : public WeaklyHeld<ConsumerCore> {
  public:
   using Callback = std::function<void(Result<Records>)>;
   using Partitions = std::vector<TopicPartition>;
@@ -73,9 +73,6 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  private:
   using Lock = std::unique_lock<std::mutex>;
   using Search = ConsumerMember::Search;
-
-  void Post(std::function<void(ConsumerCore&)> task);
-  void After(Nanos delay, std::function<void(ConsumerCore&)> task);
 
   Result<Records> TakeTurn(MonoTime deadline);
 
@@ -138,7 +135,6 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Leave();
   void End();
 
-  const std::shared_ptr<ClientCore> core_;
   const ConsumerOptions options_;
   const uint64_t session_;
   const std::string member_name_;

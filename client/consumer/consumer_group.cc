@@ -121,14 +121,12 @@ void ConsumerCore::SendBeat() {
   const Nanos session = ToNanos(options_.session_timeout);
   const Nanos patience = beat_interval_ + std::clamp(session / 10, kSecond / 2, 3 * kSecond);
   auto reply = std::make_shared<wire::HeartbeatReply>();
-  link_->Call(
-      "/varve.v1.GroupService/Heartbeat", request, reply, patience,
-      [weak = weak_from_this(), number = ++beats_, beat, version, reply](const Status& status) {
-        const std::shared_ptr<ConsumerCore> self = weak.lock();
-        if (self == nullptr) return;
-        if (beat.epoch == 0) self->joining_ = false;
-        if (self->OnSubscriptionAnswer(version, status)) self->OnBeat(number, beat, status, *reply);
-      });
+  const auto done = [number = ++beats_, beat, version, reply](ConsumerCore& self,
+                                                              const Status& status) {
+    if (beat.epoch == 0) self.joining_ = false;
+    if (self.OnSubscriptionAnswer(version, status)) self.OnBeat(number, beat, status, *reply);
+  };
+  link_->Call("/varve.v1.GroupService/Heartbeat", request, reply, patience, IfAlive(done));
 }
 
 bool ConsumerCore::OnSubscriptionAnswer(uint64_t version, const Status& status) {
@@ -222,16 +220,14 @@ void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
     }
   }
   auto reply = std::make_shared<wire::CommitOffsetsReply>();
+  const auto done = [membership, commit, reply, began = core_->Now()](ConsumerCore& self,
+                                                                      const Status& status) {
+    if (status.ok())
+      self.core_->latencies().Record(LatencyOf::kOffsetCommit, self.core_->Now() - began);
+    self.OnCommit(membership, commit, status, *reply);
+  };
   link_->Call("/varve.v1.GroupService/CommitOffsets", request, reply, kCommitPatience,
-              [weak = weak_from_this(), membership, commit, reply,
-               began = core_->Now()](const Status& status) {
-                const std::shared_ptr<ConsumerCore> self = weak.lock();
-                if (self == nullptr) return;
-                if (status.ok())
-                  self->core_->latencies().Record(LatencyOf::kOffsetCommit,
-                                                  self->core_->Now() - began);
-                self->OnCommit(membership, commit, status, *reply);
-              });
+              IfAlive(done));
 }
 
 void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& request,
@@ -243,10 +239,8 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
     if (static_cast<int>(i) >= reply.results_size()) {
       results[i] = Error(Reason::INTERNAL, "the broker's reply is missing a result");
     } else if (reply.results(static_cast<int>(i)).has_error()) {
-      const TopicPartition& partition = request.offsets[i].partition;
-      results[i] = WithDetails(
-          FromWire(reply.results(static_cast<int>(i)).error()),
-          {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+      results[i] = WithPartition(FromWire(reply.results(static_cast<int>(i)).error()),
+                                 request.offsets[i].partition);
     }
   }
   if (!std::all_of(results.begin(), results.end(), [](const Status& one) { return one.ok(); })) {
@@ -324,9 +318,7 @@ void ConsumerCore::Leave() {
   request->set_session(session_);
   link_->Call("/varve.v1.GroupService/LeaveGroup", request,
               std::make_shared<wire::LeaveGroupReply>(), kLeavePatience,
-              [weak = weak_from_this()](const Status&) {
-                if (const std::shared_ptr<ConsumerCore> self = weak.lock()) self->End();
-              });
+              IfAlive([](ConsumerCore& self, const Status&) { self.End(); }));
 }
 
 void ConsumerCore::End() {

@@ -66,10 +66,9 @@ void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
   if (asked.empty()) return;
   auto reply = std::make_shared<wire::FetchOffsetsReply>();
   link_->Call("/varve.v1.GroupService/FetchOffsets", request, reply, kPatience,
-              [weak = weak_from_this(), asked, reply](const Status& status) {
-                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
-                  self->OnFetched(asked, status, *reply);
-              });
+              IfAlive([asked, reply](ConsumerCore& self, const Status& status) {
+                self.OnFetched(asked, status, *reply);
+              }));
 }
 
 void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& status,
@@ -165,19 +164,16 @@ void ConsumerCore::FindEndAt(const Search& search, std::optional<int64_t> time_m
 
 void ConsumerCore::Find(const Search& search, const StartPosition& to, Found found) {
   if (to.kind == StartPosition::Kind::kOffset) return found(*this, to);
-  core_->metadata().Refresh(
-      search.partition.topic,
-      [weak = weak_from_this(), search, to, found = std::move(found)](
-          const Status& status, const std::shared_ptr<const TopicInfo>& topic) {
-        const std::shared_ptr<ConsumerCore> self = weak.lock();
-        if (self == nullptr) return;
-        const uint32_t number = search.partition.partition;
-        if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
-          return self->FindAgain(search, to, found, status);
-        if (!search.topic_id.empty() && search.topic_id != topic->id)
-          return self->FindAgain(search, to, found, TopicReplaced(topic->name));
-        self->AskLeader(search, to, found, topic->leaders[number]);
-      });
+  const auto done = [search, to, found = std::move(found)](ConsumerCore& self, const Status& status,
+                                                           const auto& topic) {
+    const uint32_t number = search.partition.partition;
+    if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
+      return self.FindAgain(search, to, found, status);
+    if (!search.topic_id.empty() && search.topic_id != topic->id)
+      return self.FindAgain(search, to, found, TopicReplaced(topic->name));
+    self.AskLeader(search, to, found, topic->leaders[number]);
+  };
+  core_->metadata().Refresh(search.partition.topic, IfAlive(done));
 }
 
 void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Found found,
@@ -187,22 +183,19 @@ void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Foun
   item->set_topic(search.partition.topic);
   item->set_partition(search.partition.partition);
   ToWire(to, item->mutable_position());
-  request.set_isolation(options_.reader.isolation == ReadIsolation::kCommitted
-                            ? wire::ISOLATION_READ_COMMITTED
-                            : wire::ISOLATION_READ_UNCOMMITTED);
+  request.set_isolation(ToWire(options_.reader.isolation));
   auto reply = std::make_shared<wire::ListOffsetsReply>();
+  const auto done = [search, to, found = std::move(found), reply](
+                        ConsumerCore& self, const Status& status, const std::string&) {
+    const bool answered = status.ok() && reply->results_size() == 1;
+    const Status result = answered ? FromWire(reply->results(0).error()) : status;
+    if (!answered || !result.ok()) return self.FindAgain(search, to, found, result);
+    self.search_failures_ = 0;
+    const wire::ListOffsetsResult& at = reply->results(0);
+    found(self, StartPosition::Offset(at.offset(), at.leader_epoch()));
+  };
   core_->CallAt(leader, "/varve.v1.LogService/ListOffsets", request, reply, kPatience,
-                [weak = weak_from_this(), search, to, found = std::move(found), reply](
-                    const Status& status, const std::string&) {
-                  const std::shared_ptr<ConsumerCore> self = weak.lock();
-                  if (self == nullptr) return;
-                  const bool answered = status.ok() && reply->results_size() == 1;
-                  const Status result = answered ? FromWire(reply->results(0).error()) : status;
-                  if (!answered || !result.ok()) return self->FindAgain(search, to, found, result);
-                  self->search_failures_ = 0;
-                  const wire::ListOffsetsResult& at = reply->results(0);
-                  found(*self, StartPosition::Offset(at.offset(), at.leader_epoch()));
-                });
+                IfAlive(done));
 }
 
 // For as long as the partition is the member's: whoever assigns it knows that it exists.

@@ -126,9 +126,7 @@ std::map<std::string, OffsetLookup::Group> OffsetLookup::GroupByLeader() {
       item->set_topic(partition.topic);
       item->set_partition(partition.partition);
       ToWire(queries_[i].position, item->mutable_position());
-      group.request.set_isolation(isolation_ == ReadIsolation::kCommitted
-                                      ? wire::ISOLATION_READ_COMMITTED
-                                      : wire::ISOLATION_READ_UNCOMMITTED);
+      group.request.set_isolation(ToWire(isolation_));
     }
   }
   return groups;

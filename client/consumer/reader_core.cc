@@ -18,25 +18,20 @@ Status NotAssigned(const TopicPartition& partition) {
 }  // namespace
 
 ReaderCore::ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options, ReaderHooks hooks)
-    : core_(std::move(core)), options_(std::move(options)), hooks_(std::move(hooks)) {}
+    : WeaklyHeld(std::move(core)), options_(std::move(options)), hooks_(std::move(hooks)) {}
 
 void ReaderCore::Start() {
-  inbox_ = std::make_unique<ReaderInbox>(
-      options_.poll_bytes,
-      [weak = weak_from_this()](const std::string& address, int64_t bytes, int64_t records) {
-        if (const std::shared_ptr<ReaderCore> self = weak.lock()) {
-          self->Post([address, bytes, records](ReaderCore& core) {
-            core.TakeBack(address, bytes, records);
-          });
-        }
-      });
-  inbox_->OnBadData([weak = weak_from_this()](ReadEpoch epoch) {
-    if (const std::shared_ptr<ReaderCore> self = weak.lock()) {
-      self->Post([epoch](ReaderCore& core) {
-        if (Subscription* subscription = core.Find(epoch)) core.Detach(*subscription);
-      });
-    }
-  });
+  const auto return_credit = [](ReaderCore& self, const std::string& address, int64_t bytes,
+                                int64_t records) {
+    self.Post(
+        [address, bytes, records](ReaderCore& core) { core.TakeBack(address, bytes, records); });
+  };
+  inbox_ = std::make_unique<ReaderInbox>(options_.poll_bytes, IfAlive(return_credit));
+  inbox_->OnBadData(IfAlive([](ReaderCore& self, ReadEpoch epoch) {
+    self.Post([epoch](ReaderCore& core) {
+      if (Subscription* subscription = core.Find(epoch)) core.Detach(*subscription);
+    });
+  }));
 }
 
 void ReaderCore::DropLinks() {
@@ -44,18 +39,6 @@ void ReaderCore::DropLinks() {
     if (route.link) route.link->Abandon();
     route.link = nullptr;
   }
-}
-
-void ReaderCore::Post(std::function<void(ReaderCore&)> task) {
-  core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ReaderCore> self = weak.lock()) task(*self);
-  });
-}
-
-void ReaderCore::After(Nanos delay, std::function<void(ReaderCore&)> task) {
-  core_->RunAfter(delay, [weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ReaderCore> self = weak.lock()) task(*self);
-  });
 }
 
 void ReaderCore::AfterFor(Nanos delay, ReadEpoch epoch,

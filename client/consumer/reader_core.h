@@ -25,7 +25,7 @@ inline constexpr Nanos kPauseAfterException = kSecond;
 
 // Pollers meet the executor in the inbox. Methods in the first part are thread-safe, all others run
 // on the executor. Each subscription is at any time on a link, waiting, or ended.
-class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_this<ReaderCore> {
+class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
  public:
   ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options, ReaderHooks hooks);
   // Call once, when owned by a shared_ptr.
@@ -72,8 +72,6 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   };
   using Subscriptions = std::map<ReadEpoch, std::unique_ptr<Subscription>>;
 
-  void Post(std::function<void(ReaderCore&)> task);
-  void After(Nanos delay, std::function<void(ReaderCore&)> task);
   // The same for one subscription: nothing happens if its epoch is over by then.
   void AfterFor(Nanos delay, ReadEpoch epoch, std::function<void(ReaderCore&, Subscription&)> task);
   Subscription* Find(ReadEpoch epoch);
@@ -105,7 +103,6 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   void Deliver();
   void RunRecordsCallback();
 
-  const std::shared_ptr<ClientCore> core_;
   const ReaderOptions options_;
   const ReaderHooks hooks_;
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();

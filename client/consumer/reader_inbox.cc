@@ -194,7 +194,7 @@ uint64_t ReaderInbox::bytes_returned() const {
   return bytes_;
 }
 
-Status ReaderInbox::WithPartition(const Status& status, const TopicPartition& partition) const {
+Status WithPartition(const Status& status, const TopicPartition& partition) {
   return WithDetails(
       status, {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
 }

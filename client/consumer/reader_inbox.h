@@ -51,6 +51,9 @@ struct InboxItem {
   [[nodiscard]] bool news_only() const { return !batches && !rest && error.ok(); }
 };
 
+// The error with the details "topic" and "partition".
+Status WithPartition(const Status& status, const TopicPartition& partition);
+
 // Thread-safe. The executor pushes, pollers take.
 class ReaderInbox {
  public:
@@ -132,7 +135,6 @@ class ReaderInbox {
   void PutBack(const InboxItem& item, size_t limit, size_t kept_from, int64_t next_offset,
                Records* out);
   void TakeRest(InboxItem item, Place& place, int64_t until, Records* out);
-  Status WithPartition(const Status& status, const TopicPartition& partition) const;
 
   const size_t poll_bytes_;
   const ReturnCredit return_credit_;

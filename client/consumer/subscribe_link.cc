@@ -3,43 +3,11 @@
 #include <utility>
 
 #include "client/core/credentials.h"
+#include "client/core/link_listener.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 
 namespace varve::client {
-namespace {
-
-// Brings what the transport says to the executor.
-class Listener : public RpcStreamListener {
- public:
-  Listener(ClientCore& core, std::weak_ptr<SubscribeLink> link, std::string address)
-      : mailbox_(core.mailbox()), link_(std::move(link)), address_(std::move(address)) {}
-
-  std::unique_ptr<google::protobuf::MessageLite> NewMessage() override {
-    return std::make_unique<wire::SubscribeReply>();
-  }
-  void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
-    mailbox_->Post([link = link_, message = std::move(message)] {
-      const std::shared_ptr<SubscribeLink> alive = link.lock();
-      if (alive) alive->OnMessage(static_cast<wire::SubscribeReply&>(*message));
-    });
-  }
-  void OnClosed(RpcStatus status) override {
-    Status why = status.code == 0 ? Error(Reason::UNAVAILABLE, "broker ",
-                                          std::string_view(address_), " ended the subscribe stream")
-                                  : FromRpc(status, address_);
-    mailbox_->Post([link = link_, why = std::move(why)] {
-      if (const std::shared_ptr<SubscribeLink> alive = link.lock()) alive->OnClosed(why);
-    });
-  }
-
- private:
-  const std::shared_ptr<Mailbox> mailbox_;
-  const std::weak_ptr<SubscribeLink> link_;
-  const std::string address_;
-};
-
-}  // namespace
 
 void ToWire(const StartPosition& from, wire::Position* to) {
   to->set_leader_epoch(from.leader_epoch);
@@ -53,6 +21,11 @@ void ToWire(const StartPosition& from, wire::Position* to) {
     case StartPosition::Kind::kTime:
       return to->set_append_time_ms(from.value);
   }
+}
+
+wire::Isolation ToWire(ReadIsolation isolation) {
+  return isolation == ReadIsolation::kCommitted ? wire::ISOLATION_READ_COMMITTED
+                                                : wire::ISOLATION_READ_UNCOMMITTED;
 }
 
 SubscribeLink::SubscribeLink(ClientCore& core, std::string address, ReadIsolation isolation,
@@ -77,17 +50,16 @@ void SubscribeLink::Enter(Subscription& subscription, wire::SubscribePartition* 
 void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t credit_records,
                           uint32_t message_bytes) {
   password_generation_ = core_.credentials().generation();
-  stream_ =
-      core_.connector().OpenStream(address_, "/varve.v1.LogService/Subscribe",
-                                   std::make_shared<Listener>(core_, weak_from_this(), address_));
+  using Listener = LinkListener<SubscribeLink, wire::SubscribeReply>;
+  stream_ = core_.connector().OpenStream(address_, "/varve.v1.LogService/Subscribe",
+                                         std::make_shared<Listener>(core_, *this, "subscribe"));
   wire::SubscribeRequest request;
   wire::SubscribeOpen* open = request.mutable_open();
   Enter(first, open->add_partitions());
   open->mutable_credit()->set_bytes(credit_bytes);
   open->mutable_credit()->set_records(credit_records);
   open->set_max_message_bytes(message_bytes);
-  open->set_isolation(isolation_ == ReadIsolation::kCommitted ? wire::ISOLATION_READ_COMMITTED
-                                                              : wire::ISOLATION_READ_UNCOMMITTED);
+  open->set_isolation(ToWire(isolation_));
   stream_->Write({request.SerializeAsString(), nullptr});
 }
 

@@ -17,6 +17,7 @@ class Position;
 class SubscribeOpened;
 class SubscribePartition;
 class SubscribeReply;
+enum Isolation : int;
 }  // namespace varve::client::wire
 
 namespace varve::client {
@@ -118,6 +119,7 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
 
 // Where reading begins, as the wire says it.
 void ToWire(const StartPosition& from, wire::Position* to);
+wire::Isolation ToWire(ReadIsolation isolation);
 
 }  // namespace varve::client
 

@@ -152,6 +152,28 @@ class ClientCore {
   std::shared_ptr<Mailbox> mailbox_;
 };
 
+// The base of an object that tasks and callbacks hold weakly: once it is gone, they do nothing.
+template <class Self>
+class WeaklyHeld : public std::enable_shared_from_this<Self> {
+ protected:
+  explicit WeaklyHeld(std::shared_ptr<ClientCore> core) : core_(std::move(core)) {}
+
+  // A callback that passes the object and its own arguments to `function`.
+  template <class Function>
+  auto IfAlive(Function function) {
+    return [weak = this->weak_from_this(), function = std::move(function)](const auto&... values) {
+      if (const std::shared_ptr<Self> self = weak.lock()) function(*self, values...);
+    };
+  }
+  // Both run `task` on the executor.
+  void Post(std::function<void(Self&)> task) { core_->executor().Post(IfAlive(std::move(task))); }
+  void After(Nanos delay, std::function<void(Self&)> task) {
+    core_->RunAfter(delay, IfAlive(std::move(task)));
+  }
+
+  const std::shared_ptr<ClientCore> core_;
+};
+
 // Drops a handle's reference to its implementation. A task may hold that for a moment longer, and
 // the ClientCore must not outlive the user's last handle through it: its callbacks would run late.
 template <class Implementation>

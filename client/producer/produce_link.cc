@@ -5,41 +5,12 @@
 #include <utility>
 
 #include "client/core/credentials.h"
+#include "client/core/link_listener.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 
 namespace varve::client {
 namespace {
-
-// Brings what the transport says to the executor.
-class Listener : public RpcStreamListener {
- public:
-  Listener(ClientCore& core, std::weak_ptr<ProduceLink> link, std::string address)
-      : mailbox_(core.mailbox()), link_(std::move(link)), address_(std::move(address)) {}
-
-  std::unique_ptr<google::protobuf::MessageLite> NewMessage() override {
-    return std::make_unique<wire::ProduceStreamReply>();
-  }
-  void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
-    mailbox_->Post([link = link_, message = std::move(message)] {
-      const std::shared_ptr<ProduceLink> alive = link.lock();
-      if (alive) alive->OnMessage(static_cast<const wire::ProduceStreamReply&>(*message));
-    });
-  }
-  void OnClosed(RpcStatus status) override {
-    Status why = status.code == 0 ? Error(Reason::UNAVAILABLE, "broker ",
-                                          std::string_view(address_), " ended the produce stream")
-                                  : FromRpc(status, address_);
-    mailbox_->Post([link = link_, why = std::move(why)] {
-      if (const std::shared_ptr<ProduceLink> alive = link.lock()) alive->OnClosed(why);
-    });
-  }
-
- private:
-  const std::shared_ptr<Mailbox> mailbox_;
-  const std::weak_ptr<ProduceLink> link_;
-  const std::string address_;
-};
 
 // A ProduceStreamRequest whose batch bytes are not copied: everything up to them is encoded here.
 OutgoingMessage EncodeBatch(const wire::ProduceBatch& head,
@@ -76,9 +47,9 @@ ProduceLink::ProduceLink(ClientCore& core, std::string address, std::string tran
 
 void ProduceLink::Start() {
   password_generation_ = core_.credentials().generation();
-  stream_ =
-      core_.connector().OpenStream(address_, "/varve.v1.LogService/ProduceStream",
-                                   std::make_shared<Listener>(core_, weak_from_this(), address_));
+  using Listener = LinkListener<ProduceLink, wire::ProduceStreamReply>;
+  stream_ = core_.connector().OpenStream(address_, "/varve.v1.LogService/ProduceStream",
+                                         std::make_shared<Listener>(core_, *this, "produce"));
 }
 
 ProduceLink::Topic& ProduceLink::TopicOf(const ProducerTopic& target) {

@@ -33,7 +33,7 @@ Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
 
 ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
                            ProducerHooks hooks, std::string transactional_id)
-    : core_(std::move(core)),
+    : WeaklyHeld(std::move(core)),
       options_(WithMaxRestored(std::move(options))),
       hooks_(std::move(hooks)),
       transactional_id_(std::move(transactional_id)),
@@ -43,18 +43,6 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       reports_(*core_, [this](const DeliveryReports::Group& group) {
         Finished(group.records, group.charged, group.report.status.ok());
       }) {}
-
-void ProducerCore::Post(std::function<void(ProducerCore&)> task) {
-  core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ProducerCore> self = weak.lock()) task(*self);
-  });
-}
-
-void ProducerCore::After(Nanos delay, std::function<void(ProducerCore&)> task) {
-  core_->RunAfter(delay, [weak = weak_from_this(), task = std::move(task)] {
-    if (const std::shared_ptr<ProducerCore> self = weak.lock()) task(*self);
-  });
-}
 
 bool ProducerCore::MayBlock() const {
   return options_.when_full == WhenFull::kBlock && !InExecutor();
@@ -310,13 +298,10 @@ ProducerStats ProducerCore::stats() const {
 void ProducerCore::ResolveTopic(ProducerTopic& topic, uint32_t failures) {
   ExpireWaiting(topic);
   if (options_.idempotent && pair_ == ProducerPair{}) AskForPair(0);  // both take a while
-  core_->metadata().Refresh(topic.name(),
-                            [weak = weak_from_this(), &topic, failures](
-                                const Status& status, std::shared_ptr<const TopicInfo> info) {
-                              const std::shared_ptr<ProducerCore> self = weak.lock();
-                              if (self == nullptr) return;
-                              self->OnTopicAnswer(topic, failures, status, info.get());
-                            });
+  const auto done = [&topic, failures](ProducerCore& self, const Status& status, const auto& info) {
+    self.OnTopicAnswer(topic, failures, status, info.get());
+  };
+  core_->metadata().Refresh(topic.name(), IfAlive(done));
 }
 
 void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const Status& status,

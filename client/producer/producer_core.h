@@ -27,7 +27,7 @@ struct TopicInfo;
 // Threads call Send; the executor (the "sender") decides which batch goes where and when. Methods
 // in the first part are thread-safe, all others run on the executor. Whatever happens to a
 // partition ends in Dispatch, which decides what comes next.
-class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_this<ProducerCore> {
+class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
  public:
   // With a transactional id, all records belong to transactions, whose pairs AdoptPair names.
   ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options, ProducerHooks hooks,
@@ -75,10 +75,6 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
     uint32_t failures = 0;
     MonoTime not_before;
   };
-
-  // Runs `task` on the executor if this producer is still there then.
-  void Post(std::function<void(ProducerCore&)> task);
-  void After(Nanos delay, std::function<void(ProducerCore&)> task);
 
   Status SendThroughHook(const ProducerRecord& record, DeliveryCallback callback);
   Status Accept(const ProducerRecord& record, DeliveryCallback callback);
@@ -140,7 +136,6 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   void Shutdown();
   Route& RouteTo(const std::string& address) { return routes_[address]; }
 
-  const std::shared_ptr<ClientCore> core_;
   const ProducerOptions options_;
   const ProducerHooks hooks_;
   const std::string transactional_id_;

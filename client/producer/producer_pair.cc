@@ -1,6 +1,7 @@
 // How ProducerCore gets the producer ids under which partitions number their batches.
 #include <utility>
 
+#include "client/core/admin_call.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_core.h"
 #include "client_wire/log.pb.h"
@@ -28,17 +29,14 @@ bool ProducerCore::HasPair(ProducerPartition& partition) {
 void ProducerCore::AskForPair(uint32_t failures) {
   if (std::exchange(asking_for_pair_, true)) return;
   const auto reply = std::make_shared<wire::InitProducerReply>();
-  const MonoTime deadline = core_->Now() + ToNanos(core_->options().request_timeout);
+  const auto done = [reply, failures](ProducerCore& self, const Status& status, const auto&) {
+    const ProducerPair pair{reply->producer_id(), static_cast<int16_t>(reply->producer_epoch())};
+    self.OnPair(status, pair, failures);
+  };
   // It may be asked twice: an id that nobody uses does no harm.
   core_->Call(CallKind::kRead, "/varve.v1.LogService/InitProducer",
-              std::make_shared<wire::InitProducerRequest>(), reply, deadline,
-              [weak = weak_from_this(), reply, failures](const Status& status, const std::string&) {
-                const std::shared_ptr<ProducerCore> self = weak.lock();
-                if (self == nullptr) return;
-                self->OnPair(status,
-                             {reply->producer_id(), static_cast<int16_t>(reply->producer_epoch())},
-                             failures);
-              });
+              std::make_shared<wire::InitProducerRequest>(), reply, CallDeadline(*core_),
+              IfAlive(done));
 }
 
 void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32_t failures) {
