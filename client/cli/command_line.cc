@@ -12,8 +12,6 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/connection_settings.h"
 #include "client/cli/core/terminal.h"
-#include "client/cli/definitions/definitions_commands.h"
-#include "client/cli/mirror/mirror_commands.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/topics/backup_commands.h"
@@ -113,8 +111,7 @@ CommandLine::CommandLine(std::string_view first_word)
 CommandLine::~CommandLine() = default;
 
 CommandLine::Parsed CommandLine::Parse(int argc, const char* const* argv) {
-  context_.command_text = "varve";
-  for (int i = 1; i < argc; ++i) context_.command_text += " " + ShellQuote(argv[i]);
+  context_.options.command_text = "varve " + ShellQuoteAll({argv + 1, argv + argc});
   const Result<std::vector<std::string>> words = PrepareArguments(*app_, {argv + 1, argv + argc});
   if (!words.ok()) return {.run = false, .exit_code = kExitUsage, .error = words.status()};
   // A repeatable option takes one word, so that names may follow it. If that leaves words over, as

@@ -209,13 +209,8 @@ void AddCompletionCommand(CLI::App& root, CommandContext& context) {
       ->required()
       ->check(CLI::IsMember({"bash", "zsh", "fish"}));
   AddOutputOptions(*command, context.options, {});
-  command->callback([&context, shell] {
-    context.uses_cluster = false;
-    context.action = [shell] {
-      return CommandEnd(WriteOut(*shell == "bash"  ? kBashScript
-                                 : *shell == "zsh" ? kZshScript
-                                                   : kFishScript));
-    };
+  SetLocalAction(*command, context, [shell](const GlobalOptions&) {
+    return WriteOut(*shell == "bash" ? kBashScript : *shell == "zsh" ? kZshScript : kFishScript);
   });
 }
 

@@ -95,10 +95,8 @@ void AddManCommand(CLI::App& root, CommandContext& context) {
   CLI::App* command = AddCommand(root, "man", "Print the manual page of all commands, in roff",
                                  {"varve man | man -l -", "varve man > varve.1"});
   AddOutputOptions(*command, context.options, {});
-  command->callback([&context] {
-    context.uses_cluster = false;
-    context.action = [] { return CommandEnd(WriteOut(ManPage(CommandLine().app()))); };
-  });
+  SetLocalAction(*command, context,
+                 [](const GlobalOptions&) { return WriteOut(ManPage(CommandLine().app())); });
 }
 
 }  // namespace varve::cli

@@ -7,19 +7,13 @@
 namespace varve::cli {
 
 void AddBrokerViewOptions(CLI::App& command, BrokerViewOptions& options) {
-  command
-      .add_option("--broker-pid", options.cpu.pid,
-                  "Process id of a local broker, to report its CPU time")
-      ->type_name("PID")
+  AddValue(command, "--broker-pid", "PID", options.cpu.pid,
+           "Process id of a local broker, to report its CPU time")
       ->check(CLI::PositiveNumber);
-  command
-      .add_option("--metrics", options.cpu.metrics_url,
-                  "URL of the broker's metrics, to report its process_cpu_seconds_total")
-      ->type_name("URL");
-  command
-      .add_option("--broker-dir", options.directory,
-                  "Data directory of a local broker, to report its file system")
-      ->type_name("DIR");
+  AddValue(command, "--metrics", "URL", options.cpu.metrics_url,
+           "URL of the broker's metrics, to report its process_cpu_seconds_total");
+  AddValue(command, "--broker-dir", "DIR", options.directory,
+           "Data directory of a local broker, to report its file system");
 }
 
 PerfLimits PerfLimits::OrDefault() const {
@@ -28,7 +22,7 @@ PerfLimits PerfLimits::OrDefault() const {
 }
 
 void AddPerfLimits(CLI::App& command, PerfLimits& limits, const std::string& what) {
-  command.add_option("--records", limits.records, "Stop after this many " + what)->type_name("N");
+  AddValue(command, "--records", "N", limits.records, "Stop after this many " + what);
   AddDuration(command, "--duration", limits.duration,
               "Stop after this time; 10s when no limit is given");
 }
@@ -47,6 +41,15 @@ Status CpuMeter::Finish(PerfReport& report) {
   if (!broker.ok()) return broker.status();
   if (broker_ && *broker) report.broker_cpu_seconds = **broker - *broker_;
   return Status();
+}
+
+PerfReport BeginReport(const GlobalOptions& global, std::string benchmark,
+                       const std::string& directory) {
+  PerfReport report;
+  report.benchmark = std::move(benchmark);
+  report.command = global.command_text;
+  report.context = ReadRunContext(directory);
+  return report;
 }
 
 Status DescribeTarget(Admin& admin, const GlobalOptions& global, const std::string& topic,
@@ -69,9 +72,8 @@ CommandEnd FinishPerf(const GlobalOptions& global, const PerfReport& report) {
 }
 
 void AddPerfCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* perf = root.add_subcommand(
-      "perf", "Measure producing, consuming, transactions, consumer groups and the disk");
-  perf->require_subcommand(1);
+  CLI::App* perf = AddCommandGroup(
+      root, "perf", "Measure producing, consuming, transactions, consumer groups and the disk");
   AddPerfProduce(*perf, context);
   AddPerfConsume(*perf, context);
   AddPerfTransactions(*perf, context);

@@ -3,8 +3,11 @@
 #define VARVE_CLIENT_PERF_PERF_COMMANDS_H_
 
 #include <chrono>
+#include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
+#include <vector>
 
 #include "client/cli/core/command_options.h"
 #include "client/perf/perf_report.h"
@@ -43,6 +46,39 @@ class CpuMeter {
   double own_ = 0;
   std::optional<double> broker_;
 };
+
+// What went wrong first, on whichever thread.
+class FirstFailure {
+ public:
+  void Set(const Status& status) {
+    std::lock_guard lock(mutex_);
+    if (status_.ok()) status_ = status;
+  }
+  [[nodiscard]] Status Get() const {
+    std::lock_guard lock(mutex_);
+    return status_;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  Status status_;
+};
+
+// Runs all loops at once for `time`, each on a thread of its own. Returns the seconds that it took.
+template <class Loops, class Counts>
+double RunLoops(Loops& loops, std::chrono::nanoseconds time, Counts& counts) {
+  const auto begin = std::chrono::steady_clock::now();
+  std::vector<std::thread> threads;
+  threads.reserve(loops.size());
+  for (auto& loop : loops)
+    threads.emplace_back([&, each = loop.get()] { each->Run(begin + time, counts); });
+  for (std::thread& thread : threads) thread.join();
+  return std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
+}
+
+// A report that knows the command, this machine, and the file system of `directory`.
+PerfReport BeginReport(const GlobalOptions& global, std::string benchmark,
+                       const std::string& directory);
 
 // Adds what the broker says about itself and the topic.
 Status DescribeTarget(Admin& admin, const GlobalOptions& global, const std::string& topic,

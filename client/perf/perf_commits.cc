@@ -3,8 +3,6 @@
 #include <cerrno>
 #include <chrono>
 #include <memory>
-#include <mutex>
-#include <thread>
 #include <vector>
 
 #include "client/cli/core/cli_error.h"
@@ -33,14 +31,7 @@ struct PerfCommitsOptions {
 struct CommitCounts {
   ConcurrentHistogram latency;
   std::atomic<uint64_t> committed = 0;
-  std::atomic<bool> failed = false;
-  std::mutex mutex;
-  Status first_error;  // under mutex
-
-  void Fail(const Status& status) {
-    std::lock_guard lock(mutex);
-    if (!failed.exchange(true)) first_error = status;
-  }
+  FirstFailure failure;
 };
 
 // The only member of one group; it commits one offset of a partition after another.
@@ -62,12 +53,12 @@ class CommitLoop {
     return Status();
   }
   void Run(Clock::time_point end, CommitCounts& counts) {
-    while (Clock::now() < end && !Interrupted() && !counts.failed) {
+    while (Clock::now() < end && !Interrupted() && counts.failure.Get().ok()) {
       const Clock::time_point begin = Clock::now();
       const TopicPartition partition{topic_, static_cast<uint32_t>(next_ % partitions_)};
       const int64_t offset = next_++ / partitions_;
       if (Status status = consumer_.Commit({{partition, offset}}, kCommitPatience); !status.ok())
-        return counts.Fail(status);
+        return counts.failure.Set(status);
       counts.latency.Record(static_cast<uint64_t>((Clock::now() - begin).count()));
       ++counts.committed;
     }
@@ -99,20 +90,11 @@ Result<CommitLoops> JoinGroups(const Client& client, const PerfCommitsOptions& o
   return loops;
 }
 
-double RunLoops(CommitLoops& loops, std::chrono::nanoseconds time, CommitCounts& counts) {
-  const Clock::time_point begin = Clock::now();
-  std::vector<std::thread> threads;
-  for (auto& loop : loops)
-    threads.emplace_back([&, each = loop.get()] { each->Run(begin + time, counts); });
-  for (std::thread& thread : threads) thread.join();
-  return std::chrono::duration<double>(Clock::now() - begin).count();
-}
-
 Status MeasureCommits(const GlobalOptions& global, const PerfCommitsOptions& options,
                       CommitLoops& loops, PerfReport& report) {
   CommitCounts warmup, counts;
   RunLoops(loops, options.warmup, warmup);
-  if (warmup.failed) return warmup.first_error;
+  if (Status status = warmup.failure.Get(); !status.ok()) return status;
   CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   {
@@ -121,7 +103,7 @@ Status MeasureCommits(const GlobalOptions& global, const PerfCommitsOptions& opt
     });
     report.seconds = RunLoops(loops, options.duration, counts);
   }
-  if (counts.failed) return counts.first_error;
+  if (Status status = counts.failure.Get(); !status.ok()) return status;
   report.records = counts.committed;
   report.latency = counts.latency.Snapshot();
   return cpu.Finish(report);
@@ -136,25 +118,20 @@ void DeleteGroups(Admin& admin, const std::string& topic, uint32_t groups) {
   }
 }
 
-CommandEnd PerfCommits(const CommandContext& context, const PerfCommitsOptions& options) {
-  const GlobalOptions& global = context.options;
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd PerfCommits(const GlobalOptions& global, const Client& client,
+                       const PerfCommitsOptions& options) {
+  Admin admin(client);
   PerfTopic topic(admin);
   if (Status status = topic.Prepare("", options.partitions); !status.ok()) return status;
-  PerfReport report;
-  report.benchmark = "commits";
+  PerfReport report = BeginReport(global, "commits", options.broker.directory);
   report.unit = "commits";
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.broker.directory);
   report.latency_meaning = "time to commit one offset, from the call to the reply";
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
   report.settings["groups"] = options.groups;
   report.settings["warmup"] = ExactDuration(options.warmup);
   CatchInterrupts();
-  auto loops = JoinGroups(*client, options, topic.name());
+  auto loops = JoinGroups(client, options, topic.name());
   if (!loops.ok()) return loops.status();
   const Status measured = MeasureCommits(global, options, *loops, report);
   loops->clear();  // the members leave
@@ -170,22 +147,16 @@ void AddPerfCommits(CLI::App& perf, CommandContext& context) {
   CLI::App* command =
       AddCommand(perf, "commits", "Rate and latency of commits of consumer groups",
                  {"varve perf commits --duration 30s", "varve perf commits --groups 100 -o json"});
-  const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t most) {
-    command->add_option(name, to, help)
-        ->type_name("N")
-        ->check(CLI::Range(1u, most))
-        ->capture_default_str();
-  };
-  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1'000);
-  number("--groups", options->groups,
-         "Number of groups, each with one member that commits continuously", 500);
+  AddNumber(*command, "-p,--partitions", options->partitions, "Partitions of the temporary topic")
+      ->check(CLI::Range(1u, 1'000u));
+  AddNumber(*command, "--groups", options->groups,
+            "Number of groups, each with one member that commits continuously")
+      ->check(CLI::Range(1u, 500u));
   AddDuration(*command, "--duration", options->duration, "Duration of the measurement");
   AddDuration(*command, "--warmup", options->warmup, "Warm-up time before the measurement");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PerfCommits(context, *options); };
-  });
+  SetClientAction(*command, context, PerfCommits, options);
 }
 
 }  // namespace varve::cli

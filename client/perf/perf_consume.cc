@@ -81,19 +81,13 @@ Status AssignAll(const Client& client, const GlobalOptions& global,
   return reader.Assign(std::move(*start));
 }
 
-CommandEnd PerfConsume(const CommandContext& context, const PerfConsumeOptions& options) {
-  const GlobalOptions& global = context.options;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const Result<FromPosition> from = ParsePosition(
-      options.from, std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+CommandEnd PerfConsume(const GlobalOptions& global, const PerfConsumeOptions& options) {
+  const Result<FromPosition> from = ParsePosition(options.from, UnixTimeMs());
   if (!from.ok()) return from.status();
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Admin admin(*client);
-  PerfReport report;
-  report.benchmark = "consume";
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.broker.directory);
+  PerfReport report = BeginReport(global, "consume", options.broker.directory);
   if (Status status = DescribeTarget(admin, global, options.topic, report.settings); !status.ok())
     return status;
   report.settings.erase("acks");
@@ -136,19 +130,16 @@ void AddPerfConsume(CLI::App& perf, CommandContext& context) {
       AddCommand(perf, "consume", "Throughput of reading a topic to its end",
                  {"varve perf consume --topic orders",
                   "varve perf consume --topic orders --from @1h --duration 10s -o json"});
-  command->add_option("--topic", options->topic, "Topic to read")->type_name("NAME")->required();
-  command->add_option("--from", options->from, "Where to begin, as in varve consume")
-      ->type_name("POSITION")
+  AddValue(*command, "--topic", "NAME", options->topic, "Topic to read")->required();
+  AddValue(*command, "--from", "POSITION", options->from, "Where to begin, as in varve consume")
       ->capture_default_str();
-  command->add_option("--records", options->limits.records, "Stop after about this many records")
-      ->type_name("N");
+  AddValue(*command, "--records", "N", options->limits.records,
+           "Stop after about this many records");
   AddDuration(*command, "--duration", options->limits.duration, "Stop after this time");
   AddSize(*command, "--window-bytes", options->window_bytes, "Maximum bytes to prefetch");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PerfConsume(context, *options); };
-  });
+  SetAction(*command, context, PerfConsume, options);
 }
 
 }  // namespace varve::cli

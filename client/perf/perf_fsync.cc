@@ -113,19 +113,15 @@ Status SyncLoop(const PerfFsyncOptions& options, PerfPayload& payload, ScratchFi
   return Status();
 }
 
-CommandEnd PerfFsync(const CommandContext& context, PerfFsyncOptions options) {
-  const GlobalOptions& global = context.options;
+CommandEnd PerfFsync(const GlobalOptions& global, PerfFsyncOptions options) {
   if (options.size == 0) options.size = options.loop ? kLoopBytes : kProbeBytes;
   if (options.size > kMaxWriteBytes)
     return UsageError("a write may have at most 64 MiB", "Choose a smaller --size.");
   Result<PerfPayload> payload = PerfPayload::Make(options.size, 0, "");
   if (!payload.ok()) return payload.status();
-  PerfReport report;
-  report.benchmark = options.loop ? "fsync loop" : "fsync";
+  PerfReport report = BeginReport(global, options.loop ? "fsync loop" : "fsync", options.directory);
   report.unit = "writes";
   report.uses_broker = false;
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.directory);
   report.settings["write_bytes"] = options.size;
   report.settings["pattern"] =
       options.loop ? "append to one growing file, fdatasync after each write"
@@ -165,22 +161,18 @@ void AddPerfFsync(CLI::App& perf, CommandContext& context) {
       AddCommand(perf, "fsync", "How fast the disk makes writes durable; needs no broker",
                  {"varve perf fsync --dir /var/lib/varve --duration 5s",
                   "varve perf fsync --dir /var/lib/varve --loop -o json"});
-  command->add_option("--dir", options->directory, "Directory on the disk to measure")
-      ->type_name("DIR")
+  AddValue(*command, "--dir", "DIR", options->directory, "Directory on the disk to measure")
       ->capture_default_str();
   command->add_flag("--loop", options->loop,
                     "Run the baseline loop: append 128 KiB to one growing file and sync it, "
                     "repeatedly (8 GiB at most)");
   AddSize(*command, "--size", options->size, "Size of a write; default 4KiB, with --loop 128KiB");
-  command->add_option("--rate", options->rate, "Writes per second; default: as fast as possible")
-      ->type_name("N")
+  AddValue(*command, "--rate", "N", options->rate,
+           "Writes per second; default: as fast as possible")
       ->check(CLI::PositiveNumber);
   AddPerfLimits(*command, options->limits, "writes");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.uses_cluster = false;
-    context.action = [&context, options] { return PerfFsync(context, *options); };
-  });
+  SetLocalAction(*command, context, PerfFsync, options);
 }
 
 }  // namespace varve::cli

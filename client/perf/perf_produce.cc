@@ -6,7 +6,6 @@
 #include <atomic>
 #include <cstdio>
 #include <memory>
-#include <mutex>
 #include <thread>
 #include <vector>
 
@@ -61,13 +60,11 @@ struct PhaseCounts {
   std::atomic<uint64_t> failed = 0;
   std::atomic<int64_t> last_delivery_ns = 0;
   uint64_t record_bytes = 0;
-  std::mutex mutex;
-  Status first_error;  // under mutex
+  FirstFailure failure;
 
   void Fail(const Status& status) {
     ++failed;
-    std::lock_guard lock(mutex);
-    if (first_error.ok()) first_error = status;
+    failure.Set(status);
   }
   void Report(const DeliveryReport& report, int64_t intended_ns) {
     if (!report.status.ok()) return Fail(report.status);
@@ -192,7 +189,7 @@ Status SendFromOthers(const Client& client, const PerfProduceOptions& options,
     });
   }
   for (std::thread& thread : threads) thread.join();
-  return counts.first_error;
+  return counts.failure.Get();
 }
 
 Status Measure(const GlobalOptions& global, const PerfProduceOptions& options, ProduceRun& run,
@@ -201,7 +198,7 @@ Status Measure(const GlobalOptions& global, const PerfProduceOptions& options, P
   if (options.warmup.count() > 0) {
     PhaseCounts warmup;
     if (Status status = run.Run({.duration = options.warmup}, warmup); !status.ok()) return status;
-    if (warmup.failed > 0) return warmup.first_error;
+    if (warmup.failed > 0) return warmup.failure.Get();
   }
   const ProducerStats before = producer.stats();
   CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
@@ -215,8 +212,7 @@ Status Measure(const GlobalOptions& global, const PerfProduceOptions& options, P
   return Status();
 }
 
-CommandEnd PerfProduce(const CommandContext& context, const PerfProduceOptions& options) {
-  const GlobalOptions& global = context.options;
+CommandEnd PerfProduce(const GlobalOptions& global, const PerfProduceOptions& options) {
   Result<PerfPayload> payload = PerfPayload::Make(options.size, options.keys, options.payload);
   if (!payload.ok()) return payload.status();
   const Result<Client> client = Connect(global);
@@ -229,10 +225,7 @@ CommandEnd PerfProduce(const CommandContext& context, const PerfProduceOptions& 
   CatchInterrupts();
   prctl(PR_SET_TIMERSLACK, 1UL);  // sleeps of the open loop end when they should
 
-  PerfReport report;
-  report.benchmark = "produce";
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.broker.directory);
+  PerfReport report = BeginReport(global, "produce", options.broker.directory);
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
   DescribeLoad(options, report.settings);
@@ -254,38 +247,25 @@ CommandEnd PerfProduce(const CommandContext& context, const PerfProduceOptions& 
           : "from the call of Send to the delivery report, waiting for memory included";
   CommandEnd end = FinishPerf(global, report);
   if (!end.error.ok() || report.failed == 0) return end;
-  return report.records > 0 ? CommandEnd(kExitPartial, counts->first_error)
-                            : CommandEnd(counts->first_error);
+  return report.records > 0 ? CommandEnd(kExitPartial, counts->failure.Get())
+                            : CommandEnd(counts->failure.Get());
 }
 
 void AddLoadOptions(CLI::App& command, PerfProduceOptions& options) {
-  command
-      .add_option("--topic", options.topic,
-                  "Topic; default: a temporary topic that is deleted afterwards")
-      ->type_name("NAME");
-  command.add_option("-p,--partitions", options.partitions, "Partitions of the temporary topic")
-      ->type_name("N")
-      ->capture_default_str();
+  AddValue(command, "--topic", "NAME", options.topic,
+           "Topic; default: a temporary topic that is deleted afterwards");
+  AddNumber(command, "-p,--partitions", options.partitions, "Partitions of the temporary topic");
   AddPerfLimits(command, options.limits, "records");
   AddSize(command, "--size", options.size, "Size of a record's value");
-  command
-      .add_option(
-          "--rate", options.rate,
-          "Records per second, regardless of replies (open loop); default: as fast as possible")
-      ->type_name("N")
+  AddValue(command, "--rate", "N", options.rate,
+           "Records per second, regardless of replies (open loop); default: as fast as possible")
       ->check(CLI::PositiveNumber);
-  command
-      .add_option("--keys", options.keys, "Number of distinct keys; 0 sends records without a key")
-      ->type_name("N")
-      ->capture_default_str();
-  command
-      .add_option("--payload", options.payload, "Take values from this file; default: random bytes")
-      ->type_name("FILE");
-  command
-      .add_option("--producers-before", options.producers_before,
-                  "Other producers that send a record each before the measurement")
-      ->type_name("N")
-      ->capture_default_str();
+  AddNumber(command, "--keys", options.keys,
+            "Number of distinct keys; 0 sends records without a key");
+  AddValue(command, "--payload", "FILE", options.payload,
+           "Take values from this file; default: random bytes");
+  AddNumber(command, "--producers-before", options.producers_before,
+            "Other producers that send a record each before the measurement");
   AddDuration(command, "--warmup", options.warmup, "Warm-up time before the measurement");
 }
 
@@ -301,12 +281,9 @@ void AddPerfProduce(CLI::App& perf, CommandContext& context) {
   AddSize(*command, "--batch-bytes", options->batch_bytes, "Size at which a batch is sent at once");
   AddSize(*command, "--batch-max-bytes", options->batch_max_bytes,
           "Size to which a batch may grow while the in-flight limit is reached");
-  command
-      ->add_option("--max-in-flight", options->max_in_flight,
-                   "Maximum batches in flight for each partition")
-      ->type_name("N")
-      ->check(CLI::Range(1, 5))
-      ->capture_default_str();
+  AddNumber(*command, "--max-in-flight", options->max_in_flight,
+            "Maximum batches in flight for each partition")
+      ->check(CLI::Range(1, 5));
   command->add_flag(
       "--no-idempotence", options->no_idempotence,
       "Disable idempotence: one batch in flight for each partition, and duplicates are possible");
@@ -316,9 +293,7 @@ void AddPerfProduce(CLI::App& perf, CommandContext& context) {
   AddCompression(*command, options->compression);
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PerfProduce(context, *options); };
-  });
+  SetAction(*command, context, PerfProduce, options);
 }
 
 }  // namespace varve::cli

@@ -39,25 +39,20 @@ PerfProgress::PerfProgress(bool quiet, std::string label, std::string unit,
       unit_(std::move(unit)),
       sample_(std::move(sample)),
       terminal_(IsTerminal(2)) {
-  if (!quiet) thread_ = std::thread([this] { Loop(); });
+  if (!quiet) thread_ = std::thread([this, stopped = stop_.get_future()] { Loop(stopped); });
 }
 
 PerfProgress::~PerfProgress() {
-  {
-    std::lock_guard lock(mutex_);
-    stop_ = true;
-  }
-  wake_.notify_all();
+  stop_.set_value();
   if (thread_.joinable()) thread_.join();
 }
 
-void PerfProgress::Loop() {
+void PerfProgress::Loop(const std::future<void>& stopped) {
   const Clock::time_point begin = Clock::now();
   Clock::time_point last = begin;
   PerfSample before = sample_();
   bool shown = false;
-  std::unique_lock lock(mutex_);
-  while (!wake_.wait_until(lock, last + std::chrono::seconds(1), [this] { return stop_; })) {
+  while (stopped.wait_until(last + std::chrono::seconds(1)) == std::future_status::timeout) {
     const Clock::time_point now = Clock::now();
     PerfSample sample = sample_();
     const std::string text =

@@ -3,10 +3,9 @@
 #define VARVE_CLIENT_PERF_PERF_PROGRESS_H_
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
+#include <future>
 #include <string>
 #include <thread>
 
@@ -41,15 +40,13 @@ class PerfProgress {
   PerfProgress& operator=(const PerfProgress&) = delete;
 
  private:
-  void Loop();
+  void Loop(const std::future<void>& stopped);
 
   const std::string label_;
   const std::string unit_;
   const std::function<PerfSample()> sample_;
   const bool terminal_;
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  bool stop_ = false;
+  std::promise<void> stop_;
   std::thread thread_;
 };
 

@@ -5,7 +5,6 @@
 #include <functional>
 #include <initializer_list>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
@@ -47,23 +46,6 @@ struct PerfRebalanceOptions {
   std::chrono::nanoseconds period = std::chrono::seconds(5);
   std::chrono::nanoseconds session_timeout = std::chrono::seconds(5);
   BrokerViewOptions broker;
-};
-
-// What went wrong first, on whichever thread.
-class FirstFailure {
- public:
-  void Set(const Status& status) {
-    std::lock_guard lock(mutex_);
-    if (status_.ok()) status_ = status;
-  }
-  [[nodiscard]] Status Get() const {
-    std::lock_guard lock(mutex_);
-    return status_;
-  }
-
- private:
-  mutable std::mutex mutex_;
-  Status status_;
 };
 
 // Sends records to all partitions in turn, at a steady pace, from a thread of its own.
@@ -298,20 +280,16 @@ Status MeasureRebalance(const GlobalOptions& global, const PerfRebalanceOptions&
   return cpu.Finish(report);
 }
 
-CommandEnd PerfRebalance(const CommandContext& context, const PerfRebalanceOptions& options) {
+CommandEnd PerfRebalance(const GlobalOptions& global, const PerfRebalanceOptions& options) {
   if (options.partitions <= options.members)
     return UsageError("every member needs a partition, and so does the one that joins",
                       "Give more --partitions than --members.");
-  const GlobalOptions& global = context.options;
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Admin admin(*client);
   PerfTopic topic(admin);
   if (Status status = topic.Prepare("", options.partitions); !status.ok()) return status;
-  PerfReport report;
-  report.benchmark = "rebalance";
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.broker.directory);
+  PerfReport report = BeginReport(global, "rebalance", options.broker.directory);
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
   DescribeRebalance(options, report.settings);
@@ -332,23 +310,14 @@ void AddPerfRebalance(CLI::App& perf, CommandContext& context) {
   CLI::App* command = AddCommand(
       perf, "rebalance", "Measure how long partitions stall when members join and leave a group",
       {"varve perf rebalance", "varve perf rebalance --members 10 --partitions 100 -o json"});
-  const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t least,
-                          uint32_t most) {
-    command->add_option(name, to, help)
-        ->type_name("N")
-        ->check(CLI::Range(least, most))
-        ->capture_default_str();
-  };
-  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1, 10'000);
-  number("--members", options->members, "Members of the group before one more joins", 2,
-         kMostMembers);
-  command
-      ->add_option(
-          "--rate", options->rate,
-          "Records per second, spread over all partitions; sets the resolution of the measurement")
-      ->type_name("N")
-      ->check(CLI::PositiveNumber)
-      ->capture_default_str();
+  AddNumber(*command, "-p,--partitions", options->partitions, "Partitions of the temporary topic")
+      ->check(CLI::Range(1u, 10'000u));
+  AddNumber(*command, "--members", options->members, "Members of the group before one more joins")
+      ->check(CLI::Range(2u, kMostMembers));
+  AddNumber(
+      *command, "--rate", options->rate,
+      "Records per second, spread over all partitions; sets the resolution of the measurement")
+      ->check(CLI::PositiveNumber);
   AddSize(*command, "--size", options->size, "Size of a record's value");
   AddDuration(*command, "--period", options->period,
               "Length of the initial steady period, and minimum length of each change");
@@ -356,9 +325,7 @@ void AddPerfRebalance(CLI::App& perf, CommandContext& context) {
               "How long the group waits for the unresponsive member");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PerfRebalance(context, *options); };
-  });
+  SetAction(*command, context, PerfRebalance, options);
 }
 
 }  // namespace varve::cli

@@ -4,12 +4,11 @@
 #include <utility>
 
 #include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 constexpr std::pair<const char*, double> kPercentiles[] = {
     {"p50", 50}, {"p90", 90}, {"p95", 95}, {"p99", 99}, {"p99.9", 99.9}};
@@ -62,8 +61,7 @@ std::string RenderJson(const PerfReport& report) {
   json["bytes_per_second"] = PerSecond(report, report.bytes);
   json["latency_us"] = LatencyJson(report);
   json["cpu"]["client_seconds"] = report.client_cpu_seconds;
-  json["cpu"]["broker_seconds"] =
-      report.broker_cpu_seconds ? Json(*report.broker_cpu_seconds) : Json(nullptr);
+  json["cpu"]["broker_seconds"] = OrNull(report.broker_cpu_seconds);
   json["settings"] = report.settings;
   json["hardware"] = ContextJson(report.context);
   return json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";

@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <cstdio>
 #include <ctime>
 #include <utility>
 
@@ -19,10 +18,7 @@ PerfTopic::~PerfTopic() {
 Status PerfTopic::Prepare(std::string name, uint32_t partitions) {
   name_ = std::move(name);
   if (!name_.empty()) return Status();
-  char text[64];
-  std::snprintf(text, sizeof text, "perf-%lld-%d", static_cast<long long>(time(nullptr)),
-                static_cast<int>(getpid()));
-  name_ = text;
+  name_ = "perf-" + std::to_string(time(nullptr)) + "-" + std::to_string(getpid());
   const auto created = admin_.CreateTopic({.name = name_, .partitions = partitions});
   created_ = created.ok();
   return created.status();

@@ -2,8 +2,6 @@
 #include <atomic>
 #include <chrono>
 #include <memory>
-#include <mutex>
-#include <thread>
 #include <vector>
 
 #include "client/cli/core/quantity.h"
@@ -42,17 +40,7 @@ struct TransactionCounts {
   ConcurrentHistogram whole;  // from the first record to the answer
   ConcurrentHistogram end;    // from the call of Commit or Abort
   std::atomic<uint64_t> ended = 0;
-  std::mutex mutex;
-  Status first_error;  // under mutex
-
-  void Fail(const Status& status) {
-    std::lock_guard lock(mutex);
-    if (first_error.ok()) first_error = status;
-  }
-  bool failed() {
-    std::lock_guard lock(mutex);
-    return !first_error.ok();
-  }
+  FirstFailure failure;
 };
 
 // One producer, and the thread that it works on.
@@ -67,14 +55,14 @@ class TransactionLoop {
         next_partition_(number) {}
 
   void Run(Clock::time_point end, TransactionCounts& counts) {
-    while (Clock::now() < end && !Interrupted() && !counts.failed()) {
+    while (Clock::now() < end && !Interrupted() && counts.failure.Get().ok()) {
       const Clock::time_point begin = Clock::now();
       Status status = Send();
       const Clock::time_point ends = Clock::now();
       // Every hundred of them have their share of aborted ones.
       const bool aborts = done_++ % 100 < options_.abort_percent;
       if (status.ok()) status = aborts ? producer_.Abort(kPatience) : producer_.Commit(kPatience);
-      if (!status.ok()) return counts.Fail(status);
+      if (!status.ok()) return counts.failure.Set(status);
       counts.end.Record(NanosSince(ends));
       counts.whole.Record(NanosSince(begin));
       ++counts.ended;
@@ -97,18 +85,6 @@ class TransactionLoop {
   uint32_t next_partition_;
   uint32_t done_ = 0;
 };
-
-// All producers at once, each on a thread of its own; seconds that it took.
-double RunAll(std::vector<std::unique_ptr<TransactionLoop>>& loops, std::chrono::nanoseconds time,
-              TransactionCounts& counts) {
-  const Clock::time_point begin = Clock::now();
-  std::vector<std::thread> threads;
-  threads.reserve(loops.size());
-  for (auto& loop : loops)
-    threads.emplace_back([&, loop = loop.get()] { loop->Run(begin + time, counts); });
-  for (std::thread& thread : threads) thread.join();
-  return std::chrono::duration<double>(Clock::now() - begin).count();
-}
 
 Result<std::vector<std::unique_ptr<TransactionLoop>>> MakeLoops(
     const Client& client, const PerfTransactionsOptions& options, const std::string& topic) {
@@ -138,8 +114,8 @@ Status MeasureTransactions(const GlobalOptions& global, const PerfTransactionsOp
                            std::vector<std::unique_ptr<TransactionLoop>>& loops,
                            PerfReport& report) {
   TransactionCounts warmup;
-  RunAll(loops, options.warmup, warmup);
-  if (warmup.failed()) return warmup.first_error;
+  RunLoops(loops, options.warmup, warmup);
+  if (Status status = warmup.failure.Get(); !status.ok()) return status;
   CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   TransactionCounts counts;
@@ -148,9 +124,9 @@ Status MeasureTransactions(const GlobalOptions& global, const PerfTransactionsOp
       const uint64_t ended = counts.ended;
       return PerfSample{ended, ended * options.records * options.size, 0, counts.whole.Snapshot()};
     });
-    report.seconds = RunAll(loops, options.duration, counts);
+    report.seconds = RunLoops(loops, options.duration, counts);
   }
-  if (counts.failed()) return counts.first_error;
+  if (Status status = counts.failure.Get(); !status.ok()) return status;
   report.records = counts.ended;
   report.bytes = report.records * options.records * options.size;
   report.latency = counts.whole.Snapshot();
@@ -160,18 +136,13 @@ Status MeasureTransactions(const GlobalOptions& global, const PerfTransactionsOp
   return cpu.Finish(report);
 }
 
-CommandEnd PerfTransactions(const CommandContext& context, const PerfTransactionsOptions& options) {
-  const GlobalOptions& global = context.options;
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd PerfTransactions(const GlobalOptions& global, const Client& client,
+                            const PerfTransactionsOptions& options) {
+  Admin admin(client);
   PerfTopic topic(admin);
   if (Status status = topic.Prepare(options.topic, options.partitions); !status.ok()) return status;
-  PerfReport report;
-  report.benchmark = "transactions";
+  PerfReport report = BeginReport(global, "transactions", options.broker.directory);
   report.unit = "transactions";
-  report.command = context.command_text;
-  report.context = ReadRunContext(options.broker.directory);
   report.latency_meaning = "time for one transaction, from Begin to the reply to Commit or Abort";
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
@@ -179,7 +150,7 @@ CommandEnd PerfTransactions(const CommandContext& context, const PerfTransaction
   actual.partitions = report.settings["partitions"].get<uint32_t>();
   DescribeTransactions(actual, report.settings);
   CatchInterrupts();
-  auto loops = MakeLoops(*client, actual, topic.name());
+  auto loops = MakeLoops(client, actual, topic.name());
   if (!loops.ok()) return loops.status();
   if (Status status = MeasureTransactions(global, actual, *loops, report); !status.ok())
     return status;
@@ -194,30 +165,23 @@ void AddPerfTransactions(CLI::App& perf, CommandContext& context) {
       AddCommand(perf, "transactions", "Rate and latency of transactions",
                  {"varve perf transactions --duration 30s",
                   "varve perf transactions --producers 100 --records 10 --abort 10 -o json"});
-  command
-      ->add_option("--topic", options->topic,
-                   "Topic; default: a temporary topic that is deleted afterwards")
-      ->type_name("NAME");
-  const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t least,
-                          uint32_t most) {
-    command->add_option(name, to, help)
-        ->type_name("N")
-        ->check(CLI::Range(least, most))
-        ->capture_default_str();
-  };
-  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1, 10'000);
-  number("--producers", options->producers, "Number of transactional producers", 1, 1'000);
-  number("--records", options->records, "Records in each transaction, spread over the partitions",
-         1, 100'000);
-  number("--abort", options->abort_percent, "Percentage of transactions to abort", 0, 100);
+  AddValue(*command, "--topic", "NAME", options->topic,
+           "Topic; default: a temporary topic that is deleted afterwards");
+  AddNumber(*command, "-p,--partitions", options->partitions, "Partitions of the temporary topic")
+      ->check(CLI::Range(1u, 10'000u));
+  AddNumber(*command, "--producers", options->producers, "Number of transactional producers")
+      ->check(CLI::Range(1u, 1'000u));
+  AddNumber(*command, "--records", options->records,
+            "Records in each transaction, spread over the partitions")
+      ->check(CLI::Range(1u, 100'000u));
+  AddNumber(*command, "--abort", options->abort_percent, "Percentage of transactions to abort")
+      ->check(CLI::Range(0u, 100u));
   AddSize(*command, "--size", options->size, "Size of a record's value");
   AddDuration(*command, "--duration", options->duration, "Duration of the measurement");
   AddDuration(*command, "--warmup", options->warmup, "Warm-up time before the measurement");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PerfTransactions(context, *options); };
-  });
+  SetClientAction(*command, context, PerfTransactions, options);
 }
 
 }  // namespace varve::cli

@@ -6,12 +6,11 @@
 #include <iostream>
 #include <memory>
 
+#include "absl/strings/str_split.h"
 #include "client/cli/cluster/doctor_output.h"
 #include "client/cli/cluster/kafka_probe.h"
-#include "client/cli/cluster/rebalance_commands.h"
 #include "client/cli/cluster/replication_notes.h"
 #include "client/cli/cluster/security_notes.h"
-#include "client/cli/cluster/stop_commands.h"
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
@@ -31,25 +30,20 @@ struct PartitionOptions {
 CommandEnd ListClusters(const GlobalOptions& global) {
   std::vector<ReachedCluster> reached;
   bool answered = false;
-  size_t begin = 0, comma = 0;
-  do {
-    comma = global.server.find(',', begin);
+  for (const absl::string_view server : absl::StrSplit(global.server, ',')) {
     GlobalOptions alone = global;
-    alone.server = global.server.substr(begin, comma - begin);
-    begin = comma + 1;
+    alone.server = std::string(server);
     const Result<Client> client = Connect(alone);
     if (!client.ok()) return client.status();
     reached.push_back({alone.server, Admin(*client).DescribeCluster()});
     answered = answered || reached.back().cluster.ok();
-  } while (comma != std::string::npos);
+  }
   if (!answered) return reached.front().cluster.status();
   return WriteOut(RenderClusterList(reached, global.output, UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd DescribeCluster(const GlobalOptions& global) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd DescribeCluster(const GlobalOptions& global, const Client& client) {
+  Admin admin(client);
   const Result<ClusterStatus> cluster = admin.DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   const Result<PartitionReport> metadata = admin.DescribeMetadata();
@@ -58,28 +52,24 @@ CommandEnd DescribeCluster(const GlobalOptions& global) {
   if (!topics.ok()) return topics.status();
   const Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
   if (!members.ok()) return members.status();
   return WriteOut(RenderCluster(*cluster, *metadata, JoinPartitions(*topics, *survey),
                                 global.output, UseColour(STDOUT_FILENO), *members));
 }
 
-CommandEnd ListBrokers(const GlobalOptions& global) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+CommandEnd ListBrokers(const GlobalOptions& global, const Client& client) {
+  const Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
   if (!members.ok()) return members.status();
   return WriteOut(RenderBrokerList(*cluster, global.output, UseColour(STDOUT_FILENO), *members));
 }
 
-CommandEnd DescribeBroker(const GlobalOptions& global, uint32_t node) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+CommandEnd DescribeBroker(const GlobalOptions& global, const Client& client, uint32_t node) {
+  const Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(*client).ListMembers();
+  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
   if (!members.ok()) return members.status();
   for (const BrokerStatus& broker : cluster->brokers) {
     if (broker.node != node) continue;
@@ -127,19 +117,15 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
   for (const PartitionView& partition : *partitions)
     if (partition.placed.partition == options.partition)
       return WriteOut(RenderPartition(partition, global.output, UseColour(STDOUT_FILENO)));
-  return Status({.reason = "UNKNOWN_PARTITION",
-                 .message = "topic \"" + options.topic + "\" has " +
-                            std::to_string(partitions->size()) + " partitions, and no partition " +
-                            std::to_string(options.partition),
-                 .advice = "Choose one of 'varve topic describe'.",
-                 .retryable = false,
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("UNKNOWN_PARTITION",
+                      "topic \"" + options.topic + "\" has " + std::to_string(partitions->size()) +
+                          " partitions, and no partition " + std::to_string(options.partition),
+                      "Choose one of 'varve topic describe'.");
 }
 
-CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanoseconds queue_wait) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t shown,
+                  std::chrono::nanoseconds queue_wait) {
+  Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";
@@ -148,7 +134,7 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanose
   // Without a controller, the listing might wait for its whole timeout.
   if (cluster->controller_node != 0 && cluster->brokers.size() >= kTolerantReplicas) {
     // Only a listing with partitions has the settings.
-    if (const auto topics = Admin(*client).ListTopics(true); topics.ok())
+    if (const auto topics = Admin(client).ListTopics(true); topics.ok())
       for (const std::string& note : ReplicationNotes(*cluster, *topics))
         std::cerr << "note: " << note << "\n";
   }
@@ -165,14 +151,12 @@ void AddPartitionList(CLI::App& partition, CommandContext& context) {
       AddCommand(partition, "list", "List partitions with their leader, replicas and problems",
                  {"varve partition list", "varve partition list --under-replicated",
                   "varve partition list --topic orders -o jsonl"});
-  command->add_option("--topic", options->topic, "Only this topic")->type_name("NAME");
+  AddValue(*command, "--topic", "NAME", options->topic, "Only this topic");
   command->add_flag("--under-replicated", options->under_replicated,
                     "Only partitions with fewer in-sync replicas than their replication factor");
   command->add_flag("--leaderless", options->leaderless, "Only partitions without a leader");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return ListPartitions(context.options, *options); };
-  });
+  SetAction(*command, context, ListPartitions, options);
 }
 
 void AddPartitionDescribe(CLI::App& partition, CommandContext& context) {
@@ -183,9 +167,7 @@ void AddPartitionDescribe(CLI::App& partition, CommandContext& context) {
   command->add_option("TOPIC", options->topic, "Name of the topic")->required();
   command->add_option("PARTITION", options->partition, "Number of the partition")->required();
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return DescribePartition(context.options, *options); };
-  });
+  SetAction(*command, context, DescribePartition, options);
 }
 
 }  // namespace
@@ -195,37 +177,32 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
       AddCommand(broker, "list", "List the brokers with their state and replica counts",
                  {"varve broker list", "varve broker list -o jsonl | jq .leaders"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
-  list->callback([&context] { context.action = [&] { return ListBrokers(context.options); }; });
+  SetClientAction(*list, context, ListBrokers);
   auto node = std::make_shared<uint32_t>(0);
   CLI::App* describe =
       AddCommand(broker, "describe", "Show one broker and its view of its peers",
                  {"varve broker describe 2", "varve broker describe 2 -o json | jq .peers"});
   describe->add_option("NODE", *node, "Node id of the broker")->required();
   AddCommonOptions(*describe, context.options, {"table", "json"});
-  describe->callback([&context, node] {
-    context.action = [&context, node] { return DescribeBroker(context.options, *node); };
-  });
+  SetClientAction(*describe, context, DescribeBroker, node);
   AddBrokerCanStop(broker, context);
   AddBrokerMaintenance(broker, context);
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* cluster = root.add_subcommand("cluster", "Inspect and rebalance the cluster");
-  cluster->require_subcommand(1);
+  CLI::App* cluster = AddCommandGroup(root, "cluster", "Inspect and rebalance the cluster");
   CLI::App* list = AddCommand(
       *cluster, "list", "Show the cluster behind each --server address, and its health",
       {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
-  list->callback([&context] { context.action = [&] { return ListClusters(context.options); }; });
+  SetAction(*list, context, ListClusters);
   CLI::App* describe =
       AddCommand(*cluster, "describe", "Show brokers, controller, metadata group and health",
                  {"varve cluster describe", "varve cluster describe -o json"});
   AddCommonOptions(*describe, context.options, {"table", "json"});
-  describe->callback(
-      [&context] { context.action = [&] { return DescribeCluster(context.options); }; });
+  SetClientAction(*describe, context, DescribeCluster);
   AddClusterRebalance(*cluster, context);
-  CLI::App* partition = root.add_subcommand("partition", "Inspect and move partitions");
-  partition->require_subcommand(1);
+  CLI::App* partition = AddCommandGroup(root, "partition", "Inspect and move partitions");
   AddPartitionList(*partition, context);
   AddPartitionDescribe(*partition, context);
   AddPartitionMoves(*partition, context);
@@ -238,18 +215,12 @@ void AddDoctorCommand(CLI::App& root, CommandContext& context) {
   CLI::App* command = AddCommand(
       root, "doctor", "Report the cluster's problems, their age and what to do about them",
       {"varve doctor", "varve doctor -o json | jq '.conditions[] | select(.age_ms > 60000)'"});
-  command->add_option("--limit", *shown, "Maximum number of conditions in the table")
-      ->type_name("N")
-      ->capture_default_str();
+  AddNumber(*command, "--limit", *shown, "Maximum number of conditions in the table");
   auto queue_wait = std::make_shared<std::chrono::nanoseconds>(std::chrono::minutes(5));
   AddDuration(*command, "--queue-wait", *queue_wait,
               "Report a queue whose messages nobody has taken for this long");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, shown, queue_wait] {
-    context.action = [&context, shown, queue_wait] {
-      return Doctor(context.options, *shown, *queue_wait);
-    };
-  });
+  SetClientAction(*command, context, Doctor, shown, queue_wait);
 }
 
 }  // namespace varve::cli

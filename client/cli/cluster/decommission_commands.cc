@@ -87,10 +87,8 @@ Status AwaitLeft(const GlobalOptions& global, const Client& client, const LeaveO
                     "Look for the cause with 'varve doctor', and wait again.");
 }
 
-CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd Leave(const GlobalOptions& global, const Client& client, const LeaveOptions& options) {
+  Admin admin(client);
   if (options.cancel) return admin.KeepBroker(options.node);
   bool asks_only_leaver = false;
   if (options.wait && global.server.find(',') == std::string::npos) {
@@ -108,7 +106,7 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
     return Status();
   }
   NoteOtherBrokersDown(global, admin, options.node);
-  if (Status status = AwaitLeft(global, *client, options, asks_only_leaver); !status.ok())
+  if (Status status = AwaitLeft(global, client, options, asks_only_leaver); !status.ok())
     return status;
   if (!global.quiet)
     WriteErr("node " + std::to_string(options.node) + " has left; it can be stopped\n");
@@ -131,22 +129,17 @@ void AddBrokerMoves(CLI::App& broker, CommandContext& context) {
   command->add_flag("--cancel", leave->cancel, "Cancel the decommissioning");
   AddWait(*command, *leave);
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, leave] {
-    context.action = [&context, leave] { return Leave(context.options, *leave); };
-  });
+  SetClientAction(*command, context, Leave, leave);
   auto replace = std::make_shared<LeaveOptions>();
   command =
       AddCommand(broker, "replace", "Move a broker's replicas to one other broker, then remove it",
                  {"varve broker replace 3 --with 4", "varve broker replace 3 --with 4 --wait"});
   command->add_option("NODE", replace->node, "Node id of the broker to remove")->required();
-  command->add_option("--with", replace->replacement, "Node id of its replacement")
-      ->type_name("NODE")
+  AddValue(*command, "--with", "NODE", replace->replacement, "Node id of its replacement")
       ->required();
   AddWait(*command, *replace);
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, replace] {
-    context.action = [&context, replace] { return Leave(context.options, *replace); };
-  });
+  SetClientAction(*command, context, Leave, replace);
 }
 
 }  // namespace varve::cli

@@ -29,28 +29,16 @@ void AddDemoCommand(CLI::App& root, CommandContext& context) {
       root, "demo", "Run three local brokers under load; with --kill, kill leaders meanwhile",
       {"varve demo", "varve demo --kill", "varve demo --seconds 20 --rate 5000 --keep"});
   command->add_flag("--kill", *kill, "Kill 5 leaders with -9, and account for every record");
-  command->add_option("--kills", options->kills, "Number of leaders to kill; implies --kill")
-      ->type_name("N");
-  command
-      ->add_option("--seconds", options->seconds,
-                   "Minimum run time; default: until the kills are done, or until Ctrl-C")
-      ->type_name("N");
-  command->add_option("--partitions", options->partitions, "Partitions of the topic")
-      ->type_name("N")
-      ->capture_default_str();
-  command->add_option("--rate", options->rate, "Records per second")
-      ->type_name("N")
-      ->capture_default_str();
-  command
-      ->add_option("--varved", options->varved,
-                   "Path of varved; default: next to this program, or on PATH")
-      ->type_name("PROGRAM");
+  AddValue(*command, "--kills", "N", options->kills, "Number of leaders to kill; implies --kill");
+  AddValue(*command, "--seconds", "N", options->seconds,
+           "Minimum run time; default: until the kills are done, or until Ctrl-C");
+  AddNumber(*command, "--partitions", options->partitions, "Partitions of the topic");
+  AddNumber(*command, "--rate", options->rate, "Records per second");
+  AddValue(*command, "--varved", "PROGRAM", options->varved,
+           "Path of varved; default: next to this program, or on PATH");
   command->add_flag("--keep", options->keep, "Keep the brokers' data and logs");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options, kill] {
-    context.uses_cluster = false;
-    context.action = [&context, options, kill] { return Demo(context.options, *options, *kill); };
-  });
+  SetLocalAction(*command, context, Demo, options, kill);
 }
 
 }  // namespace varve::cli

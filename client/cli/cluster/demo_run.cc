@@ -1,6 +1,5 @@
 #include "client/cli/cluster/demo_run.h"
 
-#include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -31,12 +30,6 @@ std::string MakeDirectory() {
   std::string path =
       std::string(base == nullptr || *base == '\0' ? "/tmp" : base) + "/varve-demo.XXXXXX";
   return mkdtemp(path.data()) == nullptr ? "" : path;
-}
-
-// Waits for an interrupt at most so long. To poll, a negative time would mean for ever.
-void Pause(milliseconds time) {
-  pollfd wait{.fd = InterruptFd(), .events = POLLIN, .revents = 0};
-  poll(&wait, 1, static_cast<int>(std::max(time, milliseconds(0)).count()));
 }
 
 }  // namespace
@@ -90,11 +83,12 @@ double DemoRun::Seconds() const {
 
 void DemoRun::Say(const std::string& line) {
   lines_drawn_ = 0;  // what was drawn stays above
-  if (global_.output != OutputFormat::kTable) {
-    if (!global_.quiet) WriteErr(line + "\n");
-  } else {
-    (void)WriteOut(line + "\n");
-  }
+  Write(line + "\n");
+}
+
+void DemoRun::Write(const std::string& text) const {
+  if (global_.output == OutputFormat::kTable) return static_cast<void>(WriteOut(text));
+  if (!global_.quiet) WriteErr(text);
 }
 
 CommandEnd DemoRun::Run() {
@@ -163,7 +157,7 @@ bool DemoRun::WatchUntil(Holds holds, milliseconds patience) {
   while (!Interrupted() && Clock::now() < end) {
     if (holds()) return true;
     if (Clock::now() - shown_ >= kShowInterval) Show();
-    Pause(std::min<milliseconds>(
+    AwaitInterrupt(std::min<milliseconds>(
         kLook, std::chrono::duration_cast<milliseconds>(end - Clock::now()) + milliseconds(1)));
   }
   return !Interrupted() && holds();
@@ -178,19 +172,11 @@ void DemoRun::Show() {
   const uint64_t acknowledged = load_->ledger().Summary().acknowledged;
   const double rate = static_cast<double>(acknowledged - acknowledged_shown_) / seconds;
   acknowledged_shown_ = acknowledged;
-  std::vector<size_t> leaders(demo::DemoCluster::kBrokers + 1);
-  if (const auto topic = Admin(*client_).GetTopic(kTopic); topic.ok())
-    for (const PartitionDescription& partition : topic->partitions)
-      if (partition.leader_node < leaders.size()) ++leaders[partition.leader_node];
-  const std::vector<std::string> lines = Frame(leaders, rate);
+  const std::vector<std::string> lines = Frame(CountLeaders(), rate);
   std::string text;
   if (live_ && lines_drawn_ > 0) text = "\033[" + std::to_string(lines_drawn_) + "A";
   for (const std::string& line : lines) text += line + (live_ ? "\033[K\n" : "\n");
-  if (global_.output != OutputFormat::kTable) {
-    if (!global_.quiet) WriteErr(text);
-  } else {
-    (void)WriteOut(text);
-  }
+  Write(text);
   lines_drawn_ = live_ ? lines.size() : 0;
 }
 
@@ -218,16 +204,12 @@ std::vector<std::string> DemoRun::Frame(const std::vector<size_t>& leaders, doub
 // --- Kills
 // ----------------------------------------------------------------------------------------
 
-uint32_t DemoRun::BusiestLeader(size_t* partitions) {
-  std::vector<size_t> leads(demo::DemoCluster::kBrokers + 1);
-  const auto topic = Admin(*client_).GetTopic(kTopic);
-  if (!topic.ok()) return 0;
-  for (const PartitionDescription& partition : topic->partitions)
-    if (partition.leader_node < leads.size()) ++leads[partition.leader_node];
-  leads[0] = 0;
-  const auto most = std::max_element(leads.begin(), leads.end());
-  *partitions = *most;
-  return *most == 0 ? 0 : static_cast<uint32_t>(most - leads.begin());
+std::vector<size_t> DemoRun::CountLeaders() const {
+  std::vector<size_t> leaders(demo::DemoCluster::kBrokers + 1);
+  if (const auto topic = Admin(*client_).GetTopic(kTopic); topic.ok())
+    for (const PartitionDescription& partition : topic->partitions)
+      if (partition.leader_node < leaders.size()) ++leaders[partition.leader_node];
+  return leaders;
 }
 
 // Every partition has a leader and all its replicas: another broker may die.
@@ -255,9 +237,11 @@ Status DemoRun::KillOne(uint32_t number) {
   if (!settled)
     return LocalError("the replicas did not catch up in time", 0,
                       "Look at 'varve doctor' and at the logs (--keep).");
-  size_t partitions = 0;
-  const uint32_t node = BusiestLeader(&partitions);
-  if (node == 0) return LocalError("no partition has a leader", 0, "Look at the logs (--keep).");
+  const std::vector<size_t> leaders = CountLeaders();
+  const auto busiest = std::max_element(leaders.begin() + 1, leaders.end());
+  const auto node = static_cast<uint32_t>(busiest - leaders.begin());
+  if (*busiest == 0)
+    return LocalError("no partition has a leader", 0, "Look at the logs (--keep).");
   const auto killed = Clock::now();
   cluster_->Kill(node - 1);
   ++killed_;
@@ -268,7 +252,7 @@ Status DemoRun::KillOne(uint32_t number) {
     return LocalError("a partition accepted no writes after its leader was killed", 0,
                       "Look at the logs (--keep).");
   Say("kill -9 of node " + std::to_string(node) + " (" + std::to_string(number) + " of " +
-      std::to_string(options_.kills) + "), leader of " + std::to_string(partitions) +
+      std::to_string(options_.kills) + "), leader of " + std::to_string(*busiest) +
       " partitions: longest gap " +
       std::to_string(load_->ledger().LongestGapSince(killed).count()) + " ms");
   if (std::string wrong = cluster_->Restart(node - 1); !wrong.empty())

@@ -45,8 +45,8 @@ class DemoRun {
   Status StartLoad();
   Status KillLeaders();
   Status KillOne(uint32_t number);
-  // The node that leads most partitions; 0: none does.
-  uint32_t BusiestLeader(size_t* partitions);
+  // How many partitions each node leads, by node id.
+  [[nodiscard]] std::vector<size_t> CountLeaders() const;
   // Shows what goes on until it holds, the time is over, or somebody interrupts; whether it holds.
   template <class Holds>
   bool WatchUntil(Holds holds, std::chrono::milliseconds patience);
@@ -55,6 +55,7 @@ class DemoRun {
   std::vector<std::string> Frame(const std::vector<size_t>& leaders, double rate) const;
   CommandEnd Finish();
   void Say(const std::string& line);
+  void Write(const std::string& text) const;
   [[nodiscard]] double Seconds() const;
 
   const GlobalOptions global_;

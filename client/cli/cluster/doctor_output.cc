@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_join.h"
 #include "client/cli/core/cluster_output.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "common/base/table.h"
 
@@ -11,10 +13,8 @@ namespace {
 
 std::string StatedBy(const Condition& condition) {
   if (condition.stated_by.empty()) return "this client";
-  std::string text = condition.stated_by.size() == 1 ? "node " : "nodes ";
-  for (size_t i = 0; i < condition.stated_by.size(); ++i)
-    text += (i == 0 ? "" : ", ") + std::to_string(condition.stated_by[i]);
-  return text;
+  return (condition.stated_by.size() == 1 ? "node " : "nodes ") +
+         absl::StrJoin(condition.stated_by, ", ");
 }
 
 size_t Answered(const ClusterStatus& cluster) {
@@ -24,12 +24,8 @@ size_t Answered(const ClusterStatus& cluster) {
 }
 
 std::string RenderJson(const ClusterStatus& cluster, OutputFormat format) {
-  if (format == OutputFormat::kJsonLines) {
-    std::vector<Json> lines;
-    lines.reserve(cluster.conditions.size());
-    for (const Condition& condition : cluster.conditions) lines.push_back(ConditionJson(condition));
-    return DumpJson(lines, format);
-  }
+  if (format == OutputFormat::kJsonLines)
+    return DumpJson(EachAsJson(cluster.conditions, ConditionJson), format);
   Json json;
   json["healthy"] = cluster.conditions.empty();
   json["brokers"] = Json::array();
@@ -38,9 +34,7 @@ std::string RenderJson(const ClusterStatus& cluster, OutputFormat format) {
     json["brokers"].push_back(BrokerJson(broker, false));
     left_out += broker.conditions_total - broker.conditions.size();
   }
-  json["conditions"] = Json::array();
-  for (const Condition& condition : cluster.conditions)
-    json["conditions"].push_back(ConditionJson(condition));
+  json["conditions"] = EachAsJson(cluster.conditions, ConditionJson);
   json["conditions_left_out"] = left_out;
   return DumpJson(json, 2);
 }
@@ -88,8 +82,8 @@ std::string RenderDoctor(const ClusterStatus& cluster, size_t shown, OutputForma
   Table advice({{"CODE"}, {"ADVICE"}});
   for (const Condition* condition : advised) advice.AddRow({condition->code, condition->advice});
   text += advice.Render(colour);
-  return text + "\nunhealthy: " + std::to_string(cluster.conditions.size()) +
-         (cluster.conditions.size() == 1 ? " condition, " : " conditions, ") + brokers + "\n";
+  return text + "\nunhealthy: " + CountText(cluster.conditions.size(), "condition") + ", " +
+         brokers + "\n";
 }
 
 }  // namespace varve::cli

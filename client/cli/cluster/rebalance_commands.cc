@@ -1,6 +1,4 @@
 // varve cluster rebalance, varve partition pin | release
-#include "client/cli/cluster/rebalance_commands.h"
-
 #include <unistd.h>
 
 #include <chrono>
@@ -8,6 +6,7 @@
 
 #include "client/cli/cluster/rebalance_output.h"
 #include "client/cli/cluster/wait_loop.h"
+#include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 
@@ -25,6 +24,7 @@ struct ClusterRebalanceOptions {
 struct PinOptions {
   std::string topic;
   std::vector<uint32_t> partitions;
+  bool release = false;
 };
 
 bool RebalanceStalled(const RebalanceProgress& progress) {
@@ -58,10 +58,9 @@ Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
   return progress;
 }
 
-CommandEnd RebalanceCluster(const GlobalOptions& global, const ClusterRebalanceOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  PlacementAdmin admin(*client);
+CommandEnd RebalanceCluster(const GlobalOptions& global, const Client& client,
+                            const ClusterRebalanceOptions& options) {
+  PlacementAdmin admin(client);
   Result<RebalanceProgress> progress =
       options.dry_run ? admin.DescribeRebalanceProgress() : admin.ControlRebalance(options.order);
   if (!options.order.only_starts() && progress.status().reason() == "UNSUPPORTED_FEATURE")
@@ -99,39 +98,31 @@ void AddRebalanceOrder(CLI::App& command, RebalanceOrder& order, CLI::Option* dr
           "Bytes per second that a broker receives for moves; 0 or off: no limit")
       ->type_name("SIZE")
       ->excludes(dry_run);
-  command
-      .add_option_function<uint32_t>(
-          "--max-disk-use", [&order](uint32_t percent) { order.max_disk_use = percent; },
-          "No move or repair fills a disk beyond this; 0 restores the default")
-      ->type_name("PERCENT")
+  AddOptional(command, "--max-disk-use", "PERCENT", order.max_disk_use,
+              "No move or repair fills a disk beyond this; 0 restores the default")
       ->check(CLI::Range(0, 99).description(""))
       ->excludes(dry_run);
 }
 
-CommandEnd ChangePins(const GlobalOptions& global, const PinOptions& options, bool release) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  PlacementAdmin admin(*client);
-  const Result<uint32_t> changed = release
-                                       ? admin.ReleasePartitions(options.topic, options.partitions)
-                                       : admin.PinPartitions(options.topic, options.partitions);
+CommandEnd ChangePins(const GlobalOptions& global, const Client& client,
+                      const PinOptions& options) {
+  PlacementAdmin admin(client);
+  const auto change =
+      options.release ? &PlacementAdmin::ReleasePartitions : &PlacementAdmin::PinPartitions;
+  const Result<uint32_t> changed = (admin.*change)(options.topic, options.partitions);
   if (!changed.ok()) return changed.status();
-  Note(global, (release ? "released " : "pinned ") + std::to_string(*changed) +
-                   (*changed == 1 ? " partition" : " partitions"));
+  Note(global, (options.release ? "released " : "pinned ") + CountText(*changed, "partition"));
   return Status();
 }
 
 void AddPinArguments(CLI::App& command, CommandContext& context, bool release) {
   auto options = std::make_shared<PinOptions>();
+  options->release = release;
   command.add_option("TOPIC", options->topic, "Name of the topic")->required();
   command.add_option("PARTITION", options->partitions,
                      "Numbers of the partitions; without any, all of the topic");
   AddCommonOptions(command, context.options, {});
-  command.callback([&context, options, release] {
-    context.action = [&context, options, release] {
-      return ChangePins(context.options, *options, release);
-    };
-  });
+  SetClientAction(command, context, ChangePins, options);
 }
 
 }  // namespace
@@ -149,13 +140,9 @@ void AddClusterRebalance(CLI::App& cluster, CommandContext& context) {
   wait->excludes(dry_run);
   AddDuration(*command, "--for", options->patience, "Time limit for --wait")->needs(wait);
   AddRebalanceOrder(*command, options->order, dry_run, wait);
-  command->add_option("--limit", options->shown, "Maximum number of moves in the table")
-      ->type_name("N")
-      ->capture_default_str();
+  AddNumber(*command, "--limit", options->shown, "Maximum number of moves in the table");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return RebalanceCluster(context.options, *options); };
-  });
+  SetClientAction(*command, context, RebalanceCluster, options);
 }
 
 void AddPartitionPins(CLI::App& partition, CommandContext& context) {

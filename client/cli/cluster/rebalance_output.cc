@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/str_join.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "common/base/strings.h"
@@ -10,12 +11,6 @@
 
 namespace varve::cli {
 namespace {
-
-std::string NodeListText(const std::vector<uint32_t>& nodes) {
-  std::string text;
-  for (const uint32_t node : nodes) text += (text.empty() ? "" : ",") + std::to_string(node);
-  return text;
-}
 
 Json BrokerShareJson(const BrokerShare& broker, const BrokerUsage& usage) {
   return {{"node", broker.node},
@@ -39,7 +34,6 @@ Json PartitionMoveJson(const PartitionMove& move, const MoveSize& size) {
 
 Json RebalanceJson(const RebalanceProgress& progress) {
   const RebalanceStatus& plan = progress.plan;
-  const std::optional<uint64_t>& seconds = progress.remaining_seconds;
   Json json = {{"automatic", plan.automatic},
                {"running", plan.running},
                {"paused", progress.paused},
@@ -50,17 +44,15 @@ Json RebalanceJson(const RebalanceProgress& progress) {
                {"waiting_repairs", progress.waiting_repairs},
                {"copied_bytes", progress.copied_bytes},
                {"remaining_bytes", progress.remaining_bytes},
-               {"remaining_seconds", seconds ? Json(*seconds) : Json(nullptr)},
+               {"remaining_seconds", OrNull(progress.remaining_seconds)},
                {"pinned_partitions", plan.pinned_partitions},
                {"brokers", Json::array()},
                {"moves", Json::array()},
-               {"pinned", Json::array()}};
+               {"pinned", EachAsJson(plan.pinned, TopicPartitionJson)}};
   for (size_t i = 0; i < plan.brokers.size(); ++i)
     json["brokers"].push_back(BrokerShareJson(plan.brokers[i], progress.usages[i]));
   for (size_t i = 0; i < plan.moves.size(); ++i)
     json["moves"].push_back(PartitionMoveJson(plan.moves[i], progress.move_sizes[i]));
-  for (const TopicPartition& pinned : plan.pinned)
-    json["pinned"].push_back({{"topic", pinned.topic}, {"partition", pinned.partition}});
   return json;
 }
 
@@ -114,8 +106,8 @@ std::string MoveTable(const RebalanceProgress& progress, size_t shown, bool bold
     const PartitionMove& move = plan.moves[i];
     const MoveSize& size = progress.move_sizes[i];
     table.AddRow({move.partition.topic, std::to_string(move.partition.partition),
-                  NodeListText(move.from_nodes), NodeListText(move.to_nodes), move.reason,
-                  move.active ? "moving" : "planned", HumanSize(size.bytes),
+                  absl::StrJoin(move.from_nodes, ","), absl::StrJoin(move.to_nodes, ","),
+                  move.reason, move.active ? "moving" : "planned", HumanSize(size.bytes),
                   move.active ? HumanSize(size.copied_bytes) : "-"});
   }
   return "\n" + table.Render(bold) + MoreText(plan.active_moves + plan.planned_moves, listed);
@@ -131,8 +123,7 @@ std::string PinTable(const RebalanceStatus& status, size_t shown, bool bold) {
 }
 
 std::string WaitingRepairsText(uint64_t partitions) {
-  return StrCat("the repair of ", partitions, partitions == 1 ? " partition" : " partitions",
-                " waits for disk space");
+  return StrCat("the repair of ", CountText(partitions, "partition"), " waits for disk space");
 }
 
 std::string RebalanceRemarks(const RebalanceProgress& progress) {

@@ -16,10 +16,9 @@ struct RecoverOptions {
   bool accept_loss = false;
 };
 
-CommandEnd RecoverPartitions(const GlobalOptions& global, const RecoverOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
+                             const RecoverOptions& options) {
+  Admin admin(client);
   const Result<ClusterStatus> cluster = admin.DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   Table table({{"PARTITION"}, {"STATE"}, {"LOSS"}});
@@ -60,9 +59,7 @@ void AddPartitionRecover(CLI::App& partition, CommandContext& context) {
   command->add_flag("--accept-loss", options->accept_loss,
                     "Give up the records that only the lost replicas held");
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return RecoverPartitions(context.options, *options); };
-  });
+  SetClientAction(*command, context, RecoverPartitions, options);
 }
 
 }  // namespace varve::cli

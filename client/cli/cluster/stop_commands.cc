@@ -1,6 +1,4 @@
 // varve broker can-stop | maintenance
-#include "client/cli/cluster/stop_commands.h"
-
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,6 +7,7 @@
 
 #include "client/cli/cluster/stop_check.h"
 #include "client/cli/cluster/wait_loop.h"
+#include "client/cli/core/command_options.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/strings.h"
@@ -94,18 +93,14 @@ std::string RenderStopVerdict(const StopVerdict& verdict, const CanStopOptions& 
                 verdict.down ? " is down already\n" : " can be stopped\n");
 }
 
-CommandEnd CanStop(const GlobalOptions& global, const CanStopOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd CanStop(const GlobalOptions& global, const Client& client,
+                   const CanStopOptions& options) {
+  Admin admin(client);
   Result<ClusterSnapshot> snapshot = DescribeReplicas(admin);
   if (!snapshot.ok()) return snapshot.status();
   if (std::ranges::count(snapshot->cluster.brokers, options.node, &BrokerStatus::node) == 0)
-    return Status({.reason = "UNKNOWN_BROKER",
-                   .message = StrCat("the cluster has no node ", options.node),
-                   .advice = "Choose one of 'varve broker list'.",
-                   .retryable = false,
-                   .outcome = RequestOutcome::kNotApplied});
+    return RefusalError("UNKNOWN_BROKER", StrCat("the cluster has no node ", options.node),
+                        "Choose one of 'varve broker list'.");
   // A broker that is down needs no topics, which the others may then be unable to list.
   StopVerdict verdict = CheckStop(*snapshot, options.node);
   if (!verdict.down) {
@@ -157,14 +152,13 @@ Status AwaitMaintenance(const GlobalOptions& global, const Client& client,
       "Look for the cause with 'varve doctor', and wait again.");
 }
 
-CommandEnd ChangeMaintenance(const GlobalOptions& global, const MaintenanceOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
+CommandEnd ChangeMaintenance(const GlobalOptions& global, const Client& client,
+                             const MaintenanceOptions& options) {
   const bool on = options.state == "on";
-  Status status = PlacementAdmin(*client).SetMaintenance(options.node, on);
+  Status status = PlacementAdmin(client).SetMaintenance(options.node, on);
   if (status.reason() == "UNSUPPORTED_FEATURE")
     return InContext("maintenance needs version 0.4.0 on every broker", status);
-  if (status.ok() && options.wait) status = AwaitMaintenance(global, *client, options);
+  if (status.ok() && options.wait) status = AwaitMaintenance(global, client, options);
   if (!status.ok()) return status;
   Note(global, on ? StrCat("node ", options.node, " is in maintenance; ask 'varve broker can-stop ",
                            options.node, "' before you stop it")
@@ -180,13 +174,9 @@ void AddBrokerCanStop(CLI::App& broker, CommandContext& context) {
       broker, "can-stop", "Exit with 0 if a broker can be stopped now, and with 9 if not",
       {"varve broker can-stop 2", "varve broker can-stop 2 -o json | jq .obstacles"});
   command->add_option("NODE", options->node, "Node id of the broker")->required();
-  command->add_option("--limit", options->shown, "Maximum number of rows in the table")
-      ->type_name("N")
-      ->capture_default_str();
+  AddNumber(*command, "--limit", options->shown, "Maximum number of rows in the table");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return CanStop(context.options, *options); };
-  });
+  SetClientAction(*command, context, CanStop, options);
 }
 
 void AddBrokerMaintenance(CLI::App& broker, CommandContext& context) {
@@ -203,9 +193,7 @@ void AddBrokerMaintenance(CLI::App& broker, CommandContext& context) {
       "With on, wait until the leaderships have moved; with off, until its replicas are in sync");
   AddDuration(*command, "--for", options->patience, "Time limit for --wait")->needs(wait);
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return ChangeMaintenance(context.options, *options); };
-  });
+  SetClientAction(*command, context, ChangeMaintenance, options);
 }
 
 }  // namespace varve::cli

@@ -1,5 +1,4 @@
 // varve top
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -64,8 +63,7 @@ class TopFeed {
 std::optional<Result<TopFrame>> AwaitSample(TopFeed& feed) {
   while (!Interrupted() && !OutputClosed()) {
     if (auto sample = feed.Take()) return sample;
-    pollfd interrupt{InterruptFd(), POLLIN, 0};
-    ::poll(&interrupt, 1, static_cast<int>(kTopTick.count()));
+    AwaitInterrupt(kTopTick);
   }
   return std::nullopt;
 }
@@ -143,23 +141,17 @@ void AddTopCommand(CLI::App& root, CommandContext& context) {
   CLI::App* command = AddCommand(
       root, "top", "Show the live load of brokers, topics, groups and queues",
       {"varve top", "varve top --view groups --interval 5s", "varve top -o json | jq .topics"});
-  command->add_option("--view", options->view.section, "Which tables to show")
-      ->type_name("VIEW")
+  AddValue(*command, "--view", "VIEW", options->view.section, "Which tables to show")
       ->capture_default_str()
       ->check(CLI::IsMember({"all", "brokers", "topics", "groups", "queues"}));
-  command
-      ->add_option("--sort", options->view.sort,
-                   "Order of the rows; load puts the highest rate, lag or depth first")
-      ->type_name("ORDER")
+  AddValue(*command, "--sort", "ORDER", options->view.sort,
+           "Order of the rows; load puts the highest rate, lag or depth first")
       ->capture_default_str()
       ->check(CLI::IsMember({"load", "name"}));
   AddDuration(*command, "--interval", options->interval, "Time between two samples");
-  command->add_option("-n,--count", options->count, "Print this many frames and exit")
-      ->type_name("N");
+  AddValue(*command, "-n,--count", "N", options->count, "Print this many frames and exit");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Top(context.options, *options); };
-  });
+  SetAction(*command, context, Top, options);
 }
 
 }  // namespace varve::cli

@@ -1,12 +1,11 @@
 #include "client/cli/cluster/top_output.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
 
-#include "client/cli/core/cli_error.h"
 #include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
 #include "common/base/strings.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
@@ -32,11 +31,6 @@ std::string TopCount(std::optional<Number> count) {
   return count ? HumanCount(static_cast<double>(*count)) : "-";
 }
 std::string TopCount(uint64_t count) { return HumanCount(static_cast<double>(count)); }
-
-template <class Number>
-nlohmann::ordered_json NumberOrNull(std::optional<Number> number) {
-  return number ? nlohmann::ordered_json(*number) : nlohmann::ordered_json();
-}
 
 TopSection QueueSection(const TopFrame& frame) {
   TopSection queues{"queues", {"QUEUE", "CONSUMERS", "READY", "UNACKED", "IN/S", "ACKS/S"}};
@@ -148,10 +142,8 @@ std::string RenderTop(const TopFrame& frame, const TopView& view, bool colour, s
 }
 
 std::string RenderTopJson(const TopFrame& frame) {
-  using nlohmann::ordered_json;
-  ordered_json json = {{"time", FormatTime(frame.time_ms)}, {"conditions", frame.conditions}};
-  for (const char* key : {"brokers", "topics", "groups", "queues"})
-    json[key] = ordered_json::array();
+  Json json = {{"time", FormatTime(frame.time_ms)}, {"conditions", frame.conditions}};
+  for (const char* key : {"brokers", "topics", "groups", "queues"}) json[key] = Json::array();
   for (const auto& [node, broker] : frame.brokers) {
     const BrokerStatus& is = broker.status;
     json["brokers"].push_back({{"node", node},
@@ -160,34 +152,33 @@ std::string RenderTopJson(const TopFrame& frame) {
                                {"leaders", is.leaders},
                                {"replicas", is.replicas},
                                {"data_bytes", is.data_bytes},
-                               {"records_per_second", NumberOrNull(broker.records_per_second)}});
+                               {"records_per_second", OrNull(broker.records_per_second)}});
   }
   for (const auto& [name, topic] : frame.topics) {
     json["topics"].push_back({{"name", name},
                               {"partitions", topic.partitions},
                               {"unhealthy", topic.unhealthy},
                               {"size_bytes", topic.size_bytes},
-                              {"records_per_second", NumberOrNull(topic.records_per_second)},
-                              {"bytes_per_second", NumberOrNull(topic.bytes_per_second)}});
+                              {"records_per_second", OrNull(topic.records_per_second)},
+                              {"bytes_per_second", OrNull(topic.bytes_per_second)}});
   }
   for (const auto& [name, group] : frame.groups) {
     json["groups"].push_back({{"group", name},
                               {"members", group.members},
-                              {"lag_records", NumberOrNull(group.lag_records)},
-                              {"records_per_second", NumberOrNull(group.records_per_second)}});
+                              {"lag_records", OrNull(group.lag_records)},
+                              {"records_per_second", OrNull(group.records_per_second)}});
   }
   for (const auto& [key, queue] : frame.queues) {
-    json["queues"].push_back(
-        {{"name", key.second},
-         {"virtual_host", key.first},
-         {"consumers", queue.statistics.consumers},
-         {"ready", queue.statistics.ready},
-         {"unacknowledged", queue.statistics.unacknowledged},
-         {"published_per_second", NumberOrNull(queue.published_per_second)},
-         {"acknowledged_per_second", NumberOrNull(queue.acknowledged_per_second)}});
+    json["queues"].push_back({{"name", key.second},
+                              {"virtual_host", key.first},
+                              {"consumers", queue.statistics.consumers},
+                              {"ready", queue.statistics.ready},
+                              {"unacknowledged", queue.statistics.unacknowledged},
+                              {"published_per_second", OrNull(queue.published_per_second)},
+                              {"acknowledged_per_second", OrNull(queue.acknowledged_per_second)}});
   }
   json["warnings"] = frame.warnings;
-  return EscapeJson(json.dump(-1, ' ', false, ordered_json::error_handler_t::replace)) + "\n";
+  return DumpJson(json, -1);
 }
 
 }  // namespace varve::cli

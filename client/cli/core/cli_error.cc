@@ -45,21 +45,20 @@ bool EndsSentence(std::string_view text) {
 
 }  // namespace
 
-Status UsageError(std::string what, std::string advice) {
-  return Status({.reason = "INVALID_REQUEST",
+Status RefusalError(std::string reason, std::string what, std::string advice) {
+  return Status({.reason = std::move(reason),
                  .message = std::move(what),
                  .advice = std::move(advice),
-                 .retryable = false,
                  .outcome = RequestOutcome::kNotApplied});
+}
+
+Status UsageError(std::string what, std::string advice) {
+  return RefusalError("INVALID_REQUEST", std::move(what), std::move(advice));
 }
 
 Status LocalError(std::string what, int error_number, std::string advice) {
   if (error_number != 0) what += std::string(": ") + std::strerror(error_number);
-  return Status({.reason = "LOCAL_ERROR",
-                 .message = std::move(what),
-                 .advice = std::move(advice),
-                 .retryable = false,
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("LOCAL_ERROR", std::move(what), std::move(advice));
 }
 
 int ExitCodeOf(const Status& status) {

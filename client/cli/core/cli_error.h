@@ -22,6 +22,8 @@ inline constexpr int kExitPartial = 8;
 inline constexpr int kExitUnhealthy = 9;
 inline constexpr int kExitInterrupted = 130;
 
+// An error that changed nothing, and that a retry does not cure.
+Status RefusalError(std::string reason, std::string what, std::string advice);
 // Wrong arguments or wrong input: exit 2.
 Status UsageError(std::string what, std::string advice);
 // A file or stream of this machine: exit 1. `what` is followed by the text of `error_number`.

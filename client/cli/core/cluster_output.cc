@@ -10,8 +10,6 @@
 namespace varve::cli {
 namespace {
 
-std::string NodeText(uint32_t node) { return node == 0 ? "-" : std::to_string(node); }
-
 std::string SyncText(const ReplicaStatus& replica) {
   if (replica.membership == "missing") return "missing";
   // Only voters count as in sync, and a broker beyond the metadata's voters stays a learner.
@@ -150,6 +148,12 @@ Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<ClusterMemb
   return json;
 }
 
+std::vector<Json> ClusterMembersJson(const ClusterStatus& cluster,
+                                     const std::vector<ClusterMember>& members) {
+  return EachAsJson(cluster.brokers,
+                    [&](const auto& one) { return ClusterMemberJson(one, members, false); });
+}
+
 Json ReachedJson(const ReachedCluster& reached) {
   Json json;
   json["server"] = reached.server;
@@ -167,12 +171,9 @@ Json ReachedJson(const ReachedCluster& reached) {
   return json;
 }
 
-size_t Count(const std::vector<PartitionView>& partitions, bool (PartitionView::*is)() const) {
-  return static_cast<size_t>(std::count_if(partitions.begin(), partitions.end(),
-                                           [&](const PartitionView& p) { return (p.*is)(); }));
-}
-
 }  // namespace
+
+std::string NodeText(uint32_t node) { return node == 0 ? "-" : std::to_string(node); }
 
 std::string AgeText(uint64_t ms) {
   constexpr std::pair<uint64_t, const char*> kUnits[] = {
@@ -240,12 +241,7 @@ std::string MarksText(const PartitionView& partition) {
 
 std::string RenderClusterList(const std::vector<ReachedCluster>& reached, OutputFormat format,
                               bool bold) {
-  if (format != OutputFormat::kTable) {
-    std::vector<Json> rows;
-    rows.reserve(reached.size());
-    for (const ReachedCluster& each : reached) rows.push_back(ReachedJson(each));
-    return DumpJson(rows, format);
-  }
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(reached, ReachedJson), format);
   Table table({{"SERVER"},
                {"CLUSTER"},
                {"BROKERS", Align::kRight},
@@ -266,16 +262,14 @@ std::string RenderClusterList(const std::vector<ReachedCluster>& reached, Output
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
                           bool bold, const std::vector<ClusterMember>& members) {
-  const size_t leaderless = Count(partitions, &PartitionView::leaderless);
-  const size_t under = Count(partitions, &PartitionView::under_replicated);
+  const auto leaderless = std::ranges::count_if(partitions, &PartitionView::leaderless);
+  const auto under = std::ranges::count_if(partitions, &PartitionView::under_replicated);
   if (format != OutputFormat::kTable) {
     Json json;
     json["cluster_id"] = cluster.cluster_id;
     json["controller_node"] = NodeJson(cluster.controller_node);
     json["feature_level"] = cluster.feature_level;
-    json["brokers"] = Json::array();
-    for (const BrokerStatus& broker : cluster.brokers)
-      json["brokers"].push_back(ClusterMemberJson(broker, members, false));
+    json["brokers"] = ClusterMembersJson(cluster, members);
     json["partitions"] = {
         {"total", partitions.size()}, {"leaderless", leaderless}, {"under_replicated", under}};
     PartitionView view;
@@ -284,10 +278,8 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
     json["metadata"] = PartitionViewJson(view);
     json["metadata"].erase("topic");
     json["metadata"].erase("replica_nodes");
-    json["conditions"] = Json::array();
-    for (const Condition& condition : cluster.conditions)
-      json["conditions"].push_back(ConditionJson(condition));
-    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+    json["conditions"] = EachAsJson(cluster.conditions, ConditionJson);
+    return DumpObject(json, format);
   }
   Table facts({{"CLUSTER"}, {cluster.cluster_id}});
   facts.AddRow({"controller", cluster.controller_node == 0
@@ -309,19 +301,14 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
 std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
                              const std::vector<ClusterMember>& members) {
   if (format == OutputFormat::kTable) return BrokerTable(cluster, members, false).Render(bold);
-  std::vector<Json> brokers;
-  brokers.reserve(cluster.brokers.size());
-  for (const BrokerStatus& broker : cluster.brokers)
-    brokers.push_back(ClusterMemberJson(broker, members, false));
-  return DumpJson(brokers, format);
+  return DumpJson(ClusterMembersJson(cluster, members), format);
 }
 
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
                          OutputFormat format, bool bold,
                          const std::vector<ClusterMember>& members) {
   if (format != OutputFormat::kTable)
-    return DumpJson(ClusterMemberJson(broker, members, true),
-                    format == OutputFormat::kJson ? 2 : -1);
+    return DumpObject(ClusterMemberJson(broker, members, true), format);
   Table facts({{"BROKER"}, {std::to_string(broker.node)}});
   facts.AddRow({"address", broker.address});
   if (!broker.status.ok()) {
@@ -354,13 +341,8 @@ std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broke
 
 std::string RenderPartitionList(const std::vector<PartitionView>& partitions, OutputFormat format,
                                 bool bold) {
-  if (format != OutputFormat::kTable) {
-    std::vector<Json> objects;
-    objects.reserve(partitions.size());
-    for (const PartitionView& partition : partitions)
-      objects.push_back(PartitionViewJson(partition));
-    return DumpJson(objects, format);
-  }
+  if (format != OutputFormat::kTable)
+    return DumpJson(EachAsJson(partitions, PartitionViewJson), format);
   Table table({{"TOPIC"},
                {"PARTITION", Align::kRight},
                {"LEADER", Align::kRight},
@@ -383,8 +365,7 @@ std::string RenderPartitionList(const std::vector<PartitionView>& partitions, Ou
 }
 
 std::string RenderPartition(const PartitionView& partition, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable)
-    return DumpJson(PartitionViewJson(partition), format == OutputFormat::kJson ? 2 : -1);
+  if (format != OutputFormat::kTable) return DumpObject(PartitionViewJson(partition), format);
   const PartitionStatus* leader = partition.leader();
   Table facts(
       {{"PARTITION"}, {partition.topic + "/" + std::to_string(partition.placed.partition)}});

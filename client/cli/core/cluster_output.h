@@ -33,6 +33,8 @@ std::vector<PartitionView> JoinPartitions(const std::vector<TopicDescription>& t
 std::string ReplicasText(const PartitionView& partition);
 // "leaderless", "under-replicated", "joint", ...; empty: nothing to say.
 std::string MarksText(const PartitionView& partition);
+// "-" for 0.
+std::string NodeText(uint32_t node);
 // "350 ms", "12 s", "3 min", "5 h", "2 d".
 std::string AgeText(uint64_t ms);
 

@@ -6,7 +6,10 @@
 #include <cstdlib>
 #include <iostream>
 
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "client/cli/core/terminal.h"
+#include "common/base/strings.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -16,12 +19,7 @@ Result<Client> Connect(const GlobalOptions& options) {
   client.client_id = "varve";
   client.request_timeout = TimeoutOf(options);
   client.bootstrap.clear();
-  std::string_view rest = options.server;
-  while (true) {
-    const size_t comma = rest.find(',');
-    std::string_view address = rest.substr(0, comma);
-    while (address.starts_with(' ')) address.remove_prefix(1);
-    while (address.ends_with(' ') || address.ends_with('\r')) address.remove_suffix(1);
+  for (const std::string_view address : SplitList(options.server)) {
     // gRPC's own forms, such as dns:///host:port, are passed on.
     if (const size_t scheme = address.find("://"); scheme != std::string_view::npos &&
                                                    !address.starts_with("dns:") &&
@@ -30,8 +28,6 @@ Result<Client> Connect(const GlobalOptions& options) {
                         "Write host:port, without " + std::string(address.substr(0, scheme + 3)));
     }
     client.bootstrap.emplace_back(address);
-    if (comma == std::string_view::npos) break;
-    rest.remove_prefix(comma + 1);
   }
   // gRPC would log each failed handshake beside the error that names its cause.
   if (options.security.UsesTls()) setenv("GRPC_VERBOSITY", "NONE", 0);
@@ -72,15 +68,23 @@ std::string ShellQuote(std::string_view argument) {
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-";
   if (!argument.empty() && argument.find_first_not_of(kPlain) == std::string_view::npos)
     return std::string(argument);
-  std::string out = "'";
-  for (char c : argument) {
-    if (c == '\'') {
-      out += "'\\''";
-    } else {
-      out += c;
-    }
+  return "'" + absl::StrReplaceAll(ToAbsl(argument), {{"'", "'\\''"}}) + "'";
+}
+
+std::string ShellQuoteAll(const std::vector<std::string>& arguments) {
+  std::string text;
+  for (const std::string& one : arguments) text += (text.empty() ? "" : " ") + ShellQuote(one);
+  return text;
+}
+
+std::vector<std::string_view> SplitList(std::string_view list) {
+  std::vector<std::string_view> parts;
+  for (const absl::string_view piece : absl::StrSplit(ToAbsl(list), ',')) {
+    std::string_view& part = parts.emplace_back(ToStd(piece));
+    while (part.starts_with(' ')) part.remove_prefix(1);
+    while (part.ends_with(' ') || part.ends_with('\r')) part.remove_suffix(1);
   }
-  return out + "'";
+  return parts;
 }
 
 }  // namespace varve::cli

@@ -2,6 +2,8 @@
 #ifndef VARVE_CLIENT_CLI_CORE_COMMAND_H_
 #define VARVE_CLIENT_CLI_CORE_COMMAND_H_
 
+#include <unistd.h>
+
 #include <chrono>
 #include <functional>
 #include <string>
@@ -10,6 +12,7 @@
 #include <vector>
 
 #include "client/cli/core/cli_error.h"
+#include "client/cli/core/terminal.h"
 #include "varve/client.h"
 #include "varve/cluster_status.h"
 #include "varve/status.h"
@@ -23,7 +26,6 @@ struct GlobalOptions {
   std::chrono::nanoseconds timeout = std::chrono::seconds(10);
   bool timeout_given = false;
   OutputFormat output = OutputFormat::kTable;
-  bool output_given = false;
   bool quiet = false;
   // As the flags give them, until ResolveConnection completes `server` and `security`.
   bool server_given = false;
@@ -32,6 +34,8 @@ struct GlobalOptions {
   std::string profile;
   TokenOptions tokens = {};
   std::string virtual_host = "/";  // of the commands below `varve queue`
+  // The arguments as given, quoted for a shell: reports repeat them.
+  std::string command_text = {};
 };
 
 // How a command ended: an exit code, and an error to report unless it is OK.
@@ -49,8 +53,6 @@ struct CommandContext {
   GlobalOptions options;
   std::function<CommandEnd()> action;  // of the command that was named
   bool uses_cluster = true;            // false: the command needs no server, login or profile
-  // The arguments as given, quoted for a shell: reports repeat them.
-  std::string command_text;
 };
 
 // A client for the chosen brokers, whose connections last as long as the process. Contacts nobody
@@ -60,6 +62,17 @@ std::chrono::milliseconds TimeoutOf(const GlobalOptions& options);
 
 // A line of progress or a summary on standard error, unless --quiet.
 void Note(const GlobalOptions& options, std::string_view text);
+// Prints `items` with `render`, or the note `if_empty` in place of a table without rows.
+template <class Items>
+Status PrintList(const GlobalOptions& options, const Items& items,
+                 std::string (*render)(const Items&, OutputFormat, bool),
+                 std::string_view if_empty) {
+  if (!items.empty() || options.output != OutputFormat::kTable)
+    return WriteOut(render(items, options.output, UseColour(STDOUT_FILENO)));
+  Note(options, if_empty);
+  return Status();
+}
+
 // One warning for each broker that did not answer, unless --quiet.
 void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus>& brokers);
 // Asks `question` on the terminal and requires "yes". Without a terminal it fails with a usage
@@ -68,6 +81,11 @@ Status ConfirmDeletion(const std::string& question, const std::string& consequen
 
 // Quotes an argument for a shell where needed.
 std::string ShellQuote(std::string_view argument);
+// The same for several, with spaces between them.
+std::string ShellQuoteAll(const std::vector<std::string>& arguments);
+
+// The parts between the commas of `list`, without the spaces around them.
+std::vector<std::string_view> SplitList(std::string_view list);
 
 }  // namespace varve::cli
 

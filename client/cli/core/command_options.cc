@@ -6,6 +6,7 @@
 
 #include "client/cli/core/connection_settings.h"
 #include "client/cli/core/quantity.h"
+#include "common/base/strings.h"
 
 namespace varve::cli {
 namespace {
@@ -27,10 +28,17 @@ OutputFormat FormatNamed(const std::string& name) {
   return name == "jsonl" ? OutputFormat::kJsonLines : OutputFormat::kTable;
 }
 
-// CLI11 reports what is thrown here as a usage error of the option.
-[[noreturn]] void Refuse(const std::string& option, const Status& status) {
-  throw CLI::ValidationError(option,
-                             std::string(status.message()) + ". " + std::string(status.advice()));
+template <class T>
+CLI::Option* AddParsed(CLI::App& command, const std::string& names, T& target,
+                       Result<T> (*parse)(std::string_view), const std::string& description) {
+  const auto set = [&target, names, parse](const std::string& text) {
+    const Result<T> value = parse(text);
+    // CLI11 reports what is thrown here as a usage error of the option.
+    if (const Status why = value.status(); !why.ok())
+      throw CLI::ValidationError(names, StrCat(why.message(), ". ", why.advice()));
+    target = *value;
+  };
+  return command.add_option_function<std::string>(names, set, description);
 }
 
 }  // namespace
@@ -42,6 +50,11 @@ CLI::App* AddCommand(CLI::App& parent, const std::string& name, const std::strin
   for (const char* example : examples) footer += std::string("\n  ") + example;
   command->footer(footer);
   return command;
+}
+
+CLI::App* AddCommandGroup(CLI::App& parent, const std::string& name,
+                          const std::string& description) {
+  return parent.add_subcommand(name, description)->require_subcommand(1);
 }
 
 std::string DefaultServer() {
@@ -74,10 +87,7 @@ void AddOutputOptions(CLI::App& command, GlobalOptions& options,
   command
       .add_option_function<std::string>(
           "-o,--output",
-          [&options](const std::string& name) {
-            options.output = FormatNamed(name);
-            options.output_given = true;
-          },
+          [&options](const std::string& name) { options.output = FormatNamed(name); },
           "Output format")
       ->type_name("FORMAT")
       ->check(CLI::IsMember(names))
@@ -86,32 +96,16 @@ void AddOutputOptions(CLI::App& command, GlobalOptions& options,
 
 CLI::Option* AddSize(CLI::App& command, const std::string& names, uint64_t& target,
                      const std::string& description) {
-  CLI::Option* option = command.add_option_function<std::string>(
-      names,
-      [&target, names](const std::string& text) {
-        const Result<uint64_t> size = ParseSize(text);
-        if (!size.ok()) Refuse(names, size.status());
-        target = *size;
-      },
-      description);
-  option->type_name("SIZE");
-  if (target > 0) option->default_str(HumanSize(target));
-  return option;
+  CLI::Option* option =
+      AddParsed(command, names, target, ParseSize, description)->type_name("SIZE");
+  return target > 0 ? option->default_str(HumanSize(target)) : option;
 }
 
 CLI::Option* AddDuration(CLI::App& command, const std::string& names,
                          std::chrono::nanoseconds& target, const std::string& description) {
-  CLI::Option* option = command.add_option_function<std::string>(
-      names,
-      [&target, names](const std::string& text) {
-        const Result<std::chrono::nanoseconds> duration = ParseDuration(text);
-        if (!duration.ok()) Refuse(names, duration.status());
-        target = *duration;
-      },
-      description);
-  option->type_name("DURATION");
-  if (target.count() > 0) option->default_str(ExactDuration(target));
-  return option;
+  CLI::Option* option =
+      AddParsed(command, names, target, ParseDuration, description)->type_name("DURATION");
+  return target.count() > 0 ? option->default_str(ExactDuration(target)) : option;
 }
 
 CLI::Option* AddOffsetGap(CLI::App& command, int64_t& target) {

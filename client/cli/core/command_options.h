@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstdint>
 #include <initializer_list>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -19,6 +20,62 @@ namespace varve::cli {
 // stands.
 CLI::App* AddCommand(CLI::App& parent, const std::string& name, const std::string& description,
                      std::initializer_list<const char*> examples);
+// Adds a command that holds others, and requires one of them.
+CLI::App* AddCommandGroup(CLI::App& parent, const std::string& name,
+                          const std::string& description);
+
+// Makes `command` call `run(global options, *options...)`.
+template <class Run, class... Options>
+void SetAction(CLI::App& command, CommandContext& context, Run run,
+               std::shared_ptr<Options>... options) {
+  const auto action = [&context, run, options...] { return run(context.options, *options...); };
+  command.callback([&context, action] { context.action = action; });
+}
+
+// The same with a Client as the second argument.
+template <class Run, class... Options>
+void SetClientAction(CLI::App& command, CommandContext& context, Run run,
+                     std::shared_ptr<Options>... options) {
+  SetAction(command, context, [run, options...](const GlobalOptions& global) -> CommandEnd {
+    const Result<Client> client = Connect(global);
+    if (!client.ok()) return client.status();
+    return run(global, *client, *options...);
+  });
+}
+
+// SetAction for a command that needs no server, login or profile.
+template <class Run, class... Options>
+void SetLocalAction(CLI::App& command, CommandContext& context, Run run,
+                    std::shared_ptr<Options>... options) {
+  const auto action = [&context, run, options...] { return run(context.options, *options...); };
+  command.callback([&context, action] {
+    context.uses_cluster = false;
+    context.action = action;
+  });
+}
+
+// An option whose value the help calls `type`.
+template <class T>
+CLI::Option* AddValue(CLI::App& command, const std::string& names, const std::string& type,
+                      T& target, const std::string& description) {
+  return command.add_option(names, target, description)->type_name(type);
+}
+
+// The same for a `target` that stays absent unless the option is given.
+template <class T>
+CLI::Option* AddOptional(CLI::App& command, const std::string& names, const std::string& type,
+                         std::optional<T>& target, const std::string& description) {
+  const auto set = [&target](const T& value) { target = value; };
+  return command.add_option_function<T>(names, set, description)->type_name(type);
+}
+
+// `target` holds the default, which the help shows.
+template <class T>
+CLI::Option* AddNumber(CLI::App& command, const std::string& names, T& target,
+                       const std::string& description) {
+  return AddValue(command, names, "N", target, description)->capture_default_str();
+}
+
 // --quiet and --output. Without `formats` there is no --output; else they are what it takes: table,
 // json, jsonl.
 void AddOutputOptions(CLI::App& command, GlobalOptions& options,
@@ -50,12 +107,20 @@ void AddTopicDefaults(CLI::App& topic, CommandContext& context);
 void AddTopicCompact(CLI::App& topic, CommandContext& context);
 void AddTopicAddPartitions(CLI::App& topic, CommandContext& context);
 void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context);
+void AddTopicRestore(CLI::App& topic, CommandContext& context);
+void AddQueueRestore(CLI::App& queue, CommandContext& context);
 void AddBrokerCommands(CLI::App& root, CommandContext& context);
 void AddBrokerMoves(CLI::App& broker, CommandContext& context);
+void AddBrokerCanStop(CLI::App& broker, CommandContext& context);
+void AddBrokerMaintenance(CLI::App& broker, CommandContext& context);
+void AddPartitionPins(CLI::App& partition, CommandContext& context);
 void AddPartitionMoves(CLI::App& partition, CommandContext& context);
 void AddPartitionRecover(CLI::App& partition, CommandContext& context);
 void AddBrokerViews(CLI::App& broker, CommandContext& context);
 void AddClusterCommands(CLI::App& root, CommandContext& context);
+void AddClusterRebalance(CLI::App& cluster, CommandContext& context);
+void AddDefinitionsCommands(CLI::App& root, CommandContext& context);
+void AddMirrorCommands(CLI::App& root, CommandContext& context);
 void AddDemoCommand(CLI::App& root, CommandContext& context);
 void AddDoctorCommand(CLI::App& root, CommandContext& context);
 void AddGroupCommands(CLI::App& root, CommandContext& context);

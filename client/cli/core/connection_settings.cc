@@ -132,7 +132,7 @@ Status CompleteLogin(Profile& chosen) {
 void AddSecurityOptions(CLI::App& command, GlobalOptions& options) {
   constexpr const char* kGroup = "Security options";
   const auto add = [&](const char* name, std::string& target, const char* type, const char* help) {
-    command.add_option(name, target, help)->type_name(type)->group(kGroup);
+    AddValue(command, name, type, target, help)->group(kGroup);
   };
   SecurityOptions& security = options.security;
   add("--user", security.user, "NAME", "User to log in as; also read from VARVE_USER");

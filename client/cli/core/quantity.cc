@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/cli/core/cli_error.h"
+#include "common/base/strings.h"
 #include "common/base/units.h"
 
 namespace varve::cli {
@@ -15,14 +16,6 @@ constexpr double kKi = 1024;
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
-Status NoSize(std::string_view text) {
-  return UsageError("\"" + std::string(text) + "\" is not a size",
-                    "Write bytes, or a number with KiB, MiB, GiB, kB, MB or GB, as in 64MiB.");
-}
-Status NoDuration(std::string_view text) {
-  return UsageError("\"" + std::string(text) + "\" is not a duration",
-                    "Write a number with us, ms, s, m, h or d, as in 10s or 1h30m.");
-}
 Status NoTime(std::string_view text) {
   return UsageError("\"" + std::string(text) + "\" is not a time",
                     "Write RFC 3339, as in 2024-05-01T12:00:00Z.");
@@ -103,13 +96,15 @@ Result<uint64_t> ParseCount(std::string_view text) {
 
 Result<uint64_t> ParseSize(std::string_view text) {
   if (const std::optional<uint64_t> bytes = units::ParseBytes(text)) return *bytes;
-  return NoSize(text);
+  return UsageError(StrCat("\"", text, "\" is not a size"),
+                    "Write bytes, or a number with KiB, MiB, GiB, kB, MB or GB, as in 64MiB.");
 }
 
 Result<std::chrono::nanoseconds> ParseDuration(std::string_view text) {
   if (const std::optional<int64_t> nanos = units::ParseDuration(text))
     return std::chrono::nanoseconds(*nanos);
-  return NoDuration(text);
+  return UsageError(StrCat("\"", text, "\" is not a duration"),
+                    "Write a number with us, ms, s, m, h or d, as in 10s or 1h30m.");
 }
 
 std::string Fixed(double value, int digits) {
@@ -134,6 +129,10 @@ std::string HumanCount(double count) {
   size_t unit = 0;
   for (; value >= 999.5 && unit + 1 < std::size(kNames); ++unit) value /= 1000;
   return Significant(value) + kNames[unit];
+}
+
+std::string CountText(uint64_t count, std::string_view noun) {
+  return StrCat(count, " ", noun, count == 1 ? "" : "s");
 }
 
 std::string HumanDuration(double nanoseconds) {

@@ -20,6 +20,8 @@ Result<std::chrono::nanoseconds> ParseDuration(std::string_view text);
 std::string HumanSize(uint64_t bytes);
 // "987", "41.2k", "1.63M".
 std::string HumanCount(double count);
+// "1 record", "2 records".
+std::string CountText(uint64_t count, std::string_view noun);
 // "812 us", "4.21 ms", "1.50 s", from nanoseconds.
 std::string HumanDuration(double nanoseconds);
 // A duration in the form that ParseDuration takes, exactly.

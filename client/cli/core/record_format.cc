@@ -3,21 +3,17 @@
 #include <charconv>
 #include <cstdint>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/quantity.h"
+#include "common/base/strings.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
 
 constexpr std::string_view kFields = "kvhtpoTDKV";
-
-int HexDigit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
 
 // The escape behind a backslash at text[at]; moves `at` behind it.
 Result<char> TakeEscape(std::string_view text, size_t& at) {
@@ -34,9 +30,10 @@ Result<char> TakeEscape(std::string_view text, size_t& at) {
     case '\\':
       return '\\';
     case 'x':
-      if (at + 2 <= text.size() && HexDigit(text[at]) >= 0 && HexDigit(text[at + 1]) >= 0) {
+      if (at + 2 <= text.size() && absl::ascii_isxdigit(text[at]) &&
+          absl::ascii_isxdigit(text[at + 1])) {
         at += 2;
-        return static_cast<char>(HexDigit(text[at - 2]) * 16 + HexDigit(text[at - 1]));
+        return absl::HexStringToBytes(ToAbsl(text.substr(at - 2, 2))).front();
       }
       break;
     default:
@@ -246,14 +243,7 @@ void AppendJson(const ReadRecord& record, std::string& out) {
 }
 
 void AppendBase64(std::string_view bytes, std::string& out) {
-  constexpr char kDigits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  for (size_t i = 0; i < bytes.size(); i += 3) {
-    const size_t count = std::min<size_t>(3, bytes.size() - i);
-    uint32_t group = 0;
-    for (size_t j = 0; j < 3; ++j)
-      group = group << 8 | (j < count ? static_cast<unsigned char>(bytes[i + j]) : 0);
-    for (size_t j = 0; j < 4; ++j) out += j <= count ? kDigits[group >> (18 - 6 * j) & 63] : '=';
-  }
+  out += absl::Base64Escape(ToAbsl(bytes));
 }
 
 }  // namespace varve::cli

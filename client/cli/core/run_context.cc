@@ -10,7 +10,10 @@
 #include <memory>
 #include <sstream>
 
+#include "absl/strings/str_split.h"
+#include "client/cli/core/position.h"
 #include "client/cli/core/quantity.h"
+#include "common/base/strings.h"
 
 namespace varve::cli {
 namespace {
@@ -19,21 +22,6 @@ std::string ReadText(const char* path) {
   std::ostringstream text;
   text << std::ifstream(path).rdbuf();
   return text.str();
-}
-
-// The next word of a line; words end at blanks.
-std::string_view TakeWord(std::string_view& line) {
-  const size_t end = line.find(' ');
-  const std::string_view word = line.substr(0, end);
-  line.remove_prefix(end == std::string_view::npos ? line.size() : end + 1);
-  return word;
-}
-
-std::string_view TakeLine(std::string_view& text) {
-  const size_t end = text.find('\n');
-  const std::string_view line = text.substr(0, end);
-  text.remove_prefix(end == std::string_view::npos ? text.size() : end + 1);
-  return line;
 }
 
 // Whether `path` is the mount point or lies below it.
@@ -52,8 +40,8 @@ int UsableCores() {
 }  // namespace
 
 std::string CpuModelIn(std::string_view cpuinfo) {
-  while (!cpuinfo.empty()) {
-    const std::string_view line = TakeLine(cpuinfo);
+  for (const absl::string_view piece : absl::StrSplit(ToAbsl(cpuinfo), '\n')) {
+    const std::string_view line = ToStd(piece);
     if (!line.starts_with("model name")) continue;
     const size_t colon = line.find(": ");
     if (colon != std::string_view::npos) return std::string(line.substr(colon + 2));
@@ -64,15 +52,14 @@ std::string CpuModelIn(std::string_view cpuinfo) {
 std::string MountIn(std::string_view mounts, std::string_view path) {
   std::string found = "unknown";
   size_t longest = 0;
-  while (!mounts.empty()) {
-    std::string_view line = TakeLine(mounts);
-    const std::string_view source = TakeWord(line);
-    const std::string_view point = TakeWord(line);
-    const std::string_view type = TakeWord(line);
+  for (const absl::string_view line : absl::StrSplit(ToAbsl(mounts), '\n')) {
+    std::vector<std::string> words = absl::StrSplit(line, ' ');
+    words.resize(3);
+    const std::string &source = words[0], &point = words[1], &type = words[2];
     // A later mount on the same point hides the earlier one.
     if (point.empty() || !Holds(point, path) || point.size() < longest) continue;
     longest = point.size();
-    found = std::string(type) + " on " + std::string(source);
+    found = StrCat(type, " on ", source);
   }
   return found;
 }
@@ -86,8 +73,7 @@ RunContext ReadRunContext(const std::string& directory) {
   utsname name{};
   uname(&name);
   context.kernel = std::string(name.sysname) + " " + name.release + " " + name.machine;
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  context.started = FormatTime(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+  context.started = FormatTime(UnixTimeMs());
   if (!directory.empty()) {
     const std::unique_ptr<char, decltype(&free)> real(realpath(directory.c_str(), nullptr), &free);
     context.directory = real ? real.get() : directory;

@@ -7,17 +7,21 @@ std::string DumpJson(const Json& json, int indent) {
 }
 
 std::string DumpJson(const std::vector<Json>& objects, OutputFormat format) {
-  if (format == OutputFormat::kJson) {
-    Json array = Json::array();
-    for (const Json& object : objects) array.push_back(object);
-    return DumpJson(array, 2);
-  }
+  if (format == OutputFormat::kJson) return DumpJson(Json(objects), 2);
   std::string text;
   for (const Json& object : objects) text += DumpJson(object, -1);
   return text;
 }
 
+std::string DumpObject(const Json& object, OutputFormat format) {
+  return DumpJson(object, format == OutputFormat::kJson ? 2 : -1);
+}
+
 Json NodeJson(uint32_t node) { return node == 0 ? Json(nullptr) : Json(node); }
+
+Json TopicPartitionJson(const TopicPartition& partition) {
+  return {{"topic", partition.topic}, {"partition", partition.partition}};
+}
 
 Json ConditionJson(const Condition& condition) {
   Json json;
@@ -64,9 +68,7 @@ Json BrokerJson(const BrokerStatus& broker, bool with_peers) {
     row["clock_ahead_ms"] = peer.heard ? Json(peer.clock_ahead_ms) : Json(nullptr);
     json["peers"].push_back(std::move(row));
   }
-  json["conditions"] = Json::array();
-  for (const Condition& condition : broker.conditions)
-    json["conditions"].push_back(ConditionJson(condition));
+  json["conditions"] = EachAsJson(broker.conditions, ConditionJson);
   return json;
 }
 
@@ -114,10 +116,8 @@ Json PartitionViewJson(const PartitionView& partition) {
   json["configuration_change"] =
       leader == nullptr ? Json(nullptr) : Json(leader->configuration_change);
   AddHolder(leader, &json);
-  json["replicas"] = Json::array();
-  if (leader != nullptr)
-    for (const ReplicaStatus& replica : leader->replicas)
-      json["replicas"].push_back(ReplicaJson(replica));
+  json["replicas"] =
+      leader == nullptr ? std::vector<Json>() : EachAsJson(leader->replicas, ReplicaJson);
   json["reported_by"] = Json::array();
   for (const PartitionStatus& own : partition.report.replicas)
     json["reported_by"].push_back({{"node", own.node},

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <cstdlib>
@@ -109,6 +110,13 @@ void CatchInterrupts() {
 }
 
 bool Interrupted() { return interrupted.load(std::memory_order_relaxed); }
+bool AwaitInterrupt(std::chrono::milliseconds time) {
+  pollfd interrupt{.fd = InterruptFd(), .events = POLLIN, .revents = 0};
+  // To poll, a negative time would mean for ever.
+  poll(&interrupt, 1, static_cast<int>(std::max<int64_t>(time.count(), 0)));
+  return Interrupted();
+}
+
 int InterruptFd() { return interrupt_pipe[0]; }
 
 InputFile::InputFile(int fd, bool owned, std::string name)

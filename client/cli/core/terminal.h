@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CLI_CORE_TERMINAL_H_
 #define VARVE_CLIENT_CLI_CORE_TERMINAL_H_
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -43,6 +44,8 @@ bool CanRedraw(int fd);
 // Idempotent; from the main thread.
 void CatchInterrupts();
 [[nodiscard]] bool Interrupted();
+// Sleeps for `time`, or until an interrupt. Returns Interrupted().
+bool AwaitInterrupt(std::chrono::milliseconds time);
 // Readable once interrupted; for poll(). -1 before CatchInterrupts.
 [[nodiscard]] int InterruptFd();
 

@@ -1,13 +1,14 @@
-#include "client/cli/definitions/definitions_commands.h"
-
+// varve definitions import | export
 #include <unistd.h>
 
 #include <algorithm>
 #include <memory>
 #include <utility>
 
+#include "client/cli/core/command_options.h"
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/local_files.h"
+#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/limits.h"
 #include "common/base/table.h"
@@ -90,10 +91,7 @@ std::string OmissionLine(const definitions::Omission& omission) {
 }
 
 std::string RenderImport(const definitions::ImportReport& report, OutputFormat format) {
-  if (format != OutputFormat::kTable)
-    return EscapeJson(ToJson(report).dump(format == OutputFormat::kJson ? 2 : -1, ' ', false,
-                                          definitions::Json::error_handler_t::replace)) +
-           "\n";
+  if (format != OutputFormat::kTable) return DumpObject(ToJson(report), format);
   Table table({{"KIND"},
                {report.dry_run ? "TO CREATE" : "CREATED", Align::kRight},
                {"EXISTING", Align::kRight},
@@ -148,14 +146,11 @@ void RunWithCalls(CLI::App& command, CommandContext& context,
                   const std::shared_ptr<DefinitionsOptions>& options,
                   CommandEnd (*action)(LibraryCalls&, const GlobalOptions&,
                                        const DefinitionsOptions&)) {
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      LibraryCalls calls(*std::move(client));
-      return action(calls, context.options, *options);
-    };
-  });
+  const auto run = [options, action](const GlobalOptions& global, const Client& client) {
+    LibraryCalls calls(client);
+    return action(calls, global, *options);
+  };
+  SetClientAction(command, context, run);
 }
 
 void AddOneHostOption(CLI::App& command, std::string& target, const std::string& description) {
@@ -163,7 +158,7 @@ void AddOneHostOption(CLI::App& command, std::string& target, const std::string&
   const auto check = [](const std::string& name) -> std::string {
     return name.empty() || name == "*" || !IsUtf8(name) ? "it must name a virtual host" : "";
   };
-  command.add_option("--vhost", target, description)->type_name("NAME")->check(check);
+  AddValue(command, "--vhost", "NAME", target, description)->check(check);
 }
 
 }  // namespace

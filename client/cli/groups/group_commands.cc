@@ -1,5 +1,4 @@
 // varve group list | describe | lag | reset | delete | settings
-#include <poll.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -30,10 +29,8 @@ struct GroupOptions {
   bool yes = false;
 };
 
-CommandEnd ListGroups(const GlobalOptions& global) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<GroupSurvey> survey = Admin(*client).ListGroups();
+CommandEnd ListGroups(const GlobalOptions& global, const Client& client) {
+  const Result<GroupSurvey> survey = Admin(client).ListGroups();
   if (!survey.ok()) return survey.status();
   WarnUnanswered(global, survey->unanswered);
   return WriteOut(RenderGroupList(survey->groups, global.output, UseColour(STDOUT_FILENO)));
@@ -57,8 +54,7 @@ CommandEnd Lag(const GlobalOptions& global, const GroupOptions& options) {
     const Status written =
         WriteOut(RenderGroupLag(*group, global.output, UseColour(STDOUT_FILENO)));
     if (!written.ok() || !options.watch) return written;
-    pollfd interrupt{InterruptFd(), POLLIN, 0};
-    if (::poll(&interrupt, 1, 1'000) != 0) return Status();
+    if (AwaitInterrupt(std::chrono::seconds(1))) return Status();
     if (global.output == OutputFormat::kTable) (void)WriteOut("\n");
   }
 }
@@ -144,9 +140,7 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
 // Deletion needs a yes: typed, or --yes where nobody can type.
 Status Confirm(const GroupOptions& options) {
   if (options.yes || options.dry_run) return Status();
-  std::string question = "Delete";
-  for (const std::string& name : options.names) question += " " + ShellQuote(name);
-  return ConfirmDeletion(question + " with all committed offsets?",
+  return ConfirmDeletion("Delete " + ShellQuoteAll(options.names) + " with all committed offsets?",
                          "deleting a group deletes its committed offsets");
 }
 
@@ -154,10 +148,8 @@ Status Confirm(const GroupOptions& options) {
 Status PreviewGroupDeletion(Admin& admin, const std::string& name) {
   const Result<GroupDescription> group = admin.DescribeGroup(name);
   if (!group.ok() || group->summary.members == 0) return group.status();
-  return Status({.reason = "GROUP_NOT_EMPTY",
-                 .message = "group \"" + name + "\" has members",
-                 .advice = "It would not be deleted. Stop its consumers first.",
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("GROUP_NOT_EMPTY", "group \"" + name + "\" has members",
+                      "It would not be deleted. Stop its consumers first.");
 }
 
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
@@ -196,16 +188,14 @@ using Action = CommandEnd (*)(const GlobalOptions&, const GroupOptions&);
 void Finish(CLI::App& command, CommandContext& context, std::shared_ptr<GroupOptions> options,
             Action action) {
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action] { return action(context.options, *options); };
-  });
+  SetAction(command, context, action, options);
 }
 
 void AddViews(CLI::App& group, CommandContext& context) {
   CLI::App* list = AddCommand(group, "list", "List the groups by name",
                               {"varve group list", "varve group list -o jsonl | jq -r .group"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
-  list->callback([&context] { context.action = [&] { return ListGroups(context.options); }; });
+  SetClientAction(*list, context, ListGroups);
 
   auto described = std::make_shared<GroupOptions>();
   CLI::App* describe =
@@ -232,22 +222,16 @@ void AddReset(CLI::App& group, CommandContext& context) {
                   "varve group reset billing --all-topics --to earliest",
                   "varve group reset billing --topic orders --partition 3 --shift -100"});
   reset->add_option("NAME", options->name, "Name of the group")->required();
-  reset->add_option("--topic", options->topic, "Topic whose offsets are reset")->type_name("NAME");
+  AddValue(*reset, "--topic", "NAME", options->topic, "Topic whose offsets are reset");
   reset->add_flag("--all-topics", options->all_topics,
                   "Reset every topic in which the group has a committed offset");
-  reset
-      ->add_option("-p,--partition", options->partitions,
-                   "Partition to reset; repeatable; default: all")
-      ->type_name("N");
-  reset
-      ->add_option("--to", options->to,
-                   "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
-                   "ago) or an RFC 3339 time")
-      ->type_name("POSITION");
-  reset
-      ->add_option("--shift", options->shift,
-                   "Move the committed offset by this many offsets; negative moves back")
-      ->type_name("N");
+  AddValue(*reset, "-p,--partition", "N", options->partitions,
+           "Partition to reset; repeatable; default: all");
+  AddValue(*reset, "--to", "POSITION", options->to,
+           "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
+           "ago) or an RFC 3339 time");
+  AddValue(*reset, "--shift", "N", options->shift,
+           "Move the committed offset by this many offsets; negative moves back");
   reset->add_flag("--dry-run", options->dry_run, "Show the new offsets; change nothing");
   Finish(*reset, context, options, Reset);
 }
@@ -272,12 +256,9 @@ void AddGroupSettings(CLI::App& group, CommandContext& context) {
                   "varve group settings jobs --unset share.auto.offset.reset"});
   command->add_option("NAME", options->name, "Name of the group, which need not exist yet")
       ->required();
-  command
-      ->add_option("--config,--set", options->set,
-                   "A setting, such as share.auto.offset.reset=earliest; may be repeated")
-      ->type_name("NAME=VALUE");
-  command->add_option("--unset", options->unset, "Restore a default; may be repeated")
-      ->type_name("NAME");
+  AddValue(*command, "--config,--set", "NAME=VALUE", options->set,
+           "A setting, such as share.auto.offset.reset=earliest; may be repeated");
+  AddValue(*command, "--unset", "NAME", options->unset, "Restore a default; may be repeated");
   command->add_flag("--dry-run", options->dry_run, "Show the new settings; change nothing");
   Finish(*command, context, options, GroupSettings);
 }
@@ -285,8 +266,7 @@ void AddGroupSettings(CLI::App& group, CommandContext& context) {
 }  // namespace
 
 void AddGroupCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand("group", "Manage consumer groups and share groups");
-  group->require_subcommand(1);
+  CLI::App* group = AddCommandGroup(root, "group", "Manage consumer groups and share groups");
   AddViews(*group, context);
   AddReset(*group, context);
   AddGroupDelete(*group, context);

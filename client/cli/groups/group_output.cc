@@ -32,13 +32,6 @@ Json SummaryJson(const GroupSummary& group) {
   return json;
 }
 
-Json PartitionsJson(const std::vector<TopicPartition>& partitions) {
-  Json json = Json::array();
-  for (const TopicPartition& partition : partitions)
-    json.push_back({{"topic", partition.topic}, {"partition", partition.partition}});
-  return json;
-}
-
 Json MemberJson(const GroupMember& member) {
   Json json;
   json["member"] = member.member;
@@ -50,15 +43,10 @@ Json MemberJson(const GroupMember& member) {
   json["silent_ms"] = member.silent_ms;
   json["topics"] = member.topics;
   json["pattern"] = member.pattern;
-  json["assigned"] = PartitionsJson(member.assigned);
-  json["giving_up"] = PartitionsJson(member.giving_up);
-  json["awaited"] = PartitionsJson(member.awaited);
+  json["assigned"] = EachAsJson(member.assigned, TopicPartitionJson);
+  json["giving_up"] = EachAsJson(member.giving_up, TopicPartitionJson);
+  json["awaited"] = EachAsJson(member.awaited, TopicPartitionJson);
   return json;
-}
-
-template <class T>
-Json OrNull(const std::optional<T>& value) {
-  return value ? Json(*value) : Json(nullptr);
 }
 
 Json PartitionJson(const GroupPartition& partition) {
@@ -76,6 +64,16 @@ Json PartitionJson(const GroupPartition& partition) {
   if (partition.pending)
     json["pending"] = {{"offset", partition.pending->offset},
                        {"transactional_id", partition.pending->transactional_id}};
+  return json;
+}
+
+Json ResetJson(const OffsetResetResult& result) {
+  Json json;
+  json["topic"] = result.partition.topic;
+  json["partition"] = result.partition.partition;
+  json["former_offset"] = result.former_offset < 0 ? Json(nullptr) : Json(result.former_offset);
+  json["offset"] = result.status.ok() ? Json(result.offset) : Json(nullptr);
+  json["error"] = result.status.ok() ? Json(nullptr) : Json(result.status.reason());
   return json;
 }
 
@@ -125,12 +123,7 @@ std::string LagTable(const GroupDescription& group, bool bold) {
 
 std::string RenderGroupList(const std::vector<GroupSummary>& groups, OutputFormat format,
                             bool bold) {
-  if (format != OutputFormat::kTable) {
-    std::vector<Json> objects;
-    objects.reserve(groups.size());
-    for (const GroupSummary& group : groups) objects.push_back(SummaryJson(group));
-    return DumpJson(objects, format);
-  }
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(groups, SummaryJson), format);
   Table table({{"GROUP"}, {"STATE"}, {"MEMBERS", Align::kRight}, {"TYPE"}});
   for (const GroupSummary& group : groups)
     table.AddRow({group.group, StateName(group.state), std::to_string(group.members),
@@ -145,12 +138,9 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
     json["epoch"] = group.epoch;
     json["assignor"] = group.assignor;
     json["protocol_type"] = group.protocol_type;
-    json["members"] = Json::array();
-    for (const GroupMember& member : group.members) json["members"].push_back(MemberJson(member));
-    json["partitions"] = Json::array();
-    for (const GroupPartition& partition : group.partitions)
-      json["partitions"].push_back(PartitionJson(partition));
-    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+    json["members"] = EachAsJson(group.members, MemberJson);
+    json["partitions"] = EachAsJson(group.partitions, PartitionJson);
+    return DumpObject(json, format);
   }
   Table facts({{"GROUP"}, {group.summary.group}});
   facts.AddRow({"state", StateName(group.summary.state)});
@@ -174,11 +164,7 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
 
 std::string RenderGroupLag(const GroupDescription& group, OutputFormat format, bool bold) {
   if (format == OutputFormat::kTable) return LagTable(group, bold);
-  std::vector<Json> objects;
-  objects.reserve(group.partitions.size());
-  for (const GroupPartition& partition : group.partitions)
-    objects.push_back(PartitionJson(partition));
-  return DumpJson(objects, format);
+  return DumpJson(EachAsJson(group.partitions, PartitionJson), format);
 }
 
 std::string RenderGroupSettings(const std::vector<GroupSetting>& settings, OutputFormat format,
@@ -195,20 +181,7 @@ std::string RenderGroupSettings(const std::vector<GroupSetting>& settings, Outpu
 
 std::string RenderResets(const std::vector<OffsetResetResult>& results, OutputFormat format,
                          bool bold) {
-  if (format != OutputFormat::kTable) {
-    std::vector<Json> objects;
-    objects.reserve(results.size());
-    for (const OffsetResetResult& result : results) {
-      Json json;
-      json["topic"] = result.partition.topic;
-      json["partition"] = result.partition.partition;
-      json["former_offset"] = result.former_offset < 0 ? Json(nullptr) : Json(result.former_offset);
-      json["offset"] = result.status.ok() ? Json(result.offset) : Json(nullptr);
-      json["error"] = result.status.ok() ? Json(nullptr) : Json(result.status.reason());
-      objects.push_back(std::move(json));
-    }
-    return DumpJson(objects, format);
-  }
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(results, ResetJson), format);
   Table table({{"TOPIC"},
                {"PARTITION", Align::kRight},
                {"FROM", Align::kRight},

@@ -70,7 +70,7 @@ Status MirrorCommand::Change(const std::string& method, Request request,
 Status MirrorCommand::Print(const Json& json, const std::string& text) const {
   progress_.Clear();
   if (global_.output == OutputFormat::kTable) return WriteOut(text);
-  return WriteOut(DumpJson(json, global_.output == OutputFormat::kJson ? 2 : -1));
+  return WriteOut(DumpObject(json, global_.output));
 }
 Status MirrorCommand::Print(const google::protobuf::Message& message,
                             const std::string& text) const {
@@ -254,9 +254,7 @@ CommandEnd MirrorCommand::List() {
   const auto reply = Call<v1::ListMirrorsReply>("ListMirrors", v1::ListMirrorsRequest());
   if (!reply.ok()) return reply.status();
   if (global_.output == OutputFormat::kTable) return WriteOut(RenderMirrorList(*reply));
-  std::vector<Json> mirrors;
-  for (const v1::Mirror& mirror : reply->mirrors()) mirrors.push_back(MirrorJson(mirror));
-  return WriteOut(DumpJson(mirrors, global_.output));
+  return WriteOut(DumpJson(EachAsJson(reply->mirrors(), MirrorJson), global_.output));
 }
 
 CommandEnd MirrorCommand::Describe() {

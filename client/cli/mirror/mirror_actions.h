@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/mirror/mirror_commands.h"
+#include "client/cli/core/command_options.h"
 #include "client/cli/mirror/mirror_output.h"
 
 namespace varve::cli {

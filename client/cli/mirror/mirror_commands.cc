@@ -1,10 +1,10 @@
-#include "client/cli/mirror/mirror_commands.h"
-
+// varve mirror: copies topics from another cluster.
 #include <array>
 #include <chrono>
 #include <memory>
 #include <utility>
 
+#include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/mirror/mirror_actions.h"
 #include "common/base/strings.h"
@@ -34,17 +34,15 @@ class MirrorCommands {
       command.add_option("NAME", options_->name, "The mirror")->required()->check(CheckMirrorText);
     prints ? AddCommonOptions(command, context_.options, {"table", "json", "jsonl"})
            : AddCommonOptions(command, context_.options, {});
-    command.callback([&context = context_, options = options_, action] {
-      context.action = [&context, options, action] {
-        return Run(context.options, *options, action);
-      };
+    SetAction(command, context_, [options = options_, action](const GlobalOptions& global) {
+      return Run(global, *options, action);
     });
     return command;
   }
 
   void AddSpecOptions(CLI::App& command) {
-    command.add_option("--from", options_->servers, "Kafka listeners of the source, with commas")
-        ->type_name("HOST:PORT")
+    AddValue(command, "--from", "HOST:PORT", options_->servers,
+             "Kafka listeners of the source, with commas")
         ->delimiter(',')
         ->allow_extra_args(false)
         ->required()
@@ -53,10 +51,8 @@ class MirrorCommands {
     AddPattern(command, "--exclude", options_->exclude, "Topics to leave out");
     AddPattern(command, "--groups", options_->groups,
                "The groups whose offsets are copied; the default is all");
-    command
-        .add_option("--credentials", options_->credentials,
-                    "Log in with NAME.properties in the brokers' mirror.credentials_dir")
-        ->type_name("NAME")
+    AddValue(command, "--credentials", "NAME", options_->credentials,
+             "Log in with NAME.properties in the brokers' mirror.credentials_dir")
         ->check(CheckMirrorText);
     command.add_flag("--no-acls", options_->no_acls, "Do not copy ACLs");
     command.add_option("--replicas", options_->replicas,
@@ -70,9 +66,7 @@ class MirrorCommands {
 
   static CLI::Option* AddPattern(CLI::App& command, const std::string& name, std::string& target,
                                  const std::string& description) {
-    return command.add_option(name, target, description)
-        ->type_name("REGEX")
-        ->check(CheckMirrorText);
+    return AddValue(command, name, "REGEX", target, description)->check(CheckMirrorText);
   }
 
   MirrorOptions& options() { return *options_; }
@@ -169,9 +163,8 @@ void AddMirrorChanges(MirrorCommands& commands) {
 }  // namespace
 
 void AddMirrorCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand(
-      "mirror", "Copy topics from a Kafka or varve cluster, with their offsets");
-  group->require_subcommand(1);
+  CLI::App* group = AddCommandGroup(
+      root, "mirror", "Copy topics from a Kafka or varve cluster, with their offsets");
   MirrorCommands commands(*group, context);
   MirrorOptions& options = commands.options();
   CLI::App& check = commands.Add(

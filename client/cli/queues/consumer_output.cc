@@ -23,29 +23,23 @@ std::string ConsumerFlagsText(const QueueConsumerDescription& consumer) {
 
 }  // namespace
 
-std::vector<Json> ConsumersJson(const std::vector<QueueConsumerDescription>& consumers) {
-  std::vector<Json> objects;
-  objects.reserve(consumers.size());
-  for (const QueueConsumerDescription& one : consumers) {
-    objects.push_back(
-        Json::object({{"queue", one.queue},
-                      {"tag", one.tag.empty() ? Json() : Json(one.tag)},
-                      {"node", one.node},
-                      {"connection", one.connection == 0 ? Json() : Json(ConnectionIdOf(one))},
-                      {"channel", one.channel},
-                      {"protocol", one.protocol},
-                      {"user", one.user},
-                      {"address", one.address},
-                      {"client_name", one.client_name},
-                      {"prefetch", one.prefetch},
-                      {"acknowledges", one.acknowledges},
-                      {"exclusive", one.exclusive},
-                      {"active", one.active},
-                      {"priority", one.priority},
-                      {"unacknowledged", one.unacknowledged},
-                      {"oldest_held_ms", one.oldest_held_ms}}));
-  }
-  return objects;
+Json ConsumerJson(const QueueConsumerDescription& one) {
+  return Json::object({{"queue", one.queue},
+                       {"tag", one.tag.empty() ? Json() : Json(one.tag)},
+                       {"node", one.node},
+                       {"connection", one.connection == 0 ? Json() : Json(ConnectionIdOf(one))},
+                       {"channel", one.channel},
+                       {"protocol", one.protocol},
+                       {"user", one.user},
+                       {"address", one.address},
+                       {"client_name", one.client_name},
+                       {"prefetch", one.prefetch},
+                       {"acknowledges", one.acknowledges},
+                       {"exclusive", one.exclusive},
+                       {"active", one.active},
+                       {"priority", one.priority},
+                       {"unacknowledged", one.unacknowledged},
+                       {"oldest_held_ms", one.oldest_held_ms}});
 }
 
 std::string RenderConsumerTable(const std::vector<QueueConsumerDescription>& consumers,

@@ -10,7 +10,7 @@
 
 namespace varve::cli {
 
-std::vector<Json> ConsumersJson(const std::vector<QueueConsumerDescription>& consumers);
+Json ConsumerJson(const QueueConsumerDescription& one);
 std::string RenderConsumerTable(const std::vector<QueueConsumerDescription>& consumers,
                                 bool with_queue, bool colour);
 

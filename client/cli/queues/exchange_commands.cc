@@ -83,11 +83,8 @@ CommandEnd ListExchanges(const GlobalOptions& global, ExchangeClient& client,
                          const ExchangeOptions& options) {
   const Result<std::vector<ExchangeDescription>> all = client.List(options.exchanges);
   if (!all.ok()) return all.status();
-  if (all->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no exchanges; create one: varve exchange create NAME");
-    return Status();
-  }
-  return WriteOut(RenderExchanges(*all, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, *all, RenderExchanges,
+                   "no exchanges; create one: varve exchange create NAME");
 }
 
 Result<DescribedExchange> DescribeExchange(ExchangeClient& client, const std::string& name) {
@@ -118,11 +115,7 @@ Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, 
   const Result<DescribedExchange> found = DescribeExchange(client, name);
   if (!found.ok()) return found.status();
   const auto refused = [&](const char* reason, const char* why) {
-    return Status({.reason = reason,
-                   .message = "exchange " + QuoteText(name) + why,
-                   .advice = "It would not be deleted.",
-                   .outcome = RequestOutcome::kNotApplied,
-                   .details = {}});
+    return RefusalError(reason, "exchange " + QuoteText(name) + why, "It would not be deleted.");
   };
   if (name.empty() || name.starts_with("amq.")) return refused("RESERVED_NAME", " is predeclared");
   if (if_unused && std::ranges::count(found->bindings, name, &ExchangeBinding::source) > 0)
@@ -133,12 +126,10 @@ Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, 
 CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
                            const ExchangeOptions& options) {
   if (!options.yes && !options.dry_run) {
-    std::string question = "Delete, with all bindings,";
-    for (const std::string& name : options.names) question += " " + ShellQuote(name);
-    if (Status status =
-            ConfirmDeletion(question + "?", "deleting an exchange deletes its bindings");
-        !status.ok())
-      return status;
+    Status status =
+        ConfirmDeletion("Delete, with all bindings, " + ShellQuoteAll(options.names) + "?",
+                        "deleting an exchange deletes its bindings");
+    if (!status.ok()) return status;
   }
   if (options.dry_run && options.if_unused)
     if (const Result<Client> caller = Connect(global); caller.ok())
@@ -197,11 +188,8 @@ CommandEnd ListBindings(const GlobalOptions& global, ExchangeClient& client,
   std::erase_if(*all, [&](const ExchangeBinding& one) {
     return filter.destination && one.to_exchange != options.binding.to_exchange;
   });
-  if (all->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no bindings; add one: varve exchange bind NAME --queue QUEUE");
-    return Status();
-  }
-  return WriteOut(RenderBindings(*all, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, *all, RenderBindings,
+                   "no bindings; add one: varve exchange bind NAME --queue QUEUE");
 }
 
 using ExchangeAction = CommandEnd (*)(const GlobalOptions&, ExchangeClient&,
@@ -213,29 +201,23 @@ ExchangeOptions& SetExchangeAction(CLI::App& command, CommandContext& context,
   auto options = std::make_shared<ExchangeOptions>();
   AddVirtualHostOption(command, options->virtual_host);
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      const Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      ExchangeClient exchanges(*client, options->virtual_host);
-      return action(context.options, exchanges, *options);
-    };
-  });
+  const auto run = [options, action](const GlobalOptions& global, const Client& client) {
+    ExchangeClient exchanges(client, options->virtual_host);
+    return action(global, exchanges, *options);
+  };
+  SetClientAction(command, context, run);
   return *options;
 }
 
 void AddRouteArguments(CLI::App& command, ExchangeOptions& options) {
-  command
-      .add_option("--argument", options.arguments,
-                  "An AMQP argument; 7 is a number, true a boolean, and '\"7\"' text")
-      ->type_name("NAME=VALUE")
+  AddValue(command, "--argument", "NAME=VALUE", options.arguments,
+           "An AMQP argument; 7 is a number, true a boolean, and '\"7\"' text")
       ->allow_extra_args(false);
 }
 
 void AddDestination(CLI::App& command, ExchangeBinding& binding) {
   CLI::Option* queue =
-      command.add_option("--queue", binding.destination, "The destination is this queue")
-          ->type_name("QUEUE");
+      AddValue(command, "--queue", "QUEUE", binding.destination, "The destination is this queue");
   const auto to_exchange = [&binding](const std::string& name) {
     binding.destination = name;
     binding.to_exchange = true;
@@ -258,15 +240,11 @@ void AddExchangeCreate(CLI::App& parent, CommandContext& context) {
        "varve exchange create later --type x-delayed-message --argument x-delayed-type=direct"});
   ExchangeOptions& options = SetExchangeAction(*command, context, CreateExchanges);
   command->add_option("NAME", options.names, "Names of the exchanges")->required();
-  command->add_option("--type", options.exchange.type, "How it routes; default direct")
-      ->type_name("TYPE")
+  AddValue(*command, "--type", "TYPE", options.exchange.type, "How it routes; default direct")
       ->check(CLI::IsMember(std::vector<std::string>{"direct", "fanout", "topic", "headers",
                                                      "x-delayed-message", "x-consistent-hash"}));
-  command
-      ->add_option_function<std::string>(
-          "--alternate-exchange", [&options](const std::string& name) { options.alternate = name; },
-          "Exchange that gets what this one cannot route")
-      ->type_name("EXCHANGE");
+  AddOptional(*command, "--alternate-exchange", "EXCHANGE", options.alternate,
+              "Exchange that gets what this one cannot route");
   AddRouteArguments(*command, options);
   command->add_flag("--transient", options.transient,
                     "Match AMQP clients that declare the exchange with durable=false");
@@ -280,8 +258,8 @@ void AddExchangeViews(CLI::App& parent, CommandContext& context) {
   CLI::App* list = AddCommand(parent, "list", "List the exchanges",
                               {"varve exchange list", "varve exchange list --prefix amq. -o json"});
   ExchangeFilter& filter = SetExchangeAction(*list, context, ListExchanges).exchanges;
-  list->add_option("--prefix", filter.prefix, "Only exchanges whose name begins with this text")
-      ->type_name("TEXT");
+  AddValue(*list, "--prefix", "TEXT", filter.prefix,
+           "Only exchanges whose name begins with this text");
   AddAllVirtualHosts(*list, filter.all_virtual_hosts);
   CLI::App* describe =
       AddCommand(parent, "describe", "Show settings and bindings of exchanges",
@@ -310,8 +288,7 @@ ExchangeOptions& AddBindingOptions(CLI::App& command, CommandContext& context,
   command.add_option("NAME", options.binding.source, "Exchange from which messages come")
       ->required();
   AddDestination(command, options.binding);
-  command.add_option("--routing-key", options.binding.routing_key, "Routing key or pattern")
-      ->type_name("KEY");
+  AddValue(command, "--routing-key", "KEY", options.binding.routing_key, "Routing key or pattern");
   AddRouteArguments(command, options);
   return options;
 }
@@ -344,8 +321,7 @@ void AddBindingCommands(CLI::App& parent, CommandContext& context) {
 }  // namespace
 
 void AddExchangeCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* exchange = root.add_subcommand("exchange", "Manage exchanges and their bindings");
-  exchange->require_subcommand(1);
+  CLI::App* exchange = AddCommandGroup(root, "exchange", "Manage exchanges and their bindings");
   AddExchangeCreate(*exchange, context);
   AddExchangeViews(*exchange, context);
   AddExchangeDelete(*exchange, context);

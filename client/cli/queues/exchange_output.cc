@@ -28,13 +28,6 @@ Json BindingJson(const ExchangeBinding& binding) {
                        {"arguments", QueueTableJson(binding.arguments)}});
 }
 
-template <class Item>
-std::vector<Json> EachAsJson(const std::vector<Item>& items, Json (*convert)(const Item&)) {
-  std::vector<Json> objects(items.size());
-  std::ranges::transform(items, objects.begin(), convert);
-  return objects;
-}
-
 std::string RouteArgumentsText(const QueueTable& arguments) {
   return arguments.empty() ? "" : QueueTableJson(arguments).dump();
 }

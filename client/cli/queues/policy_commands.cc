@@ -148,11 +148,8 @@ CommandEnd RunPolicyList(const GlobalOptions& global, PolicyClient& policies,
     return options.all_virtual_hosts ? policies.ListInAllVirtualHosts() : policies.List(host);
   }();
   if (!all.ok()) return all.status();
-  if (all->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no policies; set one: varve policy set NAME PATTERN --max-length N");
-    return Status();
-  }
-  return WriteOut(RenderPolicies(*all, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, *all, RenderPolicies,
+                   "no policies; set one: varve policy set NAME PATTERN --max-length N");
 }
 
 CommandEnd RunPolicyDelete(const GlobalOptions& global, PolicyClient& policies,
@@ -176,14 +173,11 @@ PolicyOptions& SetPolicyAction(CLI::App& command, CommandContext& context, Polic
   command.add_flag("--operator", options->operator_policy,
                    "Act on operator policies, which limit queues in addition to policies");
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      const Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      PolicyClient policies(*client);
-      return action(context.options, policies, *options);
-    };
-  });
+  const auto run = [options, action](const GlobalOptions& global, const Client& client) {
+    PolicyClient policies(client);
+    return action(global, policies, *options);
+  };
+  SetClientAction(command, context, run);
   return *options;
 }
 
@@ -192,9 +186,8 @@ CLI::Option* AddPolicyKeyOption(CLI::App& command, PolicyKeyValue& value) {
   if (key.type == KeyType::kDuration)
     return AddDuration(command, key.option, value.duration, key.help);
   if (key.type == KeyType::kSize) return AddSize(command, key.option, value.size, key.help);
-  if (key.type == KeyType::kCount)
-    return command.add_option(key.option, value.count, key.help)->type_name("N");
-  return command.add_option(key.option, value.text, key.help)->type_name("TEXT");
+  if (key.type == KeyType::kCount) return AddValue(command, key.option, "N", value.count, key.help);
+  return AddValue(command, key.option, "TEXT", value.text, key.help);
 }
 
 void AddPolicySet(CLI::App& policy, CommandContext& context) {
@@ -209,14 +202,10 @@ void AddPolicySet(CLI::App& policy, CommandContext& context) {
                    "Regular expression, which may match any part of a name")
       ->required();
   command->add_option("DEFINITION", options.json, "Keys as a JSON object, as for rabbitmqctl");
-  command
-      ->add_option("--apply-to", options.policy.apply_to,
-                   "queues, classic_queues, quorum_queues, exchanges or all; default all")
-      ->type_name("KIND");
-  command
-      ->add_option("--priority", options.policy.priority,
-                   "Only the matching policy with the highest priority applies; default 0")
-      ->type_name("N");
+  AddValue(*command, "--apply-to", "KIND", options.policy.apply_to,
+           "queues, classic_queues, quorum_queues, exchanges or all; default all");
+  AddValue(*command, "--priority", "N", options.policy.priority,
+           "Only the matching policy with the highest priority applies; default 0");
   command->add_flag("--dry-run", options.dry_run, "Validate the request; change nothing");
   for (const PolicyKeyOption& key : kPolicyKeyOptions) {
     PolicyKeyValue& value = options.keys.emplace_back();
@@ -228,8 +217,7 @@ void AddPolicySet(CLI::App& policy, CommandContext& context) {
 }  // namespace
 
 void AddPolicyCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* policy = root.add_subcommand("policy", "Change the settings of queues by pattern");
-  policy->require_subcommand(1);
+  CLI::App* policy = AddCommandGroup(root, "policy", "Change the settings of queues by pattern");
   AddPolicySet(*policy, context);
   CLI::App* list = AddCommand(*policy, "list", "List the policies",
                               {"varve policy list", "varve policy list --all-vhosts -o json"});

@@ -7,11 +7,11 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/consumer_output.h"
 #include "client/cli/queues/queue_output.h"
-#include "client/cli/topics/restore_commands.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -34,13 +34,10 @@ CommandEnd ListQueues(const GlobalOptions& global, QueueClient& queues,
   const Result<std::vector<QueueDescription>> all =
       options.all_virtual_hosts ? queues.ListAll(options.name) : queues.List(options.name);
   if (!all.ok()) return all.status();
-  if (all->empty() && global.output == OutputFormat::kTable) {
-    Note(global,
-         "no queues; create one: varve queue create NAME" +
-             (global.virtual_host == "/" ? "" : " --vhost " + ShellQuote(global.virtual_host)));
-    return Status();
-  }
-  return WriteOut(RenderQueueList(*all, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(
+      global, *all, RenderQueueList,
+      "no queues; create one: varve queue create NAME" +
+          (global.virtual_host == "/" ? "" : " --vhost " + ShellQuote(global.virtual_host)));
 }
 
 void WarnUnreachable(const GlobalOptions& global, const QueueConsumerList& list) {
@@ -56,7 +53,7 @@ CommandEnd ListConsumers(const GlobalOptions& global, QueueClient& queues,
   WarnUnreachable(global, *list);
   std::ranges::stable_sort(list->consumers, {}, &QueueConsumerDescription::queue);
   if (global.output != OutputFormat::kTable)
-    return WriteOut(DumpJson(ConsumersJson(list->consumers), global.output));
+    return WriteOut(DumpJson(EachAsJson(list->consumers, ConsumerJson), global.output));
   if (list->consumers.empty()) {
     Note(global, "no consumers");
     return Status();
@@ -95,11 +92,8 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
   if (!details.ok()) return details.status();
   const QueueDescription* const queue = &details->description;
   const auto refused = [&](const char* reason, const char* what) {
-    return Status({.reason = reason,
-                   .message = "queue " + QuoteText(name) + " has " + what,
-                   .advice = "It would not be deleted with this condition.",
-                   .outcome = RequestOutcome::kNotApplied,
-                   .details = {}});
+    return RefusalError(reason, "queue " + QuoteText(name) + " has " + what,
+                        "It would not be deleted with this condition.");
   };
   const uint64_t messages = queue->statistics.ready + queue->statistics.delayed;
   if (conditions.if_unused && queue->statistics.consumers > 0)
@@ -108,8 +102,8 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
       messages + queue->statistics.unacknowledged + details->dead_letters > 0)
     return refused("QUEUE_NOT_EMPTY", "messages");
   if (const uint64_t held = queue->statistics.unacknowledged; held > 0)
-    WriteErrLine("note: the count leaves out " + MessageCountText(held) + " that consumers of " +
-                 QuoteText(name) + " hold");
+    WriteErrLine("note: the count leaves out " + CountText(held, "message") +
+                 " that consumers of " + QuoteText(name) + " hold");
   return messages;
 }
 
@@ -123,10 +117,8 @@ struct Removal {
 CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const QueueOptions& options,
                       const Removal& removal) {
   if (!options.yes && !options.dry_run) {
-    std::string question = removal.question;
-    for (const std::string& name : options.names) question += " " + ShellQuote(name);
-    if (Status status = ConfirmDeletion(question + "?", removal.consequence); !status.ok())
-      return status;
+    const std::string question = removal.question + (" " + ShellQuoteAll(options.names)) + "?";
+    if (Status status = ConfirmDeletion(question, removal.consequence); !status.ok()) return status;
   }
   std::vector<Json> removed;
   CommandEnd end;
@@ -145,7 +137,7 @@ CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const Qu
     removed.push_back(
         Json::object({{"name", name}, {"messages", *messages}, {"dry_run", options.dry_run}}));
     Note(global, "queue " + QuoteText(name) + (options.dry_run ? " would be " : " ") +
-                     removal.done + " (" + MessageCountText(*messages) + ")");
+                     removal.done + " (" + CountText(*messages, "message") + ")");
   }
   if (global.output == OutputFormat::kTable) return end;
   const Status written = WriteOut(DumpJson(removed, global.output));
@@ -189,7 +181,7 @@ CommandEnd RedriveQueue(const GlobalOptions& global, QueueClient& queues,
   if (!result.ok()) return result.status();
   const std::string& target = options.redrive.target;
   Note(global, (options.dry_run ? "would move up to " : "moved ") +
-                   MessageCountText(result->moved) + " from " + QuoteText(options.name) +
+                   CountText(result->moved, "message") + " from " + QuoteText(options.name) +
                    (target.empty() ? " back" : " to " + QuoteText(target)));
   if (global.output != OutputFormat::kTable) {
     const Json json = Json::object({{"name", options.name},
@@ -199,7 +191,8 @@ CommandEnd RedriveQueue(const GlobalOptions& global, QueueClient& queues,
     if (Status written = WriteOut(DumpJson(json, -1)); !written.ok()) return written;
   }
   if (result->skipped == 0 || result->first_skip.ok()) return Status();
-  const Status why = InContext(MessageCountText(result->skipped) + " stayed", result->first_skip);
+  const Status why =
+      InContext(CountText(result->skipped, "message") + " stayed", result->first_skip);
   return result->moved > 0 ? CommandEnd(kExitPartial, why) : CommandEnd(why);
 }
 
@@ -209,14 +202,11 @@ using QueueAction = CommandEnd (*)(const GlobalOptions&, QueueClient&, const Que
 QueueOptions& SetQueueAction(CLI::App& command, CommandContext& context, QueueAction action) {
   auto options = std::make_shared<QueueOptions>();
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      const Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      QueueClient queues(*client, context.options.virtual_host);
-      return action(context.options, queues, *options);
-    };
-  });
+  const auto run = [options, action](const GlobalOptions& global, const Client& client) {
+    QueueClient queues(client, global.virtual_host);
+    return action(global, queues, *options);
+  };
+  SetClientAction(command, context, run);
   return *options;
 }
 
@@ -225,8 +215,7 @@ void AddQueueViews(CLI::App& queue, CommandContext& context) {
       AddCommand(queue, "list", "List the queues with their depth and consumers",
                  {"varve queue list", "varve queue list --prefix celery -o jsonl | jq .ready"});
   QueueOptions& listed = SetQueueAction(*list, context, ListQueues);
-  list->add_option("--prefix", listed.name, "Only queues whose name begins with this text")
-      ->type_name("TEXT");
+  AddValue(*list, "--prefix", "TEXT", listed.name, "Only queues whose name begins with this text");
   list->add_flag("--all-vhosts", listed.all_virtual_hosts, "List the queues of every virtual host");
   CLI::App* describe = AddCommand(
       queue, "describe", "Show settings, counts, rates, bindings and consumers of queues",
@@ -270,10 +259,8 @@ void AddQueueRedrive(CLI::App& queue, CommandContext& context) {
       {"varve queue redrive jobs.dead", "varve queue redrive jobs.dead --to jobs -n 10"});
   QueueOptions& options = SetQueueAction(*command, context, RedriveQueue);
   command->add_option("NAME", options.name, "Queue that holds the dead letters")->required();
-  command->add_option("--to", options.redrive.target, "Move all of them to this queue")
-      ->type_name("QUEUE");
-  command->add_option("-n,--count", options.redrive.max_messages, "Move at most this many")
-      ->type_name("N")
+  AddValue(*command, "--to", "QUEUE", options.redrive.target, "Move all of them to this queue");
+  AddValue(*command, "-n,--count", "N", options.redrive.max_messages, "Move at most this many")
       ->check(CLI::Range(uint64_t{1}, uint64_t{UINT64_MAX}).description(""));
   command->add_flag("--dry-run", options.dry_run, "Show how many would be moved; move nothing");
 }

@@ -101,11 +101,7 @@ class QueueSettingOptions {
   template <class T>
   CLI::Option* Value(const std::string& name, std::optional<T>& setting, const std::string& type,
                      const std::string& help) {
-    return command_
-        .add_option_function<T>(
-            name, [&setting](const T& value) { setting = value; }, help)
-        ->type_name(type)
-        ->group(group_);
+    return AddOptional(command_, name, type, setting, help)->group(group_);
   }
   CLI::Option* Flag(const std::string& name, bool& setting, const std::string& help) {
     return command_.add_flag(name, setting, help)->group(group_);
@@ -136,10 +132,8 @@ void AddRetrySettings(CLI::App& command, QueueCreateOptions& options) {
   CLI::Option* key = add.Value("--dead-letter-routing-key", settings.dead_letter_routing_key, "KEY",
                                "Routing key of dead letters; default: their own");
   key->needs(exchange);
-  command
-      .add_option("--dead-letter-queue", options.dead_letter_queue,
-                  "Queue that gets the dead letters; it is created if it is missing")
-      ->type_name("NAME")
+  AddValue(command, "--dead-letter-queue", "NAME", options.dead_letter_queue,
+           "Queue that gets the dead letters; it is created if it is missing")
       ->excludes(exchange)
       ->group(kGroup);
   add.Duration("--dedup-window", settings.deduplication_window,

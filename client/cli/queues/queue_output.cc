@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/record_format.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/queues/consumer_output.h"
 #include "common/base/table.h"
@@ -13,24 +13,15 @@
 namespace varve::cli {
 namespace {
 
-std::string QueueBase64(std::string_view bytes) {
-  std::string text;
-  AppendBase64(bytes, text);
-  return text;
-}
-
 Json QueueValueJson(const QueueValue& value) {
   if (const auto* text = std::get_if<std::string>(&value))
-    return IsUtf8(*text) ? Json(*text) : Json::object({{"base64", QueueBase64(*text)}});
+    return IsUtf8(*text) ? Json(*text) : Json::object({{"base64", absl::Base64Escape(*text)}});
   if (const auto* integer = std::get_if<int64_t>(&value)) return *integer;
   if (const auto* boolean = std::get_if<bool>(&value)) return *boolean;
   if (const auto* real = std::get_if<double>(&value)) return *real;
   if (const auto* table = std::get_if<QueueTable>(&value)) return QueueTableJson(*table);
   const auto* items = std::get_if<QueueArray>(&value);
-  if (items == nullptr) return nullptr;
-  Json array = Json::array();
-  for (const QueueValue& item : *items) array.push_back(QueueValueJson(item));
-  return array;
+  return items == nullptr ? Json() : Json(EachAsJson(*items, QueueValueJson));
 }
 
 using QueueCount = std::pair<const char*, uint64_t QueueStatistics::*>;
@@ -76,7 +67,7 @@ std::string QueueRateText(const QueueRates& rates, std::string_view count) {
   return {};
 }
 
-Json QueueJson(const QueueDescription& queue, bool described) {
+Json QueueJson(const QueueDescription& queue) {
   Json json;
   json["name"] = queue.name;
   json["virtual_host"] = queue.virtual_host;
@@ -97,7 +88,11 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
   for (const auto& [name, field] : kQueueRates)
     json[std::string(name) + "_per_second"] = queue.statistics.rates.*field;
-  if (!described) return json;
+  return json;
+}
+
+Json DescribedQueueJson(const QueueDescription& queue) {
+  Json json = QueueJson(queue);
   json["partition"] = queue.partition;
   json["leader_node"] = NodeJson(queue.leader_node);
   json["binding_count"] = queue.binding_count;
@@ -108,13 +103,6 @@ Json QueueJson(const QueueDescription& queue, bool described) {
                                              {"arguments", QueueTableJson(binding.arguments)}}));
   }
   return json;
-}
-
-std::string QueuesJson(const std::vector<QueueDescription>& queues, OutputFormat format) {
-  std::vector<Json> objects;
-  objects.reserve(queues.size());
-  for (const QueueDescription& queue : queues) objects.push_back(QueueJson(queue, false));
-  return DumpJson(objects, format);
 }
 
 std::string QueueFlagsText(const QueueDescription& queue) {
@@ -185,7 +173,7 @@ Json DeliveryJson(const QueueDelivery& delivery) {
   if (IsUtf8(message.body)) {
     json["body"] = message.body;
   } else {
-    json["body_base64"] = QueueBase64(message.body);
+    json["body_base64"] = absl::Base64Escape(message.body);
   }
   json["headers"] = QueueTableJson(message.headers);
   const auto add = [&json](const char* name, const std::string& text) {
@@ -222,7 +210,7 @@ Json QueueTableJson(const QueueTable& table) {
 
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour) {
-  if (format != OutputFormat::kTable) return QueuesJson(queues, format);
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(queues, QueueJson), format);
   const bool with_hosts = std::ranges::any_of(
       queues, [](const QueueDescription& queue) { return queue.virtual_host != "/"; });
   std::vector<Table::Column> columns = {{"NAME"},
@@ -270,11 +258,12 @@ std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, O
         text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
       continue;
     }
-    Json& json = objects.emplace_back(QueueJson(queue.description, true));
+    Json& json = objects.emplace_back(DescribedQueueJson(queue.description));
     json["type"] = queue.type.empty() ? Json() : Json(queue.type);
     json["operator_policy"] = queue.operator_policy.empty() ? Json() : Json(queue.operator_policy);
     json["waiting_dead_letters"] = queue.dead_letters;
-    json["consumer_details"] = consumers ? Json(ConsumersJson(consumers->consumers)) : Json();
+    json["consumer_details"] =
+        consumers ? Json(EachAsJson(consumers->consumers, ConsumerJson)) : Json();
     json["unreachable_nodes"] = consumers ? consumers->unreachable_nodes : std::vector<uint32_t>();
   }
   return format == OutputFormat::kTable ? text : DumpJson(objects, format);
@@ -314,10 +303,6 @@ std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool 
     }
   }
   return text;
-}
-
-std::string MessageCountText(uint64_t count) {
-  return std::to_string(count) + (count == 1 ? " message" : " messages");
 }
 
 }  // namespace varve::cli

@@ -28,8 +28,6 @@ std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, O
                                     bool colour);
 // One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
 std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
-// "1 message", "2 messages".
-std::string MessageCountText(uint64_t count);
 
 }  // namespace varve::cli
 

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
@@ -114,16 +115,15 @@ CommandEnd ReceiveFromQueue(const GlobalOptions& global, const QueueReceiveOptio
   if (received == 0) {
     Note(global, "queue " + QuoteText(options.name) + " has no ready message");
   } else if (Interrupted() || IsTerminal(STDERR_FILENO)) {
-    Note(global, verb + MessageCountText(received));
+    Note(global, verb + CountText(received, "message"));
   }
   return Status();
 }
 
-CommandEnd PeekAtQueue(const GlobalOptions& global, const QueueReceiveOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
+CommandEnd PeekAtQueue(const GlobalOptions& global, const Client& client,
+                       const QueueReceiveOptions& options) {
   const Result<std::vector<QueueDelivery>> seen = WhenQuotaAllows([&] {
-    return QueueClient(*client, global.virtual_host)
+    return QueueClient(client, global.virtual_host)
         .Peek(options.name, static_cast<uint32_t>(options.count));
   });
   if (!seen.ok()) return seen.status();
@@ -132,9 +132,7 @@ CommandEnd PeekAtQueue(const GlobalOptions& global, const QueueReceiveOptions& o
 }
 
 void AddReceiveOptions(CLI::App& command, QueueReceiveOptions& options) {
-  CLI::Option* count = command.add_option("-n,--count", options.count, "Most messages to receive")
-                           ->type_name("N")
-                           ->capture_default_str()
+  CLI::Option* count = AddNumber(command, "-n,--count", options.count, "Most messages to receive")
                            ->check(CLI::Range(uint64_t{1}, uint64_t{UINT64_MAX}).description(""));
   CLI::Option* all =
       command.add_flag("--all", options.all, "Receive until the queue is empty")->excludes(count);
@@ -143,9 +141,7 @@ void AddReceiveOptions(CLI::App& command, QueueReceiveOptions& options) {
   CLI::Option* follow =
       command.add_flag("--follow", options.follow, "Be a consumer until interrupted")
           ->excludes(count, all, wait);
-  command.add_option("--prefetch", options.prefetch, "With --follow: most unacknowledged messages")
-      ->type_name("N")
-      ->capture_default_str()
+  AddNumber(command, "--prefetch", options.prefetch, "With --follow: most unacknowledged messages")
       ->needs(follow);
   CLI::Option* release =
       command.add_flag("--release", options.release, "Return the messages to the queue")
@@ -181,14 +177,10 @@ void AddQueuePeek(CLI::App& queue, CommandContext& context) {
       queue, "peek", "Print the first ready messages without delivering them",
       {"varve queue peek jobs", "varve queue peek jobs.dead -n 1 -o jsonl | jq .headers"});
   command->add_option("NAME", options->name, "Name of the queue")->required();
-  command->add_option("-n,--count", options->count, "Most messages to print")
-      ->type_name("N")
-      ->capture_default_str()
+  AddNumber(*command, "-n,--count", options->count, "Most messages to print")
       ->check(CLI::Range(uint64_t{1}, uint64_t{kMaxReceiveBatch}));
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return PeekAtQueue(context.options, *options); };
-  });
+  SetClientAction(*command, context, PeekAtQueue, options);
 }
 
 }  // namespace varve::cli

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/record_source.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
@@ -153,7 +154,7 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
   batcher.Fail(read);
   if (!batcher.error().ok() && batcher.sent() == 0) return batcher.error();
   if (global.output == OutputFormat::kTable) {
-    Note(global, "sent " + MessageCountText(batcher.sent()) + " to " + QuoteText(options.name));
+    Note(global, "sent " + CountText(batcher.sent(), "message") + " to " + QuoteText(options.name));
   } else {
     const Json summary = Json::object(
         {{"name", options.name}, {"messages", batcher.sent()}, {"failed", batcher.failed()}});
@@ -164,19 +165,15 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
 
 void AddMessageOptions(CLI::App& command, QueueSendOptions& options) {
   QueueMessage& message = options.message;
-  command.add_option("-H,--header", options.headers, "Text header of every message; repeatable")
-      ->type_name("NAME=VALUE")
+  AddValue(command, "-H,--header", "NAME=VALUE", options.headers,
+           "Text header of every message; repeatable")
       ->expected(1)
       ->take_all();
-  command.add_option("--id", message.message_id, "Message id, the key of deduplication")
-      ->type_name("ID");
-  command.add_option("--content-type", message.content_type, "Such as application/json")
-      ->type_name("TYPE");
-  command.add_option("--correlation-id", message.correlation_id, "Id that a reply repeats")
-      ->type_name("ID");
-  command.add_option("--reply-to", message.reply_to, "Queue for the reply")->type_name("QUEUE");
-  command.add_option("--priority", message.priority, "0 to 255; higher comes first")
-      ->type_name("N");
+  AddValue(command, "--id", "ID", message.message_id, "Message id, the key of deduplication");
+  AddValue(command, "--content-type", "TYPE", message.content_type, "Such as application/json");
+  AddValue(command, "--correlation-id", "ID", message.correlation_id, "Id that a reply repeats");
+  AddValue(command, "--reply-to", "QUEUE", message.reply_to, "Queue for the reply");
+  AddValue(command, "--priority", "N", message.priority, "0 to 255; higher comes first");
   AddDuration(command, "--delay", options.delay, "Time until the message becomes ready");
   AddDuration(command, "--ttl", options.ttl, "Time after which the message expires");
 }
@@ -193,19 +190,16 @@ void AddQueueSend(CLI::App& queue, CommandContext& context) {
   command->add_option("NAME", options->name, "Queue, or with --exchange an exchange")->required();
   CLI::Option* bodies =
       command->add_option("VALUE", options->bodies, "Bodies; without any, the input is read");
-  command->add_option("--file", options->file, "Input; default: standard input")
-      ->type_name("FILE")
+  AddValue(*command, "--file", "FILE", options->file, "Input; default: standard input")
       ->excludes(bodies);
-  command
-      ->add_option("--records", options->records,
-                   "Input format: lines, raw-lines (bytes unchanged), length-prefixed (4 bytes, "
-                   "big endian) or whole-file-chunks:SIZE")
-      ->type_name("FORMAT")
+  AddValue(*command, "--records", "FORMAT", options->records,
+           "Input format: lines, raw-lines (bytes unchanged), length-prefixed (4 bytes, "
+           "big endian) or whole-file-chunks:SIZE")
       ->capture_default_str();
   CLI::Option* exchange =
       command->add_flag("--exchange", options->to_exchange, "NAME is an exchange");
-  command->add_option("--routing-key", options->message.routing_key, "Routing key at the exchange")
-      ->type_name("KEY")
+  AddValue(*command, "--routing-key", "KEY", options->message.routing_key,
+           "Routing key at the exchange")
       ->needs(exchange);
   AddMessageOptions(*command, *options);
   AddCommonOptions(*command, context.options, {"table", "json"});

@@ -74,11 +74,9 @@ CommandEnd RunVirtualHostAlter(const GlobalOptions& global, const Client& client
   VirtualHostClient hosts(client);
   Result<bool> missing = hosts.Configure(name, options.settings, /*validate_only=*/true);
   if (missing.ok() && *missing)
-    return Status({.reason = "UNKNOWN_VIRTUAL_HOST",
-                   .message = "virtual host " + QuoteText(name) + " does not exist",
-                   .advice = "Create it with 'varve vhost create'.",
-                   .outcome = RequestOutcome::kNotApplied,
-                   .details = {}});
+    return RefusalError("UNKNOWN_VIRTUAL_HOST",
+                        "virtual host " + QuoteText(name) + " does not exist",
+                        "Create it with 'varve vhost create'.");
   if (missing.ok() && !options.dry_run) missing = hosts.Configure(name, options.settings);
   if (!missing.ok()) return missing.status();
   Note(global,
@@ -113,11 +111,9 @@ Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
   if (!hosts.ok()) return hosts.status();
   for (const auto& [host, settings] : *hosts)
     if (host.name == name && *settings.protected_from_deletion)
-      return Status({.reason = "QUEUE_PRECONDITION_FAILED",
-                     .message = "virtual host " + QuoteText(name) + " is protected from deletion",
-                     .advice = "Lift that with 'varve vhost alter --no-protect'.",
-                     .outcome = RequestOutcome::kNotApplied,
-                     .details = {}});
+      return RefusalError("QUEUE_PRECONDITION_FAILED",
+                          "virtual host " + QuoteText(name) + " is protected from deletion",
+                          "Lift that with 'varve vhost alter --no-protect'.");
   const auto queues = QueueClient(client, name).List();
   if (!queues.ok()) return queues.status();
   DeletedVirtualHost deleted{.queues = queues->size()};
@@ -151,9 +147,8 @@ CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& clien
                                                                "the count may be incomplete");
   Note(global, "virtual host " + QuoteText(name) + (options.dry_run ? " would be" : "") +
                    (incomplete ? " deleted (at least " : " deleted (") +
-                   std::to_string(deleted->queues) +
-                   (deleted->queues == 1 ? " queue, " : " queues, ") +
-                   MessageCountText(deleted->messages) + ")");
+                   CountText(deleted->queues, "queue") + ", " +
+                   CountText(deleted->messages, "message") + ")");
   if (global.output == OutputFormat::kTable) return Status();
   Json json = Json::object({{"name", name},
                             {"queues", deleted->queues},
@@ -171,23 +166,13 @@ VirtualHostOptions& SetVirtualHostAction(CLI::App& command, CommandContext& cont
                                          VirtualHostAction action) {
   auto options = std::make_shared<VirtualHostOptions>();
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      const Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      return action(context.options, *client, *options);
-    };
-  });
+  SetClientAction(command, context, action, options);
   return *options;
 }
 
 void AddVirtualHostSettings(CLI::App& command, VirtualHostSettings& settings) {
-  command
-      .add_option_function<std::string>(
-          "--default-queue-type",
-          [&settings](const std::string& type) { settings.default_queue_type = type; },
-          "Type of the queues that are created without one")
-      ->type_name("TYPE")
+  AddOptional(command, "--default-queue-type", "TYPE", settings.default_queue_type,
+              "Type of the queues that are created without one")
       ->check(CLI::IsMember(std::vector<std::string>{"classic", "quorum"}));
   command
       .add_option_function<std::string>(
@@ -211,12 +196,8 @@ void AddVirtualHostAlter(CLI::App& group, CommandContext& context) {
                                   "varve vhost alter shop --tags production --protect"});
   VirtualHostOptions& options = SetVirtualHostAction(*command, context, RunVirtualHostAlter);
   command->add_option("NAME", options.host.name, "Name of the virtual host")->required();
-  command
-      ->add_option_function<std::string>(
-          "--description",
-          [&options](const std::string& text) { options.settings.description = text; },
-          "A text for 'varve vhost list'")
-      ->type_name("TEXT");
+  AddOptional(*command, "--description", "TEXT", options.settings.description,
+              "A text for 'varve vhost list'");
   AddVirtualHostSettings(*command, options.settings);
   command->add_flag("--dry-run", options.dry_run, "Check the request; change nothing");
 }
@@ -226,22 +207,20 @@ void AddVirtualHostAlter(CLI::App& group, CommandContext& context) {
 // An empty value is most likely an unset variable, and must not select "/".
 CLI::Option* AddVirtualHostOption(CLI::App& command, std::string& target,
                                   const std::string& description) {
-  return command.add_option("--vhost", target, description)
-      ->type_name("VHOST")
+  return AddValue(command, "--vhost", "VHOST", target, description)
       ->check([](const std::string& name) { return name.empty() ? "the name is empty" : ""; });
 }
 
 void AddVirtualHostCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand("vhost", "Manage virtual hosts, which keep queues apart");
-  group->require_subcommand(1);
+  CLI::App* group = AddCommandGroup(root, "vhost", "Manage virtual hosts, which keep queues apart");
 
   CLI::App* create = AddCommand(
       *group, "create", "Create a virtual host, unless it exists",
       {"varve vhost create shop", "varve vhost create shop --description 'The web shop'"});
   VirtualHostOptions& created = SetVirtualHostAction(*create, context, RunVirtualHostCreate);
   create->add_option("NAME", created.host.name, "Name of the virtual host")->required();
-  create->add_option("--description", created.host.description, "A text for 'varve vhost list'")
-      ->type_name("TEXT");
+  AddValue(*create, "--description", "TEXT", created.host.description,
+           "A text for 'varve vhost list'");
   AddVirtualHostSettings(*create, created.settings);
   create->add_flag("--dry-run", created.host.validate_only, "Check the request; create nothing");
   AddVirtualHostAlter(*group, context);

@@ -169,11 +169,8 @@ Result<std::vector<TopicDescription>> TopicsToAssign(const Client& client,
 
 Status WithPatternAdvice(const std::string& name, const Status& status) {
   if (status.reason() != "UNKNOWN_TOPIC" || name.find('*') == std::string::npos) return status;
-  return Status({.reason = "UNKNOWN_TOPIC",
-                 .message = std::string(status.message()),
-                 .advice = "A pattern needs --regex, as in: varve consume --regex 'orders.*'",
-                 .retryable = false,
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("UNKNOWN_TOPIC", std::string(status.message()),
+                      "A pattern needs --regex, as in: varve consume --regex 'orders.*'");
 }
 
 // Absent for "all".
@@ -211,12 +208,10 @@ Result<std::vector<TopicDescription>> SelectTopics(Admin& admin, const ConsumeOp
   if (!all.ok()) return all;
   topics = MatchingTopics(std::move(*all), options);
   if (!topics.empty() || !options.bounded()) return topics;
-  return Status({.reason = "UNKNOWN_TOPIC",
-                 .message = "no topic matches " + QuoteText(options.topics.front()) +
-                            (options.topics.size() > 1 ? " or another of the patterns" : ""),
-                 .advice = "A pattern must match a whole name; see 'varve topic list'.",
-                 .retryable = false,
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("UNKNOWN_TOPIC",
+                      "no topic matches " + QuoteText(options.topics.front()) +
+                          (options.topics.size() > 1 ? " or another of the patterns" : ""),
+                      "A pattern must match a whole name; see 'varve topic list'.");
 }
 
 CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& options,

@@ -62,21 +62,16 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
   command.add_option("TOPIC", options.topics, "Topics to read")->required();
   command.add_flag("-r,--regex", options.regex,
                    "Each TOPIC is a regular expression (RE2) that must match a whole name");
-  command.add_option("-p,--partition", options.partition, "Partition, or all")
-      ->type_name("N|all")
+  AddValue(command, "-p,--partition", "N|all", options.partition, "Partition, or all")
       ->capture_default_str();
-  command
-      .add_option("--from", options.from,
-                  "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
-                  "records of each partition), @2h (two hours ago) or an RFC 3339 time")
-      ->type_name("POSITION")
+  AddValue(command, "--from", "POSITION", options.from,
+           "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
+           "records of each partition), @2h (two hours ago) or an RFC 3339 time")
       ->capture_default_str();
-  command
-      .add_option("--to", options.to,
-                  "Stop before this offset or time in each partition, or at end")
-      ->type_name("POSITION");
-  command.add_option("-n,--count", options.count, "Stop after this many records; 0 means no limit")
-      ->type_name("N");
+  AddValue(command, "--to", "POSITION", options.to,
+           "Stop before this offset or time in each partition, or at end");
+  AddValue(command, "-n,--count", "N", options.count,
+           "Stop after this many records; 0 means no limit");
   command.add_flag("-e,--exit", options.exit_at_end,
                    "Exit at the end of the topic instead of waiting for new records");
 }
@@ -105,10 +100,8 @@ void AddPrintOptions(CLI::App& command, const std::shared_ptr<ConsumeOptions>& o
           "timestamp, %K and %V lengths, \\n \\t \\xHH")
       ->type_name("FORMAT")
       ->default_str("%v\\n");
-  command
-      .add_option("--decode", options->decode,
-                  "Show values readably, and warn of those that do not parse")
-      ->type_name("FORMAT")
+  AddValue(command, "--decode", "FORMAT", options->decode,
+           "Show values readably, and warn of those that do not parse")
       ->check(CLI::IsMember({"auto", "json", "msgpack", "hex"}));
   command.add_flag("--pretty", options->pretty,
                    "With --decode: indent values, as is the default on a terminal");
@@ -126,32 +119,21 @@ void AddConsumeCommand(CLI::App& root, CommandContext& context) {
                   "varve consume orders refunds -g billing",
                   "varve consume orders -e -o jsonl | jq -r .value"});
   AddRangeOptions(*command, *options);
-  command
-      ->add_option("-g,--group", options->group,
-                   "Consume as a member of this group, and commit the records that are printed")
-      ->type_name("NAME");
-  command
-      ->add_option("--member", options->member,
-                   "With --group: a static member name, which keeps its partitions across restarts")
-      ->type_name("NAME");
+  AddValue(*command, "-g,--group", "NAME", options->group,
+           "Consume as a member of this group, and commit the records that are printed");
+  AddValue(*command, "--member", "NAME", options->member,
+           "With --group: a static member name, which keeps its partitions across restarts");
   AddDuration(*command, "--session-timeout", options->session_timeout,
               "With --group: how long the group waits for an unresponsive member");
-  command
-      ->add_option("--redeliver", options->redelivery.probability,
-                   "With --group, for tests: after this share of the records, return to the "
-                   "committed offset as if the member had crashed")
-      ->type_name("PROBABILITY")
+  AddValue(*command, "--redeliver", "PROBABILITY", options->redelivery.probability,
+           "With --group, for tests: after this share of the records, return to the "
+           "committed offset as if the member had crashed")
       ->check(CLI::Range(0.0, 1.0));
-  command
-      ->add_option("--redeliver-seed", options->redelivery.seed,
-                   "With --redeliver: the same seed chooses the same records")
-      ->type_name("N")
-      ->capture_default_str();
+  AddNumber(*command, "--redeliver-seed", options->redelivery.seed,
+            "With --redeliver: the same seed chooses the same records");
   AddPrintOptions(*command, options);
   AddCommonOptions(*command, context.options, {"table", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Consume(context.options, *options); };
-  });
+  SetAction(*command, context, Consume, options);
 }
 
 }  // namespace varve::cli

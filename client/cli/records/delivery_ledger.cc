@@ -11,10 +11,6 @@ namespace {
 // More are summed up: a topic may have thousands.
 constexpr size_t kPartitionsInText = 16;
 
-std::string Plural(uint64_t count, const char* noun) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
-}
-
 Status AtLine(uint64_t line, const Status& status) {
   return line == 0 ? status : InContext("line " + std::to_string(line), status);
 }
@@ -66,11 +62,11 @@ CommandEnd DeliveryLedger::End() const {
 std::string DeliveryLedger::Text() const {
   std::lock_guard lock(mutex_);
   std::string text =
-      "delivered " + Plural(records_, "record") + ", " + HumanSize(bytes_) + ", to " + topic_;
+      "delivered " + CountText(records_, "record") + ", " + HumanSize(bytes_) + ", to " + topic_;
   size_t shown = 0;
   for (const auto& [partition, row] : partitions_) {
     if (shown == kPartitionsInText) {
-      text += " and " + Plural(partitions_.size() - shown, "partition") + " more";
+      text += " and " + CountText(partitions_.size() - shown, "partition") + " more";
       break;
     }
     text += (shown++ == 0 ? ": partition " : ", partition ") + std::to_string(partition);
@@ -78,7 +74,7 @@ std::string DeliveryLedger::Text() const {
                                                 : " offsets " + std::to_string(row.first_offset) +
                                                       ".." + std::to_string(row.last_offset);
   }
-  if (failed_ > 0) text += "; failed: " + Plural(failed_, "record");
+  if (failed_ > 0) text += "; failed: " + CountText(failed_, "record");
   return text;
 }
 

@@ -27,8 +27,7 @@ struct ProduceOptions {
   std::string topic;
   std::vector<std::string> values;
   std::string file = "-";
-  std::string key;
-  bool key_given = false;
+  std::optional<std::string> key;
   std::string key_separator;
   std::vector<std::string> headers;
   int64_t partition = -1;
@@ -87,7 +86,7 @@ class Sender {
     if (json) return SendJson(text, line);
     const KeyedValue split = SplitKey(text, separator_);
     ProducerRecord record{.key = split.key, .value = split.value, .headers = headers_};
-    if (options_.key_given) record.key = options_.key;
+    if (options_.key) record.key = *options_.key;
     return Submit(record, line);
   }
 
@@ -128,12 +127,10 @@ class Sender {
     if (!format_ || !record.value) return Status();
     const absl::Status why = CheckValue(*format_, *record.value);
     if (why.ok()) return Status();
-    return Status({.reason = "INVALID_VALUE",
-                   .message = StrCat(line > 0 ? "the value" : StrCat("value ", submitted()), " is ",
-                                     MessageOf(why)),
-                   .advice = "Send values in the format that the topic's value.format names.",
-                   .retryable = false,
-                   .outcome = RequestOutcome::kNotApplied});
+    return RefusalError(
+        "INVALID_VALUE",
+        StrCat(line > 0 ? "the value" : StrCat("value ", submitted()), " is ", MessageOf(why)),
+        "Send values in the format that the topic's value.format names.");
   }
 
   bool Submit(ProducerRecord record, uint64_t line) {
@@ -248,9 +245,9 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
 Status CheckProduceOptions(const ProduceOptions& options) {
   if (const Result<RecordCut> cut = ParseRecordCut(options.records); !cut.ok()) return cut.status();
   const bool json = options.records == "jsonl";
-  if (options.key_given && !options.key_separator.empty())
+  if (options.key && !options.key_separator.empty())
     return UsageError("--key and --key-separator cannot be combined", "Give one of them.");
-  if (json && (options.key_given || !options.key_separator.empty()))
+  if (json && (options.key || !options.key_separator.empty()))
     return UsageError("with --records jsonl each line has its own key",
                       "Remove --key and --key-separator.");
   if (options.keep_partitions && (!json || options.partition >= 0))
@@ -322,33 +319,19 @@ void AddInputOptions(CLI::App& command, ProduceOptions& options) {
   command.add_option("TOPIC", options.topic, "Topic to produce to")->required();
   command.add_option("VALUE", options.values,
                      "Record values; without any, records are read from --file");
-  command.add_option("--file", options.file, "Input file; - is standard input")
-      ->type_name("FILE")
+  AddValue(command, "--file", "FILE", options.file, "Input file; - is standard input")
       ->capture_default_str();
-  command
-      .add_option(
-          "--records", options.records,
-          "Input format: lines, raw-lines (bytes unchanged), jsonl (from consume -o jsonl), "
-          "length-prefixed (4 bytes, big endian) or whole-file-chunks:SIZE")
-      ->type_name("FORMAT")
+  AddValue(command, "--records", "FORMAT", options.records,
+           "Input format: lines, raw-lines (bytes unchanged), jsonl (from consume -o jsonl), "
+           "length-prefixed (4 bytes, big endian) or whole-file-chunks:SIZE")
       ->capture_default_str();
   command.add_flag("--keep-partitions", options.keep_partitions,
                    "With --records jsonl: send each record to the partition that it names");
-  command
-      .add_option_function<std::string>(
-          "-k,--key",
-          [&options](const std::string& key) {
-            options.key = key;
-            options.key_given = true;
-          },
-          "Key of every record")
-      ->type_name("KEY");
-  command
-      .add_option("--key-separator", options.key_separator,
-                  "Separator between key and value; \\t and \\xHH escapes are allowed")
-      ->type_name("SEP");
-  command.add_option("-H,--header", options.headers, "Header of every record; repeatable")
-      ->type_name("NAME=VALUE")
+  AddOptional(command, "-k,--key", "KEY", options.key, "Key of every record");
+  AddValue(command, "--key-separator", "SEP", options.key_separator,
+           "Separator between key and value; \\t and \\xHH escapes are allowed");
+  AddValue(command, "-H,--header", "NAME=VALUE", options.headers,
+           "Header of every record; repeatable")
       ->expected(1)
       ->take_all();
   command.add_flag("--tombstones", options.tombstones,
@@ -356,10 +339,8 @@ void AddInputOptions(CLI::App& command, ProduceOptions& options) {
 }
 
 void AddSendOptions(CLI::App& command, ProduceOptions& options) {
-  command
-      .add_option("-p,--partition", options.partition,
-                  "Partition; default: chosen by key, or in rotation for records without a key")
-      ->type_name("N")
+  AddValue(command, "-p,--partition", "N", options.partition,
+           "Partition; default: chosen by key, or in rotation for records without a key")
       ->check(CLI::Range(int64_t{0}, int64_t{UINT32_MAX}));
   AddCompression(command, options.compression);
   AddSize(command, "--batch-bytes", options.batch_bytes, "Size at which a batch is sent at once");
@@ -367,10 +348,8 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
   AddDuration(command, "--delivery-timeout", options.delivery_timeout,
               "Time limit for each record, with retries but without waits for a quota")
       ->each([&options](const std::string&) { options.delivery_timeout_given = true; });
-  command
-      .add_option("--transactional-id", options.transactional_id,
-                  "Send all records in one transaction under this id")
-      ->type_name("ID");
+  AddValue(command, "--transactional-id", "ID", options.transactional_id,
+           "Send all records in one transaction under this id");
   command.add_flag("--abort", options.abort,
                    "With --transactional-id: abort the transaction at the end, to test readers");
 }
@@ -388,9 +367,7 @@ void AddProduceCommand(CLI::App& root, CommandContext& context) {
   AddInputOptions(*command, *options);
   AddSendOptions(*command, *options);
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Produce(context.options, *options); };
-  });
+  SetAction(*command, context, Produce, options);
 }
 
 }  // namespace varve::cli

@@ -41,11 +41,7 @@ struct AclOptions {
 };
 
 CommandEnd ShowAcls(const GlobalOptions& global, const std::vector<AclEntry>& acls) {
-  if (acls.empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no ACL matches");
-    return Status();
-  }
-  return WriteOut(RenderAcls(acls, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, acls, RenderAcls, "no ACL matches");
 }
 
 // Each ACL once, in order of user.
@@ -127,15 +123,11 @@ void AddAclResources(CLI::App& command, AclOptions& options) {
        {std::pair{kTopic, "topic"}, std::pair{kGroup, "consumer group"},
         std::pair{kTransactionalId, "transactional id"}, std::pair{kQueue, "queue"},
         std::pair{kExchange, "exchange"}}) {
-    command
-        .add_option(FlagOf(resource), options.names[{resource, false}],
-                    std::string("This ") + noun + ", or '*' for every one")
-        ->type_name("NAME")
+    AddValue(command, FlagOf(resource), "NAME", options.names[{resource, false}],
+             std::string("This ") + noun + ", or '*' for every one")
         ->group(kHeading);
-    command
-        .add_option(FlagOf(resource) + "-prefix", options.names[{resource, true}],
-                    std::string("Every ") + noun + " whose name begins with this")
-        ->type_name("PREFIX")
+    AddValue(command, FlagOf(resource) + "-prefix", "PREFIX", options.names[{resource, true}],
+             std::string("Every ") + noun + " whose name begins with this")
         ->group(kHeading);
   }
   command.add_flag("--cluster", options.cluster, "The cluster: brokers, users, ACLs and quotas")
@@ -167,8 +159,7 @@ std::shared_ptr<AclOptions> AddAclArguments(CLI::App& command, bool user_require
       .add_option("NAME", options->arguments.user,
                   "A user, oidc:USER or group:GROUP of tokens, or '*' for everyone")
       ->required(user_required);
-  command.add_option("--host", options->arguments.host, "Only for clients at this IP address")
-      ->type_name("IP");
+  AddValue(command, "--host", "IP", options->arguments.host, "Only for clients at this IP address");
   AddVirtualHostOption(command, options->arguments.virtual_host,
                        "Virtual host of the queues and exchanges, or '*' for all; default /");
   AddAclResources(command, *options);
@@ -191,8 +182,7 @@ void AddAclCreate(CLI::App& command, CommandContext& context, bool deny) {
 }  // namespace
 
 void AddAclCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* acl = root.add_subcommand("acl", "Manage the rights of users");
-  acl->require_subcommand(1);
+  CLI::App* acl = AddCommandGroup(root, "acl", "Manage the rights of users");
   AddAclCreate(
       *AddCommand(*acl, "allow", "Allow a user operations on resources",
                   {"varve acl allow alice --topic orders --read --write",

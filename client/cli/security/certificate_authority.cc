@@ -11,7 +11,9 @@
 #include <ctime>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "client/cli/core/cli_error.h"
+#include "client/cli/core/command.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 
@@ -195,14 +197,10 @@ Result<IssuedCertificate> CertificateAuthority::IssueUser(const std::string& use
 
 Result<std::vector<std::string>> ParseHosts(std::string_view list) {
   std::vector<std::string> hosts;
-  while (true) {
-    const size_t comma = list.find(',');
-    std::string_view typed = list.substr(0, comma);
-    while (typed.starts_with(' ')) typed.remove_prefix(1);
-    while (typed.ends_with(' ') || typed.ends_with('\r')) typed.remove_suffix(1);
+  for (const std::string_view typed : SplitList(list)) {
     std::string host(
         typed.starts_with('[') && typed.ends_with(']') ? typed.substr(1, typed.size() - 2) : typed);
-    for (char& c : host) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+    absl::AsciiStrToLower(&host);
     if (host.ends_with('.')) host.pop_back();
     if (!IsIpAddress(host) && !IsDnsName(host)) {
       return UsageError(QuoteText(typed) + " is neither a host name nor an IP address",
@@ -213,9 +211,8 @@ Result<std::vector<std::string>> ParseHosts(std::string_view list) {
                         "Give the names or addresses under which they reach the broker.");
     }
     if (std::find(hosts.begin(), hosts.end(), host) == hosts.end()) hosts.push_back(host);
-    if (comma == std::string_view::npos) return hosts;
-    list.remove_prefix(comma + 1);
   }
+  return hosts;
 }
 
 }  // namespace varve::cli

@@ -56,11 +56,8 @@ Json ConnectionJson(const ConnectionDescription& one) {
 }
 
 Status ShowConnections(const GlobalOptions& global, const std::vector<ConnectionDescription>& all) {
-  if (global.output != OutputFormat::kTable) {
-    std::vector<Json> objects(all.size());
-    std::ranges::transform(all, objects.begin(), ConnectionJson);
-    return WriteOut(DumpJson(objects, global.output));
-  }
+  if (global.output != OutputFormat::kTable)
+    return WriteOut(DumpJson(EachAsJson(all, ConnectionJson), global.output));
   const bool with_hosts = std::ranges::any_of(all, [](const ConnectionDescription& one) {
     return !one.virtual_host.empty() && one.virtual_host != "/";
   });
@@ -145,8 +142,7 @@ CommandEnd RunClientClose(SecurityAdmin& admin, const GlobalOptions& global,
 }  // namespace
 
 void AddClientCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand("client", "List and close client connections");
-  group->require_subcommand(1);
+  CLI::App* group = AddCommandGroup(root, "client", "List and close client connections");
   auto options = std::make_shared<ClientCommandOptions>();
 
   CLI::App* list = AddCommand(

@@ -165,8 +165,8 @@ CommandEnd RunProfileDelete(const GlobalOptions& global, const ProfileOptions& o
 }  // namespace
 
 void AddProfileCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* profile = root.add_subcommand("profile", "Save servers, TLS files and logins by name");
-  profile->require_subcommand(1);
+  CLI::App* profile =
+      AddCommandGroup(root, "profile", "Save servers, TLS files and logins by name");
   auto options = std::make_shared<ProfileOptions>();
 
   CLI::App* set = AddCommand(
@@ -178,19 +178,19 @@ void AddProfileCommands(CLI::App& root, CommandContext& context) {
   set->add_flag("--password-stdin", options->password_stdin,
                 "Read a password from standard input, and save it")
       ->excludes("--password-file");
-  RunLocally(*set, context, options, RunProfileSet);
+  SetLocalAction(*set, context, RunProfileSet, options);
 
   CLI::App* use = AddCommand(*profile, "use", "Choose the profile for commands that name no server",
                              {"varve profile use prod", "varve profile use --none"});
   use->add_option("NAME", options->name, "Name of the profile");
   use->add_flag("--none", options->none, "Use no profile by default");
   AddOutputOptions(*use, context.options, {});
-  RunLocally(*use, context, options, RunProfileUse);
+  SetLocalAction(*use, context, RunProfileUse, options);
 
   CLI::App* list = AddCommand(*profile, "list", "List the profiles, without their passwords",
                               {"varve profile list", "varve profile list -o json"});
   AddOutputOptions(*list, context.options, {"table", "json", "jsonl"});
-  RunLocally(*list, context, options, RunProfileList);
+  SetLocalAction(*list, context, RunProfileList, options);
 
   CLI::App* remove =
       AddCommand(*profile, "delete", "Delete a profile",
@@ -198,7 +198,7 @@ void AddProfileCommands(CLI::App& root, CommandContext& context) {
   remove->add_option("NAME", options->name, "Name of the profile")->required();
   remove->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   AddOutputOptions(*remove, context.options, {});
-  RunLocally(*remove, context, options, RunProfileDelete);
+  SetLocalAction(*remove, context, RunProfileDelete, options);
 }
 
 }  // namespace varve::cli

@@ -32,11 +32,7 @@ Status ParseQuotaRate(const std::string& flag, std::string_view text,
 }
 
 CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<ClientQuota>& quotas) {
-  if (quotas.empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no quotas");
-    return Status();
-  }
-  return WriteOut(RenderQuotas(quotas, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, quotas, RenderQuotas, "no quotas");
 }
 
 Result<std::vector<ClientQuota>> FindQuotas(SecurityAdmin& admin, const QuotaOptions& options) {
@@ -60,9 +56,8 @@ void AddQuotaEntityOptions(CLI::App& command, QuotaOptions& options) {
     return text.empty() ? "it must not be empty" : "";
   };
   command.add_option("NAME", options.user, "Name of the user, or '*' for the default user");
-  command
-      .add_option("--client-id", options.client_id, "Client id, or '*' for the default client id")
-      ->type_name("ID")
+  AddValue(command, "--client-id", "ID", options.client_id,
+           "Client id, or '*' for the default client id")
       ->check(not_empty);
 }
 
@@ -117,8 +112,7 @@ CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
 }  // namespace
 
 void AddQuotaCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* quota = root.add_subcommand("quota", "Limit the traffic and connections of clients");
-  quota->require_subcommand(1);
+  CLI::App* quota = AddCommandGroup(root, "quota", "Limit the traffic and connections of clients");
   auto options = std::make_shared<QuotaOptions>();
 
   CLI::App* set =
@@ -127,16 +121,12 @@ void AddQuotaCommands(CLI::App& root, CommandContext& context) {
                   "varve quota set '*' --connections 100",
                   "varve quota set --client-id backfill --consume-rate 5MiB"});
   AddQuotaEntityOptions(*set, *options);
-  set->add_option("--produce-rate", options->produce_rate,
-                  "Bytes per second that the user may send")
-      ->type_name("SIZE");
-  set->add_option("--consume-rate", options->consume_rate,
-                  "Bytes per second that the user may receive")
-      ->type_name("SIZE");
-  set->add_option_function<uint64_t>(
-         "--connections", [options](const uint64_t& count) { options->connections = count; },
-         "Connections that the user may have open")
-      ->type_name("N");
+  AddValue(*set, "--produce-rate", "SIZE", options->produce_rate,
+           "Bytes per second that the user may send");
+  AddValue(*set, "--consume-rate", "SIZE", options->consume_rate,
+           "Bytes per second that the user may receive");
+  AddOptional(*set, "--connections", "N", options->connections,
+              "Connections that the user may have open");
   set->add_flag("--dry-run", options->dry_run, "Show the resulting quota; change nothing");
   RunWithSecurityAdmin(*set, context, options, RunQuotaSet);
 

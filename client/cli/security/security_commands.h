@@ -25,33 +25,16 @@ void RunWithSecurityAdmin(CLI::App& command, CommandContext& context,
                           CommandEnd (*action)(SecurityAdmin&, const GlobalOptions&,
                                                const Options&)) {
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
-  command.callback([&context, options, action] {
-    context.action = [&context, options, action]() -> CommandEnd {
-      const Result<Client> client = Connect(context.options);
-      if (!client.ok()) return client.status();
-      SecurityAdmin admin(*client);
-      return action(admin, context.options, *options);
-    };
-  });
-}
-
-// Makes `command` run `action`, which needs no cluster.
-template <class Options>
-void RunLocally(CLI::App& command, CommandContext& context, std::shared_ptr<Options> options,
-                CommandEnd (*action)(const GlobalOptions&, const Options&)) {
-  command.callback([&context, options, action] {
-    context.uses_cluster = false;
-    context.action = [&context, options, action] { return action(context.options, *options); };
-  });
+  const auto run = [options, action](const GlobalOptions& global, const Client& client) {
+    SecurityAdmin admin(client);
+    return action(admin, global, *options);
+  };
+  SetClientAction(command, context, run);
 }
 
 // Ends a deletion that found nothing to delete, with the exit code for "not found".
 inline CommandEnd NothingMatched(std::string what, std::string advice) {
-  return {kExitNotFound, Status({.reason = "NO_MATCH",
-                                 .message = std::move(what),
-                                 .advice = std::move(advice),
-                                 .retryable = false,
-                                 .outcome = RequestOutcome::kNotApplied})};
+  return {kExitNotFound, RefusalError("NO_MATCH", std::move(what), std::move(advice))};
 }
 
 // Warns of what may be a misspelled name: ACLs and quotas do not require their user to exist.

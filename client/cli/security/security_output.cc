@@ -89,15 +89,6 @@ Json QuotaJson(const ClientQuota& quota) {
   return json;
 }
 
-template <class Item>
-std::string DumpEach(const std::vector<Item>& items, Json (*convert)(const Item&),
-                     OutputFormat format) {
-  std::vector<Json> objects;
-  objects.reserve(items.size());
-  for (const Item& item : items) objects.push_back(convert(item));
-  return DumpJson(objects, format);
-}
-
 }  // namespace
 
 std::string AclResourceName(AclResource resource) {
@@ -147,7 +138,7 @@ std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat 
 }
 
 std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable) return DumpEach(acls, AclJson, format);
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(acls, AclJson), format);
   const bool with_hosts =
       std::ranges::any_of(acls, [](const AclEntry& acl) { return !acl.virtual_host.empty(); });
   std::vector<Table::Column> columns = {{"USER"}, {"PERMISSION"}, {"OPERATION"}, {"RESOURCE"},
@@ -169,7 +160,7 @@ std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, b
 }
 
 std::string RenderQuotas(const std::vector<ClientQuota>& quotas, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable) return DumpEach(quotas, QuotaJson, format);
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(quotas, QuotaJson), format);
   const auto rate = [](uint64_t bytes) { return bytes == 0 ? "-" : HumanSize(bytes) + "/s"; };
   const auto name = [](const std::string& text) { return text.empty() ? "-" : text; };
   const bool has_ids = std::ranges::any_of(
@@ -199,7 +190,7 @@ std::string RenderLogin(const LoginDescription& login, OutputFormat format, bool
     json["password_id"] = UnlessZero(login.credential_id);
     json["super_user"] = login.super_user;
     json["authentication"] = login.authentication;
-    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+    return DumpObject(json, format);
   }
   Table table({{"USER"}, {"LOGIN"}, {"SUPER USER"}, {"AUTHENTICATION"}});
   const std::string id =

@@ -54,14 +54,10 @@ Status CheckFilesAreNew(const std::vector<CertificateFiles>& all) {
     for (const std::string& path : {files.stem + ".crt", files.stem + ".key"}) {
       struct stat existing {};
       if (::lstat(path.c_str(), &existing) != 0) continue;
-      return Status(
-          {.reason = "ALREADY_EXISTS",
-           .message = path + " exists already, so nothing was written",
-           .advice = files.kind == "ca"
-                         ? "Use 'varve tls add-broker' with this CA, or choose another --dir."
-                         : "To renew it, write the new files to another directory with --out.",
-           .retryable = false,
-           .outcome = RequestOutcome::kNotApplied});
+      return RefusalError(
+          "ALREADY_EXISTS", path + " exists already, so nothing was written",
+          files.kind == "ca" ? "Use 'varve tls add-broker' with this CA, or choose another --dir."
+                             : "To renew it, write the new files to another directory with --out.");
     }
   }
   return {};
@@ -180,8 +176,7 @@ CommandEnd RunTlsAddUser(const GlobalOptions& global, const CertificateOptions& 
 }  // namespace
 
 void AddTlsCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* tls = root.add_subcommand("tls", "Make a CA and certificates for brokers and users");
-  tls->require_subcommand(1);
+  CLI::App* tls = AddCommandGroup(root, "tls", "Make a CA and certificates for brokers and users");
   auto options = std::make_shared<CertificateOptions>();
   CLI::App* init = AddCommand(*tls, "init", "Make a CA and a certificate for each broker",
                               {"varve tls init db1.example.com db2.example.com db3.example.com",
@@ -201,24 +196,19 @@ void AddTlsCommands(CLI::App& root, CommandContext& context) {
   }
   user->add_option("NAME", options->names, "Names of the users")->required();
   for (CLI::App* command : {init, broker, user}) {
-    command->add_option("--dir", options->directory, "Directory of the CA")
-        ->type_name("DIR")
+    AddValue(*command, "--dir", "DIR", options->directory, "Directory of the CA")
         ->capture_default_str();
     if (command != init)
-      command
-          ->add_option("--out", options->out,
-                       "Directory for the new files; default: that of the CA")
-          ->type_name("DIR");
-    command->add_option("--days", options->days, "Days until the certificates expire")
-        ->type_name("N")
-        ->capture_default_str()
+      AddValue(*command, "--out", "DIR", options->out,
+               "Directory for the new files; default: that of the CA");
+    AddNumber(*command, "--days", options->days, "Days until the certificates expire")
         ->check(CLI::Range(1, 36500));
     command->add_flag("--dry-run", options->dry_run, "Show the files; write nothing");
     AddOutputOptions(*command, context.options, {"table", "json", "jsonl"});
   }
-  RunLocally(*init, context, options, RunTlsInit);
-  RunLocally(*broker, context, options, RunTlsAddBroker);
-  RunLocally(*user, context, options, RunTlsAddUser);
+  SetLocalAction(*init, context, RunTlsInit, options);
+  SetLocalAction(*broker, context, RunTlsAddBroker, options);
+  SetLocalAction(*user, context, RunTlsAddUser, options);
 }
 
 }  // namespace varve::cli

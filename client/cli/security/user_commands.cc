@@ -85,11 +85,7 @@ Status CallSecurityService(const Client& client, const std::string& method,
           .front();
   if (!bytes.ok()) return bytes.status();
   if (reply.ParseFromString(*bytes)) return Status();
-  return Status({.reason = "INTERNAL",
-                 .message = "the broker's reply cannot be parsed",
-                 .advice = "Run the command again.",
-                 .retryable = false,
-                 .outcome = RequestOutcome::kNotApplied});
+  return RefusalError("INTERNAL", "the broker's reply cannot be parsed", "Run the command again.");
 }
 
 // Of one user, or of all if `name` is empty.
@@ -122,17 +118,16 @@ Result<std::vector<UserDescription>> SelectUsers(SecurityAdmin admin, const std:
   return std::vector<UserDescription>{*user};
 }
 
-CommandEnd RunUserList(const GlobalOptions& global, const UserOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
+CommandEnd RunUserList(const GlobalOptions& global, const Client& client,
+                       const UserOptions& options) {
   const Result<std::vector<UserDescription>> users =
-      SelectUsers(SecurityAdmin(*client), options.name);
+      SelectUsers(SecurityAdmin(client), options.name);
   if (!users.ok()) return users.status();
   if (users->empty() && global.output == OutputFormat::kTable) {
     Note(global, "no users; create one: varve user create NAME");
     return Status();
   }
-  const Result<GrantsByUser> grants = ListGrants(*client, options.name);
+  const Result<GrantsByUser> grants = ListGrants(client, options.name);
   if (!grants.ok()) return grants.status();
   return WriteOut(RenderUsers(*users, global.output, UseColour(STDOUT_FILENO), *grants));
 }
@@ -140,10 +135,9 @@ CommandEnd RunUserList(const GlobalOptions& global, const UserOptions& options) 
 CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
   if (!options.yes && !options.dry_run) {
-    std::string question = "Delete";
-    for (const std::string& name : options.names) question += " " + ShellQuote(name);
-    Status status = ConfirmDeletion(question + " with all passwords, ACLs and quotas?",
-                                    "deleting a user deletes its ACLs and quota");
+    Status status = ConfirmDeletion(
+        "Delete " + ShellQuoteAll(options.names) + " with all passwords, ACLs and quotas?",
+        "deleting a user deletes its ACLs and quota");
     if (!status.ok()) return status;
   }
   for (const std::string& name : options.names) {
@@ -241,9 +235,7 @@ void AddUserList(CLI::App& user, CommandContext& context) {
                  {"varve user list", "varve user list alice -o json"});
   command->add_option("NAME", options->name, "Only this user");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return RunUserList(context.options, *options); };
-  });
+  SetClientAction(*command, context, RunUserList, options);
 }
 
 void AddUserDelete(CLI::App& user, CommandContext& context) {
@@ -294,8 +286,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
                                  "varve user remove-password alice --id 17 --dry-run"});
   AddUserName(*remove, *options);
   CLI::Option* old = remove->add_flag("--old", options->old, "Keep only the newest password");
-  remove->add_option("--id", options->id, "Id of the password, from 'varve user list'")
-      ->type_name("N")
+  AddValue(*remove, "--id", "N", options->id, "Id of the password, from 'varve user list'")
       ->excludes(old);
   remove->add_flag("--dry-run", options->dry_run, "Show what would remain; change nothing");
   RunWithSecurityAdmin(*remove, context, options, RunRemovePassword);
@@ -310,8 +301,7 @@ void WarnIfUnknownUser(SecurityAdmin& admin, const GlobalOptions& global, const 
 }
 
 void AddUserCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* user = root.add_subcommand("user", "Manage users and their passwords");
-  user->require_subcommand(1);
+  CLI::App* user = AddCommandGroup(root, "user", "Manage users and their passwords");
   AddUserCreate(*user, context);
   AddUserList(*user, context);
   AddUserDelete(*user, context);

@@ -202,11 +202,8 @@ template <class Call>
 void RunAboutPoint(CLI::App& command, CommandContext& context,
                    const std::shared_ptr<PointOptions>& options, Call call) {
   AddCommonOptions(command, context.options, {"table", "json"});
-  command.callback([&context, options, call] {
-    context.action = [&context, options, call] {
-      return ShowRestorePoint(context.options,
-                              CallAboutPoint(context.options, options->point, call));
-    };
+  SetAction(command, context, [options, call](const GlobalOptions& global) {
+    return ShowRestorePoint(global, CallAboutPoint(global, options->point, call));
   });
 }
 
@@ -274,9 +271,7 @@ void AddStoreCommands(CLI::App& backup, CommandContext& context) {
     drop->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
     drop->add_flag("--dry-run", options->dry_run, "Show the points, and delete nothing");
     AddCommonOptions(*drop, context.options, {"table", "json"});
-    drop->callback([&context, kind, options] {
-      context.action = [&context, kind, options] { return Drop(context.options, kind, *options); };
-    });
+    SetAction(*drop, context, Drop, std::make_shared<std::string>(kind), options);
     return drop;
   };
   add_drop("branch", "Delete the restore points of another copy of the cluster", "1a2b3c4d");
@@ -306,8 +301,7 @@ Result<Client> ConnectPatiently(GlobalOptions global) {
 }
 
 void AddBackupCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* backup = root.add_subcommand("backup", "Make, list, show and verify restore points");
-  backup->require_subcommand(1);
+  CLI::App* backup = AddCommandGroup(root, "backup", "Make, list, show and verify restore points");
   const auto options = std::make_shared<PointOptions>();
   RunAboutPoint(*AddCommand(*backup, "now", "Make a restore point, and wait until it is stored",
                             {"varve backup now", "varve backup now -o json"}),

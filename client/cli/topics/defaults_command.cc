@@ -87,19 +87,15 @@ void AddTopicDefaults(CLI::App& topic, CommandContext& context) {
       AddCommand(topic, "defaults", "Show or change the settings that all topics inherit",
                  {"varve topic defaults", "varve topic defaults --set retention.ms=7d --dry-run",
                   "varve topic defaults --unset retention.ms"});
-  command
-      ->add_option("--config,--set", options->set,
-                   "A default, such as retention.ms=7d; may be repeated")
-      ->type_name("NAME=VALUE");
-  command->add_option("--unset", options->unset, "Restore a built-in default; may be repeated")
-      ->type_name("NAME");
+  AddValue(*command, "--config,--set", "NAME=VALUE", options->set,
+           "A default, such as retention.ms=7d; may be repeated");
+  AddValue(*command, "--unset", "NAME", options->unset,
+           "Restore a built-in default; may be repeated");
   command->add_flag("--dry-run", options->dry_run,
                     "Show which topics would lose records; change nothing");
   command->add_flag("-y,--yes", options->yes, "Do not ask if topics would lose records");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return RunDefaults(context.options, *options); };
-  });
+  SetAction(*command, context, RunDefaults, options);
 }
 
 }  // namespace varve::cli

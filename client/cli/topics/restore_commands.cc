@@ -1,5 +1,4 @@
-#include "client/cli/topics/restore_commands.h"
-
+// varve topic restore, and varve queue restore.
 #include <unistd.h>
 
 #include <memory>
@@ -116,23 +115,14 @@ RestoreArguments& AddRestoreArguments(CLI::App& command, CommandContext& context
   command.add_option("--as", arguments->new_name, "Restore it under this name");
   command.add_option("--point", arguments->point,
                      "The newest point at or before this time (default: " + default_point + ")");
-  command
-      .add_option("--store", arguments->source.store_url,
-                  "Read another store, which restore.sources must list")
-      ->type_name("URL");
-  command
-      .add_option("--generation", arguments->source.generation,
-                  "Read the backup of another cluster, if --point does not choose it")
-      ->type_name("ID");
-  command
-      .add_option("--branch", arguments->source.branch, "Choose among the copies of that cluster")
-      ->type_name("ID");
+  AddValue(command, "--store", "URL", arguments->source.store_url,
+           "Read another store, which restore.sources must list");
+  AddValue(command, "--generation", "ID", arguments->source.generation,
+           "Read the backup of another cluster, if --point does not choose it");
+  AddValue(command, "--branch", "ID", arguments->source.branch,
+           "Choose among the copies of that cluster");
   AddCommonOptions(command, context.options, {"table", "json"});
-  command.callback([&context, arguments, restore] {
-    context.action = [&context, arguments, restore] {
-      return restore(context.options, *arguments);
-    };
-  });
+  SetAction(command, context, restore, arguments);
   return *arguments;
 }
 
@@ -146,10 +136,8 @@ void AddTopicRestore(CLI::App& topic, CommandContext& context) {
                   "varve topic restore orders --as rescued --set retention.ms=unlimited"});
   RestoreArguments& arguments =
       AddRestoreArguments(*command, context, "the last before its deletion", RestoreOneTopic);
-  command
-      ->add_option("--set", arguments.set,
-                   "Replace a setting, such as retention.ms=7d; may be repeated")
-      ->type_name("NAME=VALUE");
+  AddValue(*command, "--set", "NAME=VALUE", arguments.set,
+           "Replace a setting, such as retention.ms=7d; may be repeated");
   command->add_flag(
       "--offsets", arguments.offsets,
       "Restore the groups' offsets also under a new name or from an unrelated cluster");

@@ -55,11 +55,9 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
   return PrintChangedTopic(global, *client, *altered);
 }
 
-CommandEnd ConfirmClock(const GlobalOptions& global, bool count_as_age) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
+CommandEnd ConfirmClock(const GlobalOptions& global, const Client& client, bool count_as_age) {
   const Result<std::string> paused =
-      count_as_age ? Admin(*client).CountClockJumpsAsAge() : Admin(*client).ConfirmClock();
+      count_as_age ? Admin(client).CountClockJumpsAsAge() : Admin(client).ConfirmClock();
   if (!paused.ok()) return paused.status();
   if (count_as_age) Note(global, "the jumps of the clock count as age, so overdue data is deleted");
   Note(global, paused->empty() ? "deletion by age was not paused"
@@ -67,10 +65,8 @@ CommandEnd ConfirmClock(const GlobalOptions& global, bool count_as_age) {
   return Status();
 }
 
-CommandEnd Compact(const GlobalOptions& global, const std::string& name) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<CompactionSurvey> asked = Admin(*client).CompactTopic(name);
+CommandEnd Compact(const GlobalOptions& global, const Client& client, const std::string& name) {
+  const Result<CompactionSurvey> asked = Admin(client).CompactTopic(name);
   if (!asked.ok()) return asked.status();
   if (!global.quiet)
     WriteErr(std::to_string(asked->replicas) + " replicas are compacting; not yet compacted: " +
@@ -115,20 +111,14 @@ void AddTopicAlter(CLI::App& topic, CommandContext& context) {
                                   "varve topic alter orders --unset retention.bytes",
                                   "varve topic alter orders --replication 3"});
   command->add_option("NAME", options->name, "Name of the topic")->required();
-  command
-      ->add_option("--config,--set", options->set,
-                   "A setting, such as retention.ms=7d; may be repeated")
-      ->type_name("NAME=VALUE");
-  command
-      ->add_option("--unset", options->unset, "Restore the default of a setting; may be repeated")
-      ->type_name("NAME");
-  command->add_option("--replication", options->replication, "Replicas of each partition")
-      ->type_name("N");
+  AddValue(*command, "--config,--set", "NAME=VALUE", options->set,
+           "A setting, such as retention.ms=7d; may be repeated");
+  AddValue(*command, "--unset", "NAME", options->unset,
+           "Restore the default of a setting; may be repeated");
+  AddValue(*command, "--replication", "N", options->replication, "Replicas of each partition");
   command->add_flag("--dry-run", options->dry_run, "Validate the request; change nothing");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Alter(context.options, *options); };
-  });
+  SetAction(*command, context, Alter, options);
 }
 
 void AddTopicCompact(CLI::App& topic, CommandContext& context) {
@@ -138,14 +128,11 @@ void AddTopicCompact(CLI::App& topic, CommandContext& context) {
                  {"varve topic compact prices", "varve topic compact prices --server db2:9640"});
   command->add_option("NAME", *name, "Name of the topic")->required();
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, name] {
-    context.action = [&context, name] { return Compact(context.options, *name); };
-  });
+  SetClientAction(*command, context, Compact, name);
 }
 
 void AddBrokerCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* broker = root.add_subcommand("broker", "Inspect and manage brokers");
-  broker->require_subcommand(1);
+  CLI::App* broker = AddCommandGroup(root, "broker", "Inspect and manage brokers");
   AddBrokerViews(*broker, context);
   AddBrokerMoves(*broker, context);
   CLI::App* command = AddCommand(
@@ -156,11 +143,7 @@ void AddBrokerCommands(CLI::App& root, CommandContext& context) {
   command->add_flag("--count-as-age", *count_as_age,
                     "The skipped time has really passed: delete what is overdue by its date");
   AddCommonOptions(*command, context.options, {});
-  command->callback([&context, count_as_age] {
-    context.action = [&context, count_as_age] {
-      return ConfirmClock(context.options, *count_as_age);
-    };
-  });
+  SetClientAction(*command, context, ConfirmClock, count_as_age);
 }
 
 }  // namespace varve::cli

@@ -6,7 +6,6 @@
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
-#include "client/cli/topics/restore_commands.h"
 #include "client/cli/topics/topic_output.h"
 #include "varve/admin.h"
 #include "varve/topic_defaults.h"
@@ -70,22 +69,16 @@ CommandEnd Create(const GlobalOptions& global, TopicOptions options) {
   return WriteOut(RenderTopicList(created, global.output, UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd List(const GlobalOptions& global) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  const Result<std::vector<TopicDescription>> topics = Admin(*client).ListTopics();
+CommandEnd List(const GlobalOptions& global, const Client& client) {
+  const Result<std::vector<TopicDescription>> topics = Admin(client).ListTopics();
   if (!topics.ok()) return topics.status();
-  if (topics->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no topics; create one: varve topic create NAME");
-    return Status();
-  }
-  return WriteOut(RenderTopicList(*topics, global.output, UseColour(STDOUT_FILENO)));
+  return PrintList(global, *topics, RenderTopicList,
+                   "no topics; create one: varve topic create NAME");
 }
 
-CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd Describe(const GlobalOptions& global, const Client& client,
+                    const TopicOptions& options) {
+  Admin admin(client);
   std::vector<TopicDescription> topics;
   for (const std::string& name : options.names) {
     Result<TopicDescription> topic = admin.GetTopic(name);
@@ -107,7 +100,7 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
   // A broker of an earlier release has no defaults.
   std::vector<TopicSetting> defaults;
   if (global.output == OutputFormat::kTable)
-    if (auto known = TopicDefaultsAdmin(*client).Get(); known.ok()) defaults = std::move(*known);
+    if (auto known = TopicDefaultsAdmin(client).Get(); known.ok()) defaults = std::move(*known);
   return WriteOut(
       RenderTopicDescriptions(topics, &all, global.output, UseColour(STDOUT_FILENO), defaults));
 }
@@ -115,9 +108,8 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
 // Deletion needs a yes: typed, or --yes where nobody can type.
 Status Confirm(const TopicOptions& options) {
   if (options.yes || options.dry_run) return Status();
-  std::string question = "Delete";
-  for (const std::string& name : options.names) question += " " + ShellQuote(name);
-  return ConfirmDeletion(question + " with all records?", "deleting a topic deletes its records");
+  return ConfirmDeletion("Delete " + ShellQuoteAll(options.names) + " with all records?",
+                         "deleting a topic deletes its records");
 }
 
 CommandEnd Delete(const GlobalOptions& global, const TopicOptions& options) {
@@ -145,34 +137,26 @@ void AddCreate(CLI::App& topic, CommandContext& context) {
                                  {"varve topic create orders --partitions 8",
                                   "varve topic create audit --config retention.ms=7d -o json"});
   command->add_option("NAME", options->names, "Names of the topics")->required();
-  command->add_option("-p,--partitions", options->partitions, "Partitions of each topic")
-      ->type_name("N")
-      ->capture_default_str();
-  command
-      ->add_option("-r,--replication", options->replication,
-                   "Replicas of each partition; default: the cluster's")
-      ->type_name("N");
+  AddNumber(*command, "-p,--partitions", options->partitions, "Partitions of each topic");
+  AddValue(*command, "-r,--replication", "N", options->replication,
+           "Replicas of each partition; default: the cluster's");
   AddSize(*command, "--max-batch-bytes", options->max_batch_bytes,
           "Largest batch accepted; default 1 MiB");
   AddSize(*command, "--segment-bytes", options->segment_bytes, "Segment size; default 128 MiB");
-  command
-      ->add_option("--config,--set", options->set,
-                   "A setting, such as retention.ms=7d; may be repeated")
-      ->type_name("NAME=VALUE");
+  AddValue(*command, "--config,--set", "NAME=VALUE", options->set,
+           "A setting, such as retention.ms=7d; may be repeated");
   command->add_flag("--if-not-exists", options->if_not_exists,
                     "Succeed if the topic already exists");
   command->add_flag("--dry-run", options->dry_run, "Validate the request; create nothing");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Create(context.options, *options); };
-  });
+  SetAction(*command, context, Create, options);
 }
 
 void AddList(CLI::App& topic, CommandContext& context) {
   CLI::App* command = AddCommand(topic, "list", "List the topics by name",
                                  {"varve topic list", "varve topic list -o jsonl | jq -r .name"});
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context] { context.action = [&] { return List(context.options); }; });
+  SetClientAction(*command, context, List);
 }
 
 void AddDescribe(CLI::App& topic, CommandContext& context) {
@@ -183,9 +167,7 @@ void AddDescribe(CLI::App& topic, CommandContext& context) {
                   "varve topic describe orders -o json | jq '.[0].partitions[].high_watermark'"});
   command->add_option("NAME", options->names, "Names of the topics")->required();
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Describe(context.options, *options); };
-  });
+  SetClientAction(*command, context, Describe, options);
 }
 
 void AddDelete(CLI::App& topic, CommandContext& context) {
@@ -198,16 +180,13 @@ void AddDelete(CLI::App& topic, CommandContext& context) {
   command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   command->add_flag("--if-exists", options->if_exists, "Succeed if the topic does not exist");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Delete(context.options, *options); };
-  });
+  SetAction(*command, context, Delete, options);
 }
 
 }  // namespace
 
 void AddTopicCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* topic = root.add_subcommand("topic", "Create, list, describe and delete topics");
-  topic->require_subcommand(1);
+  CLI::App* topic = AddCommandGroup(root, "topic", "Create, list, describe and delete topics");
   AddCreate(*topic, context);
   AddList(*topic, context);
   AddDescribe(*topic, context);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_join.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "common/base/table.h"
@@ -56,9 +57,7 @@ Json TopicJson(const TopicDescription& topic, bool with_partitions, const Partit
   json["settings"] = Json::object();
   for (const TopicSetting& setting : topic.named_settings)
     json["settings"][setting.name] = setting.value;
-  json["partitions"] = Json::array();
-  for (const PartitionDescription& partition : topic.partitions)
-    json["partitions"].push_back(PartitionJson(partition));
+  json["partitions"] = EachAsJson(topic.partitions, PartitionJson);
   if (survey == nullptr) return json;
   const std::vector<PartitionView> views = JoinPartitions({topic}, *survey);
   for (size_t i = 0; i < views.size(); ++i) AddLeadersView(views[i], &json["partitions"][i]);
@@ -67,19 +66,8 @@ Json TopicJson(const TopicDescription& topic, bool with_partitions, const Partit
 
 std::string RenderJson(const std::vector<TopicDescription>& topics, OutputFormat format,
                        bool with_partitions, const PartitionSurvey* survey) {
-  std::vector<Json> objects;
-  objects.reserve(topics.size());
-  for (const TopicDescription& topic : topics)
-    objects.push_back(TopicJson(topic, with_partitions, survey));
-  return DumpJson(objects, format);
-}
-
-std::string NodeText(uint32_t node) { return node == 0 ? "-" : std::to_string(node); }
-
-std::string NodesText(const std::vector<uint32_t>& nodes) {
-  std::string text;
-  for (uint32_t node : nodes) text += (text.empty() ? "" : ",") + std::to_string(node);
-  return text;
+  const auto convert = [&](const auto& topic) { return TopicJson(topic, with_partitions, survey); };
+  return DumpJson(EachAsJson(topics, convert), format);
 }
 
 std::string SettingText(uint64_t bytes) { return bytes == 0 ? "default" : HumanSize(bytes); }
@@ -95,7 +83,8 @@ std::vector<PartitionRow> RowsOf(const TopicDescription& topic, const PartitionS
   std::vector<PartitionRow> rows;
   rows.reserve(topic.partitions.size());
   for (const PartitionDescription& partition : topic.partitions)
-    rows.push_back({partition, NodesText(partition.replica_nodes), "", partition.log_start});
+    rows.push_back(
+        {partition, absl::StrJoin(partition.replica_nodes, ","), "", partition.log_start});
   if (survey == nullptr) return rows;
   const std::vector<PartitionView> views = JoinPartitions({topic}, *survey);
   for (size_t i = 0; i < views.size(); ++i) {

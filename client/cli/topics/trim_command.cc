@@ -39,11 +39,10 @@ Result<int64_t> PreviewTrim(const GlobalOptions& global, Admin& admin, const Tri
   const int64_t end = (*bounds)[1].offset;
   const std::string where = "partition " + std::to_string(number);
   if (options.before > end)
-    return Status({.reason = "OFFSET_OUT_OF_RANGE",
-                   .message = "offset " + std::to_string(options.before) +
-                              " is beyond the end of " + where + ", " + std::to_string(end),
-                   .advice = "Give a lower offset, or use --all.",
-                   .outcome = RequestOutcome::kNotApplied});
+    return RefusalError("OFFSET_OUT_OF_RANGE",
+                        "offset " + std::to_string(options.before) + " is beyond the end of " +
+                            where + ", " + std::to_string(end),
+                        "Give a lower offset, or use --all.");
   const int64_t after = options.all ? end : std::max(start, options.before);
   Note(global, where + (after == start ? ": nothing would be deleted"
                                        : ": offsets " + std::to_string(start) + " to " +
@@ -126,20 +125,15 @@ void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context) {
   command->alias("delete-records");
   command->add_option("NAME", options->name, "Name of the topic")->required();
   CLI::Option* partition =
-      command->add_option("--partition", options->partition, "Partition to trim")
-          ->type_name("N")
-          ->capture_default_str();
+      AddNumber(*command, "--partition", options->partition, "Partition to trim");
   command->add_flag("--all-partitions", options->all_partitions, "Trim every partition")
       ->excludes(partition);
-  command->add_option("--before", options->before, "Delete the records below this offset")
-      ->type_name("OFFSET");
+  AddValue(*command, "--before", "OFFSET", options->before, "Delete the records below this offset");
   command->add_flag("--all", options->all, "Delete all records up to the high watermark");
   command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  command->callback([&context, options] {
-    context.action = [&context, options] { return Trim(context.options, *options); };
-  });
+  SetAction(*command, context, Trim, options);
 }
 
 }  // namespace varve::cli

@@ -10,17 +10,13 @@
 #include <utility>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/position.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/transactions/transaction_output.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
 namespace {
-
-int64_t NowMs() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
-}
 
 // All topics of these partitions at once, so that a silent broker is waited for once.
 Result<PartitionSurvey> AskAbout(Admin& admin, const std::vector<TopicPartition>& partitions) {
@@ -46,10 +42,8 @@ Result<PartitionSurvey> AskAbout(Admin& admin, const std::vector<TopicPartition>
   return all;
 }
 
-CommandEnd ListAll(const GlobalOptions& global) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd ListAll(const GlobalOptions& global, const Client& client) {
+  Admin admin(client);
   const Result<TransactionSurvey> survey = admin.ListTransactions();
   if (!survey.ok()) return survey.status();
   // DescribeTransaction alone names the topics of one, and each answer costs the cluster a write.
@@ -60,50 +54,43 @@ CommandEnd ListAll(const GlobalOptions& global) {
       some_open ? admin.DescribePartitions("") : PartitionSurvey();
   if (!partitions.ok()) return partitions.status();
   WarnUnanswered(global, survey->unanswered);
-  return WriteOut(RenderTransactionList(survey->transactions, *partitions, NowMs(), global.output,
-                                        UseColour(STDOUT_FILENO)));
+  return WriteOut(RenderTransactionList(survey->transactions, *partitions, UnixTimeMs(),
+                                        global.output, UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd DescribeOne(const GlobalOptions& global, const std::string& id) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+CommandEnd DescribeOne(const GlobalOptions& global, const Client& client, const std::string& id) {
+  Admin admin(client);
   const Result<TransactionDescription> transaction = admin.DescribeTransaction(id);
   if (!transaction.ok()) return transaction.status();
   const Result<PartitionSurvey> partitions = AskAbout(admin, transaction->partitions);
   if (!partitions.ok()) return partitions.status();
   WarnUnanswered(global, partitions->unanswered);
-  return WriteOut(RenderTransaction(*transaction, *partitions, NowMs(), global.output,
+  return WriteOut(RenderTransaction(*transaction, *partitions, UnixTimeMs(), global.output,
                                     UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd AbortOne(const GlobalOptions& global, const std::string& id) {
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  if (Status status = Admin(*client).AbortTransaction(id); !status.ok()) return status;
+CommandEnd AbortOne(const GlobalOptions& global, const Client& client, const std::string& id) {
+  if (Status status = Admin(client).AbortTransaction(id); !status.ok()) return status;
   Note(global, "the open transaction of \"" + id + "\" is aborted");
   return Status();
 }
 
 void AddOne(CLI::App& command, CommandContext& context,
-            CommandEnd (*action)(const GlobalOptions&, const std::string&)) {
+            CommandEnd (*action)(const GlobalOptions&, const Client&, const std::string&)) {
   auto id = std::make_shared<std::string>();
   command.add_option("ID", *id, "Transactional id of the producer")->required();
-  command.callback([&context, id, action] {
-    context.action = [&context, id, action] { return action(context.options, *id); };
-  });
+  SetClientAction(command, context, action, id);
 }
 
 }  // namespace
 
 void AddTransactionCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* txn = root.add_subcommand("txn", "Inspect and abort transactions");
-  txn->require_subcommand(1);
+  CLI::App* txn = AddCommandGroup(root, "txn", "Inspect and abort transactions");
   CLI::App* list =
       AddCommand(*txn, "list", "List the transactional ids and the partitions that they block",
                  {"varve txn list", "varve txn list -o jsonl | jq 'select(.holds_back != [])'"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
-  list->callback([&context] { context.action = [&] { return ListAll(context.options); }; });
+  SetClientAction(*list, context, ListAll);
 
   CLI::App* describe = AddCommand(
       *txn, "describe", "Show a transaction's partitions, blocked records and recent outcomes",

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/str_join.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "common/base/table.h"
@@ -66,9 +67,7 @@ std::string WhyText(const TransactionSummary& transaction, const Hold& hold, int
   text += ", partitions that lack its marker: " + std::to_string(transaction.partitions);
   std::set<uint32_t> leaders;
   for (const PartitionStatus* partition : hold.partitions) leaders.insert(partition->node);
-  const char* before = ", led by node ";
-  for (const uint32_t node : leaders) text += std::exchange(before, ", ") + std::to_string(node);
-  return text;
+  return leaders.empty() ? text : text + ", led by node " + absl::StrJoin(leaders, ", ");
 }
 
 // `producer_id`: of the transaction that is open or lacks markers.
@@ -190,11 +189,8 @@ std::string RenderTransactionList(const std::vector<TransactionSummary>& transac
     return HoldOf(transaction, transaction.producer_id, partitions, now_ms);
   };
   if (format != OutputFormat::kTable) {
-    std::vector<Json> objects;
-    objects.reserve(transactions.size());
-    for (const TransactionSummary& transaction : transactions)
-      objects.push_back(SummaryJson(transaction, hold_of(transaction)));
-    return DumpJson(objects, format);
+    const auto convert = [&](const auto& one) { return SummaryJson(one, hold_of(one)); };
+    return DumpJson(EachAsJson(transactions, convert), format);
   }
   Table table({{"TRANSACTIONAL ID"},
                {"STATE"},
@@ -230,7 +226,7 @@ std::string RenderTransaction(const TransactionDescription& transaction,
                                {"outcome", ended.committed ? "committed" : "aborted"},
                                {"by", ended.by},
                                {"ended", FormatTime(ended.ended_ms)}});
-    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+    return DumpObject(json, format);
   }
   Table facts({{"TRANSACTIONAL ID"}, {summary.transactional_id}});
   facts.AddRow({"state", StateName(summary.state)});

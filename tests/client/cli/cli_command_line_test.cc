@@ -187,7 +187,7 @@ TEST(GlobalOptionsTest, FlagComesBeforeTheEnvironment) {
 TEST(CommandTextTest, CanBePastedIntoAShell) {
   CommandLine command_line;
   ASSERT_TRUE(Parse(command_line, {"varve", "consume", "a", "-f", "it's %v\\n"}).run);
-  EXPECT_EQ(command_line.context().command_text, "varve consume a -f 'it'\\''s %v\\n'");
+  EXPECT_EQ(command_line.context().options.command_text, "varve consume a -f 'it'\\''s %v\\n'");
 }
 
 }  // namespace
