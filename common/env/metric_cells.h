@@ -26,7 +26,6 @@ class Counter {
 // of several brokers add up. Not thread-safe.
 template <uint64_t kFirst, size_t kCount>
 struct DoublingCounts {
-  static constexpr size_t kBuckets = kCount;
   // Inclusive upper bound of bucket `i`; the last of `counts` has none.
   static constexpr uint64_t UpperBound(size_t i) { return kFirst << i; }
   static constexpr size_t BucketOf(uint64_t value) {

@@ -1,7 +1,5 @@
 #include "common/log/aborted_ranges.h"
 
-#include <algorithm>
-
 #include "common/base/bytes.h"
 #include "common/base/check.h"
 
@@ -27,17 +25,6 @@ AbortedRange DecodeAbortedRange(std::string_view key, std::string_view value) {
            static_cast<int16_t>(LoadBig<uint16_t>(key.data() + 8))},
           Offset{LoadLittle<int64_t>(value.data())},
           Offset(static_cast<int64_t>(LoadBig<uint64_t>(key.data() + 10)))};
-}
-
-std::vector<AbortedRange> AbortedIn(const StateItems& items, Offset from, Offset to) {
-  std::vector<AbortedRange> out;
-  for (const auto& [key, value] : items.table(StateSection::kAbortedRanges)) {
-    const AbortedRange range = DecodeAbortedRange(key, value);
-    if (range.pair.exists() && range.first < to && range.marker >= from) out.push_back(range);
-  }
-  std::sort(out.begin(), out.end(),
-            [](const AbortedRange& a, const AbortedRange& b) { return a.first < b.first; });
-  return out;
 }
 
 }  // namespace varve

@@ -5,7 +5,6 @@
 
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "common/base/types.h"
 #include "common/log/derived_state.h"
@@ -25,11 +24,6 @@ struct AbortedRange {
 std::string AbortedRangeKey(const ProducerPair& pair, Offset marker);
 std::string AbortedRangeValue(Offset first);
 AbortedRange DecodeAbortedRange(std::string_view key, std::string_view value);
-
-// All that reach into [from, to), by their first offset: whoever reads these offsets leaves out the
-// batches of a pair from `first` on until it comes to the pair's marker. Linear in the ranges above
-// the log start.
-std::vector<AbortedRange> AbortedIn(const StateItems& items, Offset from, Offset to);
 
 }  // namespace varve
 

@@ -17,7 +17,6 @@ constexpr uint32_t kTailMagic = 0x45534456;  // "VDSE"
 constexpr uint16_t kStateVersion = 1;
 constexpr uint16_t kSectionVersion = 1;
 constexpr size_t kHeadBytes = 72;
-constexpr size_t kSectionHeadBytes = 24;
 constexpr size_t kTailBytes = 8;
 constexpr size_t kLeastItemBytes = 8;
 

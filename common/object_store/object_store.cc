@@ -32,48 +32,6 @@ class BytesObjectSource final : public ObjectSource {
   const SharedBytes bytes_;
 };
 
-class FileObjectSource final : public ObjectSource {
- public:
-  FileObjectSource(std::shared_ptr<File> file, uint64_t start, uint64_t size)
-      : file_(std::move(file)), start_(start), size_(size) {}
-  [[nodiscard]] uint64_t size() const override { return size_; }
-  absl::Status Read(uint64_t position, size_t length, char* out) override {
-    VARVE_ASSIGN_OR_RETURN(const size_t read, file_->ReadAt(start_ + position, length, out));
-    if (read == length) return absl::OkStatus();
-    return MakeError(Reason::DATA_LOSS, "the file to upload ends before byte ", start_ + size_);
-  }
-
- private:
-  const std::shared_ptr<File> file_;
-  const uint64_t start_;
-  const uint64_t size_;
-};
-
-class JoinedObjectSource final : public ObjectSource {
- public:
-  explicit JoinedObjectSource(std::vector<std::shared_ptr<ObjectSource>> parts)
-      : parts_(std::move(parts)) {
-    for (const auto& part : parts_) starts_.push_back(starts_.back() + part->size());
-  }
-  [[nodiscard]] uint64_t size() const override { return starts_.back(); }
-  absl::Status Read(uint64_t position, size_t length, char* out) override {
-    while (length > 0) {
-      const auto end = std::upper_bound(starts_.begin(), starts_.end(), position);
-      const auto part = static_cast<size_t>(end - starts_.begin() - 1);
-      const size_t piece = std::min<uint64_t>(length, *end - position);
-      VARVE_RETURN_IF_ERROR(parts_[part]->Read(position - starts_[part], piece, out));
-      position += piece;
-      length -= piece;
-      out += piece;
-    }
-    return absl::OkStatus();
-  }
-
- private:
-  const std::vector<std::shared_ptr<ObjectSource>> parts_;
-  std::vector<uint64_t> starts_ = {0};  // of each part, and then the end
-};
-
 // Whether some key begins with `text`.
 bool BeginsObjectKey(std::string_view text) {
   char previous = '/';
@@ -108,15 +66,6 @@ std::string_view AdviceForFault(StoreFault fault) {
 
 std::shared_ptr<ObjectSource> BytesSource(SharedBytes bytes) {
   return std::make_shared<BytesObjectSource>(std::move(bytes));
-}
-
-std::shared_ptr<ObjectSource> FileSource(std::shared_ptr<File> file, uint64_t position,
-                                         uint64_t length) {
-  return std::make_shared<FileObjectSource>(std::move(file), position, length);
-}
-
-std::shared_ptr<ObjectSource> JoinedSource(std::vector<std::shared_ptr<ObjectSource>> parts) {
-  return std::make_shared<JoinedObjectSource>(std::move(parts));
 }
 
 absl::Status StoreError(StoreFault fault, std::string_view text) {

@@ -34,10 +34,6 @@ class ObjectSource {
   virtual absl::Status Read(uint64_t position, size_t length, char* out) = 0;
 };
 std::shared_ptr<ObjectSource> BytesSource(SharedBytes bytes);
-// A file that ends before `position + length` gives DATA_LOSS.
-std::shared_ptr<ObjectSource> FileSource(std::shared_ptr<File> file, uint64_t position,
-                                         uint64_t length);
-std::shared_ptr<ObjectSource> JoinedSource(std::vector<std::shared_ptr<ObjectSource>> parts);
 
 struct ObjectRange {
   uint64_t position = 0;

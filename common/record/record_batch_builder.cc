@@ -71,11 +71,6 @@ absl::Status RecordBatchBuilder::Add(const Record& record) {
              record.value ? Nullable(*record.value) : std::nullopt, headers);
 }
 
-size_t RecordBatchBuilder::estimated_bytes() const {
-  return std::max(kBatchHeaderBytes,
-                  static_cast<size_t>(static_cast<double>(bytes_.size()) * ratio_));
-}
-
 void RecordBatchBuilder::SetProducer(int64_t producer_id, int16_t producer_epoch,
                                      int32_t base_sequence) {
   options_.producer_id = producer_id;
@@ -105,7 +100,6 @@ void RecordBatchBuilder::WriteHeader(char* batch, size_t batch_bytes) const {
 
 absl::StatusOr<std::string> RecordBatchBuilder::Build() {
   if (empty()) return MakeError(Reason::INVALID_BATCH, "a batch needs at least one record");
-  const size_t uncompressed = bytes_.size();
   std::string out;
   if (options_.codec == Codec::kNone) {
     out = std::move(bytes_);
@@ -122,7 +116,6 @@ absl::StatusOr<std::string> RecordBatchBuilder::Build() {
     out += records;
   }
   WriteHeader(out.data(), out.size());
-  ratio_ = static_cast<double>(out.size()) / static_cast<double>(uncompressed);
   Reset();
   return out;
 }

@@ -53,9 +53,6 @@ class RecordBatchBuilder {
   [[nodiscard]] int32_t record_count() const { return record_count_; }
   // Exact size of the batch without compression.
   [[nodiscard]] size_t uncompressed_bytes() const { return bytes_.size(); }
-  // What Build would probably return, judged by the ratio of this builder's batch before; equal to
-  // uncompressed_bytes() for the first.
-  [[nodiscard]] size_t estimated_bytes() const;
   [[nodiscard]] WallTime base_timestamp() const { return base_timestamp_; }
   [[nodiscard]] WallTime max_timestamp() const { return max_timestamp_; }
 
@@ -74,7 +71,6 @@ class RecordBatchBuilder {
   int32_t record_count_ = 0;
   WallTime base_timestamp_;
   WallTime max_timestamp_;
-  double ratio_ = 1.0;  // batch bytes per uncompressed byte, of the last Build
 };
 
 }  // namespace varve

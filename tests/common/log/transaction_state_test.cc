@@ -4,6 +4,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "common/base/error.h"
 #include "common/log/aborted_ranges.h"
 #include "common/log/meta_entry.h"
@@ -14,6 +16,18 @@ namespace varve {
 namespace {
 
 constexpr GroupId kLog{70'000};
+
+// The ranges that reach into [from, to), by their first offset.
+std::vector<AbortedRange> AbortedIn(const StateItems& items, Offset from, Offset to) {
+  std::vector<AbortedRange> out;
+  for (const auto& [key, value] : items.table(StateSection::kAbortedRanges)) {
+    const AbortedRange range = DecodeAbortedRange(key, value);
+    if (range.pair.exists() && range.first < to && range.marker >= from) out.push_back(range);
+  }
+  std::sort(out.begin(), out.end(),
+            [](const AbortedRange& a, const AbortedRange& b) { return a.first < b.first; });
+  return out;
+}
 
 class TransactionFoldTest : public testing::Test {
  protected:

@@ -260,13 +260,10 @@ TEST(RecordBatchBuilder, TellsSizesBeforeAndAfter) {
   ASSERT_TRUE(builder.Add(WallTime{1}, std::nullopt, value).ok());
   EXPECT_LE(builder.uncompressed_bytes(),
             kBatchHeaderBytes + RecordBatchBuilder::RecordBound(std::nullopt, value));
-  EXPECT_EQ(builder.estimated_bytes(), builder.uncompressed_bytes());
   const auto first = builder.Build();
   ASSERT_TRUE(first.ok()) << first.status();
   EXPECT_TRUE(builder.empty());
   ASSERT_TRUE(builder.Add(WallTime{1}, std::nullopt, value).ok());
-  EXPECT_NEAR(static_cast<double>(builder.estimated_bytes()), static_cast<double>(first->size()),
-              2);
   EXPECT_EQ(*builder.Build(), *first);
 }
 
