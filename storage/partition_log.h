@@ -76,7 +76,8 @@ struct CompactionOptions {
   uint64_t segment_bytes = 0;        // neighbours become one segment of at most this size
   uint64_t bytes_per_second = 0;     // to be read; 0: as fast as may be
   bool again = false;                // also when there is nothing new to look at
-  size_t most_keys = 900'000;        // that the pass keeps in memory
+  // Keys that the pass keeps in memory, in a table of 26 MB. The last batch may bring more.
+  size_t most_keys = 900'000;
   // Grows with each piece that the pass reads, on another thread; null: nothing is counted.
   std::shared_ptr<Counter> bytes_read;
 };

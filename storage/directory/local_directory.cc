@@ -380,12 +380,7 @@ absl::Status LocalDirectory::health() const {
 }
 
 std::vector<LogStats> LocalDirectory::log_stats() const {
-  std::vector<std::shared_ptr<ReplicaFiles>> replicas;
-  {
-    std::lock_guard lock(mutex_);
-    replicas.reserve(replicas_.size());
-    for (const auto& [group, replica] : replicas_) replicas.push_back(replica);
-  }
+  const auto replicas = Replicas();
   std::vector<LogStats> all;
   all.reserve(replicas.size());
   for (const auto& replica : replicas) {

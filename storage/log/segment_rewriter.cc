@@ -78,7 +78,6 @@ absl::StatusOr<bool> SegmentRewriter::Thin(const Entry& entry, std::string* batc
   });
   if (!thin.ok()) return Unreadable(entry, thin.status());
   counts_.records_removed += thin->removed;
-  counts_.records_kept += thin->kept;
   changed_ = changed_ || thin->removed > 0 || !thin->bytes.empty();
   *batch = std::move(thin->bytes);
   return thin->kept > 0;

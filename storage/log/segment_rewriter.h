@@ -17,9 +17,6 @@ namespace varve::storage {
 // The part of a log that a pass looks at for the first time.
 class KeyScan {
  public:
-  // Keys that one pass may hold, in a table of 26 MB. The last batch may bring more.
-  static constexpr size_t kMostKeys = 900'000;
-
   // `transactions` outlives it.
   KeyScan(Index after, size_t most_keys, const TransactionVerdicts& transactions)
       : most_keys_(most_keys), transactions_(transactions), through_(after) {}
@@ -52,7 +49,6 @@ struct RewriteRules {
 
 struct RewriteCounts {
   uint64_t records_removed = 0;
-  uint64_t records_kept = 0;
   Index last_tombstone = {};  // the last entry that lost an expired one
 };
 

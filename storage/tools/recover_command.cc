@@ -1,5 +1,6 @@
 #include "storage/tools/recover_command.h"
 
+#include <algorithm>
 #include <optional>
 #include <ostream>
 #include <set>
@@ -88,9 +89,7 @@ void Print(const ReplicaLoss& loss, std::ostream& out) {
 }
 
 size_t Count(const LossReport& report, bool (ReplicaLoss::*which)() const) {
-  size_t count = 0;
-  for (const ReplicaLoss& loss : report.losses) count += (loss.*which)() ? 1 : 0;
-  return count;
+  return static_cast<size_t>(std::ranges::count_if(report.losses, which));
 }
 
 std::optional<std::set<NodeId>> ParseNodes(const std::string& list) {
