@@ -125,6 +125,7 @@ class DataDirectory {
                                                              StorageExecutors executors);
   virtual ~DataDirectory() = default;
 
+  [[nodiscard]] virtual const std::string& path() const = 0;
   [[nodiscard]] virtual const DirectoryIdentity& identity() const = 0;
   [[nodiscard]] virtual const RecoveryReport& recovery() const = 0;
   [[nodiscard]] virtual uint64_t process_epoch() const = 0;

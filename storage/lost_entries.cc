@@ -3,7 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/cord.h"
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
@@ -11,13 +10,10 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_batch_thin.h"
-#include "storage/missing_file.h"
 
 namespace varve::storage {
 namespace {
 
-// A payload and no error detail, because indices mean nothing to clients.
-constexpr char kGapPayload[] = "varve.storage/gap";
 constexpr uint16_t kLostBatchBit = 0x8000;
 
 // Sets the length and the checksum of a batch that consists of its header.
@@ -33,11 +29,11 @@ Entry SealEmptyBatch(std::string batch, const EntryHeader& header) {
 }  // namespace
 
 absl::Status GapError(const LogGap& gap, const absl::Status& cause) {
+  const std::string advice = StrCat("; continue at offset ", gap.next_offset);
   absl::Status error =
       gap.has_records()
           ? MakeError(Reason::DATA_LOSS, "offsets ", gap.first_offset, " to ", gap.next_offset - 1,
-                      " cannot be read; continue at offset ", gap.next_offset, " (",
-                      MessageOf(cause), ")")
+                      " cannot be read", advice, " (", MessageOf(cause), ")")
           : MakeError(Reason::DATA_LOSS, "entries ", gap.first_index, " to ", gap.next_index - 1,
                       ", which hold no records, cannot be read (", MessageOf(cause), ")");
   SetErrorDetail("next_offset", StrCat(gap.next_offset), &error);
@@ -47,18 +43,21 @@ absl::Status GapError(const LogGap& gap, const absl::Status& cause) {
   out.Put<uint64_t>(gap.next_index.value());
   out.Put<int64_t>(gap.first_offset.value());
   out.Put<int64_t>(gap.next_offset.value());
-  error.SetPayload(kGapPayload, absl::Cord(bytes));
-  if (IsFileMissing(cause)) MarkFileMissing(&error);
-  return error;
+  error = WithFact(WithFact(error, Fact::kLogGap, bytes), Fact::kAdviceToSkip, advice);
+  return IsFileMissing(cause) ? WithFact(error, Fact::kFileMissing) : error;
 }
 
 std::optional<LogGap> GapOf(const absl::Status& status) {
-  const auto payload = status.GetPayload(kGapPayload);
-  if (!payload) return std::nullopt;
-  const std::string bytes(*payload);
-  ByteReader in(bytes);
+  const std::optional<std::string> bytes = FactOf(status, Fact::kLogGap);
+  if (!bytes) return std::nullopt;
+  ByteReader in(*bytes);
   return LogGap{Index{in.Get<uint64_t>()}, Index{in.Get<uint64_t>()}, Offset{in.Get<int64_t>()},
                 Offset{in.Get<int64_t>()}};
+}
+
+// Recovery marks the files that it misses. One that goes later is simply not found.
+bool IsFileMissing(const absl::Status& why) {
+  return absl::IsNotFound(why) || FactOf(why, Fact::kFileMissing).has_value();
 }
 
 Entry MakePlaceholder(EntryHeader header, WallTime max_timestamp) {

@@ -24,6 +24,8 @@ struct LogGap {
 // DATA_LOSS with the text of `cause`, which names the gap and carries it for GapOf.
 absl::Status GapError(const LogGap& gap, const absl::Status& cause);
 std::optional<LogGap> GapOf(const absl::Status& status);
+// Whether a segment file is absent rather than damaged. An absent file may come back whole.
+bool IsFileMissing(const absl::Status& why);
 
 // A valid entry with this header and no records, for entries that are damaged on every replica
 // (docs/internals/formats.md, "Lost batches"). One without offsets is a plain barrier.

@@ -41,8 +41,7 @@ bool IsSilence(const Status& status) {
 // Whether a write had no effect, and may succeed at another broker or after an election.
 bool MayResendWrite(const Status& status) {
   if (IsSilence(status)) {
-    return status.outcome() == RequestOutcome::kNotApplied ||
-           status.message().starts_with("cannot connect to broker");
+    return status.outcome() == RequestOutcome::kNotApplied || !status.Detail(kUnsent).empty();
   }
   return status.reason() == "LEADER_UNKNOWN" || status.reason() == "NOT_LEADER" ||
          status.reason() == "STARTING" || status.reason() == "BROKER_LEFT";

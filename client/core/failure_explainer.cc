@@ -15,10 +15,10 @@ constexpr std::chrono::seconds kDiagnosisLifetime{1};
 // down or frozen must not cost a diagnosis, because the client is waiting to try another one.
 bool MayBeTlsFailure(const RpcStatus& status, const std::string& address) {
   const auto says = [&](std::string_view words) {
+    // check-allow(error-text): gRPC keeps no errno; this only decides whether to look for the cause
     return status.message.find(words) != std::string::npos;
   };
-  if (status.code != static_cast<int>(absl::StatusCode::kUnavailable) || !status.details.empty())
-    return false;
+  if (!status.unsent) return false;
   // A name may have several addresses, and gRPC reports the error of only one.
   const bool numeric =
       address.starts_with('[') || address.find_first_not_of("0123456789.:") == std::string::npos;

@@ -38,8 +38,14 @@ int BackoffMs(Nanos backoff) {
   return static_cast<int>(std::min(backoff, 3'600 * kSecond) / kMillisecond);
 }
 
-RpcStatus FromGrpc(const grpc::Status& status) {
-  return {static_cast<int>(status.error_code()), status.error_message(), status.error_details()};
+// A call gets the properties of its connection, even a plaintext one, before it sends anything.
+RpcStatus FromGrpc(const grpc::Status& status, const grpc::ClientContext& context) {
+  RpcStatus out{static_cast<int>(status.error_code()), status.error_message(),
+                status.error_details()};
+  if (status.error_code() != grpc::StatusCode::UNAVAILABLE) return out;
+  const auto connection = context.auth_context();
+  out.unsent = connection == nullptr || connection->begin() == connection->end();
+  return out;
 }
 
 bool Parse(ByteBuffer* bytes, MessageLite* message) {
@@ -186,7 +192,7 @@ class GrpcStream : public RpcStream, public grpc::ClientBidiReactor<ByteBuffer, 
       StartWritesDone();
   }
   void OnDone(const grpc::Status& status) override {
-    listener_->OnClosed(FromGrpc(status));
+    listener_->OnClosed(FromGrpc(status, *context_));
     listener_.reset();
     std::shared_ptr<GrpcStream> last = std::move(self_);
   }
@@ -223,7 +229,7 @@ struct UnaryCall {
   std::function<void(RpcStatus)> done;
 
   void Finish(const grpc::Status& status) {
-    RpcStatus out = FromGrpc(status);
+    RpcStatus out = FromGrpc(status, *context);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
       out.code = static_cast<int>(grpc::StatusCode::INTERNAL);
       out.message = "the broker's reply cannot be parsed";

@@ -23,7 +23,8 @@ struct RpcStatus {
   int code = 0;
   std::string message;
   std::string details;
-  Status cause = {};  // set if the client has found the cause by itself
+  Status cause = {};    // set if the client has found the cause by itself
+  bool unsent = false;  // the call failed before it had a connection
 };
 
 // One message to write: `head`, then the bytes of `tail`, which are not copied.

@@ -38,9 +38,10 @@ StatusParts Copy(const Status& status) {
   parts.advice = status.advice();
   parts.retryable = status.retryable();
   parts.outcome = status.outcome();
-  for (const char* name : {"topic", "partition", "leader_node", "leader_address", "log_start",
-                           "log_end", "retry_after_ms", "divergent_offset", "producer_id",
-                           "producer_epoch", "first_sequence", "last_sequence", "failed_records"}) {
+  for (const char* name :
+       {"topic", "partition", "leader_node", "leader_address", "log_start", "log_end",
+        "retry_after_ms", "divergent_offset", "producer_id", "producer_epoch", "first_sequence",
+        "last_sequence", "failed_records", "quota"}) {
     if (const std::string_view value = status.Detail(name); !value.empty()) {
       parts.details.emplace_back(name, value);
     }
@@ -164,13 +165,14 @@ Status FromRpc(const RpcStatus& status, std::string_view address) {
   // A broker's own errors have details. These come from a proxy, or from a stream that was reset,
   // as by a broker that is short of memory.
   const auto code = static_cast<absl::StatusCode>(status.code);
-  const bool reset = code == absl::StatusCode::kInternal || code == absl::StatusCode::kUnknown ||
-                     code == absl::StatusCode::kAborted || code == absl::StatusCode::kDataLoss ||
-                     status.message.find("RST_STREAM") != std::string::npos;
-  const Reason reason = reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code);
-  const auto says = [&](std::string_view words) {
+  const auto says = [&](const char* words) {
+    // check-allow(error-text): no code of gRPC identifies a reset or an HTTP port
     return status.message.find(words) != std::string::npos;
   };
+  const bool reset = code == absl::StatusCode::kInternal || code == absl::StatusCode::kUnknown ||
+                     code == absl::StatusCode::kAborted || code == absl::StatusCode::kDataLoss ||
+                     says("RST_STREAM");
+  const Reason reason = reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code);
   constexpr char kUseClientPort[] = "Use the broker's grpc.address (port 9640 by default).";
   if (reason == Reason::UNSUPPORTED_FEATURE && status.message.empty()) {
     return WithAdvice(Error(reason, address,
@@ -182,8 +184,9 @@ Status FromRpc(const RpcStatus& status, std::string_view address) {
     return WithAdvice(Error(reason, address, " is an HTTP port, not a client port"),
                       kUseClientPort);
   }
-  if (says("failed to connect") || says("DNS resolution failed"))
-    return Error(reason, "cannot connect to broker ", address, ": ", status.message);
+  if (status.unsent)
+    return WithDetails(Error(reason, "cannot connect to broker ", address, ": ", status.message),
+                       {{kUnsent, "true"}});
   return Error(reason, "broker ", address, ": ", status.message);
 }
 

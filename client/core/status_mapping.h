@@ -39,6 +39,8 @@ Status FromAbsl(const absl::Status& status);
 // An error inside of a reply. OK for code 0. A reason that this library does not know is kept, with
 // what the broker says about it.
 Status FromWire(const wire::Status& status);
+// The detail of an attempt that had no connection. It says nothing about earlier attempts.
+inline constexpr char kUnsent[] = "unsent";
 // How a call to `address` ended.
 Status FromRpc(const RpcStatus& status, std::string_view address);
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "absl/strings/str_replace.h"
+
 namespace varve {
 namespace {
 
@@ -30,6 +32,8 @@ constexpr bool NumbersAscend() {
 }
 static_assert(NumbersAscend(), "rows of error_table.inc are in order of number");
 static_assert(kTable[0].reason == Reason::INTERNAL);
+
+std::string UrlOfFact(Fact fact) { return StrCat("varve.fact/", static_cast<int>(fact)); }
 
 }  // namespace
 
@@ -61,11 +65,32 @@ Reason ReasonOf(const absl::Status& status) {
 }
 
 absl::Status AddContext(const absl::Status& status, std::string_view context) {
-  if (status.ok()) return status;
-  absl::Status out(status.code(), StrCat(context, ": ", status.message()));
+  return status.ok() ? status : WithMessage(status, StrCat(context, ": ", status.message()));
+}
+
+absl::Status WithMessage(const absl::Status& status, std::string_view text) {
+  absl::Status out(status.code(), ToAbsl(text));
   status.ForEachPayload(
       [&](absl::string_view url, const absl::Cord& payload) { out.SetPayload(url, payload); });
   return out;
+}
+
+absl::Status ReplaceInMessage(const absl::Status& status, std::string_view value,
+                              std::string_view replacement) {
+  // check-allow(error-text): the caller knows the value from elsewhere
+  const auto text = absl::StrReplaceAll(status.message(), {{ToAbsl(value), ToAbsl(replacement)}});
+  return WithMessage(status, text);
+}
+
+absl::Status WithFact(absl::Status status, Fact fact, std::string_view value) {
+  if (!status.ok()) status.SetPayload(UrlOfFact(fact), absl::Cord(ToAbsl(value)));
+  return status;
+}
+
+std::optional<std::string> FactOf(const absl::Status& status, Fact fact) {
+  if (status.ok()) return std::nullopt;
+  const auto payload = status.GetPayload(UrlOfFact(fact));
+  return payload ? std::optional<std::string>(std::string(*payload)) : std::nullopt;
 }
 
 }  // namespace varve

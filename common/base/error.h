@@ -2,11 +2,12 @@
 //
 // Every failure that may reach a user carries a Reason. The table (error_table.inc) says for each
 // what a retry may do, whether the request took effect, and the codes of gRPC, Kafka and the
-// command line.
+// command line. No decision depends on the text: code reads the reason, a Fact or an ErrorDetail.
 #ifndef VARVE_COMMON_BASE_ERROR_H_
 #define VARVE_COMMON_BASE_ERROR_H_
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -57,6 +58,27 @@ absl::Status MakeError(Reason reason, const Pieces&... pieces) {
 Reason ReasonOf(const absl::Status& status);
 // The same reason and code, with `context` and ": " put before the text. OK stays OK.
 absl::Status AddContext(const absl::Status& status, std::string_view context);
+// The same error with another text. OK stays OK.
+absl::Status WithMessage(const absl::Status& status, std::string_view text);
+// Replaces a value that the text may quote, such as a key. It is not for the text's own words.
+absl::Status ReplaceInMessage(const absl::Status& status, std::string_view value,
+                              std::string_view replacement);
+
+// What an error tells code besides its reason. Unlike an ErrorDetail, it stays in this process.
+enum class Fact : uint8_t {
+  kPublicText,    // what a client gets in place of the text
+  kAdviceToSkip,  // the part of the text that is meant for consumers only
+  kLogGap,        // see GapOf
+  kFileMissing,
+  kReadOnlyFileSystem,
+  kObjectKey,
+  kObjectMissing,
+  kCurlCode,    // in decimal
+  kDeniedKind,  // the name of a kind of resource
+};
+// OK stays OK. The functions above keep an error's facts; a new error made of its text has none.
+absl::Status WithFact(absl::Status status, Fact fact, std::string_view value = {});
+std::optional<std::string> FactOf(const absl::Status& status, Fact fact);
 
 }  // namespace varve
 

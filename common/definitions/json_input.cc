@@ -73,6 +73,7 @@ class BoundedJsonBuilder final : public nlohmann::json_sax<Json> {
   bool parse_error(size_t /*position*/, const std::string& /*token*/,
                    const Json::exception& error) override {
     // The rest of the message repeats the input, which may be a password.
+    // check-allow(error-text): the library has one code for all errors of syntax
     std::string_view message = error.what();
     message = message.substr(0, message.find("; last read"));
     message.remove_prefix(std::min(message.find(']') + 2, message.size()));

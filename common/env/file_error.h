@@ -20,8 +20,6 @@ inline bool IsShortageErrno(int error) {
 // `open "data/x": No such file or directory (errno 2)`, with the reason or code that
 // common/env/file_system.h promises for `error`, an errno. Thread-safe.
 absl::Status FileError(std::string_view call, std::string_view path, int error);
-// Whether FileError has made the status for a file system that is mounted read-only.
-bool IsReadOnlyFileSystem(const absl::Status& status);
 
 }  // namespace varve
 

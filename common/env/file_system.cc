@@ -4,13 +4,10 @@
 #include <string>
 #include <system_error>
 
-#include "absl/strings/cord.h"
 #include "common/base/error.h"
 #include "common/env/file_error.h"
 
 namespace varve {
-
-constexpr std::string_view kReadOnlyUrl = "varve.internal/read_only";
 
 absl::Status FileError(std::string_view call, std::string_view path, int error) {
   const std::string text = StrCat(call, " \"", path, "\": ", std::generic_category().message(error),
@@ -23,14 +20,9 @@ absl::Status FileError(std::string_view call, std::string_view path, int error) 
     case EIO:
       return MakeError(Reason::DISK_FAILED, text);
     default:
-      absl::Status status(absl::ErrnoToStatusCode(error), text);
-      if (error == EROFS) status.SetPayload(ToAbsl(kReadOnlyUrl), absl::Cord());
-      return status;
+      const absl::Status status(absl::ErrnoToStatusCode(error), text);
+      return error == EROFS ? WithFact(status, Fact::kReadOnlyFileSystem) : status;
   }
-}
-
-bool IsReadOnlyFileSystem(const absl::Status& status) {
-  return status.GetPayload(ToAbsl(kReadOnlyUrl)).has_value();
 }
 
 absl::StatusOr<std::string> ReadWholeFile(FileSystem& files, const std::string& path,

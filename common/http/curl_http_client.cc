@@ -8,7 +8,6 @@
 #include <utility>
 #include <vector>
 #include "absl/strings/ascii.h"
-#include "absl/strings/cord.h"
 #include "absl/strings/match.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -18,13 +17,13 @@
 namespace varve {
 namespace {
 
-constexpr char kCertificatePayload[] = "varve/certificate";
 constexpr long kBulkBufferBytes = 512 << 10;
 
 // A handle keeps its connections open.
 using CurlHandle = std::unique_ptr<CURL, void (*)(CURL*)>;
 
 // libcurl quotes a proxy's URL that it cannot use, and that URL may hold a password.
+// check-allow(error-text): libcurl has no code of its own for such a URL
 std::string WithoutProxyUrl(std::string_view error) {
   const std::string_view before = error.substr(0, error.find('\''));
   if (before.size() == error.size() || !absl::StrContains(ToAbsl(before), "proxy"))
@@ -188,11 +187,9 @@ class CurlTransfer {
   }
 
   [[nodiscard]] absl::Status Failure(std::string_view cause) const {
-    absl::Status status = MakeError(Reason::UNAVAILABLE, "the request to ", QuoteUrl(request_.url),
-                                    " failed: ", EscapeText(cause));
-    if (code_ == CURLE_PEER_FAILED_VERIFICATION || code_ == CURLE_SSL_CACERT_BADFILE)
-      status.SetPayload(kCertificatePayload, absl::Cord());
-    return status;
+    return WithFact(MakeError(Reason::UNAVAILABLE, "the request to ", QuoteUrl(request_.url),
+                              " failed: ", EscapeText(cause)),
+                    Fact::kCurlCode, StrCat(static_cast<int>(code_)));
   }
 
   const HttpClientRequest& request_;
@@ -240,7 +237,8 @@ class CurlClient final : public HttpClient {
 }  // namespace
 
 bool IsCertificateFailure(const absl::Status& status) {
-  return status.GetPayload(kCertificatePayload).has_value();
+  const auto is = [&](int code) { return FactOf(status, Fact::kCurlCode) == StrCat(code); };
+  return is(CURLE_PEER_FAILED_VERIFICATION) || is(CURLE_SSL_CACERT_BADFILE);
 }
 
 std::unique_ptr<HttpClient> CurlHttpClient(std::string ca_file) {

@@ -25,7 +25,7 @@ std::string_view FolderOfKey(std::string_view key) {
 }
 
 std::string_view AdviceForDenial(const absl::Status& status) {
-  if (IsReadOnlyFileSystem(status))
+  if (FactOf(status, Fact::kReadOnlyFileSystem))
     return "; mount the directory writable, and under systemd name it in the unit's "
            "ReadWritePaths=";
   return "; the directory must belong to the broker's user, with the same user id on all hosts";

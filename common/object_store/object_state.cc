@@ -2,31 +2,26 @@
 
 #include <utility>
 
-#include "absl/strings/cord.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 
 namespace varve {
 namespace {
 
-constexpr std::string_view kObjectKeyUrl = "varve.internal/object_key";
-constexpr std::string_view kObjectMissingUrl = "varve.internal/object_missing";
-
 // The usual advice for DATA_LOSS is about a data directory.
 absl::Status WithObjectKey(absl::Status status, const std::string& key) {
-  status.SetPayload(ToAbsl(kObjectKeyUrl), absl::Cord(key));
   if (ReasonOf(status) == Reason::DATA_LOSS)
     SetErrorDetail("advice",
                    "Put the object back into the object store, or use another restore point.",
                    &status);
-  return status;
+  return WithFact(std::move(status), Fact::kObjectKey, key);
 }
 
 }  // namespace
 
 ObjectState ObjectStateOf(const absl::Status& read) {
   if (read.ok()) return ObjectState::kPresent;
-  if (read.GetPayload(ToAbsl(kObjectMissingUrl))) return ObjectState::kMissing;
+  if (FactOf(read, Fact::kObjectMissing)) return ObjectState::kMissing;
   if (ReasonOf(read) == Reason::DATA_LOSS) return ObjectState::kDamaged;
   const StoreFault fault = StoreFaultOf(read);
   if (fault == StoreFault::kFrozen) return ObjectState::kCold;
@@ -43,14 +38,14 @@ bool BarsRestore(const absl::Status& read) {
 }
 
 std::string ObjectKeyOf(const absl::Status& read) {
-  return std::string(read.GetPayload(ToAbsl(kObjectKeyUrl)).value_or(absl::Cord()));
+  return FactOf(read, Fact::kObjectKey).value_or("");
 }
 
 absl::Status ObjectError(ObjectState state, const std::string& key, std::string_view what) {
   const std::string text = StrCat("object ", key, " ", what);
   absl::Status error = state == ObjectState::kCold ? StoreError(StoreFault::kFrozen, text)
                                                    : MakeErrorText(Reason::DATA_LOSS, text);
-  if (state == ObjectState::kMissing) error.SetPayload(ToAbsl(kObjectMissingUrl), absl::Cord());
+  if (state == ObjectState::kMissing) error = WithFact(error, Fact::kObjectMissing);
   return WithObjectKey(std::move(error), key);
 }
 

@@ -20,6 +20,7 @@ absl::Status NotJson(const Pieces&... pieces) {
 std::string JsonErrorCause(const nlohmann::json::exception& error) {
   constexpr int kNumberOverflow = 406;
   if (error.id == kNumberOverflow) return "a number is too large";
+  // check-allow(error-text): the library has one code for all errors of syntax
   std::string_view text = error.what();
   if (const size_t dash = text.find(" - "); dash != std::string_view::npos)
     text.remove_prefix(dash + 3);

@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "absl/strings/cord.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -41,7 +40,7 @@ constexpr auto kFeatures =
                                      "backup_generations",    "promotion_gap",
                                      "count_as_age",          "policies_together",
                                      "promotion_exclude",     "peek_skip",
-                                     "mirror_comparison"});
+                                     "mirror_comparison",     "kept_queues"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};
@@ -71,7 +70,6 @@ absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::I
 }
 
 constexpr size_t kAmqpShortStringBytes = 255;
-constexpr char kDeniedKindPayload[] = "varve/denied-kind";
 
 Resource WithVirtualHost(const RequestContext& context, Resource resource) {
   if (!HasVirtualHost(resource.kind) || !resource.virtual_host.empty()) return resource;
@@ -235,15 +233,13 @@ absl::Status Gate::CheckRight(const RequestContext& context, Operation operation
       MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),
                 " lacks the right ", NameOf(operation), " on ", what,
                 HasUnknownGroups(context.identity) ? kUnknownGroupsHint : "");
-  denied.SetPayload(kDeniedKindPayload, absl::Cord(ToAbsl(NameOf(resource.kind))));
-  return denied;
+  return WithFact(std::move(denied), Fact::kDeniedKind, NameOf(resource.kind));
 }
 
 std::optional<Resource::Kind> DeniedKind(const absl::Status& status) {
-  const auto name = status.GetPayload(kDeniedKindPayload);
+  const auto name = FactOf(status, Fact::kDeniedKind);
   for (size_t i = 0; name && i < kResourceKindCount; ++i)
-    if (const auto kind = static_cast<Resource::Kind>(i); std::string(*name) == NameOf(kind))
-      return kind;
+    if (const auto kind = static_cast<Resource::Kind>(i); *name == NameOf(kind)) return kind;
   return std::nullopt;
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/text.h"
 
 namespace varve::server {
@@ -56,11 +57,15 @@ absl::StatusOr<Nanos> Throttle::WaitOf(const WaitingCall& call, MonoTime now) co
       {quotas_->TakeTurn(identity_, client_id_, traffic_, call.since), kQuotaRecheck, left});
 }
 
+// The command line of 0.3.0 recognises this error by " bytes per second".
 absl::Status Throttle::Refusal() const {
-  return MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(identity_.user),
-                   client_id_.empty() ? "" : " with client id " + QuoteText(client_id_),
-                   " is over its ", traffic_ == Traffic::kProduce ? "produce" : "consume",
-                   " quota of ", rate(), " bytes per second");
+  absl::Status refusal =
+      MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(identity_.user),
+                client_id_.empty() ? "" : " with client id " + QuoteText(client_id_),
+                " is over its ", traffic_ == Traffic::kProduce ? "produce" : "consume",
+                " quota of ", rate(), " bytes per second");
+  SetErrorDetail("quota", "bytes", &refusal);
+  return refusal;
 }
 
 }  // namespace varve::server

@@ -15,7 +15,6 @@
 #include "server/partition/leadership_policy.h"
 #include "server/partition/log/appender.h"
 #include "server/partition/log/archiver.h"
-#include "server/partition/log/client_errors.h"
 #include "server/partition/log/local_replica.h"
 #include "server/partition/log/partition_metrics.h"
 #include "server/partition/log/partition_reader.h"
@@ -83,9 +82,9 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
     if (replica_->tiered()) WakeState();
   });
 
-  replica_ = std::make_unique<LocalReplica>(
-      LocalReplica::Parts{options_.group, options_.self, *log_, *raft_, appender_->state(), view_,
-                          shard_, context.clock, context.throttle, context.archive});
+  replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{
+      options_.group, options_.self, *log_, *raft_, appender_->state(), view_, shard_,
+      context.clock, context.directory.path(), context.throttle, context.archive});
   health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
   insync_ = std::make_unique<InsyncGuard>(*replica_, *health_);
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
@@ -155,7 +154,7 @@ void Partition::Stop() {
 absl::Status Partition::WhyNotLeading() const {
   if (replica_->stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (out_of_service()) return view_.NotLeader(options_.group);
-  if (!log_->suspicion().ok()) return WithoutDirectories(log_->suspicion());
+  if (!log_->suspicion().ok()) return replica_->ForClient(log_->suspicion());
   return raft_->core().role() == raft::Role::kLeader ? absl::OkStatus()
                                                      : view_.NotLeader(options_.group);
 }
@@ -232,7 +231,7 @@ void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
   if (replica_->serving() && !replica_->KnowsStart().value_or(true))
     return reader_->AwaitState(
         [this, before, done = std::move(done)]() mutable { TrimTo(before, std::move(done)); });
-  absl::Status why = WithoutDirectories(log_->suspicion());
+  absl::Status why = replica_->ForClient(log_->suspicion());
   if (why.ok()) why = replica_->KnowsStart().status();
   if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
   if (why.ok()) return cleaner_->TrimTo(before, std::move(done));

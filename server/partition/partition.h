@@ -259,6 +259,7 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] const raft::Core& core() const { return raft_->core(); }
   [[nodiscard]] bool asleep() const { return raft_->asleep(); }
   [[nodiscard]] ReplicaId self() const { return options_.self; }
+  [[nodiscard]] const std::string& data_path() const { return directory_.path(); }
   // Messages that no correct replica sends.
   [[nodiscard]] uint64_t refused_messages() const { return refused_messages_; }
   [[nodiscard]] Executor& shard() { return shard_; }

@@ -7,7 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
-#include "storage/missing_file.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {

@@ -7,7 +7,6 @@
 #include "server/cluster/cluster_view.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
-#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {
@@ -64,12 +63,8 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
 
 // A state machine cannot continue behind a gap, as a consumer can.
 std::string WithoutAdviceToSkip(const absl::Status& why) {
-  std::string text(MessageOf(why));
-  const std::optional<storage::LogGap> gap = storage::GapOf(why);
-  if (!gap) return text;
-  const std::string advice = StrCat("; continue at offset ", gap->next_offset);
-  if (const size_t at = text.find(advice); at != std::string::npos) text.erase(at, advice.size());
-  return text;
+  const std::string advice = FactOf(why, Fact::kAdviceToSkip).value_or("");
+  return std::string(MessageOf(ReplaceInMessage(why, advice, "")));
 }
 
 std::string AdviceOnMissingFile(const absl::Status& why) {

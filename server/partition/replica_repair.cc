@@ -16,7 +16,6 @@
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/replica_health.h"
 #include "storage/lost_entries.h"
-#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {

@@ -12,7 +12,6 @@
 #include "common/record/record_batch_thin.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
-#include "storage/missing_file.h"
 
 namespace varve::server {
 namespace {

@@ -7,7 +7,7 @@
 #include "common/log/meta_entry.h"
 #include "common/log/producer_state.h"
 #include "server/partition/producers/state_keeper.h"
-#include "storage/missing_file.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {

@@ -30,8 +30,8 @@ HttpResponse Metrics(MetricsSource& source) {
 HttpResponse Health(AdminView& view) {
   if (Broker* broker = view.broker.load(std::memory_order_acquire))
     if (const absl::Status health = broker->health(); !health.ok())
-      return Unavailable(
-          StrCat(InfoOf(ReasonOf(health)).name, ": ", MessageOf(WithoutDirectories(health))));
+      return Unavailable(StrCat(InfoOf(ReasonOf(health)).name, ": ",
+                                MessageOf(WithoutDirectories(health, broker->directory().path()))));
   return {.body = "ok\n"};
 }
 

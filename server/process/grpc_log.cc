@@ -42,6 +42,7 @@ class RecentMessages {
   std::chrono::steady_clock::time_point forget_at_;
 };
 
+// check-allow(error-text): gRPC's log lines are nothing but text, and this only thins them out
 void LogForGrpc(bool is_error, const std::string& message) {
   static auto* const recent = new RecentMessages();  // gRPC's threads may log during the exit
   // gRPC calls it an error when it gives up connecting to a broker that does not answer.

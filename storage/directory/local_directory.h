@@ -28,6 +28,7 @@ class LocalDirectory final : public DataDirectory {
   // Blocks; see DataDirectory::Open.
   absl::Status Start(Random& random);
 
+  [[nodiscard]] const std::string& path() const override { return paths_.root; }
   [[nodiscard]] const DirectoryIdentity& identity() const override { return identity_; }
   [[nodiscard]] const RecoveryReport& recovery() const override { return report_; }
   [[nodiscard]] uint64_t process_epoch() const override { return journal_->process_epoch(); }

@@ -10,7 +10,6 @@
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
-#include "storage/missing_file.h"
 
 namespace varve::storage {
 namespace {
@@ -285,8 +284,8 @@ absl::Status ReplicaRecovery::AddDamaged(const SegmentRef& ref, const absl::Stat
   if (present_.contains(ref.file)) {
     VARVE_ASSIGN_OR_RETURN(whole, segment->VerifiedPrefix(last));
   }
-  files_->segments.push_back({segment, whole.end, whole.end, WallTime{}, why});
-  if (!present_.contains(ref.file)) MarkFileMissing(&files_->segments.back().damage);
+  const absl::Status damage = present_.contains(ref.file) ? why : WithFact(why, Fact::kFileMissing);
+  files_->segments.push_back({segment, whole.end, whole.end, WallTime{}, damage});
   files_->damaged.push_back({whole.last_index + 1, last, std::string(MessageOf(why))});
   report_->notes.push_back(StrCat("group ", record_.group, ", entries ", whole.last_index + 1,
                                   " to ", last, ": ", MessageOf(why)));

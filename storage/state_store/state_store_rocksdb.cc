@@ -96,6 +96,13 @@ class NoInfoLog final : public rocksdb::Logger {
   void Logv(const char*, va_list) override {}
 };
 
+// RocksDB's texts name files and keys, which clients must not learn.
+template <class... Pieces>
+absl::Status StateStoreError(Reason reason, std::string_view path, const Pieces&... pieces) {
+  return WithFact(MakeError(reason, "state store ", path, ": ", pieces...), Fact::kPublicText,
+                  "the state store has failed; see 'varve doctor'");
+}
+
 absl::Status FromRocksDb(const rocksdb::Status& status, std::string_view path,
                          std::string_view what) {
   if (status.ok()) return absl::OkStatus();
@@ -103,17 +110,16 @@ absl::Status FromRocksDb(const rocksdb::Status& status, std::string_view path,
   // A file that the manifest names and that is gone is damage, not a failing disk.
   if (status.IsCorruption() || status.IsPathNotFound() || status.IsNotSupported() ||
       status.IsInvalidArgument()) {
-    return MakeError(
-        Reason::DATA_LOSS, "state store ", path, ": ", what, ": ", text,
+    return StateStoreError(
+        Reason::DATA_LOSS, path, what, ": ", text,
         "; it is a cache: stop the broker and delete this directory to have it rebuilt");
   }
-  if (status.IsNoSpace())
-    return MakeError(Reason::NO_SPACE, "state store ", path, ": ", what, ": ", text);
-  if (IsRocksDbShortage(status))
-    return MakeError(Reason::OVERLOADED, "state store ", path, ": ", what, ": ", text);
+  if (status.IsNoSpace()) return StateStoreError(Reason::NO_SPACE, path, what, ": ", text);
+  if (IsRocksDbShortage(status)) return StateStoreError(Reason::OVERLOADED, path, what, ": ", text);
+  // check-allow(error-text): RocksDB has no code for a lock that is held
   if (text.find("lock ") != std::string::npos && status.IsIOError() && what == "open")
-    return MakeError(Reason::DIRECTORY_IN_USE, "state store ", path, ": ", what, ": ", text);
-  return MakeError(Reason::DISK_FAILED, "state store ", path, ": ", what, ": ", text);
+    return StateStoreError(Reason::DIRECTORY_IN_USE, path, what, ": ", text);
+  return StateStoreError(Reason::DISK_FAILED, path, what, ": ", text);
 }
 
 // Small on purpose: folds are small, and a whole idle broker has to fit into 64 MiB.
@@ -209,12 +215,12 @@ absl::Status RocksDbStateStore::Load() {
   ByteReader reader(version);
   const uint64_t number = reader.Get<uint64_t>();
   if (!reader.ok() || reader.remaining() != 0) {
-    return MakeError(Reason::DATA_LOSS, "state store ", path_, ": its format row has ",
-                     version.size(), " bytes instead of 8");
+    return StateStoreError(Reason::DATA_LOSS, path_, "its format row has ", version.size(),
+                           " bytes instead of 8");
   }
   if (number > kFormatVersion) {
-    return MakeError(Reason::NEWER_FORMAT, "state store ", path_, ": format ", number,
-                     ", this varve reads up to ", kFormatVersion);
+    return StateStoreError(Reason::NEWER_FORMAT, path_, "format ", number,
+                           ", this varve reads up to ", kFormatVersion);
   }
   return LoadFolds();
 }
@@ -225,8 +231,9 @@ absl::Status RocksDbStateStore::BeginStore() {
   rows->SeekToFirst();
   VARVE_RETURN_IF_ERROR(Mapped(rows->status(), "read"));
   if (rows->Valid()) {
-    return MakeError(Reason::DATA_LOSS, "state store ", path_,
-                     ": the directory holds another program's database; choose another directory");
+    return StateStoreError(Reason::DATA_LOSS, path_,
+                           "the directory holds another program's database; choose another "
+                           "directory");
   }
   return Mapped(
       db_->Put(write_options_, RangePrefix(GroupId{}, kFormatRange), EncodeNumber(kFormatVersion)),
@@ -239,7 +246,7 @@ absl::Status RocksDbStateStore::LoadFolds() {
   const std::unique_ptr<rocksdb::Iterator> rows(db_->NewIterator(rocksdb::ReadOptions()));
   for (rows->Seek(prefix); rows->Valid() && rows->key().starts_with(prefix); rows->Next()) {
     if (rows->key().size() != kPrefixBytes + 8 || rows->value().size() != kFoldRowBytes)
-      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": malformed state machine row");
+      return StateStoreError(Reason::DATA_LOSS, path_, "malformed state machine row");
     const GroupId group(LoadBig<uint64_t>(rows->key().data() + kPrefixBytes));
     ByteReader reader(ToView(rows->value()));
     Fold fold;
@@ -247,7 +254,7 @@ absl::Status RocksDbStateStore::LoadFolds() {
     fold.position.applied = Index(reader.Get<uint64_t>());
     fold.position.term = Term(reader.Get<uint64_t>());
     if (group == GroupId{} || fold.generation == 0 || fold.generation + 1 == 0)
-      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": invalid row of group ", group);
+      return StateStoreError(Reason::DATA_LOSS, path_, "invalid row of group ", group);
     last_generation_ = std::max(last_generation_, fold.generation);
     folds_.emplace(group, fold);
   }
@@ -351,8 +358,7 @@ absl::Status RocksDbStateStore::ScanKeys(
 absl::Status RocksDbStateStore::Flush() {
   uint64_t free = 0;
   if (db_->GetEnv()->GetFreeSpace(path_, &free).ok() && free < kFlushRoom)
-    return MakeError(Reason::NO_SPACE, "state store ", path_, ": ", free,
-                     " bytes are free: the flush waits");
+    return StateStoreError(Reason::NO_SPACE, path_, free, " bytes are free: the flush waits");
   return Mapped(db_->Flush(rocksdb::FlushOptions()), "flush");
 }
 

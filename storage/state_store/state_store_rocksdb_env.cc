@@ -96,11 +96,11 @@ class WaitingRocksDbFiles final : public rocksdb::FileSystemWrapper {
 
 }  // namespace
 
-// The status keeps no errno, but its text ends with that errno's message.
 bool IsRocksDbShortage(const rocksdb::Status& status) {
   if (!status.IsIOError()) return false;
   const std::string text = status.ToString();
   return std::any_of(kShortageErrnos.begin(), kShortageErrnos.end(), [&](int error) {
+    // check-allow(error-text): RocksDB keeps no errno, but its text ends with that errno's message
     return text.ends_with(std::generic_category().message(error));
   });
 }

@@ -452,9 +452,18 @@ TEST(ConditionsOfOneBrokerTest, DiskFailed) {
   EXPECT_GE(failed->age, 3 * kSecond);
   EXPECT_LT(failed->age, 4 * kSecond);
   EXPECT_THAT(failed->cause, testing::HasSubstr("data/journal"));
-  EXPECT_EQ(MessageOf(WithoutDirectories(MakeError(
-                Reason::DISK_FAILED, "state store /d/fold: get: IO error: /d/fold/7.sst"))),
-            "the state store has failed; see 'varve doctor'");
+}
+
+TEST(ClientErrorsTest, DirectoriesAreHiddenInAnyWording) {
+  const auto shown = [](const char* text, const char* root) {
+    return std::string(MessageOf(WithoutDirectories(MakeError(Reason::DISK_FAILED, text), root)));
+  };
+  EXPECT_EQ(shown("read \"/a b/groups/7/1.log\": Input/output error", "/a b"),
+            "read \"1.log\": Input/output error");
+  EXPECT_EQ(shown("/a b/journal/2.jnl in /a b failed", "/a b"), "2.jnl in a b failed");
+  EXPECT_EQ(shown("data of metadata/0 in data/journal", "data"), "data of metadata/0 in journal");
+  const absl::Status secret = WithFact(MakeError(Reason::DATA_LOSS, "key"), Fact::kPublicText, "x");
+  EXPECT_EQ(MessageOf(WithoutDirectories(secret, "data")), "x");
 }
 
 TEST(ConditionsOfOneBrokerTest, DiskFull) {

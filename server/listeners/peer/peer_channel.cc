@@ -94,6 +94,7 @@ std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
 
 bool WasRefusedByHost(const grpc::Status& status) {
   return status.error_code() == grpc::StatusCode::UNAVAILABLE &&
+         // check-allow(error-text): gRPC keeps no errno; without it a failover only takes longer
          status.error_message().find("Connection refused") != std::string::npos;
 }
 

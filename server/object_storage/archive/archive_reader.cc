@@ -9,7 +9,6 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/cluster/catalogue.h"
-#include "server/partition/log/client_errors.h"
 
 namespace varve::server {
 namespace {

@@ -20,6 +20,7 @@ constexpr Nanos kLongestPause = 20 * kSecond;
 // AWS says which kind of policy has denied a request, and the remedy depends on it.
 std::string ExplainDenial(const S3Refusal& refusal) {
   const auto says = [&](const char* words) {
+    // check-allow(error-text): all denials have one code; this only chooses the advice
     return refusal.message.find(words) != std::string::npos;
   };
   if (says("explicit deny"))

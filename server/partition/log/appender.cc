@@ -319,9 +319,9 @@ absl::Status Appender::WhyNotAppended(const raft::ProposalResult& result) const 
       Planted(Defect::kUnknownTakenForLost))
     return MakeError(Reason::PROPOSAL_LOST, "another leader took over");
   const absl::Status health = parts_.directory.health();
-  return MakeError(
-      Reason::OUTCOME_UNKNOWN, "the batch may or may not be in the log: ",
-      health.ok() ? "the replica stopped leading" : MessageOf(WithoutDirectories(health)));
+  return MakeError(Reason::OUTCOME_UNKNOWN, "the batch may or may not be in the log: ",
+                   health.ok() ? "the replica stopped leading"
+                               : MessageOf(WithoutDirectories(health, parts_.directory.path())));
 }
 
 // Whoever is told that nobody leads comes back after a pause that is longer than a hand-over.

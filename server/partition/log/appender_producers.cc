@@ -15,9 +15,10 @@ namespace varve::server {
 // A confirmed leader has committed all that others appended before, and the state has it folded.
 Appender::Admission Appender::AdmitProducer(Waiting* next) {
   if (!state_.failure().ok()) {
-    Reply(std::move(next->done),
-          MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead group ", parts_.group,
-                    ": ", MessageOf(WithoutDirectories(state_.failure()))));
+    Reply(
+        std::move(next->done),
+        MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead group ", parts_.group, ": ",
+                  MessageOf(WithoutDirectories(state_.failure(), parts_.directory.path()))));
     return Admission::kAnswered;
   }
   if (!raft_->core().leadership_confirmed()) return Admission::kWait;

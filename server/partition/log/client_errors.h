@@ -2,38 +2,27 @@
 #ifndef VARVE_SERVER_PARTITION_LOG_CLIENT_ERRORS_H_
 #define VARVE_SERVER_PARTITION_LOG_CLIENT_ERRORS_H_
 
+#include <algorithm>
 #include <string>
 #include <string_view>
 
-#include "absl/status/status.h"
-#include "absl/strings/cord.h"
-#include "common/base/strings.h"
+#include "absl/strings/ascii.h"
+#include "common/base/error.h"
 
 namespace varve::server {
 
-// The same reason and details with another text.
-inline absl::Status WithMessage(const absl::Status& status, std::string_view text) {
-  absl::Status out(status.code(), ToAbsl(text));
-  status.ForEachPayload(
-      [&](absl::string_view url, const absl::Cord& payload) { out.SetPayload(url, payload); });
-  return out;
-}
-
-// Errors of the disk quote their files. This leaves the name of each file without its directory.
-// The state store's errors end with RocksDB's own text, which does not quote its paths.
-inline absl::Status WithoutDirectories(const absl::Status& status) {
-  std::string text(ToStd(status.message()));
-  if (const size_t store = text.find("state store ");
-      store != std::string::npos && text.find('/', store) != std::string::npos)
-    text.replace(store, std::string::npos, "the state store has failed; see 'varve doctor'");
-  for (size_t open = text.find('"'); open != std::string::npos;) {
-    size_t close = text.find('"', open + 1);
-    if (close == std::string::npos) break;
-    if (const size_t slash = text.rfind('/', close); slash != std::string::npos && slash > open) {
-      text.erase(open + 1, slash - open);
-      close -= slash - open;
-    }
-    open = text.find('"', close + 1);
+// Leaves only the last name of each path in the data directory `root`, whatever words surround it.
+// It is applied where the error leaves its partition, because from there its text also reaches
+// reports and other brokers, which do not know the directory.
+inline absl::Status WithoutDirectories(const absl::Status& status, std::string_view root) {
+  constexpr std::string_view kInPath = "abcdefghijklmnopqrstuvwxyz0123456789._-/";
+  // check-allow(error-text): it looks for the directory, not for words
+  std::string text = FactOf(status, Fact::kPublicText).value_or(std::string(MessageOf(status)));
+  for (size_t at = text.find(root); at != std::string::npos; at = text.find(root, at + 1)) {
+    if (at > 0 && absl::ascii_isalnum(static_cast<unsigned char>(text[at - 1]))) continue;
+    const size_t end = std::min(text.find_first_not_of(kInPath, at + root.size()), text.size());
+    const size_t slash = std::string_view(text).substr(at, end - at).rfind('/');
+    if (slash != std::string_view::npos) text.erase(at, slash + 1);
   }
   return WithMessage(status, text);
 }

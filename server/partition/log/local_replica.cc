@@ -79,6 +79,10 @@ Index LocalReplica::archive_stated_at() const {
   return archived() != nullptr ? archive_stated_at_ : Index{};
 }
 
+absl::Status LocalReplica::ForClient(const absl::Status& status) const {
+  return status.ok() ? status : WithoutDirectories(status, parts_.data_path);
+}
+
 // This broker's metadata may be too old to say that the topic is tiered.
 absl::StatusOr<bool> LocalReplica::KnowsStart() const {
   const bool tiered = tiered_ || archived() != nullptr;
@@ -87,13 +91,13 @@ absl::StatusOr<bool> LocalReplica::KnowsStart() const {
     return true;
   if (!log().suspicion().ok()) {
     if (!tiered) return true;
-    return WithoutDirectories(log().suspicion());
+    return ForClient(log().suspicion());
   }
   state().Wake();
   if (state().failure().ok()) return false;
   if (!tiered) return true;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ", group(),
-                   ": ", MessageOf(WithoutDirectories(state().failure())));
+                   ": ", MessageOf(ForClient(state().failure())));
 }
 
 // The state forgets the aborted ranges of evicted segments, possibly before the log drops them.

@@ -36,6 +36,7 @@ class LocalReplica {
     const ClusterView& view;
     Executor& shard;
     const Clock& clock;
+    std::string_view data_path;
     ReplicationThrottle* throttle = nullptr;
     Archive* archive = nullptr;
   };
@@ -54,6 +55,8 @@ class LocalReplica {
   [[nodiscard]] ReplicationThrottle* throttle() const { return parts_.throttle; }
   // Null on a broker without an object store.
   [[nodiscard]] Archive* archive() const { return parts_.archive; }
+  // An error of the log or its state, without what only the operator may learn.
+  [[nodiscard]] absl::Status ForClient(const absl::Status& status) const;
 
   void Stop() { stopped_ = true; }
   [[nodiscard]] bool stopped() const { return stopped_; }

@@ -4,11 +4,9 @@
 #include <iterator>
 #include <utility>
 
-#include "absl/strings/str_replace.h"
 #include "common/base/error.h"
 #include "common/object_store/object_state.h"
 #include "server/cluster/new_history.h"
-#include "server/partition/log/client_errors.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -77,9 +75,7 @@ absl::Status NoArchiveHere(const LocalReplica& replica) {
 absl::Status WithoutStoreDetails(const absl::Status& why) {
   const Reason reason = ReasonOf(why);
   if (const std::string key = ObjectKeyOf(why); reason == Reason::DATA_LOSS && !key.empty())
-    return WithMessage(
-        why, absl::StrReplaceAll(why.message(),
-                                 {{"object " + key, "an object in the store"}, {key, "..."}}));
+    return ReplaceInMessage(why, key, "in the store");
   if (reason != Reason::OFFSET_NOT_AVAILABLE && reason != Reason::UNAVAILABLE) return why;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE,
                    "the records are in the object store, which fails or has not answered yet; the "
@@ -120,7 +116,7 @@ void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {
         WallTime(query.least), replica_.commit_index(),
         [this, done = std::move(tracked)](
             const absl::StatusOr<std::optional<storage::TimeLookup>>& found) mutable {
-          if (!found.ok()) return done(WithoutDirectories(explain_(found.status())));
+          if (!found.ok()) return done(replica_.ForClient(explain_(found.status())));
           const auto& entry = *found;
           done(entry ? Match({entry->offset, Term{}, entry->append_time}) : Match());
         });
@@ -130,7 +126,7 @@ void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {
       largest ? std::nullopt : std::optional(WallTime(query.least)), end,
       [this, done = std::move(tracked)](
           const absl::StatusOr<std::optional<storage::RecordLookup>>& found) mutable {
-        if (!found.ok()) return done(WithoutDirectories(explain_(found.status())));
+        if (!found.ok()) return done(replica_.ForClient(explain_(found.status())));
         const auto& record = *found;
         done(record ? Match({record->offset, record->term, record->timestamp}) : Match());
       });

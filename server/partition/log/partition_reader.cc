@@ -10,7 +10,6 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
-#include "server/partition/log/client_errors.h"
 #include "server/partition/log/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
@@ -23,7 +22,7 @@ absl::Status CheckOutcomeOf(const Entry& entry, const LocalReplica& replica,
                             const StateItems& outcomes) {
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok() || !batch->is_transactional() || batch->is_control()) return absl::OkStatus();
-  if (!replica.log().suspicion().ok()) return WithoutDirectories(replica.log().suspicion());
+  if (!replica.log().suspicion().ok()) return replica.ForClient(replica.log().suspicion());
   return CheckOutcomeKnown(outcomes, entry.header.base_offset);
 }
 
@@ -90,7 +89,7 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
   // A suspect replica does not know where its log really ends.
   if (!replica_.log().suspicion().ok())
     return from < now.high_watermark ? absl::OkStatus()
-                                     : WithoutDirectories(replica_.log().suspicion());
+                                     : replica_.ForClient(replica_.log().suspicion());
   if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed))
     return replica_.WhyNotServing();
   VARVE_RETURN_IF_ERROR(CheckHistory(point));
@@ -196,7 +195,7 @@ absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
   state.Wake();
   if (state.failure().ok()) return state.current();
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ",
-                   replica_.group(), ": ", MessageOf(WithoutDirectories(state.failure())));
+                   replica_.group(), ": ", MessageOf(replica_.ForClient(state.failure())));
 }
 
 absl::StatusOr<bool> PartitionReader::MayRead(const ReadPoint& point, Isolation isolation,
@@ -258,7 +257,7 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   if (pending.from.offset < replica_.local_start() &&
       (replica_.tiered() || replica_.archived() != nullptr))
     return ReadAnew(std::move(pending));
-  if (!result.ok()) return pending.done(WithoutDirectories(explain_(result.status())));
+  if (!result.ok()) return pending.done(replica_.ForClient(explain_(result.status())));
   // A snapshot install may have replaced the log and its transaction state during the read.
   if (pending.isolation == Isolation::kReadCommitted && replica_.log().suspicion().ok() &&
       !replica_.state().current() && !Planted(Defect::kOutcomesUnknown))

@@ -158,7 +158,7 @@ absl::Status KeyedLog::CheckDeciding() const {
   if (!partition_.serving()) return partition_.WhyNotServing();
   if (!failure_.ok())
     return MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead ", what_, ": ",
-                     MessageOf(WithoutDirectories(failure_)));
+                     MessageOf(WithoutDirectories(failure_, partition_.data_path())));
   if (deciding_in_ != partition_.leader_epoch())
     return MakeError(Reason::STARTING, what_, " is being read");
   return absl::OkStatus();
@@ -279,7 +279,8 @@ void KeyedLog::TryAgain() {
 
 absl::Status KeyedLog::Unfolded() const {
   return MakeError(Reason::OUTCOME_UNKNOWN, "an update of ", what_,
-                   " may or may not have been applied: ", MessageOf(WithoutDirectories(failure_)));
+                   " may or may not have been applied: ",
+                   MessageOf(WithoutDirectories(failure_, partition_.data_path())));
 }
 
 // --- Decisions

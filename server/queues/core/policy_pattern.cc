@@ -144,7 +144,7 @@ absl::Status PolicyPattern::CheckRe2() const {
     if (compiled.ok()) continue;
     return MakeError(Reason::INVALID_POLICY,
                      "the pattern is not valid: ", EscapeText(compiled.error()),
-                     compiled.error().find("(?") == std::string::npos
+                     compiled.error_code() != RE2::ErrorBadPerlOp
                          ? ""
                          : "; below feature level 9, a lookahead may only follow the leading ^ "
                            "and literal text, and there is no lookbehind");

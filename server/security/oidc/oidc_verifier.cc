@@ -14,10 +14,7 @@ namespace {
 
 // libcurl's errors state how many milliseconds have passed.
 std::string CauseWithoutTimes(const absl::Status& status) {
-  std::string cause(MessageOf(status));
-  if (cause.find("HTTP status") == std::string::npos)
-    std::erase_if(cause, [](char c) { return c >= '0' && c <= '9'; });
-  return cause;
+  return FactOf(status, Fact::kCurlCode).value_or(std::string(MessageOf(status)));
 }
 
 // The cause names hosts and files, and the caller has not logged in.

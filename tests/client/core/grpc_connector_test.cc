@@ -127,6 +127,39 @@ TEST(GrpcConnector, ANameThatMovesToAnotherAddressIsFollowed) {
   EXPECT_EQ(code, grpc::StatusCode::UNIMPLEMENTED);
 }
 
+// A write is sent again on this signal, so it must hold with every version of gRPC.
+TEST(GrpcConnector, OnlyACallWithoutAConnectionIsUnsent) {
+  struct Refusing : grpc::CallbackGenericService {
+    struct Call : grpc::ServerGenericBidiReactor {
+      Call() { Finish(grpc::Status(grpc::StatusCode::UNAVAILABLE, "failed to connect")); }
+      void OnDone() override { delete this; }
+    };
+    grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext*) override {
+      return new Call();
+    }
+  } service;
+  int port = 0;
+  grpc::ServerBuilder builder;
+  builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
+  builder.RegisterCallbackGenericService(&service);
+  const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
+  const auto connector = GrpcConnector("test", kSecond, kSecond);
+  const auto call = [&](const std::string& address) {
+    const auto end = std::make_shared<std::promise<RpcStatus>>();
+    connector->Call(address, "/varve.v1.TopicService/GetTopic", wire::GetTopicRequest(),
+                    std::make_shared<wire::GetTopicReply>(), 60 * kSecond,
+                    [end](const RpcStatus& status) { end->set_value(status); });
+    return end->get_future().get();
+  };
+  RpcStatus answered;  // On a busy machine, an attempt to connect may time out.
+  for (int i = 0; i < 20 && answered.message != "failed to connect"; ++i)
+    answered = call("127.0.0.1:" + std::to_string(port));
+  EXPECT_EQ(answered.message, "failed to connect");
+  EXPECT_FALSE(answered.unsent);
+  EXPECT_TRUE(call("unix:" + ::testing::TempDir() + "varve-no-such-socket").unsent);
+  server->Shutdown();
+}
+
 TEST(GrpcConnector, AServerWithoutTheClientApiIsNamedAsSuch) {
   const BareServer server(0);
   const std::string address = "127.0.0.1:" + std::to_string(server.port());

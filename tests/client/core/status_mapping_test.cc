@@ -65,6 +65,11 @@ TEST(StatusMappingTest, ErrorsWithoutReasonAreNamedByTheirCode) {
   EXPECT_TRUE(FromRpc({0, "", ""}, "b:1").ok());
 }
 
+TEST(StatusMappingTest, NoWordingMakesACallCountAsUnsent) {
+  EXPECT_EQ(FromRpc({14, "failed to connect", ""}, "b:1").Detail(kUnsent), "");
+  EXPECT_EQ(FromRpc({14, "any words", "", {}, true}, "b:1").Detail(kUnsent), "true");
+}
+
 TEST(StatusMappingTest, DetailsSurviveAChangeOfOutcome) {
   const Status status = WithOutcome(
       WithDetails(Error(Reason::OVERLOADED, "full"), {{"topic", "t"}}), RequestOutcome::kUnknown);

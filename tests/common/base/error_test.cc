@@ -99,6 +99,16 @@ TEST(AddContextTest, PutsTextInFrontAndKeepsTheRest) {
   EXPECT_EQ(foreign.message(), "file: gone");
 }
 
+TEST(ErrorFactsTest, SurviveRewording) {
+  const absl::Status error = WithFact(MakeError(Reason::DATA_LOSS, "k/1"), Fact::kObjectKey, "k/1");
+  for (const absl::Status& reworded :
+       {WithMessage(error, "other"), AddContext(error, "a"), ReplaceInMessage(error, "k/1", "")}) {
+    EXPECT_EQ(ReasonOf(reworded), Reason::DATA_LOSS);
+    EXPECT_EQ(FactOf(reworded, Fact::kObjectKey), "k/1");
+    EXPECT_FALSE(FactOf(reworded, Fact::kObjectMissing).has_value());
+  }
+}
+
 absl::StatusOr<int> Twice(const absl::StatusOr<int>& n) {
   VARVE_ASSIGN_OR_RETURN(const int once, absl::StatusOr<int>(n));
   VARVE_ASSIGN_OR_RETURN(const int again, absl::StatusOr<int>(n));

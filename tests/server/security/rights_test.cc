@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/error_detail.h"
 #include "server/api/throttle.h"
 #include "server/api/used_rights.h"
 #include "tests/server/security/security_fixture.h"
@@ -267,6 +268,9 @@ TEST_F(RightsTest, TransfersThatWaitedForAQuotaStartOneByOne) {
   const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
   ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
   EXPECT_EQ(throttle.Charge(2000), kSecond);
+  EXPECT_EQ(ErrorDetail("quota", throttle.Refusal()), "bytes");
+  // The command line of 0.3.0 waits only after these words.
+  EXPECT_TRUE(MessageOf(throttle.Refusal()).ends_with(" bytes per second"));
   const auto turn = [&](MonoTime since = {}) {
     return security_.quotas().TakeTurn({"ann", LoginMethod::kPassword}, "", Traffic::kProduce,
                                        since);

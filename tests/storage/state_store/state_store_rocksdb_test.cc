@@ -144,6 +144,7 @@ TEST_F(RocksDbDirectoryTest, ASecondOpenIsRefused) {
   auto store = Open();
   const absl::Status status = OpenRocksDbStateStore(path_).status();
   EXPECT_EQ(ReasonOf(status), Reason::DIRECTORY_IN_USE) << status;
+  EXPECT_EQ(FactOf(status, Fact::kPublicText), "the state store has failed; see 'varve doctor'");
 }
 
 TEST_F(RocksDbDirectoryTest, JunkIsRefusedWithThePathAndWhatToDo) {

@@ -74,6 +74,7 @@ read_pods() {
 # A sidecar routes plain HTTP by the pod's name. Usage: ask_broker ID SCHEME
 ask_broker() {
   curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
+    --write-out '(status %{http_code})' \
     --header "Host: $STATEFUL_SET-$1.${service:-$STATEFUL_SET-brokers}.$NAMESPACE.svc:9644" \
     "$2://${hosts[$1]}:9644/readyz?replicas=in-sync" 2>&1
 }
@@ -84,9 +85,9 @@ replicas_are_in_sync() {
   for id in "${!hosts[@]}"; do
     answer=$(ask_broker "$id" "$first") && continue
     # While TLS is being turned on or off, an outdated pod has the other scheme.
-    if [ -n "${outdated[id]:-}" ] && [[ $answer != *"error: 503"* ]]; then
+    if [ -n "${outdated[id]:-}" ] && [[ $answer != *"(status 503)"* ]]; then
       again=$(ask_broker "$id" "$second") && continue
-      [[ $again != *"error: 503"* ]] || answer=$again
+      [[ $again != *"(status 503)"* ]] || answer=$again
     fi
     echo "waiting: $STATEFUL_SET-$id does not report its replicas in sync: $answer"
     return 1

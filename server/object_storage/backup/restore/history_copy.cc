@@ -3,11 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/str_replace.h"
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/object_storage/backup/restore/source_store.h"
-#include "server/partition/log/client_errors.h"
 
 namespace varve::server {
 namespace {
@@ -100,9 +98,8 @@ void HistoryCopy::OnCopied(const absl::Status& status) {
   const absl::StatusOr<ObjectStore*> source = OpenSource(parts_.options, history_->store_url);
   if (ReasonOf(status) != Reason::DATA_LOSS || !source.ok()) return Fail(status);
   const PointName point = ParsePointKey(history_->point_key).value_or(PointName{});
-  const std::string what = absl::StrReplaceAll(
-      std::string(MessageOf(status)),
-      {{ArchivePrefix(parts_.catalogue.generation()), ArchivePrefix(point.generation)}});
+  const std::string what(MessageOf(ReplaceInMessage(
+      status, ArchivePrefix(parts_.catalogue.generation()), ArchivePrefix(point.generation))));
   CheckPointRemains(
       **source, point, parts_.home, lifetime_.Guard([this, what](const absl::Status& remains) {
         Fail(MakeError(Reason::DATA_LOSS, what, remains.ok() ? "" : ", and ", MessageOf(remains),

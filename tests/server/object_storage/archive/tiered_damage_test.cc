@@ -5,6 +5,7 @@
 #include <cctype>
 
 #include "common/base/error_detail.h"
+#include "server/object_storage/archive/archive_auditor.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"
 
 namespace varve::server {
@@ -152,6 +153,10 @@ TEST_F(TieredDamageTest, TheListOutlivesTheSavedStateOfTheOnlyReplica) {
   WriteAndSettle(20);
   live_->RunFor(10 * kSecond);
   EXPECT_EQ(live_->Values("t"), values_);
+}
+
+TEST(ArchiveFindingTest, KeepsTheWordsThatAControllerOf030LooksFor) {
+  EXPECT_EQ(kHiddenFaultSuffix, "cannot be read");
 }
 
 }  // namespace

@@ -54,8 +54,8 @@ TEST(ObjectStateTest, TheKeyAndTheStateDoNotDependOnTheText) {
 }
 
 TEST(DirectoryStoreTest, TellsAReadOnlyMountFromALackOfPermission) {
-  EXPECT_TRUE(IsReadOnlyFileSystem(AddContext(FileError("open", "a", EROFS), "context")));
-  EXPECT_FALSE(IsReadOnlyFileSystem(FileError("open", "a", EACCES)));
+  EXPECT_TRUE(FactOf(FileError("open", "a", EROFS), Fact::kReadOnlyFileSystem).has_value());
+  EXPECT_FALSE(FactOf(FileError("open", "a", EACCES), Fact::kReadOnlyFileSystem).has_value());
 }
 
 TEST(FinalStoreErrorTest, BlamesTheSettingsOnlyForALastingFault) {
