@@ -10,6 +10,7 @@ from pathlib import Path
 
 import check_compiled
 import check_console
+import check_error_text
 import check_folders
 import check_history
 import check_layers
@@ -82,6 +83,12 @@ PLANTED = [
     ("hash-order", "storage/log.cc",
      "absl::flat_hash_map<int, std::vector<int>> map_;\nvoid F() {\n  for (auto& [k, v] : map_) G(k);\n}\n"),
     ("sleep", "tests/storage/log_test.cc", "void F() { std::this_thread::sleep_for(a); }\n"),
+    ("error-text", "storage/log.cc", 'bool full = why.message().starts_with("full");\n'),
+    ("error-text", "storage/log.cc", 'bool full = absl::StrContains(status.ToString(), "full");\n'),
+    ("error-text", "storage/log.cc", 'auto a = MessageOf(why);\nstd::string b(a);\nbool full = b == "full";\n'),
+    ("error-text", "storage/log.cc", 'bool Is(std::string_view a) { return a.find("x"); }\nbool b = Is(e.what());\n'),
+    ("error-text", "storage/log.cc", 'auto other = ReplaceInMessage(why, "full", "");\n'),
+    ("error-text", "console/a.ts", "const said = error.message;\nconst full = /full/.test(said);\n"),
     ("vocabulary", "docs/a.md", "the LSO\n"),
     ("vocabulary", "docs/a.md", "the low watermark\n"),
     ("vocabulary", "docs/a.md", "a slave\n"),
@@ -159,7 +166,7 @@ def _all_problems(root, rule, work):
     problems = check_layers.check_includes(tree) + check_layers.check_seams(tree)
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
     problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
-    problems += check_sizes.check_sizes(tree)[0]
+    problems += check_sizes.check_sizes(tree)[0] + check_error_text.check_error_text(tree)
     if rule in ("format", None):
         problems += check_compiled.check_format(tree)
     if rule in ("self-contained", None):
