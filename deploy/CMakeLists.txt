@@ -6,7 +6,7 @@ install(FILES config/varved.yaml DESTINATION ${varve_share} COMPONENT server)
 install(DIRECTORY prometheus grafana DESTINATION ${varve_share} COMPONENT server)
 install(PROGRAMS local_cluster.sh DESTINATION ${varve_share} COMPONENT server)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT server
-  FILES_MATCHING PATTERN "*.md")
+  FILES_MATCHING PATTERN "*.md" PATTERN "*.svg")
 install(FILES ${CMAKE_SOURCE_DIR}/CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT server)
 install(FILES systemd/varve.sysusers DESTINATION lib/sysusers.d RENAME varve.conf COMPONENT server)
 install(FILES systemd/varve.tmpfiles DESTINATION lib/tmpfiles.d RENAME varve.conf COMPONENT server)

@@ -39,6 +39,12 @@ jobs:
           path: ${{ env.CCACHE_DIR }}
           key: ccache-${{ github.sha }}
           restore-keys: ccache-
+      - run: scripts/docs
+      - uses: actions/upload-artifact@v7
+        with:
+          name: manual
+          path: build/docs
+          if-no-files-found: error
       - run: .ci/run
       - uses: actions/upload-artifact@v7
         if: failure()
