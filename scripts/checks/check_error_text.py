@@ -53,7 +53,7 @@ def _decisions(code: str, text: str, start: int, end: int, origins: tuple[int, .
             yield (*origins, use.start())
         if variable := VARIABLE.search(before):
             yield from follow(variable[1] or variable[2], statement + variable.end(), use.end())
-        for called, arguments in re.findall(r"\b([A-Z]\w+)\(([^(]*)", re.sub(ARGUMENTS, "", before)):
+        for called, arguments in re.findall(r"\b([A-Z]\w+)\((?=([^(]*))", re.sub(ARGUMENTS, "", before)):
             for function in (one for one in _functions(code) if one[1] == called):
                 parameters = function[2].split(",")[arguments.count(","):]
                 if parameters and (name := re.search(r"(?:string&?|string_view|char\*) (\w+)", parameters[0])):
