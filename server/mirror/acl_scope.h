@@ -5,7 +5,6 @@
 
 #include <set>
 #include <string>
-#include <vector>
 
 #include "server/api/security_service.h"
 #include "server/mirror/mirror_scope.h"

@@ -7,7 +7,6 @@
 #include <optional>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "common/base/bytes.h"
 #include "common/log/entry.h"
 #include "common/record/record_batch.h"

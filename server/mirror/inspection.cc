@@ -1,7 +1,6 @@
 #include "server/mirror/inspection.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "server/api/security.h"
 

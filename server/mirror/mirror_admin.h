@@ -3,7 +3,6 @@
 #define VARVE_SERVER_MIRROR_MIRROR_ADMIN_H_
 
 #include <functional>
-#include <memory>
 #include <string>
 
 #include "server/mirror/supervisor.h"

@@ -3,7 +3,6 @@
 #include <google/protobuf/util/field_mask_util.h>
 
 #include <algorithm>
-#include <utility>
 
 #include "common/base/text.h"
 #include "server/mirror/copier.h"

@@ -4,7 +4,6 @@
 
 #include <list>
 #include <optional>
-#include <string>
 
 #include "server/mirror/local_cluster.h"
 #include "server/mirror/source_client.h"

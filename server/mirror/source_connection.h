@@ -6,7 +6,6 @@
 #include <map>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "server/api/gate.h"
 #include "server/listeners/kafka/field_visitor.h"

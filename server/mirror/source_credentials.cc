@@ -9,7 +9,6 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/error.h"
-#include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/http/json_fields.h"
 #include "server/security/crypto.h"

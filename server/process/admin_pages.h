@@ -6,7 +6,6 @@
 #include <map>
 #include <string>
 
-#include "common/env/clock.h"
 #include "common/env/file_system.h"
 #include "common/env/shortage.h"
 #include "server/api/amqp_metrics.h"

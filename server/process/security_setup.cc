@@ -1,7 +1,6 @@
 #include "server/process/security_setup.h"
 
 #include <string>
-#include <string_view>
 
 #include "common/base/error.h"
 #include "common/base/text.h"

@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_LISTENERS_HTTP_SLOW_TRANSFERS_H_
 #define VARVE_SERVER_LISTENERS_HTTP_SLOW_TRANSFERS_H_
 
-#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <functional>

@@ -7,7 +7,6 @@
 #include <string>
 
 #include "absl/functional/any_invocable.h"
-#include "absl/status/statusor.h"
 #include "common/base/host_port.h"
 #include "common/env/executor.h"
 #include "server/net/streams/stream.h"

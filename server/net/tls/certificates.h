@@ -5,12 +5,10 @@
 #include <openssl/types.h>
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "common/credentials/pem.h"
 
 namespace varve::server {

@@ -1,7 +1,6 @@
 #include "server/queues/core/deduplication_window.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "server/queues/core/stored_keys.h"
 

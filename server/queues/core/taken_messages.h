@@ -6,7 +6,6 @@
 #include <map>
 #include <set>
 #include <utility>
-#include <vector>
 
 #include "server/queues/core/chunk.h"
 #include "server/queues/core/dead_letter.h"

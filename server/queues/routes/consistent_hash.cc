@@ -3,7 +3,6 @@
 #include <charconv>
 #include <cmath>
 #include <cstdint>
-#include <string>
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"

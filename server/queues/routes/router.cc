@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <forward_list>
 #include <map>
-#include <optional>
 #include <set>
 #include <string_view>
 #include <utility>

@@ -6,8 +6,6 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <string>
-#include <vector>
 
 #include "server/queues/service/client_connection.h"
 

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_QUEUES_SERVICE_CHANNEL_TRANSACTION_H_
 
 #include <cstddef>
-#include <memory>
 #include <set>
 #include <vector>
 

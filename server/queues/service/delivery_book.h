@@ -4,13 +4,11 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <utility>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "server/queues/service/client_connection.h"
 #include "server/queues/service/holdings.h"
 

@@ -2,7 +2,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/text.h"
 #include "server/api/security.h"
 #include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/route_core.h"

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <string_view>
 
-#include "absl/status/statusor.h"
 #include "server/api/messages.h"
 #include "varve/state/v1/queue_session.pb.h"
 

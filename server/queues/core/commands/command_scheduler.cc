@@ -1,7 +1,6 @@
 #include "server/queues/core/commands/command_scheduler.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "common/base/error.h"
 #include "server/queues/core/queue_limits.h"
