@@ -10,36 +10,18 @@ using prometheus::ClientMetric;
 using prometheus::MetricFamily;
 using prometheus::MetricType;
 
-MetricFamily& MetricFamilies::Add(std::string name, MetricType type, std::string help) {
-  MetricFamily family;
+void MetricFamilies::Family::AddValue(double value, Labels labels) const {
+  ClientMetric& metric = family_.metric.emplace_back();
+  metric.label = std::move(labels);
+  (family_.type == MetricType::Counter ? metric.counter.value : metric.gauge.value) = value;
+}
+
+MetricFamilies::Family MetricFamilies::Add(std::string name, MetricType type, std::string help) {
+  MetricFamily& family = families_.emplace_back();
   family.name = std::move(name);
   family.help = std::move(help);
   family.type = type;
-  families_.push_back(std::move(family));
-  return families_.back();
-}
-
-void MetricFamilies::Gauge(std::string name, std::string help, double value, Labels labels) {
-  AddGauge(Add(std::move(name), MetricType::Gauge, std::move(help)), value, std::move(labels));
-}
-
-void MetricFamilies::Counter(std::string name, std::string help, uint64_t value, Labels labels) {
-  AddCounter(Add(std::move(name), MetricType::Counter, std::move(help)), static_cast<double>(value),
-             std::move(labels));
-}
-
-void MetricFamilies::AddGauge(MetricFamily& family, double value, Labels labels) {
-  ClientMetric metric;
-  metric.label = std::move(labels);
-  metric.gauge.value = value;
-  family.metric.push_back(std::move(metric));
-}
-
-void MetricFamilies::AddCounter(MetricFamily& family, double value, Labels labels) {
-  ClientMetric metric;
-  metric.label = std::move(labels);
-  metric.counter.value = value;
-  family.metric.push_back(std::move(metric));
+  return Family(family);
 }
 
 std::string MetricFamilies::Text() const {

@@ -16,46 +16,68 @@ namespace varve::server {
 
 inline constexpr double kNanosPerSecond = 1e9;
 
-// Not thread-safe. Families come out in the order in which they were added; a reference to one is
-// good until the next is added.
+// Not thread-safe. Families come out in the order in which they were added; a Family is valid until
+// the next is added.
 class MetricFamilies {
  public:
   using Labels = std::vector<prometheus::ClientMetric::Label>;
 
-  prometheus::MetricFamily& Add(std::string name, prometheus::MetricType type, std::string help);
-  void Gauge(std::string name, std::string help, double value, Labels labels = {});
-  void Counter(std::string name, std::string help, uint64_t value, Labels labels = {});
-  // `scale` values are one unit of the metric: 1e9 for nanoseconds.
-  template <uint64_t kFirst, size_t kCount>
-  void Histogram(std::string name, std::string help, const DoublingCounts<kFirst, kCount>& counts,
-                 double scale) {
-    AddHistogram(Add(std::move(name), prometheus::MetricType::Histogram, std::move(help)), counts,
-                 scale, {});
+  class Family {
+   public:
+    explicit Family(prometheus::MetricFamily& family) : family_(family) {}
+
+    void Add(const auto& number, Labels labels = {}) const {
+      AddValue(static_cast<double>(number), std::move(labels));
+    }
+    // `scale` values are one unit of the metric: 1e9 for nanoseconds.
+    template <uint64_t kFirst, size_t kCount>
+    void AddHistogram(const DoublingCounts<kFirst, kCount>& counts, double scale,
+                      Labels labels = {}) const {
+      prometheus::ClientMetric& metric = family_.metric.emplace_back();
+      metric.label = std::move(labels);
+      uint64_t count = 0;
+      for (size_t i = 0; i <= kCount; ++i) {
+        count += counts.counts[i];
+        const double bound = i < kCount ? static_cast<double>(counts.UpperBound(i)) / scale
+                                        : std::numeric_limits<double>::infinity();
+        metric.histogram.bucket.push_back({count, bound});
+      }
+      metric.histogram.sample_count = count;
+      metric.histogram.sample_sum = static_cast<double>(counts.sum) / scale;
+    }
+
+   private:
+    void AddValue(double value, Labels labels) const;
+
+    prometheus::MetricFamily& family_;
+  };
+
+  Family Gauges(std::string name, std::string help) {
+    return Add(std::move(name), prometheus::MetricType::Gauge, std::move(help));
+  }
+  Family Counters(std::string name, std::string help) {
+    return Add(std::move(name), prometheus::MetricType::Counter, std::move(help));
+  }
+  Family Histograms(std::string name, std::string help) {
+    return Add(std::move(name), prometheus::MetricType::Histogram, std::move(help));
   }
 
-  static void AddGauge(prometheus::MetricFamily& family, double value, Labels labels);
-  static void AddCounter(prometheus::MetricFamily& family, double value, Labels labels);
-  template <uint64_t kFirst, size_t kCount>
-  static void AddHistogram(prometheus::MetricFamily& family,
-                           const DoublingCounts<kFirst, kCount>& counts, double scale,
-                           Labels labels) {
-    prometheus::ClientMetric metric;
-    metric.label = std::move(labels);
-    uint64_t count = 0;
-    for (size_t i = 0; i <= kCount; ++i) {
-      count += counts.counts[i];
-      const double bound = i < kCount ? static_cast<double>(counts.UpperBound(i)) / scale
-                                      : std::numeric_limits<double>::infinity();
-      metric.histogram.bucket.push_back({count, bound});
-    }
-    metric.histogram.sample_count = count;
-    metric.histogram.sample_sum = static_cast<double>(counts.sum) / scale;
-    family.metric.push_back(std::move(metric));
+  // Families of one series.
+  void Gauge(std::string name, std::string help, const auto& number, Labels labels = {}) {
+    Gauges(std::move(name), std::move(help)).Add(number, std::move(labels));
+  }
+  void Counter(std::string name, std::string help, const auto& number) {
+    Counters(std::move(name), std::move(help)).Add(number);
+  }
+  void Histogram(std::string name, std::string help, const auto& counts, double scale) {
+    Histograms(std::move(name), std::move(help)).AddHistogram(counts, scale);
   }
 
   [[nodiscard]] std::string Text() const;
 
  private:
+  Family Add(std::string name, prometheus::MetricType type, std::string help);
+
   std::vector<prometheus::MetricFamily> families_;
 };
 

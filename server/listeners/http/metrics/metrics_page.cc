@@ -1,29 +1,17 @@
 #include "server/listeners/http/metrics/metrics_page.h"
 
-#include <utility>
 #include <vector>
 
 #include "common/base/error.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
 #include "server/listeners/http/metrics/metric_families.h"
-#include "server/listeners/http/metrics/metrics_page_amqp.h"
-#include "server/listeners/http/metrics/metrics_page_archive.h"
-#include "server/listeners/http/metrics/metrics_page_groups.h"
-#include "server/listeners/http/metrics/metrics_page_kafka.h"
 #include "server/listeners/http/metrics/metrics_page_queues.h"
-#include "server/listeners/http/metrics/metrics_page_raft.h"
-#include "server/listeners/http/metrics/metrics_page_rebalance.h"
-#include "server/listeners/http/metrics/metrics_page_security.h"
-#include "server/listeners/http/metrics/metrics_page_tls.h"
-#include "server/listeners/http/metrics/metrics_page_transactions.h"
 
 namespace varve::server {
 namespace {
 
 using Page = MetricFamilies;
-using prometheus::MetricFamily;
-using prometheus::MetricType;
 
 void AddTopics(Page& page, const BrokerMetrics& metrics) {
   struct Column {
@@ -45,13 +33,11 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
   const auto rows = metrics.topics.Rows();
   const auto kafka_rows = metrics.kafka_topics.Rows();
   for (const Column& column : kColumns) {
-    MetricFamily& family = page.Add(column.name, MetricType::Counter, column.help);
+    const auto family = page.Counters(column.name, column.help);
     for (const auto& [name, cells] : rows)
-      Page::AddCounter(family, static_cast<double>(((*cells).*column.cell).value()),
-                       {{"topic", name}, {"api", "varve"}});
+      family.Add(((*cells).*column.cell).value(), {{"topic", name}, {"api", "varve"}});
     for (const auto& [name, cells] : kafka_rows)
-      Page::AddCounter(family, static_cast<double>(((*cells).*column.cell).value()),
-                       {{"topic", name}, {"api", "kafka"}});
+      family.Add(((*cells).*column.cell).value(), {{"topic", name}, {"api", "kafka"}});
   }
 }
 
@@ -66,85 +52,79 @@ std::vector<RpcRow> RpcsUsedByKafka(BrokerMetrics& metrics) {
 void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
   BrokerMetrics& metrics = *broker.metrics;
   const std::vector<RpcRow> kafka_rpcs = RpcsUsedByKafka(metrics);
-  MetricFamily& requests =
-      page.Add("varve_requests_total", MetricType::Counter, "Requests received.");
+  const auto requests = page.Counters("varve_requests_total", "Requests received.");
   for (const RpcRow& row : RpcRows())
-    Page::AddCounter(requests, static_cast<double>(metrics.rpc(row.rpc).requests.value()),
-                     {{"api", "varve"}, {"method", std::string(row.method)}});
+    requests.Add(metrics.rpc(row.rpc).requests.value(),
+                 {{"api", "varve"}, {"method", std::string(row.method)}});
   for (const RpcRow& row : kafka_rpcs)
-    Page::AddCounter(requests,
-                     static_cast<double>(metrics.rpc(row.rpc, MetricsApi::kKafka).requests.value()),
-                     {{"api", "kafka"}, {"method", std::string(row.method)}});
-  MetricFamily& latency = page.Add("varve_request_seconds", MetricType::Histogram,
-                                   "Time from the arrival of a request to its reply.");
+    requests.Add(metrics.rpc(row.rpc, MetricsApi::kKafka).requests.value(),
+                 {{"api", "kafka"}, {"method", std::string(row.method)}});
+  const auto latency =
+      page.Histograms("varve_request_seconds", "Time from the arrival of a request to its reply.");
   for (const RpcRow& row : RpcRows())
-    Page::AddHistogram(latency, metrics.rpc(row.rpc).latency.Read(), kNanosPerSecond,
-                       {{"api", "varve"}, {"method", std::string(row.method)}});
+    latency.AddHistogram(metrics.rpc(row.rpc).latency.Read(), kNanosPerSecond,
+                         {{"api", "varve"}, {"method", std::string(row.method)}});
   for (const RpcRow& row : kafka_rpcs)
-    Page::AddHistogram(latency, metrics.rpc(row.rpc, MetricsApi::kKafka).latency.Read(),
-                       kNanosPerSecond, {{"api", "kafka"}, {"method", std::string(row.method)}});
+    latency.AddHistogram(metrics.rpc(row.rpc, MetricsApi::kKafka).latency.Read(), kNanosPerSecond,
+                         {{"api", "kafka"}, {"method", std::string(row.method)}});
   page.Histogram("varve_produce_seconds",
                  "Time from the arrival of a batch to its acknowledgement.",
                  metrics.produce_latency.Read(), kNanosPerSecond);
-  MetricFamily& errors = page.Add("varve_request_errors_total", MetricType::Counter,
-                                  "Requests refused or failed, by reason.");
+  const auto errors =
+      page.Counters("varve_request_errors_total", "Requests refused or failed, by reason.");
   for (const MetricsApi api : {MetricsApi::kVarve, MetricsApi::kKafka})
     for (const auto& [what, count] : metrics.Errors(api))
-      Page::AddCounter(errors, static_cast<double>(count),
-                       {{"api", api == MetricsApi::kKafka ? "kafka" : "varve"},
-                        {"method", std::string(RowOf(what.first).method)},
-                        {"reason", std::string(InfoOf(what.second).name)}});
+      errors.Add(count, {{"api", api == MetricsApi::kKafka ? "kafka" : "varve"},
+                         {"method", std::string(RowOf(what.first).method)},
+                         {"reason", std::string(InfoOf(what.second).name)}});
   page.Counter("varve_batches_refused_total", "Batches that failed validation.",
                metrics.batches_refused.value());
   page.Gauge("varve_produce_streams", "Open produce streams.",
-             static_cast<double>(metrics.produce_sessions.load(std::memory_order_relaxed)));
+             metrics.produce_sessions.load(std::memory_order_relaxed));
   page.Gauge("varve_subscribe_streams", "Open subscriptions.",
-             static_cast<double>(metrics.subscribe_sessions.load(std::memory_order_relaxed)));
+             metrics.subscribe_sessions.load(std::memory_order_relaxed));
 }
 
 void AddDisk(Page& page, const MetricsInput::BrokerPart& broker) {
-  page.Gauge("varve_reserve_bytes", "Space reserved for a full disk.",
-             static_cast<double>(broker.space.reserve));
+  page.Gauge("varve_reserve_bytes", "Space reserved for a full disk.", broker.space.reserve);
   page.Gauge("varve_reserve_target_bytes",
              "Target size of the reserve; below it, writes fail with NO_SPACE.",
-             static_cast<double>(broker.space.reserve_target));
+             broker.space.reserve_target);
   page.Counter("varve_reserve_draws_total", "Segment writes that took space from the reserve.",
                broker.space.draws);
-  page.Gauge("varve_disk_full", "1 while writes fail with NO_SPACE.",
-             broker.space.is_short ? 1 : 0);
+  page.Gauge("varve_disk_full", "1 while writes fail with NO_SPACE.", broker.space.is_short);
   page.Gauge("varve_disk_slow", "1 while a write or sync of the journal takes too long.",
-             broker.disk_watch.slow ? 1 : 0);
+             broker.disk_watch.slow);
   page.Counter("varve_disk_stalls_total",
                "Writes and syncs of the journal that took storage.stall_after or longer.",
                broker.disk_watch.stalls);
-  Page::AddCounter(page.Add("varve_disk_stalled_seconds_total", MetricType::Counter,
-                            "Total duration of stalled journal writes and syncs."),
-                   static_cast<double>(broker.disk_watch.stalled) / kNanosPerSecond, {});
-  MetricFamily& stalls =
-      page.Add("varve_stalls_total", MetricType::Counter,
-               "Stalls of the journal's disk or of a thread that lasted over half a second.");
-  Page::AddCounter(stalls, static_cast<double>(broker.disk_watch.notable), {{"cause", "disk"}});
-  Page::AddCounter(stalls, static_cast<double>(broker.links.stalls), {{"cause", "thread"}});
+  page.Counter("varve_disk_stalled_seconds_total",
+               "Total duration of stalled journal writes and syncs.",
+               static_cast<double>(broker.disk_watch.stalled) / kNanosPerSecond);
+  const auto stalls =
+      page.Counters("varve_stalls_total",
+                    "Stalls of the journal's disk or of a thread that lasted over half a second.");
+  stalls.Add(broker.disk_watch.notable, {{"cause", "disk"}});
+  stalls.Add(broker.links.stalls, {{"cause", "thread"}});
 }
 
 void AddLogs(Page& page, const MetricsInput::BrokerPart& broker) {
-  const auto add = [&](const char* name, const char* help, auto value) -> MetricFamily& {
-    MetricFamily& family = page.Add(name, MetricType::Gauge, help);
+  const auto add = [&](const char* name, const char* help, auto value) {
+    const auto family = page.Gauges(name, help);
     for (const MetricsInput::LogRow& row : broker.logs)
-      Page::AddGauge(family, static_cast<double>(value(row)),
-                     {{"topic", row.topic}, {"partition", std::to_string(row.partition)}});
+      family.Add(value(row), {{"topic", row.topic}, {"partition", std::to_string(row.partition)}});
     return family;
   };
   add("varve_log_start_offset", "First offset of the partition on this disk.",
       [](const MetricsInput::LogRow& row) { return row.start.value(); });
   add("varve_log_end_offset", "Offset after the partition's last record.",
       [](const MetricsInput::LogRow& row) { return row.next_offset.value(); });
-  MetricFamily& bytes = add("varve_log_size_bytes", "Bytes of the partition's segments here.",
-                            [](const MetricsInput::LogRow& row) { return row.bytes; });
-  Page::AddGauge(bytes, static_cast<double>(broker.other_log_bytes), {{"topic", "_other"}});
-  MetricFamily& segments = add("varve_log_segments", "Segment files of the partition here.",
-                               [](const MetricsInput::LogRow& row) { return row.segments; });
-  Page::AddGauge(segments, static_cast<double>(broker.other_log_segments), {{"topic", "_other"}});
+  const auto bytes = add("varve_log_size_bytes", "Bytes of the partition's segments here.",
+                         [](const MetricsInput::LogRow& row) { return row.bytes; });
+  bytes.Add(broker.other_log_bytes, {{"topic", "_other"}});
+  const auto segments = add("varve_log_segments", "Segment files of the partition here.",
+                            [](const MetricsInput::LogRow& row) { return row.segments; });
+  segments.Add(broker.other_log_segments, {{"topic", "_other"}});
 }
 
 void AddScrub(Page& page, const storage::ScrubStats& scrub) {
@@ -175,13 +155,13 @@ void AddJournal(Page& page, const storage::JournalStats& journal) {
                  1);
   page.Histogram("varve_journal_commit_bytes", "Bytes per group commit.", journal.commit_bytes, 1);
   page.Gauge("varve_journal_queue_frames", "Frames that wait for a commit.",
-             static_cast<double>(journal.waiting_frames));
+             journal.waiting_frames);
   page.Gauge("varve_journal_queue_bytes", "Bytes of the frames that wait for a commit.",
-             static_cast<double>(journal.waiting_bytes));
+             journal.waiting_bytes);
   page.Gauge("varve_journal_live_files", "Journal files that a restart would read.",
-             static_cast<double>(journal.live_files));
+             journal.live_files);
   page.Gauge("varve_journal_spare_files", "Journal files that are ready for reuse.",
-             static_cast<double>(journal.spare_files));
+             journal.spare_files);
 }
 
 void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
@@ -194,28 +174,27 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Counter("varve_segments_created_total", "Segment files started by appends.", writer.created);
   page.Counter("varve_segment_syncs_total", "Background syncs of one replica's segments.",
                writer.syncs);
-  Page::AddCounter(page.Add("varve_segment_sync_seconds_total", MetricType::Counter,
-                            "Total duration of background syncs of segments."),
-                   static_cast<double>(writer.sync_time) / kNanosPerSecond, {});
+  page.Counter("varve_segment_sync_seconds_total",
+               "Total duration of background syncs of segments.",
+               static_cast<double>(writer.sync_time) / kNanosPerSecond);
   page.Gauge("varve_dirty_bytes", "Bytes in the journal that are not yet in segments.",
-             static_cast<double>(broker.dirty_bytes));
+             broker.dirty_bytes);
   page.Gauge("varve_dirty_budget_bytes", "Dirty bytes at which appends start to wait.",
-             static_cast<double>(broker.dirty_budget_bytes));
+             broker.dirty_budget_bytes);
   page.Gauge("varve_requests_in_flight", "Requests in flight, excluding streams.",
-             static_cast<double>(broker.metrics->requests_in_flight));
+             broker.metrics->requests_in_flight);
   page.Gauge("varve_request_memory_bytes", "Memory held by requests in flight.",
-             static_cast<double>(broker.request_memory_bytes));
+             broker.request_memory_bytes);
   page.Gauge("varve_request_memory_limit_bytes",
              "Request memory above which requests fail with OVERLOADED.",
-             static_cast<double>(broker.request_memory_limit_bytes));
-  page.Gauge("varve_topics", "Topics in the cluster.", static_cast<double>(broker.topics));
-  page.Gauge("varve_partitions", "Partitions of all topics.",
-             static_cast<double>(broker.partitions));
+             broker.request_memory_limit_bytes);
+  page.Gauge("varve_topics", "Topics in the cluster.", broker.topics);
+  page.Gauge("varve_partitions", "Partitions of all topics.", broker.partitions);
   page.Gauge("varve_disk_failed", "1 after a disk error; the broker then accepts no more writes.",
-             broker.disk_failed ? 1 : 0);
+             broker.disk_failed);
   page.Gauge("varve_retention_paused",
              "1 while time-based retention is paused because the clock cannot be trusted.",
-             broker.retention_paused ? 1 : 0);
+             broker.retention_paused);
   page.Gauge("varve_backup_age_seconds",
              "Age of the newest restore point that is complete or only awaits the copy after a "
              "restore; 0 except on the controller of a cluster with a backup.",
@@ -223,7 +202,7 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_backup_failing",
              "1 while the latest attempt to make a complete restore point has failed; 0 except on "
              "the controller.",
-             broker.backup_failing ? 1 : 0);
+             broker.backup_failing);
   page.Gauge("varve_backup_verification_age_seconds",
              "Time since the last finished scheduled verification of the backup began; 0 except on "
              "the controller.",
@@ -231,41 +210,38 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_backup_damaged_objects",
              "Objects that restore points need and the scheduled verification found missing or "
              "damaged; 0 except on the controller.",
-             static_cast<double>(broker.backup_damaged_objects));
+             broker.backup_damaged_objects);
 }
 
 void AddMirrors(Page& page, const std::vector<MirrorMetrics>& mirrors) {
-  MetricFamily& seconds = page.Add(
-      "varve_mirror_lag_seconds", MetricType::Gauge,
+  const auto seconds = page.Gauges(
+      "varve_mirror_lag_seconds",
       "Longest time since a mirrored partition led here had every committed record of its source.");
   for (const MirrorMetrics& one : mirrors)
-    Page::AddGauge(seconds, static_cast<double>(one.lag_ms) / 1e3, {{"mirror", one.mirror}});
-  MetricFamily& records =
-      page.Add("varve_mirror_lag_records", MetricType::Gauge,
-               "Offsets that the mirrored partitions led here still have to copy; absent while "
-               "that is not known.");
+    seconds.Add(static_cast<double>(one.lag_ms) / 1e3, {{"mirror", one.mirror}});
+  const auto records =
+      page.Gauges("varve_mirror_lag_records",
+                  "Offsets that the mirrored partitions led here still have to copy; absent while "
+                  "that is not known.");
   for (const MirrorMetrics& one : mirrors)
-    if (one.lag_records >= 0)
-      Page::AddGauge(records, static_cast<double>(one.lag_records), {{"mirror", one.mirror}});
-  MetricFamily& stopped = page.Add("varve_mirror_stopped_partitions", MetricType::Gauge,
+    if (one.lag_records >= 0) records.Add(one.lag_records, {{"mirror", one.mirror}});
+  const auto stopped = page.Gauges("varve_mirror_stopped_partitions",
                                    "Mirrored partitions led here that a problem has stopped.");
   for (const MirrorMetrics& one : mirrors)
-    Page::AddGauge(stopped, static_cast<double>(one.stopped_partitions), {{"mirror", one.mirror}});
-  MetricFamily& bytes =
-      page.Add("varve_mirror_copied_bytes_total", MetricType::Counter,
-               "Bytes of batches that this broker has copied from the mirror's source.");
-  for (const MirrorMetrics& one : mirrors)
-    Page::AddCounter(bytes, static_cast<double>(one.copied_bytes), {{"mirror", one.mirror}});
+    stopped.Add(one.stopped_partitions, {{"mirror", one.mirror}});
+  const auto bytes =
+      page.Counters("varve_mirror_copied_bytes_total",
+                    "Bytes of batches that this broker has copied from the mirror's source.");
+  for (const MirrorMetrics& one : mirrors) bytes.Add(one.copied_bytes, {{"mirror", one.mirror}});
 }
 
 void AddConditions(Page& page, const std::map<ConditionCode, uint64_t>& counts) {
-  MetricFamily& family = page.Add("varve_conditions", MetricType::Gauge,
-                                  "Conditions that this broker reports to 'varve doctor'.");
+  const auto family =
+      page.Gauges("varve_conditions", "Conditions that this broker reports to 'varve doctor'.");
   for (const ConditionInfo& info : AllConditions()) {
     const auto found = counts.find(info.code);
-    Page::AddGauge(
-        family, found == counts.end() ? 0 : static_cast<double>(found->second),
-        {{"code", std::string(info.name)}, {"level", std::string(NameOf(info.severity))}});
+    family.Add(found == counts.end() ? 0 : static_cast<double>(found->second),
+               {{"code", std::string(info.name)}, {"level", std::string(NameOf(info.severity))}});
   }
 }
 
@@ -274,60 +250,49 @@ void AddProcess(Page& page, const MetricsInput& input) {
              {{"version", input.version}});
   page.Gauge("varve_start_timestamp_seconds", "When the process started, Unix time.",
              static_cast<double>(input.started.value()) / 1e3);
-  page.Gauge("varve_ready", "1 while requests are served.", input.ready ? 1 : 0);
+  page.Gauge("varve_ready", "1 while requests are served.", input.ready);
   if (input.disk) {
     page.Gauge("varve_disk_free_bytes", "Free space of the data directory's file system.",
-               static_cast<double>(input.disk->free_bytes));
+               input.disk->free_bytes);
     page.Gauge("varve_disk_total_bytes", "Size of the data directory's file system.",
-               static_cast<double>(input.disk->total_bytes));
+               input.disk->total_bytes);
   }
-  Page::AddCounter(
-      page.Add("process_cpu_seconds_total", MetricType::Counter, "Processor time used."),
-      input.process.cpu_seconds, {});
-  page.Gauge("process_resident_memory_bytes", "Resident memory.",
-             static_cast<double>(input.process.resident_bytes));
-  page.Gauge("process_open_fds", "Open file descriptors.",
-             static_cast<double>(input.process.open_fds));
-  page.Gauge("process_max_fds", "Limit of open file descriptors.",
-             static_cast<double>(input.process.max_fds));
-  page.Gauge("process_threads", "Threads.", static_cast<double>(input.process.threads));
-  MetricFamily& messages = page.Add("varve_logged_messages_total", MetricType::Counter,
-                                    "Messages that the process logged, by level.");
+  page.Counter("process_cpu_seconds_total", "Processor time used.", input.process.cpu_seconds);
+  page.Gauge("process_resident_memory_bytes", "Resident memory.", input.process.resident_bytes);
+  page.Gauge("process_open_fds", "Open file descriptors.", input.process.open_fds);
+  page.Gauge("process_max_fds", "Limit of open file descriptors.", input.process.max_fds);
+  page.Gauge("process_threads", "Threads.", input.process.threads);
+  const auto messages =
+      page.Counters("varve_logged_messages_total", "Messages that the process logged, by level.");
   for (const auto& [level, count] : input.messages)
-    Page::AddCounter(messages, static_cast<double>(count), {{"level", std::string(level)}});
+    messages.Add(count, {{"level", std::string(level)}});
 }
 
 void AddListeners(Page& page, const std::vector<ListenerReport>& listeners) {
   if (listeners.empty()) return;
-  MetricFamily& open = page.Add("varve_connections", MetricType::Gauge, "Open connections.");
-  for (const ListenerReport& row : listeners)
-    Page::AddGauge(open, static_cast<double>(row.open), {{"listener", row.name}});
-  MetricFamily& limit = page.Add("varve_connections_limit", MetricType::Gauge,
-                                 "Maximum open connections; the client listeners share one limit.");
-  for (const ListenerReport& row : listeners)
-    Page::AddGauge(limit, static_cast<double>(row.limit), {{"listener", row.name}});
-  MetricFamily& accepted =
-      page.Add("varve_connections_accepted_total", MetricType::Counter, "Connections accepted.");
-  for (const ListenerReport& row : listeners)
-    Page::AddCounter(accepted, static_cast<double>(row.accepted), {{"listener", row.name}});
-  MetricFamily& refused = page.Add("varve_connections_refused_total", MetricType::Counter,
-                                   "Connections closed because the limit was reached.");
-  for (const ListenerReport& row : listeners)
-    Page::AddCounter(refused, static_cast<double>(row.refused), {{"listener", row.name}});
+  const auto add = [&listeners](const Page::Family& family, auto ListenerReport::*value) {
+    for (const ListenerReport& row : listeners) family.Add(row.*value, {{"listener", row.name}});
+  };
+  add(page.Gauges("varve_connections", "Open connections."), &ListenerReport::open);
+  add(page.Gauges("varve_connections_limit",
+                  "Maximum open connections; the client listeners share one limit."),
+      &ListenerReport::limit);
+  add(page.Counters("varve_connections_accepted_total", "Connections accepted."),
+      &ListenerReport::accepted);
+  add(page.Counters("varve_connections_refused_total",
+                    "Connections closed because the limit was reached."),
+      &ListenerReport::refused);
 }
 
 void AddMemory(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_memory_limit_bytes",
              "The memory limit from the setting or the cgroup; 0 if there is none.",
-             static_cast<double>(broker.memory_limit_bytes));
-  auto& used = page.Add("varve_memory_used_bytes", prometheus::MetricType::Gauge,
-                        "Memory in use, by share.");
-  for (const auto& share : broker.memory_shares)
-    Page::AddGauge(used, static_cast<double>(share.used), {{"share", share.name}});
-  auto& sizes = page.Add("varve_memory_share_bytes", prometheus::MetricType::Gauge,
-                         "The size of each share of the memory limit.");
-  for (const auto& share : broker.memory_shares)
-    Page::AddGauge(sizes, static_cast<double>(share.size), {{"share", share.name}});
+             broker.memory_limit_bytes);
+  const auto used = page.Gauges("varve_memory_used_bytes", "Memory in use, by share.");
+  for (const auto& share : broker.memory_shares) used.Add(share.used, {{"share", share.name}});
+  const auto sizes =
+      page.Gauges("varve_memory_share_bytes", "The size of each share of the memory limit.");
+  for (const auto& share : broker.memory_shares) sizes.Add(share.size, {{"share", share.name}});
   page.Counter("varve_memory_evictions_total", "Connections that the broker closed to free memory.",
                broker.memory_evictions);
 }

@@ -31,6 +31,7 @@
 
 namespace varve::server {
 
+class MetricFamilies;
 class QueueService;
 struct ArchiveMetrics;
 
@@ -119,6 +120,18 @@ struct MetricsInput {
   std::vector<ListenerReport> listeners;
   std::vector<std::pair<std::string_view, uint64_t>> messages;  // in the process's log, by level
 };
+
+// The parts of the page that have a file of their own. `now` is by the clock that dates records.
+void AddAmqp(MetricFamilies& page, const AmqpMetrics& metrics);
+void AddArchive(MetricFamilies& page, const MetricsInput::BrokerPart& broker, WallTime now);
+void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& broker);
+void AddKafka(MetricFamilies& page, const KafkaMetrics& metrics);
+void AddRaft(MetricFamilies& page, const MetricsInput::BrokerPart& broker);
+void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker);
+void AddRebalance(MetricFamilies& page, const RebalanceMetrics& metrics);
+void AddSecurity(MetricFamilies& page, const SecurityMetrics& metrics);
+void AddTls(MetricFamilies& page, const TlsReport& report);
+void AddTransactions(MetricFamilies& page, const MetricsInput::BrokerPart& broker, WallTime now);
 
 // Prometheus' text format 0.0.4.
 std::string RenderMetrics(const MetricsInput& input);

@@ -1,7 +1,7 @@
-#include "server/listeners/http/metrics/metrics_page_archive.h"
-
 #include <algorithm>
 
+#include "server/listeners/http/metrics/metric_families.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 #include "server/object_storage/archive/archive_parts.h"
 
 namespace varve::server {
@@ -9,14 +9,13 @@ namespace varve::server {
 void AddArchive(MetricFamilies& page, const MetricsInput::BrokerPart& broker, WallTime now) {
   const PartitionCensus& census = broker.census;
   page.Gauge("varve_archive_bytes", "Bytes in the object store of the tiered partitions led here.",
-             static_cast<double>(census.archived_bytes));
+             census.archived_bytes);
   page.Gauge("varve_archive_segments",
              "Segments in the object store of the tiered partitions led here.",
-             static_cast<double>(census.archived_segments));
+             census.archived_segments);
   const ArchiveBacklog& backlog = census.archive_backlog;
   page.Gauge("varve_archive_lag_bytes",
-             "Bytes of closed segments that wait for their upload from here.",
-             static_cast<double>(backlog.bytes));
+             "Bytes of closed segments that wait for their upload from here.", backlog.bytes);
   page.Gauge("varve_archive_lag_seconds",
              "Time since the oldest of the waiting segments was closed.",
              static_cast<double>(std::max<int64_t>(now - backlog.since.value_or(now), 0)) / 1e3);

@@ -1,22 +1,23 @@
-#include "server/listeners/http/metrics/metrics_page_groups.h"
-
-#include <string>
 #include <utility>
+
+#include "server/listeners/http/metrics/metric_families.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 
 namespace varve::server {
 namespace {
 
-using prometheus::MetricFamily;
-using prometheus::MetricType;
+// Returns a function that adds a counter with a series for each of the groups in `rows`.
+auto CounterByGroup(MetricFamilies& page, const auto& rows) {
+  return [&page, &rows](const char* name, const char* help, auto cell) {
+    const auto family = page.Counters(name, help);
+    for (const auto& [group, cells] : rows)
+      family.Add(((*cells).*cell).value(), {{"group", group}});
+  };
+}
 
 void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
   const auto rows = metrics.groups.Rows();
-  const auto add = [&](const char* name, const char* help, Counter GroupMetrics::*cell) {
-    MetricFamily& family = page.Add(name, MetricType::Counter, help);
-    for (const auto& [group, cells] : rows)
-      MetricFamilies::AddCounter(family, static_cast<double>(((*cells).*cell).value()),
-                                 {{"group", group}});
-  };
+  const auto add = CounterByGroup(page, rows);
   add("varve_group_rebalances_total", "Rebalances of the group.", &GroupMetrics::rebalances);
   add("varve_group_commits_total", "Offsets committed, one for each partition.",
       &GroupMetrics::commits);
@@ -26,22 +27,16 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
 
 void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
   const auto rows = metrics.share_groups.Rows();
-  MetricFamily& acknowledged =
-      page.Add("varve_share_acknowledgements_total", MetricType::Counter,
-               "Records that members of the share group acknowledged, by type.");
+  const auto acknowledged =
+      page.Counters("varve_share_acknowledgements_total",
+                    "Records that members of the share group acknowledged, by type.");
   for (const auto& [group, cells] : rows) {
     for (const auto& [type, cell] :
          {std::pair("accept", &cells->accepted), std::pair("release", &cells->released),
           std::pair("reject", &cells->rejected), std::pair("renew", &cells->renewed)})
-      MetricFamilies::AddCounter(acknowledged, static_cast<double>(cell->value()),
-                                 {{"group", group}, {"type", type}});
+      acknowledged.Add(cell->value(), {{"group", group}, {"type", type}});
   }
-  const auto add = [&](const char* name, const char* help, Counter ShareMetrics::*cell) {
-    MetricFamily& family = page.Add(name, MetricType::Counter, help);
-    for (const auto& [group, cells] : rows)
-      MetricFamilies::AddCounter(family, static_cast<double>(((*cells).*cell).value()),
-                                 {{"group", group}});
-  };
+  const auto add = CounterByGroup(page, rows);
   add("varve_share_lock_timeouts_total", "Records whose acquisition lock timed out.",
       &ShareMetrics::lock_timeouts);
   add("varve_share_delivery_limit_records_total",
@@ -65,36 +60,30 @@ void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
 void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   size_t count = 0;
   for (const GroupSight& group : broker.groups) count += group.count;
-  page.Gauge("varve_groups", "Consumer groups that this broker coordinates.",
-             static_cast<double>(count));
-  MetricFamily& members =
-      page.Add("varve_group_members", MetricType::Gauge, "Members of the group.");
+  page.Gauge("varve_groups", "Consumer groups that this broker coordinates.", count);
+  const auto members = page.Gauges("varve_group_members", "Members of the group.");
   uint64_t other_members = 0;
   bool others = false;
   for (const GroupSight& group : broker.groups) {
     if (group.own_series) {
-      MetricFamilies::AddGauge(members, static_cast<double>(group.members),
-                               {{"group", group.name}});
+      members.Add(group.members, {{"group", group.name}});
     } else {
       others = true;
       other_members += group.members;
     }
   }
-  if (others)
-    MetricFamilies::AddGauge(members, static_cast<double>(other_members),
-                             {{"group", kOtherSeries}});
-  MetricFamily& share = page.Add("varve_group_is_share", MetricType::Gauge,
-                                 "1 for a share group. Other groups have no series.");
+  if (others) members.Add(other_members, {{"group", kOtherSeries}});
+  const auto share =
+      page.Gauges("varve_group_is_share", "1 for a share group. Other groups have no series.");
   for (const GroupSight& group : broker.groups)
-    if (group.own_series && group.share)
-      MetricFamilies::AddGauge(share, 1, {{"group", group.name}});
+    if (group.own_series && group.share) share.Add(1, {{"group", group.name}});
   const auto add = [&](const char* name, const char* help, auto value) {
-    MetricFamily& family = page.Add(name, MetricType::Gauge, help);
+    const auto family = page.Gauges(name, help);
     for (const GroupSight& group : broker.groups)
-      if (group.lag) MetricFamilies::AddGauge(family, value(*group.lag), {{"group", group.name}});
+      if (group.lag) family.Add(value(*group.lag), {{"group", group.name}});
   };
   add("varve_group_lag_records", "Records after the group's committed offsets.",
-      [](const Lag& lag) { return static_cast<double>(lag.records); });
+      [](const Lag& lag) { return lag.records; });
   add("varve_group_lag_seconds",
       "Age of the oldest record after the committed offsets of the group.",
       [](const Lag& lag) { return static_cast<double>(lag.time) / kNanosPerSecond; });

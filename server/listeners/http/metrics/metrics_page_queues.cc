@@ -87,9 +87,8 @@ QueueSeriesByLabel GroupQueues(absl::FunctionRef<void(QueueVisitor)> led, size_t
 
 void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
   const auto add = [&](const char* name, const char* help, double QueueSeries::*value) {
-    prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Gauge, help);
-    for (const auto& [label, one] : series)
-      MetricFamilies::AddGauge(family, one.*value, LabelsOf(label));
+    const auto family = page.Gauges(name, help);
+    for (const auto& [label, one] : series) family.Add(one.*value, LabelsOf(label));
   };
   add("varve_queue_ready_messages", "Messages that wait for a consumer.", &QueueSeries::ready);
   add("varve_queue_ready_bytes", "Size of the bodies of ready messages.",
@@ -123,11 +122,10 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
 void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
   using Counts = state::v1::QueueCounters;
   const auto add = [&](const char* name, const char* help, uint64_t (Counts::*count)() const) {
-    prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Counter, help);
+    const auto family = page.Counters(name, help);
     for (const auto& [label, one] : series) {
       if (!one.counters) continue;
-      MetricFamilies::AddCounter(family, static_cast<double>(((*one.counters).*count)()),
-                                 LabelsOf(label));
+      family.Add(((*one.counters).*count)(), LabelsOf(label));
     }
   };
   add("varve_queue_published_total", "Messages that entered the queue.", &Counts::published);
@@ -152,18 +150,17 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
 void AddQueues(MetricFamilies& page, absl::FunctionRef<void(QueueVisitor)> led) {
   size_t count = 0;
   const QueueSeriesByLabel series = GroupQueues(led, &count);
-  page.Gauge("varve_queues", "Queues led here.", static_cast<double>(count));
+  page.Gauge("varve_queues", "Queues led here.", count);
   AddQueueGauges(page, series);
   AddQueueCounters(page, series);
 }
 
 void AddQueueDrops(MetricFamilies& page, const queues::DropCounts& counts) {
-  prometheus::MetricFamily& family =
-      page.Add("varve_queue_discarded_messages_total", prometheus::MetricType::Counter,
-               "Messages that this broker dropped or refused, in all queues and exchanges.");
+  const auto family =
+      page.Counters("varve_queue_discarded_messages_total",
+                    "Messages that this broker dropped or refused, in all queues and exchanges.");
   for (size_t i = 0; i < counts.size(); ++i)
-    MetricFamilies::AddCounter(family, static_cast<double>(counts[i]),
-                               {{"reason", std::string(queues::kDropReasons[i].name)}});
+    family.Add(counts[i], {{"reason", std::string(queues::kDropReasons[i].name)}});
 }
 
 }  // namespace varve::server

@@ -1,90 +1,87 @@
-#include "server/listeners/http/metrics/metrics_page_raft.h"
-
 #include <string>
 
 #include "common/base/strings.h"
+#include "server/listeners/http/metrics/metric_families.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 
 namespace varve::server {
 namespace {
-
-using prometheus::MetricFamily;
-using prometheus::MetricType;
 
 void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   const MetricsInput::ClusterPart& cluster = broker.cluster;
   page.Gauge("varve_node_info", "Always 1; cluster and node are the labels.", 1,
              {{"cluster", cluster.cluster.ToString()}, {"node", StrCat(cluster.node)}});
   page.Gauge("varve_cluster_brokers", "Brokers in the cluster, according to the metadata here.",
-             static_cast<double>(cluster.brokers));
+             cluster.brokers);
   page.Gauge("varve_cluster_brokers_live", "Brokers whose heartbeats arrive here.",
-             static_cast<double>(cluster.brokers_live));
+             cluster.brokers_live);
   page.Gauge("varve_controller_is_leader", "1 while this broker is the controller.",
-             cluster.is_controller ? 1 : 0);
+             cluster.is_controller);
   page.Gauge("varve_metadata_applied_index", "Index of the last metadata log entry applied here.",
-             static_cast<double>(cluster.metadata_applied.value()));
+             cluster.metadata_applied.value());
   page.Gauge("varve_clock_off_seconds",
              "How far this clock is ahead of the median of at least three live brokers.",
              static_cast<double>(cluster.clock_off_ms) / 1e3);
   page.Gauge("varve_leaderless_partitions", "Partitions without a leader, as seen by this broker.",
-             static_cast<double>(cluster.leaderless_partitions));
+             cluster.leaderless_partitions);
   page.Gauge("varve_under_replicated_partitions",
              "Partitions led here with fewer in-sync replicas than they should have.",
-             static_cast<double>(broker.census.under_replicated));
+             broker.census.under_replicated);
   page.Gauge("varve_partitions_without_spare",
              "Partitions led here that lose their majority if one more replica fails.",
-             static_cast<double>(broker.census.without_spare));
+             broker.census.without_spare);
   page.Gauge("varve_suspect_replicas", "Replicas here that may have lost acknowledged data.",
-             static_cast<double>(broker.census.suspect));
+             broker.census.suspect);
   page.Gauge("varve_damaged_replicas", "Replicas here with entries that fail verification.",
-             static_cast<double>(broker.census.damaged));
-  page.Gauge("varve_shards", "Threads that run partitions.", static_cast<double>(broker.shards));
+             broker.census.damaged);
+  page.Gauge("varve_shards", "Threads that run partitions.", broker.shards);
   page.Gauge("varve_shards_stalled", "Shards that did not answer this scrape in time.",
-             static_cast<double>(broker.shards_stalled));
-  MetricFamily& cpu = page.Add("varve_shard_cpu_seconds_total", MetricType::Counter,
-                               "Processor time used by each shard.");
+             broker.shards_stalled);
+  const auto cpu =
+      page.Counters("varve_shard_cpu_seconds_total", "Processor time used by each shard.");
   for (size_t i = 0; i < broker.shard_cpu_seconds.size(); ++i)
-    MetricFamilies::AddCounter(cpu, broker.shard_cpu_seconds[i], {{"shard", StrCat(i)}});
-  MetricFamilies::AddCounter(cpu, broker.metadata_cpu_seconds, {{"shard", "metadata"}});
+    cpu.Add(broker.shard_cpu_seconds[i], {{"shard", StrCat(i)}});
+  cpu.Add(broker.metadata_cpu_seconds, {{"shard", "metadata"}});
 }
 
 void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
-  MetricFamily& groups = page.Add("varve_raft_groups", MetricType::Gauge,
-                                  "Replicas here by Raft role, including the metadata log.");
-  MetricFamilies::AddGauge(groups, static_cast<double>(census.leaders), {{"role", "leader"}});
-  MetricFamilies::AddGauge(groups, static_cast<double>(census.followers), {{"role", "follower"}});
-  MetricFamilies::AddGauge(groups, static_cast<double>(census.learners), {{"role", "learner"}});
-  MetricFamilies::AddGauge(groups, static_cast<double>(census.candidates), {{"role", "candidate"}});
-  const auto gauge = [&](const char* name, const char* help, uint64_t value) {
-    page.Gauge(name, help, static_cast<double>(value));
-  };
-  gauge("varve_raft_groups_without_leader", "Replicas here without a known leader.",
-        census.without_leader);
-  gauge("varve_raft_groups_asleep", "Replicas here that are quiescent.", census.asleep);
-  gauge("varve_raft_term_max", "Highest Raft term of the replicas here.",
-        census.newest_term.value());
-  gauge("varve_raft_uncommitted_entries",
-        "Entries of partitions led here that wait for a majority.", census.uncommitted_entries);
-  gauge("varve_raft_uncommitted_bytes", "Bytes of pending proposals in partitions led here.",
-        census.uncommitted_bytes);
-  gauge("varve_raft_follower_lag_entries", "Total follower lag of partitions led here, in entries.",
-        census.follower_lag_entries);
-  gauge("varve_raft_follower_lag_entries_max",
-        "Largest lag of one follower of a partition led here, in entries.",
-        census.follower_lag_entries_max);
-  gauge("varve_raft_apply_lag_entries_max",
-        "Largest number of committed entries that one internal partition here has yet to apply.",
-        census.apply_lag_max);
-  gauge("varve_producers", "Idempotent producers that partitions led here remember.",
-        census.producers);
-  gauge("varve_raft_installs_under_way",
-        "Followers of partitions led here that are receiving a snapshot.",
-        census.installs_under_way);
-  gauge("varve_compaction_waiting_bytes", "Bytes in closed segments that wait for compaction.",
-        census.compaction_waiting_bytes);
-  gauge("varve_compactions_due", "Compacted logs here that are due for a pass.",
-        census.compactions_due);
-  gauge("varve_raft_configuration_changes",
-        "Partitions led here with a membership change in progress.", census.configuration_changes);
+  const auto groups =
+      page.Gauges("varve_raft_groups", "Replicas here by Raft role, including the metadata log.");
+  groups.Add(census.leaders, {{"role", "leader"}});
+  groups.Add(census.followers, {{"role", "follower"}});
+  groups.Add(census.learners, {{"role", "learner"}});
+  groups.Add(census.candidates, {{"role", "candidate"}});
+  page.Gauge("varve_raft_groups_without_leader", "Replicas here without a known leader.",
+             census.without_leader);
+  page.Gauge("varve_raft_groups_asleep", "Replicas here that are quiescent.", census.asleep);
+  page.Gauge("varve_raft_term_max", "Highest Raft term of the replicas here.",
+             census.newest_term.value());
+  page.Gauge("varve_raft_uncommitted_entries",
+             "Entries of partitions led here that wait for a majority.",
+             census.uncommitted_entries);
+  page.Gauge("varve_raft_uncommitted_bytes", "Bytes of pending proposals in partitions led here.",
+             census.uncommitted_bytes);
+  page.Gauge("varve_raft_follower_lag_entries",
+             "Total follower lag of partitions led here, in entries.", census.follower_lag_entries);
+  page.Gauge("varve_raft_follower_lag_entries_max",
+             "Largest lag of one follower of a partition led here, in entries.",
+             census.follower_lag_entries_max);
+  page.Gauge(
+      "varve_raft_apply_lag_entries_max",
+      "Largest number of committed entries that one internal partition here has yet to apply.",
+      census.apply_lag_max);
+  page.Gauge("varve_producers", "Idempotent producers that partitions led here remember.",
+             census.producers);
+  page.Gauge("varve_raft_installs_under_way",
+             "Followers of partitions led here that are receiving a snapshot.",
+             census.installs_under_way);
+  page.Gauge("varve_compaction_waiting_bytes", "Bytes in closed segments that wait for compaction.",
+             census.compaction_waiting_bytes);
+  page.Gauge("varve_compactions_due", "Compacted logs here that are due for a pass.",
+             census.compactions_due);
+  page.Gauge("varve_raft_configuration_changes",
+             "Partitions led here with a membership change in progress.",
+             census.configuration_changes);
 }
 
 void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
@@ -92,20 +89,16 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
                totals.elections);
   page.Counter("varve_raft_leader_changes_total", "Leader changes seen by replicas here.",
                totals.leader_changes);
-  MetricFamily& steps = page.Add("varve_raft_step_downs_total", MetricType::Counter,
-                                 "Times that a leader here stepped down, by cause.");
+  const auto steps = page.Counters("varve_raft_step_downs_total",
+                                   "Times that a leader here stepped down, by cause.");
   for (size_t i = 0; i < totals.step_downs.size(); ++i)
-    MetricFamilies::AddCounter(steps, static_cast<double>(totals.step_downs[i]),
-                               {{"cause", std::string(raft::kStepDownNames[i])}});
-  MetricFamily& proposals = page.Add("varve_raft_proposals_total", MetricType::Counter,
-                                     "Proposals to partitions led here, by result.");
-  const auto add = [&](uint64_t count, const char* result) {
-    MetricFamilies::AddCounter(proposals, static_cast<double>(count), {{"result", result}});
-  };
-  add(totals.proposals_committed, "committed");
-  add(totals.proposals_refused, "refused");
-  add(totals.proposals_lost, "lost");
-  add(totals.proposals_unknown, "unknown");
+    steps.Add(totals.step_downs[i], {{"cause", std::string(raft::kStepDownNames[i])}});
+  const auto proposals =
+      page.Counters("varve_raft_proposals_total", "Proposals to partitions led here, by result.");
+  proposals.Add(totals.proposals_committed, {{"result", "committed"}});
+  proposals.Add(totals.proposals_refused, {{"result", "refused"}});
+  proposals.Add(totals.proposals_lost, {{"result", "lost"}});
+  proposals.Add(totals.proposals_unknown, {{"result", "unknown"}});
   page.Counter("varve_raft_rejected_appends_total",
                "Appends that a follower rejected because its log differs or is shorter.",
                totals.rejected_appends);
@@ -180,31 +173,29 @@ void AddRaft(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
 void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   AddLinkCounts(page, broker.links);
   const auto add = [&](const char* name, const char* help, auto value) {
-    MetricFamily& family = page.Add(name, MetricType::Gauge, help);
+    const auto family = page.Gauges(name, help);
     for (const MetricsInput::PeerRow& peer : broker.peers)
-      MetricFamilies::AddGauge(family, value(peer), {{"peer", StrCat(peer.node)}});
+      family.Add(value(peer), {{"peer", StrCat(peer.node)}});
   };
   using Row = MetricsInput::PeerRow;
   add("varve_peer_live", "1 while heartbeats from the peer arrive.",
-      [](const Row& peer) { return peer.live ? 1.0 : 0.0; });
+      [](const Row& peer) { return peer.live; });
   add("varve_peer_clock_ahead_seconds", "How far the peer's clock is ahead of this broker's.",
       [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
   add("varve_peer_waiting_bytes", "Bytes of entries queued for the peer.",
-      [](const Row& peer) { return static_cast<double>(peer.waiting_bytes); });
-  MetricFamily& silence =
-      page.Add("varve_peer_silence_seconds", MetricType::Gauge,
-               "Time since the peer's last heartbeat; absent before the first.");
+      [](const Row& peer) { return peer.waiting_bytes; });
+  const auto silence =
+      page.Gauges("varve_peer_silence_seconds",
+                  "Time since the peer's last heartbeat; absent before the first.");
   for (const Row& peer : broker.peers)
     if (peer.silence)
-      MetricFamilies::AddGauge(silence, static_cast<double>(*peer.silence) / kNanosPerSecond,
-                               {{"peer", StrCat(peer.node)}});
-  MetricFamily& lanes = page.Add("varve_peer_lane_up", MetricType::Gauge,
+      silence.Add(static_cast<double>(*peer.silence) / kNanosPerSecond,
+                  {{"peer", StrCat(peer.node)}});
+  const auto lanes = page.Gauges("varve_peer_lane_up",
                                  "1 while the connection to the peer is up, for each channel.");
   for (const Row& peer : broker.peers) {
-    MetricFamilies::AddGauge(lanes, peer.control_up ? 1 : 0,
-                             {{"peer", StrCat(peer.node)}, {"lane", "control"}});
-    MetricFamilies::AddGauge(lanes, peer.bulk_up ? 1 : 0,
-                             {{"peer", StrCat(peer.node)}, {"lane", "bulk"}});
+    lanes.Add(peer.control_up, {{"peer", StrCat(peer.node)}, {"lane", "control"}});
+    lanes.Add(peer.bulk_up, {{"peer", StrCat(peer.node)}, {"lane", "bulk"}});
   }
 }
 

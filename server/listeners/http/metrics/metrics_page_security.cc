@@ -1,4 +1,5 @@
-#include "server/listeners/http/metrics/metrics_page_security.h"
+#include "server/listeners/http/metrics/metric_families.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 
 namespace varve::server {
 
@@ -16,10 +17,8 @@ void AddSecurity(MetricFamilies& page, const SecurityMetrics& metrics) {
                metrics.denials.value());
   page.Counter("varve_quota_throttled_requests_total", "Transfers that exceeded a byte quota.",
                metrics.throttled_requests.value());
-  MetricFamilies::AddCounter(
-      page.Add("varve_quota_throttle_seconds_total", prometheus::MetricType::Counter,
-               "Sum of the pauses that byte quotas imposed."),
-      static_cast<double>(metrics.throttle_milliseconds.value()) / 1e3, {});
+  page.Counter("varve_quota_throttle_seconds_total", "Sum of the pauses that byte quotas imposed.",
+               static_cast<double>(metrics.throttle_milliseconds.value()) / 1e3);
   page.Counter("varve_quota_refused_connections_total",
                "Connections refused by a user's connection quota.",
                metrics.refused_connections.value());

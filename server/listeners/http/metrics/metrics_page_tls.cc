@@ -1,14 +1,13 @@
-#include "server/listeners/http/metrics/metrics_page_tls.h"
+#include "server/listeners/http/metrics/metric_families.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 
 namespace varve::server {
 
 void AddTls(MetricFamilies& page, const TlsReport& report) {
-  auto& expiry = page.Add("varve_tls_expiry_timestamp_seconds", prometheus::MetricType::Gauge,
-                          "Unix time at which the certificate in use, or its CA, expires.");
-  MetricFamilies::AddGauge(expiry, static_cast<double>(report.certificate_expiry),
-                           {{"file", "cert"}});
-  if (report.ca_expiry != 0)
-    MetricFamilies::AddGauge(expiry, static_cast<double>(report.ca_expiry), {{"file", "ca"}});
+  const auto expiry = page.Gauges("varve_tls_expiry_timestamp_seconds",
+                                  "Unix time at which the certificate in use, or its CA, expires.");
+  expiry.Add(report.certificate_expiry, {{"file", "cert"}});
+  if (report.ca_expiry != 0) expiry.Add(report.ca_expiry, {{"file", "ca"}});
   page.Gauge("varve_tls_reload_failed",
              "1 while the TLS files on disk are not valid and the previous ones are in use.",
              report.reload_error.empty() ? 0 : 1);
