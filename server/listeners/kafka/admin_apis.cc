@@ -28,14 +28,4 @@ std::vector<NodeId> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids) {
   return nodes;
 }
 
-void AddAdminApis(ApiTable& table) {
-  AddTopicAdminApis(table);
-  AddConfigApis(table);
-  AddReplicaAdminApis(table);
-  AddClusterAdminApis(table);
-  AddAclApis(table);
-  AddUserApis(table);
-  AddQuotaApis(table);
-}
-
 }  // namespace varve::server::kafka

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_LISTENERS_KAFKA_ADMIN_APIS_H_
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -14,14 +13,6 @@
 #include "server/listeners/kafka/api_table.h"
 
 namespace varve::server::kafka {
-
-void AddTopicAdminApis(ApiTable& table);    // topic_admin_apis.cc
-void AddConfigApis(ApiTable& table);        // config_apis.cc
-void AddReplicaAdminApis(ApiTable& table);  // replica_admin_apis.cc
-void AddClusterAdminApis(ApiTable& table);  // cluster_admin_apis.cc
-void AddAclApis(ApiTable& table);           // acl_apis.cc
-void AddUserApis(ApiTable& table);          // user_apis.cc
-void AddQuotaApis(ApiTable& table);         // quota_apis.cc
 
 // Kafka's sources of a setting's value.
 inline constexpr int8_t kTopicConfigSource = 1;

@@ -28,13 +28,13 @@ void ApiTable::AddRow(Row row) {
 const ApiTable& AllApis() {
   static const ApiTable* const kTable = [] {
     auto* table = new ApiTable;
-    AddDiscoveryApis(*table);
-    AddSaslApis(*table);
-    AddRecordApis(*table);
-    AddTransactionApis(*table);
-    AddGroupApis(*table);
-    AddShareApis(*table);
-    AddAdminApis(*table);
+    for (const auto add :
+         {AddDiscoveryApis,    AddMetadataApis,    AddSaslApis,        AddProduceApi,
+          AddFetchApi,         AddLogOffsetApis,   AddTransactionApis, AddTransactionAdminApis,
+          AddGroupApis,        AddGroupOffsetApis, AddGroupAdminApis,  AddShareFetchApis,
+          AddShareOffsetApis,  AddTopicAdminApis,  AddConfigApis,      AddReplicaAdminApis,
+          AddClusterAdminApis, AddAclApis,         AddUserApis,        AddQuotaApis})
+      add(*table);
     return table;
   }();
   return *kTable;

@@ -61,14 +61,27 @@ class ApiTable {
   std::vector<Feature> features_;
 };
 
-// Each area registers its handlers in a file of its own.
-void AddDiscoveryApis(ApiTable& table);    // discovery_apis.cc
-void AddSaslApis(ApiTable& table);         // sasl_apis.cc
-void AddRecordApis(ApiTable& table);       // record_apis.cc
-void AddTransactionApis(ApiTable& table);  // transaction_apis.cc
-void AddGroupApis(ApiTable& table);        // group_apis.cc
-void AddShareApis(ApiTable& table);        // share/share_apis.cc
-void AddAdminApis(ApiTable& table);        // admin_apis.cc
+// Each area registers its handlers in the file of its name, such as discovery_apis.cc.
+void AddDiscoveryApis(ApiTable& table);
+void AddMetadataApis(ApiTable& table);
+void AddSaslApis(ApiTable& table);
+void AddProduceApi(ApiTable& table);
+void AddFetchApi(ApiTable& table);
+void AddLogOffsetApis(ApiTable& table);
+void AddTransactionApis(ApiTable& table);
+void AddTransactionAdminApis(ApiTable& table);
+void AddGroupApis(ApiTable& table);
+void AddGroupOffsetApis(ApiTable& table);
+void AddGroupAdminApis(ApiTable& table);
+void AddShareFetchApis(ApiTable& table);
+void AddShareOffsetApis(ApiTable& table);
+void AddTopicAdminApis(ApiTable& table);
+void AddConfigApis(ApiTable& table);
+void AddReplicaAdminApis(ApiTable& table);
+void AddClusterAdminApis(ApiTable& table);
+void AddAclApis(ApiTable& table);
+void AddUserApis(ApiTable& table);
+void AddQuotaApis(ApiTable& table);
 
 // The table with all areas. It is never destroyed.
 const ApiTable& AllApis();

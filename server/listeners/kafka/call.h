@@ -14,7 +14,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "common/base/check.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
@@ -163,6 +162,9 @@ class Call : public std::enable_shared_from_this<Call> {
   bool ended_ = false;
 };
 using CallPtr = std::shared_ptr<Call>;
+
+// A negative index becomes a partition that no topic has.
+inline PartitionId PartitionAt(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
 
 // Runs `start(i, done)` for each i below `count`, and `finish` when every `done` has been called.
 // It serves requests that need one service call per item. At most 64 items are in flight at once.

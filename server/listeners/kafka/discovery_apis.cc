@@ -9,7 +9,6 @@
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/client_redirect.h"
 #include "server/listeners/kafka/endpoints.h"
-#include "server/listeners/kafka/metadata_api.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
 #include "server/listeners/kafka/wire/api_versions.h"
 #include "server/listeners/kafka/wire/find_coordinator.h"
@@ -125,7 +124,6 @@ void AddDiscoveryApis(ApiTable& table) {
         HandleApiVersions(table, *call, request);
       });
   table.Add<wire::FindCoordinatorRequest>(0, 6, HandleFindCoordinator);
-  AddMetadataApis(table);
 }
 
 }  // namespace varve::server::kafka

@@ -1,7 +1,6 @@
 // Kafka's Fetch: one call of BrokerService::Fetch for all partitions of the request or its session.
 #include <algorithm>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -134,7 +133,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
         failed_ = true;
         continue;
       }
-      slots_.push_back({{topic.summary.name, PartitionId(static_cast<uint32_t>(asked.partition)),
+      slots_.push_back({{topic.summary.name, PartitionAt(asked.partition),
                          Offset(asked.fetch_offset), FetchByteLimit(asked.partition_max_bytes),
                          Term(static_cast<uint64_t>(std::max(asked.last_fetched_epoch, 0)))},
                         asked.current_leader_epoch,

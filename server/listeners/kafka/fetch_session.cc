@@ -1,7 +1,6 @@
 #include "server/listeners/kafka/fetch_session.h"
 
 #include <utility>
-#include <vector>
 
 #include "common/base/limits.h"
 

@@ -6,7 +6,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -14,8 +13,8 @@
 #include "common/base/strings.h"
 #include "server/api/group_service.h"
 #include "server/groups/consumer_blobs.h"
+#include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
-#include "server/listeners/kafka/group_apis.h"
 #include "server/listeners/kafka/wire/consumer_group_describe.h"
 #include "server/listeners/kafka/wire/delete_groups.h"
 #include "server/listeners/kafka/wire/describe_groups.h"
@@ -78,24 +77,18 @@ void AskEachGroup(const CallPtr& call, std::vector<std::string> names,
                   std::vector<Entry> Response::*entries,
                   void (GroupService::*method)(RequestContext, Request, Reply<Answer>),
                   Request prototype, Fill fill) {
-  auto response = std::make_shared<Response>();
-  std::set<std::string_view> seen;
-  for (const std::string& name : names)
-    if (seen.insert(name).second) ((*response).*entries).emplace_back().group_id = name;
-  ForEachItem(((*response).*entries).size(),
-              [=](size_t i, Task done) {
-                Entry* entry = &((*response).*entries)[i];
-                Request request = prototype;
-                request.group = entry->group_id;
-                (call->services().groups.*method)(
-                    call->Context(), std::move(request),
-                    call->Then([response, entry, fill,
-                                done = std::move(done)](absl::StatusOr<Answer> reply) mutable {
-                      fill(std::move(reply), entry);
-                      done();
-                    }));
-              },
-              [call, response] { call->Respond(std::move(*response)); });
+  RemoveRepeated(&names, [](const std::string& name) { return name; });
+  const auto run = [=](const std::string& name, Entry* entry, Task done) {
+    Request request = prototype;
+    request.group = entry->group_id = name;
+    auto answered = [entry, fill, done = std::move(done)](absl::StatusOr<Answer> reply) mutable {
+      fill(std::move(reply), entry);
+      done();
+    };
+    (call->services().groups.*method)(call->Context(), std::move(request),
+                                      call->Then(std::move(answered)));
+  };
+  RespondPerItem(call, std::move(names), entries, run);
 }
 
 // --- ListGroups

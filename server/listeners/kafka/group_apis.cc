@@ -1,18 +1,17 @@
-// The Kafka APIs of group members: the four of the classic protocol, and ConsumerGroupHeartbeat.
-#include "server/listeners/kafka/group_apis.h"
-
-#include <optional>
-#include <set>
+// The Kafka APIs of group members: the four of the classic protocol, and the heartbeats of consumer
+// and share groups.
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "server/api/kafka_group_service.h"
+#include "server/api/share_group_service.h"
 #include "server/groups/group_limits.h"
+#include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/wire/consumer_group_heartbeat.h"
 #include "server/listeners/kafka/wire/heartbeat.h"
 #include "server/listeners/kafka/wire/join_group.h"
 #include "server/listeners/kafka/wire/leave_group.h"
+#include "server/listeners/kafka/wire/share_group_heartbeat.h"
 #include "server/listeners/kafka/wire/sync_group.h"
 
 namespace varve::server::kafka {
@@ -122,41 +121,46 @@ void HandleLeaveGroup(const CallPtr& call, wire::LeaveGroupRequest request) {
       }));
 }
 
-ConsumerHeartbeatRequest ConsumerHeartbeatOf(const Call& call,
-                                             wire::ConsumerGroupHeartbeatRequest request) {
+// The fields that the heartbeats of both types of group have.
+ConsumerHeartbeatRequest TakeHeartbeat(const Call& call, auto& request) {
   ConsumerHeartbeatRequest beat;
   beat.group = std::move(request.group_id);
-  beat.id = {std::move(request.member_id), request.instance_id.value_or("")};
+  beat.id.member = std::move(request.member_id);
   beat.epoch = request.member_epoch;
   beat.client_host = call.client_host();
   beat.rack = std::move(request.rack_id);
-  if (request.rebalance_timeout_ms >= 0)
-    beat.rebalance_timeout = request.rebalance_timeout_ms * kMillisecond;
   if (const auto& names = request.subscribed_topic_names)
     beat.topics.emplace(names->begin(), names->end());
+  return beat;
+}
+
+ConsumerHeartbeatRequest ConsumerHeartbeatOf(const Call& call,
+                                             wire::ConsumerGroupHeartbeatRequest request) {
+  ConsumerHeartbeatRequest beat = TakeHeartbeat(call, request);
+  beat.id.instance = request.instance_id.value_or("");
+  if (request.rebalance_timeout_ms >= 0)
+    beat.rebalance_timeout = request.rebalance_timeout_ms * kMillisecond;
   beat.pattern = std::move(request.subscribed_topic_regex);
   beat.assignor = std::move(request.server_assignor);
   if (!request.topic_partitions) return beat;
   beat.owned.emplace();
   for (const auto& topic : *request.topic_partitions)
     for (const int32_t partition : topic.partitions)
-      beat.owned->insert({topic.topic_id, PartitionId(static_cast<uint32_t>(partition))});
+      beat.owned->insert({topic.topic_id, PartitionAt(partition)});
   return beat;
 }
 
-wire::ConsumerGroupHeartbeatResponse ConsumerHeartbeatResponseOf(
-    const Call& call, absl::StatusOr<ConsumerHeartbeatReply> reply) {
-  wire::ConsumerGroupHeartbeatResponse response;
-  response.error_code = call.Error(
-      reply.status(), {{Reason::INCONSISTENT_GROUP_PROTOCOL, ErrorCode::GROUP_ID_NOT_FOUND},
-                       {Reason::INVALID_GROUP_NAME, ErrorCode::INVALID_REQUEST}});
+template <class Response>
+Response HeartbeatResponseOf(ErrorCode code, absl::StatusOr<ConsumerHeartbeatReply> reply) {
+  Response response;
+  response.error_code = code;
   response.error_message = ErrorMessage(reply.status());
   if (!reply.ok()) return response;
   response.member_id = std::move(reply->member);
   response.member_epoch = reply->epoch;
   response.heartbeat_interval_ms = static_cast<int32_t>(reply->heartbeat_interval / kMillisecond);
   if (!reply->assignment) return response;
-  response.assignment = wire::ConsumerGroupHeartbeatResponse::Assignment{};
+  response.assignment = typename Response::Assignment{};
   auto& topics = response.assignment->topic_partitions;
   for (const TopicPartition& partition : *reply->assignment) {
     if (topics.empty() || topics.back().topic_id != partition.topic)
@@ -171,7 +175,24 @@ void HandleConsumerGroupHeartbeat(const CallPtr& call,
   call->services().groups.kafka().ConsumerHeartbeat(
       call->Context(), ConsumerHeartbeatOf(*call, std::move(request)),
       call->Then([call](absl::StatusOr<ConsumerHeartbeatReply> reply) {
-        call->Respond(ConsumerHeartbeatResponseOf(*call, std::move(reply)));
+        const ErrorCode code = call->Error(
+            reply.status(), {{Reason::INCONSISTENT_GROUP_PROTOCOL, ErrorCode::GROUP_ID_NOT_FOUND},
+                             {Reason::INVALID_GROUP_NAME, ErrorCode::INVALID_REQUEST}});
+        call->Respond(
+            HeartbeatResponseOf<wire::ConsumerGroupHeartbeatResponse>(code, std::move(reply)));
+      }));
+}
+
+void HandleShareGroupHeartbeat(const CallPtr& call, wire::ShareGroupHeartbeatRequest request) {
+  ConsumerHeartbeatRequest beat = TakeHeartbeat(*call, request);
+  beat.max_share_members = call->options().share_group_max_size;
+  call->services().groups.share().Heartbeat(
+      call->Context(), std::move(beat),
+      call->Then([call](absl::StatusOr<ConsumerHeartbeatReply> reply) {
+        const ErrorCode code =
+            call->Error(reply.status(), {{Reason::INVALID_GROUP_NAME, ErrorCode::INVALID_REQUEST}});
+        call->Respond(
+            HeartbeatResponseOf<wire::ShareGroupHeartbeatResponse>(code, std::move(reply)));
       }));
 }
 
@@ -183,8 +204,7 @@ void AddGroupApis(ApiTable& table) {
   table.Add<wire::HeartbeatRequest>(0, 4, HandleClassicHeartbeat);
   table.Add<wire::LeaveGroupRequest>(0, 5, HandleLeaveGroup);
   table.Add<wire::ConsumerGroupHeartbeatRequest>(0, 1, HandleConsumerGroupHeartbeat);
-  AddGroupOffsetApis(table);
-  AddGroupAdminApis(table);
+  table.Add<wire::ShareGroupHeartbeatRequest>(1, 1, HandleShareGroupHeartbeat);
 }
 
 }  // namespace varve::server::kafka

@@ -1,16 +1,14 @@
 // The Kafka APIs for committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete.
 #include <algorithm>
 #include <iterator>
-#include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/base/limits.h"
 #include "server/api/kafka_group_service.h"
-#include "server/listeners/kafka/group_apis.h"
+#include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/wire/offset_commit.h"
 #include "server/listeners/kafka/wire/offset_delete.h"
 #include "server/listeners/kafka/wire/offset_fetch.h"
@@ -25,8 +23,6 @@ std::string BoundedTopicName(const std::string& name) {
   return name.substr(0, limits::kMaxTopicNameBytes + 1);
 }
 
-PartitionId OffsetPartitionOf(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
-
 // Kafka's unknown leader epoch is -1, and varve's is 0.
 uint32_t StoredLeaderEpoch(int32_t epoch) {
   return epoch == 0 ? kKafkaLeaderEpochZero : static_cast<uint32_t>(std::max(0, epoch));
@@ -37,17 +33,19 @@ std::vector<CommitOffsetsRequest::Item> CommitItemsOf(Topics& topics) {
   std::vector<CommitOffsetsRequest::Item> items;
   for (auto& topic : topics)
     for (auto& one : topic.partitions)
-      items.push_back({BoundedTopicName(topic.name), std::nullopt,
-                       OffsetPartitionOf(one.partition_index), Offset(one.committed_offset),
-                       std::move(one.committed_metadata).value_or(""),
+      items.push_back({BoundedTopicName(topic.name), std::nullopt, PartitionAt(one.partition_index),
+                       Offset(one.committed_offset), std::move(one.committed_metadata).value_or(""),
                        StoredLeaderEpoch(one.committed_leader_epoch)});
   return items;
 }
 
+using ToErrorCode = ErrorCode (*)(const Call&, const absl::Status&);
+
 // Lists every partition of the request, with its own error or that of the whole call.
-template <class Response, class Topics, class ToCode>
-Response PerPartitionResponse(Topics topics, const absl::StatusOr<CommitOffsetsReply>& reply,
-                              ToCode to_code) {
+template <class Response, class Topics>
+Response PerPartitionResponse(const Call& call, Topics topics,
+                              const absl::StatusOr<CommitOffsetsReply>& reply,
+                              ToErrorCode to_code) {
   Response response;
   size_t next = 0;
   for (auto& topic : topics) {
@@ -56,7 +54,7 @@ Response PerPartitionResponse(Topics topics, const absl::StatusOr<CommitOffsetsR
     for (const auto& one : topic.partitions)
       out.partitions.push_back(
           {one.partition_index,
-           to_code(reply.ok() ? reply->results[next++].status : reply.status())});
+           to_code(call, reply.ok() ? reply->results[next++].status : reply.status())});
   }
   return response;
 }
@@ -90,27 +88,35 @@ bool MayUseGroup(const Call& call, Operation operation, const std::string& group
   return call.Allows(operation, {Resource::Kind::kGroup, group});
 }
 
-void HandleOffsetCommit(const CallPtr& call, wire::OffsetCommitRequest request) {
-  auto denied = TakeDeniedTopics(*call, MayUseGroup(*call, Operation::kRead, request.group_id),
-                                 &request.topics);
+// `commit` has the fields that only one of the two requests has.
+template <class Request>
+void CommitAllowedOffsets(const CallPtr& call, Request request, bool request_allowed,
+                          KafkaCommitRequest commit, ToErrorCode to_code) {
+  using Response = typename Request::Response;
+  auto denied = TakeDeniedTopics(*call, request_allowed, &request.topics);
   if (request.topics.empty() && !denied.empty())
-    return call->Respond(WithDeniedTopics(denied, wire::OffsetCommitResponse{}));
-  KafkaCommitRequest commit;
+    return call->Respond(WithDeniedTopics(denied, Response{}));
   commit.group = std::move(request.group_id);
   commit.id = {std::move(request.member_id), request.group_instance_id.value_or("")};
-  commit.generation = request.generation_id_or_member_epoch;
   commit.offsets = CommitItemsOf(request.topics);
   call->services().groups.kafka().CommitOffsets(
       call->Context(), std::move(commit),
-      call->Then([call, denied = std::move(denied), topics = std::move(request.topics)](
+      call->Then([call, to_code, denied = std::move(denied), topics = std::move(request.topics)](
                      const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
         call->Respond(WithDeniedTopics(
-            denied, PerPartitionResponse<wire::OffsetCommitResponse>(
-                        std::move(topics), reply, [&call](const absl::Status& status) {
-                          return call->Error(status, {{Reason::REQUEST_TOO_LARGE,
-                                                       ErrorCode::INVALID_COMMIT_OFFSET_SIZE}});
-                        })));
+            denied, PerPartitionResponse<Response>(*call, std::move(topics), reply, to_code)));
       }));
+}
+
+ErrorCode OffsetCommitError(const Call& call, const absl::Status& status) {
+  return call.Error(status, {{Reason::REQUEST_TOO_LARGE, ErrorCode::INVALID_COMMIT_OFFSET_SIZE}});
+}
+
+void HandleOffsetCommit(const CallPtr& call, wire::OffsetCommitRequest request) {
+  const bool allowed = MayUseGroup(*call, Operation::kRead, request.group_id);
+  KafkaCommitRequest commit;
+  commit.generation = request.generation_id_or_member_epoch;
+  CommitAllowedOffsets(call, std::move(request), allowed, std::move(commit), OffsetCommitError);
 }
 
 // Every client retries COORDINATOR_LOAD_IN_PROGRESS from this API; not all of them retry
@@ -132,27 +138,12 @@ void HandleTxnOffsetCommit(const CallPtr& call, wire::TxnOffsetCommitRequest req
   const bool allowed =
       MayUseGroup(*call, Operation::kRead, request.group_id) &&
       call->Allows(Operation::kWrite, {Resource::Kind::kTransactionalId, request.transactional_id});
-  auto denied = TakeDeniedTopics(*call, allowed, &request.topics);
-  if (request.topics.empty() && !denied.empty())
-    return call->Respond(WithDeniedTopics(denied, wire::TxnOffsetCommitResponse{}));
   KafkaCommitRequest commit;
-  commit.group = std::move(request.group_id);
-  commit.id = {std::move(request.member_id), request.group_instance_id.value_or("")};
   commit.generation = request.generation_id;
-  commit.offsets = CommitItemsOf(request.topics);
   commit.transaction = OffsetTransaction{std::move(request.transactional_id),
                                          {request.producer_id, request.producer_epoch}};
   commit.joins_transaction = call->version() >= 5;
-  call->services().groups.kafka().CommitOffsets(
-      call->Context(), std::move(commit),
-      call->Then([call, denied = std::move(denied), topics = std::move(request.topics)](
-                     const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
-        call->Respond(WithDeniedTopics(
-            denied, PerPartitionResponse<wire::TxnOffsetCommitResponse>(
-                        std::move(topics), reply, [&call](const absl::Status& status) {
-                          return TxnOffsetCommitError(*call, status);
-                        })));
-      }));
+  CommitAllowedOffsets(call, std::move(request), allowed, std::move(commit), TxnOffsetCommitError);
 }
 
 void HandleOffsetDelete(const CallPtr& call, wire::OffsetDeleteRequest request) {
@@ -166,7 +157,7 @@ void HandleOffsetDelete(const CallPtr& call, wire::OffsetDeleteRequest request) 
   for (const auto& topic : request.topics) {
     deletion.topics.push_back({BoundedTopicName(topic.name), std::nullopt, {}});
     for (const auto& one : topic.partitions)
-      deletion.topics.back().partitions.push_back(OffsetPartitionOf(one.partition_index));
+      deletion.topics.back().partitions.push_back(PartitionAt(one.partition_index));
   }
   call->services().groups.kafka().DeleteOffsets(
       call->Context(), std::move(deletion),
@@ -174,8 +165,8 @@ void HandleOffsetDelete(const CallPtr& call, wire::OffsetDeleteRequest request) 
                      const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
         if (!reply.ok()) topics.clear();
         auto response = PerPartitionResponse<wire::OffsetDeleteResponse>(
-            std::move(topics), reply,
-            [&call](const absl::Status& status) { return call->Error(status); });
+            *call, std::move(topics), reply,
+            [](const Call& asked, const absl::Status& status) { return asked.Error(status); });
         response.error_code = call->Error(reply.status());
         call->Respond(WithDeniedTopics(denied, std::move(response)));
       }));
@@ -191,7 +182,7 @@ KafkaFetchOffsetsRequest FetchOffsetsRequestOf(const Group& group, bool require_
   for (const auto& topic : *group.topics) {
     fetch.topics->push_back({BoundedTopicName(topic.name), std::nullopt, {}});
     for (const int32_t index : topic.partition_indexes)
-      fetch.topics->back().partitions.push_back(OffsetPartitionOf(index));
+      fetch.topics->back().partitions.push_back(PartitionAt(index));
   }
   return fetch;
 }
@@ -250,28 +241,19 @@ void FetchOffsetsOfOneGroup(const CallPtr& call, wire::OffsetFetchRequest reques
 // A group that is named twice is answered once.
 void HandleOffsetFetch(const CallPtr& call, wire::OffsetFetchRequest request) {
   if (call->version() < 8) return FetchOffsetsOfOneGroup(call, std::move(request));
-  auto fetches = std::make_shared<std::vector<KafkaFetchOffsetsRequest>>();
-  auto response = std::make_shared<wire::OffsetFetchResponse>();
-  std::set<std::string_view> seen;
-  for (auto& group : request.groups) {
-    if (!seen.insert(group.group_id).second) continue;
-    response->groups.emplace_back().group_id = group.group_id;
-    AddFailedFetches(TakeDeniedFetches(*call, &group), ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                     &response->groups.back());
-    fetches->push_back(FetchOffsetsRequestOf(group, request.require_stable));
-  }
-  ForEachItem(
-      fetches->size(),
-      [call, fetches, response](size_t i, Task done) {
-        call->services().groups.kafka().FetchOffsets(
-            call->Context(), std::move((*fetches)[i]),
-            call->Then([call, response, i,
-                        done = std::move(done)](absl::StatusOr<FetchOffsetsReply> reply) mutable {
-              AddFetchedOffsets(*call, std::move(reply), &response->groups[i]);
+  RemoveRepeated(&request.groups, [](const auto& group) { return group.group_id; });
+  const auto run = [call, stable = request.require_stable](auto& group, auto* out, Task done) {
+    out->group_id = group.group_id;
+    AddFailedFetches(TakeDeniedFetches(*call, &group), ErrorCode::TOPIC_AUTHORIZATION_FAILED, out);
+    call->services().groups.kafka().FetchOffsets(
+        call->Context(), FetchOffsetsRequestOf(group, stable),
+        call->Then(
+            [call, out, done = std::move(done)](absl::StatusOr<FetchOffsetsReply> reply) mutable {
+              AddFetchedOffsets(*call, std::move(reply), out);
               done();
             }));
-      },
-      [call, response] { call->Respond(std::move(*response)); });
+  };
+  RespondPerItem(call, std::move(request.groups), &wire::OffsetFetchResponse::groups, run);
 }
 
 }  // namespace

@@ -69,7 +69,7 @@ constexpr int64_t kLatestTieredOffset = -5;
 constexpr int64_t kEarliestPendingUploadOffset = -6;
 
 ListOffsetsItem ItemForTimestamp(const std::string& topic, int32_t partition, int64_t timestamp) {
-  ListOffsetsItem item{topic, PartitionId(static_cast<uint32_t>(partition)), StartPosition{}};
+  ListOffsetsItem item{topic, PartitionAt(partition), StartPosition{}};
   if (timestamp == kLatestOffset) item.position = EndPosition{};
   if (timestamp == kMaxTimestampOffset) item.query = MaxTimestampQuery{};
   if (timestamp == kEarliestLocalOffset) item.query = TierQuery::kLocalStart;
@@ -149,8 +149,7 @@ void HandleOffsetForLeaderEpoch(const CallPtr& call,
       out.partition = asked.partition;
       out.error_code = topic.ErrorOf(asked.partition);
       if (out.error_code != ErrorCode::NONE) continue;
-      ListOffsetsItem item{data.topic, PartitionId(static_cast<uint32_t>(asked.partition)),
-                           StartPosition{}};
+      ListOffsetsItem item{data.topic, PartitionAt(asked.partition), StartPosition{}};
       if (asked.leader_epoch >= 0)
         item.query = EpochEndQuery{Term(static_cast<uint64_t>(asked.leader_epoch))};
       batch->Add(std::move(item), [call, asked, &out](const ListOffsetsResult& result) {
@@ -180,8 +179,7 @@ void HandleDeleteRecords(const CallPtr& call, const wire::DeleteRecordsRequest& 
       out.low_watermark = -1;
       out.error_code = topic.ErrorOf(asked.partition_index);
       if (out.error_code != ErrorCode::NONE) continue;
-      DeleteRecordsItem item{data.name, PartitionId(static_cast<uint32_t>(asked.partition_index)),
-                             std::nullopt};
+      DeleteRecordsItem item{data.name, PartitionAt(asked.partition_index), std::nullopt};
       if (asked.offset != kLatestOffset) item.before = Offset(asked.offset);
       batch->Add(std::move(item), [call, &out](const DeleteRecordsResult& result) {
         out.error_code = PartitionError(*call, result.status, /*knows_storage_error=*/true);

@@ -1,5 +1,4 @@
-#include "server/listeners/kafka/metadata_api.h"
-
+// The Kafka APIs that describe the cluster's brokers and topics.
 #include <algorithm>
 #include <map>
 #include <memory>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "server/api/broker_service.h"
+#include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/client_redirect.h"
 #include "server/listeners/kafka/endpoints.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
@@ -143,9 +143,7 @@ PendingTopics TopicsToCreate(const Call& call, const wire::MetadataRequest& requ
 
 void HandleMetadata(const CallPtr& call, wire::MetadataRequest request) {
   // Closing makes the client ask another broker, which no error code of Metadata does.
-  if (const absl::Status admitted = call->services().topology.Admit(call->Context());
-      !admitted.ok())
-    return call->CloseConnection(admitted);
+  if (!AdmitLookUp(*call)) return;
   const auto pending = std::make_shared<PendingTopics>(TopicsToCreate(*call, request));
   std::vector<std::string> names;
   for (const auto& entry : *pending)
@@ -168,9 +166,7 @@ void HandleMetadata(const CallPtr& call, wire::MetadataRequest request) {
 }
 
 void HandleDescribeCluster(const CallPtr& call, const wire::DescribeClusterRequest& request) {
-  if (const absl::Status admitted = call->services().topology.Admit(call->Context());
-      !admitted.ok())
-    return call->CloseConnection(admitted);
+  if (!AdmitLookUp(*call)) return;
   wire::DescribeClusterResponse response;
   if (request.endpoint_type != response.endpoint_type) {
     response.error_code = ErrorCode::MISMATCHED_ENDPOINT_TYPE;
@@ -216,8 +212,7 @@ void HandleDescribeTopicPartitions(const CallPtr& call,
                                    const wire::DescribeTopicPartitionsRequest& request) {
   constexpr int32_t kMaxPartitionsPerPage = 2000;
   const Topology& topology = call->services().topology;
-  if (const absl::Status admitted = topology.Admit(call->Context()); !admitted.ok())
-    return call->CloseConnection(admitted);
+  if (!AdmitLookUp(*call)) return;
   std::set<std::string> names;
   for (const auto& wanted : request.topics) names.insert(wanted.name);
   const auto cursor = request.cursor.value_or(wire::DescribeTopicPartitionsRequest::Cursor{});

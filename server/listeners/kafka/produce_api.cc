@@ -69,7 +69,7 @@ std::optional<ProducePipeline::SequencedBatch> SequenceOf(
   const auto& id = data.topic_id.bytes;
   return ProducePipeline::SequencedBatch{
       data.topic_id.empty() ? data.name : std::string(id.begin(), id.end()),
-      PartitionId(static_cast<uint32_t>(partition)),
+      PartitionAt(partition),
       {batch.producer_id(), batch.producer_epoch()},
       batch.base_sequence()};
 }
@@ -102,8 +102,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
             partition.records.chunks.empty() ? 0 : partition.records.chunks.front().size();
         received += bytes;
         if (topic.ErrorOf(partition.index) == ErrorCode::NONE && bytes <= limits::kMaxBatchBytes)
-          claim_->Add({topic.summary.id, PartitionId(static_cast<uint32_t>(partition.index))},
-                      bytes);
+          claim_->Add({topic.summary.id, PartitionAt(partition.index)}, bytes);
       }
     }
     const Nanos debt = call_->CountAgainstQuota(Traffic::kProduceAhead, received);
@@ -166,7 +165,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       if (batch->is_transactional())
         produce.transactional_id = request.transactional_id.value_or("");
       ProduceItem& item = produce.items.emplace_back();
-      item.partition = PartitionId(static_cast<uint32_t>(out.index));
+      item.partition = PartitionAt(out.index);
       item.data = FrameBuffer::Copy(batch->bytes());
       item.may_resume = sequenced && pipeline_->BeginBatch(*sequenced);
       // With KIP-890 every transaction has its own epoch, so it starts at sequence 0.

@@ -5,7 +5,6 @@
 #include <set>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "common/base/text.h"
 #include "server/api/security_service.h"

@@ -13,12 +13,6 @@ NamedTopic MissingTopic(const Call& call, ErrorCode error) {
 
 }  // namespace
 
-void AddRecordApis(ApiTable& table) {
-  AddProduceApi(table);
-  AddFetchApi(table);
-  AddLogOffsetApis(table);
-}
-
 ErrorCode NamedTopic::ErrorOf(int32_t partition) const {
   if (error != ErrorCode::NONE) return error;
   const bool exists = partition >= 0 && static_cast<uint32_t>(partition) < summary.partitions;
@@ -59,7 +53,7 @@ std::optional<PartitionRoute> LeaderHints::Find(const std::string& topic, int32_
   if (error != ErrorCode::NOT_LEADER_OR_FOLLOWER && error != ErrorCode::FENCED_LEADER_EPOCH)
     return std::nullopt;
   std::optional<PartitionRoute> route =
-      call_.services().topology.Route(topic, PartitionId(static_cast<uint32_t>(partition)));
+      call_.services().topology.Route(topic, PartitionAt(partition));
   if (!endpoints_) endpoints_.emplace(call_);
   if (!route || !endpoints_->reachable().contains(route->leader)) return std::nullopt;
   named_.insert(route->leader);

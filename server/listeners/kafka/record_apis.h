@@ -7,17 +7,12 @@
 #include <set>
 #include <string>
 
-#include "absl/status/statusor.h"
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/endpoints.h"
 
 namespace varve::server::kafka {
-
-void AddProduceApi(ApiTable& table);     // produce_api.cc
-void AddFetchApi(ApiTable& table);       // fetch_api.cc
-void AddLogOffsetApis(ApiTable& table);  // log_offset_apis.cc
 
 // A topic that a request names, or the error for all of its partitions.
 struct NamedTopic {

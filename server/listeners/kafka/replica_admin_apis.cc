@@ -33,8 +33,6 @@ constexpr Nanos kElectionPollInterval = 100 * kMillisecond;
 // A replica that has not taken over by then lags behind, or its broker declines to lead.
 constexpr Nanos kElectionPatience = 5 * kSecond;
 
-PartitionId AdminPartitionId(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
-
 // The partitions that a request lists; for a null list, all that exist.
 template <class Topic>
 PartitionSelection SelectPartitions(const Topology& topology,
@@ -104,7 +102,7 @@ void HandleAlterReassignments(const CallPtr& call,
     for (const auto& partition : topic.partitions) {
       MovePartitionRequest move;
       move.topic = name;
-      move.partition = AdminPartitionId(partition.partition_index);
+      move.partition = PartitionAt(partition.partition_index);
       if (partition.replicas) move.nodes = NodesOfBrokerIds(*partition.replicas);
       move.cancel = !partition.replicas;
       move.any_count = request.allow_replication_factor_change || move.cancel;
@@ -141,7 +139,7 @@ void HandleListReassignments(const CallPtr& call,
        SelectPartitions(topology, request.topics, &Topic::name, &Topic::partition_indexes)) {
     wire::ListPartitionReassignmentsResponse::OngoingTopicReassignment topic{.name = name};
     for (const int32_t index : partitions) {
-      const auto route = topology.Route(name, AdminPartitionId(index));
+      const auto route = topology.Route(name, PartitionAt(index));
       if (route && (!route->adding.empty() || !route->removing.empty()))
         topic.partitions.push_back({index, BrokerIdsOfNodes(route->replicas),
                                     BrokerIdsOfNodes(route->adding),
@@ -257,7 +255,7 @@ void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& re
     ElectionResult* result = &topic.partition_result[positions[i].second];
     ElectLeader({call,
                  context,
-                 {topic.topic, AdminPartitionId(result->partition_id), {}, {}},
+                 {topic.topic, PartitionAt(result->partition_id), {}, {}},
                  result,
                  [response, done = std::move(done)]() mutable { done(); }},
                 type);
@@ -328,7 +326,7 @@ void HandleAlterReplicaLogDirs(const CallPtr& call,
   const auto error_of = [&](const std::string& dir, const std::string& topic, int32_t index) {
     if (denied != ErrorCode::NONE) return denied;
     if (dir != path) return ErrorCode::LOG_DIR_NOT_FOUND;
-    const auto route = topology.Route(topic, AdminPartitionId(index));
+    const auto route = topology.Route(topic, PartitionAt(index));
     return route && std::ranges::count(route->replicas, self) > 0
                ? ErrorCode::NONE
                : ErrorCode::REPLICA_NOT_AVAILABLE;

@@ -9,9 +9,11 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/feature_level.h"
 #include "server/api/share_delivery_service.h"
+#include "server/api/topology.h"
+#include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/record_apis.h"
-#include "server/listeners/kafka/share_apis.h"
 #include "server/listeners/kafka/share_sessions.h"
 #include "server/listeners/kafka/wire/share_acknowledge.h"
 #include "server/listeners/kafka/wire/share_fetch.h"
@@ -27,10 +29,6 @@ struct Verdict {
   ErrorCode code = ErrorCode::NONE;
   std::optional<std::string> message = {};
 };
-
-TopicPartition PartitionOf(TopicId topic, int32_t index) {
-  return {topic, PartitionId(static_cast<uint32_t>(index))};
-}
 
 // A batch has one type for all its offsets, or one for each.
 template <class Batch>
@@ -134,7 +132,7 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
     std::vector<TopicPartition> forgotten;
     for (const auto& topic : request_.topics) {
       for (const auto& partition : topic.partitions) {
-        const TopicPartition named = PartitionOf(topic.topic_id, partition.partition_index);
+        const TopicPartition named{topic.topic_id, PartitionAt(partition.partition_index)};
         if (kFetches) added.push_back(named);
         ReadAcks(partition.acknowledgement_batches, rows_[named]);
         if (rows_.size() > limits::kMaxRequestItems)
@@ -147,7 +145,7 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
     if constexpr (kFetches) {
       for (const auto& topic : request_.forgotten_topics_data)
         for (const int32_t index : topic.partitions)
-          forgotten.push_back(PartitionOf(topic.topic_id, index));
+          forgotten.push_back({topic.topic_id, PartitionAt(index)});
     }
     ShareSessions::Step step =
         call_->share_sessions()->Advance(*call_, {*request_.group_id, *request_.member_id},
@@ -357,6 +355,11 @@ void HandleShareRequest(const CallPtr& call, Request request) {
 void AddShareFetchApis(ApiTable& table) {
   table.Add<wire::ShareFetchRequest>(1, 2, HandleShareRequest<wire::ShareFetchRequest>);
   table.Add<wire::ShareAcknowledgeRequest>(1, 2, HandleShareRequest<wire::ShareAcknowledgeRequest>);
+  // Version 2 adds dead-letter topics.
+  table.AddFeature({"share.version", 2, [](const Services& services) -> int16_t {
+                      if (services.topology.FeatureLevel() >= kFeatureLevel10) return 2;
+                      return services.topology.FeatureLevel() >= kFeatureLevel9 ? 1 : 0;
+                    }});
 }
 
 }  // namespace varve::server::kafka

@@ -1,6 +1,5 @@
 // DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 #include <map>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -10,7 +9,7 @@
 #include "server/api/share_group_service.h"
 #include "server/api/topology.h"
 #include "server/listeners/kafka/admin_apis.h"
-#include "server/listeners/kafka/share_apis.h"
+#include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/wire/alter_share_group_offsets.h"
 #include "server/listeners/kafka/wire/delete_share_group_offsets.h"
 #include "server/listeners/kafka/wire/describe_share_group_offsets.h"
@@ -132,8 +131,7 @@ void HandleAlterShareGroupOffsets(const CallPtr& call,
     for (const auto& one : topic.partitions) {
       out.partitions.push_back({one.partition_index, denial, std::nullopt});
       if (denial != ErrorCode::NONE) continue;
-      alter.offsets.push_back({name, PartitionId(static_cast<uint32_t>(one.partition_index)),
-                               Offset(one.start_offset)});
+      alter.offsets.push_back({name, PartitionAt(one.partition_index), Offset(one.start_offset)});
     }
   }
   if (alter.offsets.empty()) return call->Respond(std::move(response));

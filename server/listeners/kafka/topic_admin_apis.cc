@@ -1,7 +1,6 @@
 // CreateTopics, DeleteTopics and CreatePartitions.
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"

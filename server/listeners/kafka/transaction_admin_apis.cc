@@ -1,5 +1,4 @@
-#include "server/listeners/kafka/transaction_admin_apis.h"
-
+// The Kafka APIs with which operators inspect producers and transactions, and abort hanging ones.
 #include <algorithm>
 #include <array>
 #include <map>
@@ -13,6 +12,7 @@
 
 #include "re2/re2.h"
 #include "server/api/transaction_service.h"
+#include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
 #include "server/listeners/kafka/wire/describe_producers.h"
 #include "server/listeners/kafka/wire/describe_transactions.h"
@@ -68,10 +68,9 @@ void HandleWriteTxnMarkers(const CallPtr& call, const wire::WriteTxnMarkersReque
             {index, denied != ErrorCode::NONE ? denied : ErrorCode::INVALID_REQUEST});
         if (denied != ErrorCode::NONE) continue;
         if (marker.transaction_result || topic.name.size() > limits::kMaxTopicNameBytes) continue;
-        aborts.push_back({{topic.name,
-                           PartitionId(static_cast<uint32_t>(index)),
-                           {marker.producer_id, marker.producer_epoch}},
-                          &of_topic.partitions.back().error_code});
+        aborts.push_back(
+            {{topic.name, PartitionAt(index), {marker.producer_id, marker.producer_epoch}},
+             &of_topic.partitions.back().error_code});
       }
     }
   }
@@ -172,7 +171,7 @@ void HandleDescribeProducers(const CallPtr& call, const wire::DescribeProducersR
       count,
       [call, topics, allowed = std::move(allowed)](size_t i, Task done) {
         const auto [name, index] = allowed[i];
-        ListProducersFrom(call, {*name, PartitionId(static_cast<uint32_t>(index))},
+        ListProducersFrom(call, {*name, PartitionAt(index)},
                           std::shared_ptr<ProducerListing>(topics, &topics->at(*name).at(index)),
                           std::move(done));
       },
@@ -199,26 +198,21 @@ void FillTransaction(const DescribeTransactionReply& described,
   }
 }
 
-void HandleDescribeTransactions(const CallPtr& call,
-                                const wire::DescribeTransactionsRequest& request) {
-  auto response = std::make_shared<wire::DescribeTransactionsResponse>();
-  std::set<std::string_view> seen;
-  for (const std::string& id : request.transactional_ids)
-    if (seen.insert(id).second) response->transaction_states.push_back({.transactional_id = id});
-  ForEachItem(
-      response->transaction_states.size(),
-      [call, response](size_t i, Task done) {
-        auto* out = &response->transaction_states[i];
-        call->services().transactions.DescribeTransaction(
-            call->Context(), {out->transactional_id, {}},
-            call->Then([call, response, out, done = std::move(done)](
-                           const absl::StatusOr<DescribeTransactionReply>& got) mutable {
-              out->error_code = call->Error(got.status());
-              if (got.ok()) FillTransaction(*got, out);
-              done();
-            }));
-      },
-      [call, response] { call->Respond(std::move(*response)); });
+void HandleDescribeTransactions(const CallPtr& call, wire::DescribeTransactionsRequest request) {
+  using Response = wire::DescribeTransactionsResponse;
+  RemoveRepeated(&request.transactional_ids, [](const std::string& id) { return id; });
+  const auto run = [call](const std::string& id, Response::TransactionState* out, Task done) {
+    out->transactional_id = id;
+    call->services().transactions.DescribeTransaction(
+        call->Context(), {id, {}},
+        call->Then([call, out, done = std::move(done)](
+                       const absl::StatusOr<DescribeTransactionReply>& got) mutable {
+          out->error_code = call->Error(got.status());
+          if (got.ok()) FillTransaction(*got, out);
+          done();
+        }));
+  };
+  RespondPerItem(call, std::move(request.transactional_ids), &Response::transaction_states, run);
 }
 
 // One ListTransactions request while it goes through the pages of this broker's coordinators.

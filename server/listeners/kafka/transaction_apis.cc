@@ -10,7 +10,6 @@
 #include "server/api/transaction_service.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
-#include "server/listeners/kafka/transaction_admin_apis.h"
 #include "server/listeners/kafka/wire/add_offsets_to_txn.h"
 #include "server/listeners/kafka/wire/add_partitions_to_txn.h"
 #include "server/listeners/kafka/wire/end_txn.h"
@@ -80,25 +79,27 @@ void HandleInitProducerId(const CallPtr& call, wire::InitProducerIdRequest reque
           [call](const absl::StatusOr<InitProducerReply>& got) { RespondInit(*call, got); }));
 }
 
-PartitionId PartitionOfIndex(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
+void RespondPerAddedPartition(Call& call, const wire::AddPartitionsToTxnRequest& request,
+                              absl::FunctionRef<ErrorCode(const std::string&, int32_t)> code_of) {
+  wire::AddPartitionsToTxnResponse response;
+  for (const auto& topic : request.v3_and_below_topics) {
+    auto& result = response.results_by_topic_v3_and_below.emplace_back();
+    result.name = topic.name;
+    for (const int32_t index : topic.partitions)
+      result.results_by_partition.push_back({index, code_of(topic.name, index)});
+  }
+  call.Respond(std::move(response));
+}
 
 void RespondAdded(Call& call, const wire::AddPartitionsToTxnRequest& request,
                   const absl::StatusOr<AddToTransactionReply>& got) {
   const bool incomplete = got.ok() && !got->unknown.empty();
   const ErrorCode code =
       incomplete ? ErrorCode::OPERATION_NOT_ATTEMPTED : AddError(call, got.status());
-  wire::AddPartitionsToTxnResponse response;
-  for (const auto& topic : request.v3_and_below_topics) {
-    auto& result = response.results_by_topic_v3_and_below.emplace_back();
-    result.name = topic.name;
-    for (const int32_t index : topic.partitions) {
-      const bool unknown =
-          incomplete && got->unknown.contains({topic.name, PartitionOfIndex(index)});
-      result.results_by_partition.push_back(
-          {index, unknown ? ErrorCode::UNKNOWN_TOPIC_OR_PARTITION : code});
-    }
-  }
-  call.Respond(std::move(response));
+  RespondPerAddedPartition(call, request, [&](const std::string& topic, int32_t index) {
+    const bool unknown = incomplete && got->unknown.contains({topic, PartitionAt(index)});
+    return unknown ? ErrorCode::UNKNOWN_TOPIC_OR_PARTITION : code;
+  });
 }
 
 // One denied topic keeps all partitions from being added, as in Kafka. Returns whether it has
@@ -114,16 +115,10 @@ bool RefuseDeniedAddition(Call& call, const wire::AddPartitionsToTxnRequest& req
   for (const auto& topic : request.v3_and_below_topics)
     if (call.AuthorizeTopic(topic.name) != ErrorCode::NONE) denied.insert(topic.name);
   if (denied.empty()) return false;
-  wire::AddPartitionsToTxnResponse response;
-  for (const auto& topic : request.v3_and_below_topics) {
-    const ErrorCode code = denied.contains(topic.name) ? ErrorCode::TOPIC_AUTHORIZATION_FAILED
-                                                       : ErrorCode::OPERATION_NOT_ATTEMPTED;
-    auto& result = response.results_by_topic_v3_and_below.emplace_back();
-    result.name = topic.name;
-    for (const int32_t index : topic.partitions)
-      result.results_by_partition.push_back({index, code});
-  }
-  call.Respond(std::move(response));
+  RespondPerAddedPartition(call, request, [&](const std::string& topic, int32_t /*index*/) {
+    return denied.contains(topic) ? ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                                  : ErrorCode::OPERATION_NOT_ATTEMPTED;
+  });
   return true;
 }
 
@@ -135,8 +130,7 @@ void HandleAddPartitionsToTxn(const CallPtr& call, wire::AddPartitionsToTxnReque
   for (const auto& topic : request.v3_and_below_topics) {
     TopicPartitions& named = add.topics.emplace_back();
     named.topic = topic.name;
-    for (const int32_t index : topic.partitions)
-      named.partitions.push_back(PartitionOfIndex(index));
+    for (const int32_t index : topic.partitions) named.partitions.push_back(PartitionAt(index));
   }
   call->services().transactions.AddToTransaction(
       call->Context(), std::move(add),
@@ -218,7 +212,6 @@ void AddTransactionApis(ApiTable& table) {
   table.AddFeature({"transaction.version", 2, [](const Services& services) -> int16_t {
                       return services.topology.FeatureLevel() >= kKafkaFeatureLevel ? 2 : 0;
                     }});
-  AddTransactionAdminApis(table);
 }
 
 }  // namespace varve::server::kafka

@@ -109,6 +109,7 @@ class KafkaSession : public testing::Test {
  protected:
   KafkaSession() {
     AddDiscoveryApis(table_);
+    AddMetadataApis(table_);
     table_.Add<wire::HeartbeatRequest>(0, 2, [this](const CallPtr& call, const auto& request) {
       if (request.group_id == "pipelined") call->AllowNext();
       if (request.group_id != "dropped") calls_.push_back(call);
