@@ -16,7 +16,6 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/work_pool.h"
-#include "server/listeners/grpc/convert/convert.h"
 #include "server/listeners/grpc/convert/convert_groups.h"
 #include "server/listeners/grpc/convert/convert_transactions.h"
 #include "server/listeners/grpc/convert/status_codec.h"

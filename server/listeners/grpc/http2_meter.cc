@@ -30,7 +30,7 @@ struct SplitHeader {
 // Follows the frames of one direction (RFC 9113, section 4.1).
 class Http2Cursor {
  public:
-  enum Type : char { kData = 0, kHeaders = 1, kReset = 3, kGoAway = 7 };
+  enum Type : char { kData = 0, kHeaders = 1, kReset = 3 };
   explicit Http2Cursor(size_t preface_bytes) : left_(preface_bytes) {}
 
   // The preface appears as data of stream 0.
@@ -107,14 +107,7 @@ class Http2Meter final : public RelayMeter {
   [[nodiscard]] bool failed() const override { return !failure_.ok(); }
   [[nodiscard]] std::string Farewell() const override {
     if (!output_.between_frames()) return {};
-    constexpr uint32_t kEnhanceYourCalm = 11;
-    std::string frame(http2::kFrameHeaderBytes + 8, '\0');
-    frame += MessageOf(failure_);
-    const auto length = static_cast<uint32_t>(frame.size() - http2::kFrameHeaderBytes);
-    StoreBig(frame.data(), length << 8 | uint32_t{Http2Cursor::kGoAway});
-    StoreBig(frame.data() + http2::kFrameHeaderBytes, last_stream_);
-    StoreBig(frame.data() + http2::kFrameHeaderBytes + 4, kEnhanceYourCalm);
-    return frame;
+    return http2::GoAwayFrame(last_stream_, MessageOf(failure_));
   }
 
  private:
@@ -124,7 +117,6 @@ class Http2Meter final : public RelayMeter {
     size_t arrived = 0;
     size_t missing = 0;
   };
-  static constexpr size_t kPrefaceBytes = 24;
   static constexpr size_t kGuaranteedCalls = 2;
 
   [[nodiscard]] size_t unsent() const { return Gate::memory_used(*client_, MemoryUse::kReplies); }
@@ -174,7 +166,7 @@ class Http2Meter final : public RelayMeter {
   const Clock& clock_;
   const ClientRef client_;
   ConnectionMemory memory_;
-  Http2Cursor input_{kPrefaceBytes}, output_{0};
+  Http2Cursor input_{http2::kPrefaceBytes}, output_{0};
   std::map<uint32_t, OpenCall> calls_;
   uint32_t last_stream_ = 0;
   InputLevel level_;

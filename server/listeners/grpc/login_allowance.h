@@ -10,7 +10,6 @@
 #include <string_view>
 #include <utility>
 
-#include "common/base/bytes.h"
 #include "common/base/strings.h"
 #include "server/listeners/grpc/header_block.h"
 
@@ -74,18 +73,10 @@ class LoginAllowance {
   }
   // The GOAWAY frame for a spent connection. It tells the client which calls it may send again.
   [[nodiscard]] std::string GoAway() const {
-    constexpr uint32_t kGoAway = 7, kEnhanceYourCalm = 11;
-    std::string frame(http2::kFrameHeaderBytes + 8, '\0');
-    frame += DescribeLimits();
-    const auto length = static_cast<uint32_t>(frame.size() - http2::kFrameHeaderBytes);
-    StoreBig(frame.data(), length << 8 | kGoAway);
-    StoreBig(frame.data() + http2::kFrameHeaderBytes, last_stream_);
-    StoreBig(frame.data() + http2::kFrameHeaderBytes + 4, kEnhanceYourCalm);
-    return frame;
+    return http2::GoAwayFrame(last_stream_, DescribeLimits());
   }
 
  private:
-  static constexpr size_t kPrefaceBytes = 24;
   static constexpr size_t kMessageRoom = 256;
 
   bool BeginCall(std::string_view frames) {
@@ -105,7 +96,7 @@ class LoginAllowance {
 
   const size_t limit_;
   size_t left_ = limit_;
-  size_t preface_left_ = kPrefaceBytes;
+  size_t preface_left_ = http2::kPrefaceBytes;
   size_t passed_bytes_ = 0;
   std::string waiting_;
   uint32_t last_stream_ = 0;  // of the calls that gRPC has got

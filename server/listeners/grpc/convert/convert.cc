@@ -66,10 +66,6 @@ void ToProto(const TopicInfo& in, v1::Topic* out) {
 
 }  // namespace
 
-std::string IdBytes(const TopicId& id) {
-  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
-}
-
 std::string JoinBatches(const std::vector<Entry>& entries) {
   size_t bytes = 0;
   for (const Entry& entry : entries) bytes += entry.header.payload_bytes;
@@ -341,8 +337,6 @@ void ToProto(const ConfirmClockReply& in, v1::ConfirmClockReply* out) {
   out->set_paused_because(in.paused_because);
 }
 
-void ToProto(const DeleteTopicReply&, v1::DeleteTopicReply*) {}
-
 void ToProto(const GetFeaturesReply& in, v1::GetFeaturesReply* out) {
   out->set_version(in.version);
   for (const std::string& feature : in.features) out->add_features(feature);
@@ -351,8 +345,7 @@ void ToProto(const GetFeaturesReply& in, v1::GetFeaturesReply* out) {
 }
 
 void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
-  out->set_cluster_id(
-      {reinterpret_cast<const char*>(in.cluster.bytes.data()), in.cluster.bytes.size()});
+  out->set_cluster_id(IdBytes(in.cluster));
   out->set_controller_node(in.controller.value());
   out->set_answering_node(in.answering.value());
   out->set_feature_level(in.feature_level);

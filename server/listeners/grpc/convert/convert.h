@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -65,9 +66,6 @@ void ToProto(const TopicInfo& in, varve::v1::CreateTopicReply* out);
 void ToProto(const TopicInfo& in, varve::v1::AlterTopicReply* out);
 void ToProto(const TopicInfo& in, varve::v1::AddPartitionsReply* out);
 void ToProto(const CompactTopicReply& in, varve::v1::CompactTopicReply* out);
-void ToProto(const MovePartitionReply& in, varve::v1::MovePartitionReply* out);
-void ToProto(const TransferLeaderReply& in, varve::v1::TransferLeaderReply* out);
-void ToProto(const SetBrokerDutyReply& in, varve::v1::SetBrokerDutyReply* out);
 void ToProto(const RebalanceReply& in, varve::v1::RebalanceReply* out);
 void ToProto(const TopicSetting& in, varve::v1::TopicSetting* out);
 void ToProto(const TopicDefaultsReply& in, varve::v1::GetTopicDefaultsReply* out);
@@ -75,7 +73,6 @@ void ToProto(const TopicDefaultsReply& in, varve::v1::AlterTopicDefaultsReply* o
 void ToProto(const PinPartitionsReply& in, varve::v1::PinPartitionsReply* out);
 void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
 void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);
-void ToProto(const DeleteTopicReply& in, varve::v1::DeleteTopicReply* out);
 void ToProto(const GetFeaturesReply& in, varve::v1::GetFeaturesReply* out);
 void ToProto(const GetClusterReply& in, varve::v1::GetClusterReply* out);
 
@@ -83,7 +80,15 @@ void ToProto(const ConfirmClockReply& in, varve::v1::ConfirmClockReply* out);
 void ToProto(const DescribeBrokerReply& in, varve::v1::DescribeBrokerReply* out);
 void ToProto(const DescribePartitionsReply& in, varve::v1::DescribePartitionsReply* out);
 
-std::string IdBytes(const TopicId& id);
+// For the replies without fields.
+template <class Empty>
+requires std::is_empty_v<Empty>
+void ToProto(const Empty& /*in*/, google::protobuf::Message* /*out*/) {}
+
+template <class Tag>
+std::string IdBytes(const Id128<Tag>& id) {
+  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
+}
 // Payloads of Data entries, one after another.
 std::string JoinBatches(const std::vector<Entry>& entries);
 

@@ -15,11 +15,6 @@ namespace {
 
 namespace v1 = varve::v1;
 
-template <class Strings>
-std::vector<std::string> FeaturesOf(const Strings& in) {
-  return {in.begin(), in.end()};
-}
-
 absl::StatusOr<std::vector<TopicPartitions>> ReadTopics(
     const google::protobuf::RepeatedPtrField<v1::TopicPartitions>& in) {
   std::vector<TopicPartitions> out;
@@ -35,16 +30,6 @@ absl::StatusOr<std::vector<TopicPartitions>> ReadTopics(
       out.back().partitions.emplace_back(partition);
   }
   return out;
-}
-
-void WriteTopics(const std::vector<TopicPartitions>& in,
-                 google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) {
-  for (const TopicPartitions& topic : in) {
-    v1::TopicPartitions* to = out->Add();
-    to->set_topic(topic.topic);
-    if (topic.id) to->set_topic_id(IdBytes(*topic.id));
-    for (const PartitionId partition : topic.partitions) to->add_partitions(partition.value());
-  }
 }
 
 absl::StatusOr<Subscription> ReadSubscription(const v1::Subscription& in) {
@@ -145,6 +130,16 @@ void WriteGroupSettings(const GroupOverrides& overrides,
 
 }  // namespace
 
+void WriteTopics(const std::vector<TopicPartitions>& in,
+                 google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) {
+  for (const TopicPartitions& topic : in) {
+    v1::TopicPartitions* to = out->Add();
+    to->set_topic(topic.topic);
+    if (topic.id) to->set_topic_id(IdBytes(*topic.id));
+    for (const PartitionId partition : topic.partitions) to->add_partitions(partition.value());
+  }
+}
+
 // --- Requests
 // -------------------------------------------------------------------------------------
 
@@ -163,13 +158,12 @@ absl::StatusOr<HeartbeatRequest> FromProto(const v1::HeartbeatRequest& in) {
   out.progress = in.progress();
   out.rejoin = in.rejoin();
   out.max_wait = in.max_wait_ms() * kMillisecond;
-  out.required_features = FeaturesOf(in.required_features());
+  out.required_features = Features(in.required_features());
   return out;
 }
 
 absl::StatusOr<LeaveGroupRequest> FromProto(const v1::LeaveGroupRequest& in) {
-  return LeaveGroupRequest{in.group(), in.member(), in.session(),
-                           FeaturesOf(in.required_features())};
+  return LeaveGroupRequest{in.group(), in.member(), in.session(), Features(in.required_features())};
 }
 
 absl::StatusOr<CommitOffsetsRequest> FromProto(const v1::CommitOffsetsRequest& in) {
@@ -193,7 +187,7 @@ absl::StatusOr<CommitOffsetsRequest> FromProto(const v1::CommitOffsetsRequest& i
     item.metadata = offset.metadata();
     item.leader_epoch = offset.leader_epoch();
   }
-  out.required_features = FeaturesOf(in.required_features());
+  out.required_features = Features(in.required_features());
   return out;
 }
 
@@ -201,23 +195,23 @@ absl::StatusOr<FetchOffsetsRequest> FromProto(const v1::FetchOffsetsRequest& in)
   FetchOffsetsRequest out;
   out.group = in.group();
   VARVE_ASSIGN_OR_RETURN(out.topics, ReadTopics(in.topics()));
-  out.required_features = FeaturesOf(in.required_features());
+  out.required_features = Features(in.required_features());
   return out;
 }
 
 absl::StatusOr<ListGroupsRequest> FromProto(const v1::ListGroupsRequest& in) {
-  return ListGroupsRequest{in.page_size(), in.page_token(), FeaturesOf(in.required_features())};
+  return ListGroupsRequest{in.page_size(), in.page_token(), Features(in.required_features())};
 }
 
 absl::StatusOr<DescribeGroupRequest> FromProto(const v1::DescribeGroupRequest& in) {
-  return DescribeGroupRequest{in.group(), FeaturesOf(in.required_features())};
+  return DescribeGroupRequest{in.group(), Features(in.required_features())};
 }
 
 absl::StatusOr<ResetOffsetsRequest> FromProto(const v1::ResetOffsetsRequest& in) {
   ResetOffsetsRequest out;
   out.group = in.group();
   out.dry_run = in.dry_run();
-  out.required_features = FeaturesOf(in.required_features());
+  out.required_features = Features(in.required_features());
   for (const v1::OffsetReset& reset : in.resets()) {
     ResetOffsetsRequest::Item& item = out.resets.emplace_back();
     item.topic = reset.topic();
@@ -233,11 +227,11 @@ absl::StatusOr<ResetOffsetsRequest> FromProto(const v1::ResetOffsetsRequest& in)
 }
 
 absl::StatusOr<DeleteGroupRequest> FromProto(const v1::DeleteGroupRequest& in) {
-  return DeleteGroupRequest{in.group(), FeaturesOf(in.required_features())};
+  return DeleteGroupRequest{in.group(), Features(in.required_features())};
 }
 
 absl::StatusOr<GroupSettingsRequest> FromProto(const v1::GetGroupConfigRequest& in) {
-  return GroupSettingsRequest{in.group(), {}, false, FeaturesOf(in.required_features())};
+  return GroupSettingsRequest{in.group(), {}, false, Features(in.required_features())};
 }
 
 absl::StatusOr<GroupSettingsRequest> FromProto(const v1::AlterGroupConfigRequest& in) {
@@ -246,7 +240,7 @@ absl::StatusOr<GroupSettingsRequest> FromProto(const v1::AlterGroupConfigRequest
   VARVE_ASSIGN_OR_RETURN(GroupSettingsChange change,
                          GroupSettingsChangeOf(set, {in.unset().begin(), in.unset().end()}));
   return GroupSettingsRequest{in.group(), std::move(change), in.validate_only(),
-                              FeaturesOf(in.required_features())};
+                              Features(in.required_features())};
 }
 
 // --- Replies
@@ -257,8 +251,6 @@ void ToProto(const HeartbeatReply& in, v1::HeartbeatReply* out) {
   if (in.assignment) WriteTopics(*in.assignment, out->mutable_assignment()->mutable_topics());
   out->set_heartbeat_interval_ms(static_cast<uint32_t>(in.heartbeat_interval / kMillisecond));
 }
-
-void ToProto(const LeaveGroupReply& /*in*/, v1::LeaveGroupReply* /*out*/) {}
 
 void ToProto(const CommitOffsetsReply& in, v1::CommitOffsetsReply* out) {
   for (const CommitOffsetsReply::Result& result : in.results) {
@@ -313,8 +305,6 @@ void ToProto(const ResetOffsetsReply& in, v1::ResetOffsetsReply* out) {
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
   }
 }
-
-void ToProto(const DeleteGroupReply& /*in*/, v1::DeleteGroupReply* /*out*/) {}
 
 void ToProto(const GroupSettingsReply& in, v1::GetGroupConfigReply* out) {
   WriteGroupSettings(in.overrides, out->mutable_settings());

@@ -5,6 +5,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/group_service.h"
 #include "server/api/share_group_service.h"
+#include "server/listeners/grpc/convert/convert.h"
 #include "varve/v1/group.pb.h"
 
 namespace varve::server {
@@ -21,14 +22,14 @@ absl::StatusOr<DeleteGroupRequest> FromProto(const varve::v1::DeleteGroupRequest
 absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::GetGroupConfigRequest& in);
 absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::AlterGroupConfigRequest& in);
 
+void WriteTopics(const std::vector<TopicPartitions>& in,
+                 google::protobuf::RepeatedPtrField<varve::v1::TopicPartitions>* out);
 void ToProto(const HeartbeatReply& in, varve::v1::HeartbeatReply* out);
-void ToProto(const LeaveGroupReply& in, varve::v1::LeaveGroupReply* out);
 void ToProto(const CommitOffsetsReply& in, varve::v1::CommitOffsetsReply* out);
 void ToProto(const FetchOffsetsReply& in, varve::v1::FetchOffsetsReply* out);
 void ToProto(const ListGroupsReply& in, varve::v1::ListGroupsReply* out);
 void ToProto(const DescribeGroupReply& in, varve::v1::DescribeGroupReply* out);
 void ToProto(const ResetOffsetsReply& in, varve::v1::ResetOffsetsReply* out);
-void ToProto(const DeleteGroupReply& in, varve::v1::DeleteGroupReply* out);
 void ToProto(const GroupSettingsReply& in, varve::v1::GetGroupConfigReply* out);
 void ToProto(const GroupSettingsReply& in, varve::v1::AlterGroupConfigReply* out);
 

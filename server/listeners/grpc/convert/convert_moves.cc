@@ -49,8 +49,5 @@ void ToProto(const CompactTopicReply& in, v1::CompactTopicReply* out) {
   out->set_replicas(in.replicas);
   out->set_waiting_bytes(in.waiting_bytes);
 }
-void ToProto(const MovePartitionReply& /*in*/, v1::MovePartitionReply* /*out*/) {}
-void ToProto(const TransferLeaderReply& /*in*/, v1::TransferLeaderReply* /*out*/) {}
-void ToProto(const SetBrokerDutyReply& /*in*/, v1::SetBrokerDutyReply* /*out*/) {}
 
 }  // namespace varve::server

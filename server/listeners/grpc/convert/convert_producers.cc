@@ -6,16 +6,13 @@ namespace varve::server {
 namespace v1 = varve::v1;
 
 absl::StatusOr<InitProducerRequest> FromProto(const v1::InitProducerRequest& in) {
-  return InitProducerRequest{in.transactional_id(),
-                             in.transaction_timeout_ms(),
-                             {in.required_features().begin(), in.required_features().end()}};
+  return InitProducerRequest{in.transactional_id(), in.transaction_timeout_ms(),
+                             Features(in.required_features())};
 }
 
 absl::StatusOr<DescribeProducerRequest> FromProto(const v1::DescribeProducerRequest& in) {
-  return DescribeProducerRequest{in.topic(),
-                                 PartitionId(in.partition()),
-                                 in.producer_id(),
-                                 {in.required_features().begin(), in.required_features().end()}};
+  return DescribeProducerRequest{in.topic(), PartitionId(in.partition()), in.producer_id(),
+                                 Features(in.required_features())};
 }
 
 void ToProto(const InitProducerReply& in, v1::InitProducerReply* out) {

@@ -8,11 +8,6 @@ namespace v1 = varve::v1;
 
 uint64_t Ms(Nanos span) { return span <= 0 ? 0 : static_cast<uint64_t>(span / kMillisecond); }
 
-template <class Id>
-std::string Bytes(const Id& id) {
-  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
-}
-
 const char* NameOf(BrokerState state) {
   switch (state) {
     case BrokerState::kStarting:
@@ -158,22 +153,18 @@ void ToProto(const PartitionStatus& in, v1::PartitionStatus* out) {
 }  // namespace
 
 absl::StatusOr<DescribeBrokerRequest> FromProto(const v1::DescribeBrokerRequest& in) {
-  return DescribeBrokerRequest{in.max_conditions(),
-                               {in.required_features().begin(), in.required_features().end()}};
+  return DescribeBrokerRequest{in.max_conditions(), Features(in.required_features())};
 }
 
 absl::StatusOr<DescribePartitionsRequest> FromProto(const v1::DescribePartitionsRequest& in) {
-  return DescribePartitionsRequest{in.topic(),
-                                   in.page_size(),
-                                   in.page_token(),
-                                   in.metadata(),
-                                   {in.required_features().begin(), in.required_features().end()}};
+  return DescribePartitionsRequest{in.topic(), in.page_size(), in.page_token(), in.metadata(),
+                                   Features(in.required_features())};
 }
 
 void ToProto(const DescribeBrokerReply& in, v1::DescribeBrokerReply* out) {
   out->set_node(in.node.value());
-  out->set_cluster_id(Bytes(in.cluster));
-  out->set_directory_id(Bytes(in.directory));
+  out->set_cluster_id(IdBytes(in.cluster));
+  out->set_directory_id(IdBytes(in.directory));
   out->set_version(in.version);
   out->set_address(in.address);
   out->set_peer_address(in.peer_address);

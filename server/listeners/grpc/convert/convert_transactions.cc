@@ -2,6 +2,7 @@
 
 #include "common/base/error.h"
 #include "server/listeners/grpc/convert/convert.h"
+#include "server/listeners/grpc/convert/convert_groups.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
 namespace varve::server {
@@ -52,8 +53,6 @@ void ToProto(const EndTransactionReply& in, v1::EndTransactionReply* out) {
   out->set_producer_epoch(static_cast<uint32_t>(in.next.epoch));
 }
 
-void ToProto(const AbortTransactionReply& /*in*/, v1::AbortTransactionReply* /*out*/) {}
-
 void ToProto(const ListTransactionsReply& in, v1::ListTransactionsReply* out) {
   for (const TransactionSummary& one : in.transactions) WriteSummary(one, out->add_transactions());
   out->set_next_page_token(in.next_page_token);
@@ -61,12 +60,7 @@ void ToProto(const ListTransactionsReply& in, v1::ListTransactionsReply* out) {
 
 void ToProto(const DescribeTransactionReply& in, v1::DescribeTransactionReply* out) {
   WriteSummary(in.summary, out->mutable_transaction());
-  for (const TopicPartitions& topic : in.topics) {
-    v1::TopicPartitions* to = out->add_topics();
-    to->set_topic(topic.topic);
-    if (topic.id) to->set_topic_id(IdBytes(*topic.id));
-    for (const PartitionId partition : topic.partitions) to->add_partitions(partition.value());
-  }
+  WriteTopics(in.topics, out->mutable_topics());
   for (const DecidedTransaction& one : in.ended) {
     v1::EndedTransaction* to = out->add_ended();
     to->set_producer_id(one.pair.producer);

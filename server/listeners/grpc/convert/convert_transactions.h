@@ -5,6 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/api/transaction_service.h"
+#include "server/listeners/grpc/convert/convert.h"
 #include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
@@ -18,7 +19,6 @@ absl::StatusOr<DescribeTransactionRequest> FromProto(
     const varve::v1::DescribeTransactionRequest& in);
 
 void ToProto(const EndTransactionReply& in, varve::v1::EndTransactionReply* out);
-void ToProto(const AbortTransactionReply& in, varve::v1::AbortTransactionReply* out);
 void ToProto(const ListTransactionsReply& in, varve::v1::ListTransactionsReply* out);
 void ToProto(const DescribeTransactionReply& in, varve::v1::DescribeTransactionReply* out);
 

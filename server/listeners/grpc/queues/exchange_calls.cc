@@ -1,5 +1,4 @@
-#include "server/listeners/grpc/queues/exchange_calls.h"
-
+// The methods of varve.v1.QueueAdminService for exchanges, bindings and consumers.
 #include <google/protobuf/util/message_differencer.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 #include "server/api/queue_types/virtual_host.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
+#include "server/listeners/grpc/queues/queue_methods.h"
 #include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/route_core.h"
 #include "varve/v1/queue_admin.pb.h"

@@ -1,9 +1,9 @@
-#include "server/listeners/grpc/queues/policy_calls.h"
-
+// The methods of QueueAdminService that set, list and delete policies.
 #include <utility>
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"
 #include "server/queues/core/policy_keys.h"

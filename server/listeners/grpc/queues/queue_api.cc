@@ -1,7 +1,5 @@
 #include "server/listeners/grpc/queues/queue_api.h"
 
-#include "server/listeners/grpc/queues/exchange_calls.h"
-#include "server/listeners/grpc/queues/policy_calls.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_consume_stream.h"
 #include "server/listeners/grpc/queues/queue_methods.h"

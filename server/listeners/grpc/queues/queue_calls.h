@@ -1,8 +1,7 @@
-// The unary methods of varve.v1.QueueService.
+// The unary methods of varve.v1.QueueService and QueueAdminService.
 #ifndef VARVE_SERVER_LISTENERS_GRPC_QUEUES_QUEUE_CALLS_H_
 #define VARVE_SERVER_LISTENERS_GRPC_QUEUES_QUEUE_CALLS_H_
 
-#include <memory>
 #include <string_view>
 
 #include "absl/status/statusor.h"
@@ -10,6 +9,8 @@
 #include "varve/v1/queue.pb.h"
 
 namespace varve::server {
+
+class QueueMethods;
 
 // Each checks a request and copies what it needs of it. Thread-safe.
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request);
@@ -22,6 +23,9 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::RedriveQueueRequest& request);
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::SendMessagesRequest& request);
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::ReceiveMessagesRequest& request);
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::SettleMessagesRequest& request);
+
+void AddExchangeCalls(QueueMethods& methods);
+void AddPolicyCalls(QueueMethods& methods);
 
 // INVALID_QUEUE_NAME for an empty name, which only AMQP gives a meaning.
 absl::Status RequireQueueName(std::string_view name);

@@ -85,8 +85,7 @@ absl::Status QueueConsumeStream::Handle(const varve::v1::ConsumeQueueRequest& re
 
 absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open& open) {
   VARVE_RETURN_IF_ERROR(RequireQueueName(open.queue()));
-  VARVE_RETURN_IF_ERROR(CheckFeatures(
-      std::vector<std::string>(open.required_features().begin(), open.required_features().end())));
+  VARVE_RETURN_IF_ERROR(CheckFeatures(Features(open.required_features())));
   VARVE_ASSIGN_OR_RETURN(const Nanos lease, LeaseFromProto(open.lease_ms()));
   if (open.prefetch() > kMaxConsumePrefetch)
     return MakeError(Reason::INVALID_REQUEST, "prefetch is ", open.prefetch(), ", more than ",

@@ -77,8 +77,6 @@ class FieldTableReader {
   const Reason reason_;
 };
 
-void FieldTableToProto(const state::v1::FieldTable& table, QueueValueMap* out);
-
 void FieldValueToProto(const state::v1::FieldValue& value, varve::v1::QueueValue* out) {
   if (value.has_text())
     IsUtf8(value.text()) ? out->set_text(value.text()) : out->set_binary(value.text());
@@ -89,19 +87,11 @@ void FieldValueToProto(const state::v1::FieldValue& value, varve::v1::QueueValue
   if (value.has_binary()) out->set_binary(value.binary());
   if (value.has_decimal())
     out->set_real(value.decimal().unscaled() / std::pow(10.0, value.decimal().scale()));
-  if (value.has_table()) FieldTableToProto(value.table(), out->mutable_table()->mutable_fields());
+  if (value.has_table()) ArgumentsToProto(value.table(), out->mutable_table()->mutable_fields());
   if (!value.has_array()) return;
   varve::v1::QueueArray* array = out->mutable_array();
   for (const state::v1::FieldValue& item : value.array().values())
     FieldValueToProto(item, array->add_values());
-}
-
-// Of entries with the same name, the first one counts.
-void FieldTableToProto(const state::v1::FieldTable& table, QueueValueMap* out) {
-  for (const state::v1::FieldEntry& entry : table.entries()) {
-    const std::string name = ToValidUtf8(entry.name());
-    if (!out->contains(name)) FieldValueToProto(entry.value(), &(*out)[name]);
-  }
 }
 
 absl::Status CheckQueueDuration(std::string_view name, int64_t ms) {
@@ -241,8 +231,12 @@ absl::Status ArgumentsFromProto(const QueueValueMap& fields, Reason reason,
   return FieldTableReader(reason).Read(fields, out);
 }
 
+// Of entries with the same name, the first one counts.
 void ArgumentsToProto(const state::v1::FieldTable& table, QueueValueMap* out) {
-  FieldTableToProto(table, out);
+  for (const state::v1::FieldEntry& entry : table.entries()) {
+    const std::string name = ToValidUtf8(entry.name());
+    if (!out->contains(name)) FieldValueToProto(entry.value(), &(*out)[name]);
+  }
 }
 
 absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
@@ -293,7 +287,7 @@ void PolicyToProto(const state::v1::QueuePolicy& policy, varve::v1::Policy* out)
   out->set_pattern(policy.pattern());
   out->set_apply_to(std::string(queues::PolicyTargetName(policy.apply_to())));
   out->set_priority(policy.priority());
-  FieldTableToProto(policy.definition(), out->mutable_definition());
+  ArgumentsToProto(policy.definition(), out->mutable_definition());
 }
 
 void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
@@ -305,11 +299,11 @@ void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   out->set_durable(definition.durable());
   out->set_exclusive(definition.exclusive());
   out->set_auto_delete(definition.auto_delete());
-  FieldTableToProto(definition.arguments(), out->mutable_arguments());
+  ArgumentsToProto(definition.arguments(), out->mutable_arguments());
   out->set_policy(std::string(queues::PlainName(info.policy().name())));
   out->set_operator_policy(std::string(queues::PolicyNameIn(info.operator_policy())));
   out->set_type(std::string(queues::QueueTypeName(queues::TypeOf(definition))));
-  FieldTableToProto(info.policy().definition(), out->mutable_effective_policy());
+  ArgumentsToProto(info.policy().definition(), out->mutable_effective_policy());
   StatisticsToProto(info.statistics(), out->mutable_statistics());
   out->mutable_statistics()->set_stalled_ms(queues::StalledMs(info));
 }
@@ -320,7 +314,7 @@ void DescriptionToProto(const DescribeQueueReply& reply, varve::v1::DescribeQueu
     varve::v1::QueueBinding* binding = out->add_bindings();
     binding->set_exchange(ToValidUtf8(reply.bindings[i].source));
     binding->set_routing_key(ToValidUtf8(reply.bindings[i].routing_key));
-    FieldTableToProto(reply.bindings[i].arguments, binding->mutable_arguments());
+    ArgumentsToProto(reply.bindings[i].arguments, binding->mutable_arguments());
   }
   out->set_binding_count(reply.bindings.size());
   out->set_partition(reply.partition);
@@ -334,7 +328,7 @@ void DeliveryToProto(ChannelDelivery& delivery, varve::v1::QueueDelivery* out) {
   out->set_enqueued_ms(delivery.enqueued_ms);
   varve::v1::QueueMessage* message = out->mutable_message();
   message->set_body(std::move(*from.mutable_body()));
-  FieldTableToProto(from.headers(), message->mutable_headers());
+  ArgumentsToProto(from.headers(), message->mutable_headers());
   message->set_message_id(ToValidUtf8(from.message_id()));
   message->set_content_type(ToValidUtf8(from.content_type()));
   message->set_content_encoding(ToValidUtf8(from.content_encoding()));

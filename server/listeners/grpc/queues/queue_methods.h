@@ -4,7 +4,6 @@
 
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "common/base/error.h"
 #include "server/listeners/grpc/queues/queue_call.h"
@@ -66,8 +65,7 @@ class QueueMethods final : public UnaryService {
     context.virtual_host = VirtualHostOf(request);
     VARVE_ASSIGN_OR_RETURN(MemoryPermit memory,
                            parts().gate.Admit(context, rpc, QueueScopeOf(request)));
-    VARVE_RETURN_IF_ERROR(CheckFeatures(std::vector<std::string>(
-        request.required_features().begin(), request.required_features().end())));
+    VARVE_RETURN_IF_ERROR(CheckFeatures(Features(request.required_features())));
     VARVE_ASSIGN_OR_RETURN(QueueWork work, plan(request));
     Post(rpc, std::move(context), std::move(memory), std::move(work), call);
     return absl::OkStatus();

@@ -1,18 +1,11 @@
 #include "server/listeners/grpc/queues/virtual_host_calls.h"
 
-#include <vector>
-
 #include "server/api/security_service.h"
 #include "server/listeners/grpc/unary_service.h"
 #include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 namespace {
-
-template <class ProtoRequest>
-std::vector<std::string> RequiredFeaturesOf(const ProtoRequest& request) {
-  return {request.required_features().begin(), request.required_features().end()};
-}
 
 std::string NameOrDefault(const std::string& name) {
   return name.empty() ? std::string(queues::kDefaultVirtualHost) : name;
@@ -35,7 +28,7 @@ void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
       Rpc::kCreateVirtualHost, service, &SecurityService::CreateVirtualHost,
       [](const wire::CreateVirtualHostRequest& in) {
         return CreateVirtualHostRequest{NameOrDefault(in.virtual_host()), in.description(),
-                                        in.validate_only(), RequiredFeaturesOf(in),
+                                        in.validate_only(), Features(in.required_features()),
                                         SettingsFromProto(in.settings())};
       },
       [](const CreateVirtualHostReply& in, wire::CreateVirtualHostReply* out) {
@@ -44,7 +37,7 @@ void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
   api.Bind<wire::ListVirtualHostsRequest, wire::ListVirtualHostsReply>(
       Rpc::kListVirtualHosts, service, &SecurityService::ListVirtualHosts,
       [](const wire::ListVirtualHostsRequest& in) {
-        return ListVirtualHostsRequest{RequiredFeaturesOf(in)};
+        return ListVirtualHostsRequest{Features(in.required_features())};
       },
       [](const ListVirtualHostsReply& in, wire::ListVirtualHostsReply* out) {
         for (const VirtualHostInfo& host : in.virtual_hosts) {
@@ -60,7 +53,8 @@ void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
   api.Bind<wire::DeleteVirtualHostRequest, wire::DeleteVirtualHostReply>(
       Rpc::kDeleteVirtualHost, service, &SecurityService::DeleteVirtualHost,
       [](const wire::DeleteVirtualHostRequest& in) {
-        return DeleteVirtualHostRequest{NameOrDefault(in.virtual_host()), RequiredFeaturesOf(in)};
+        return DeleteVirtualHostRequest{NameOrDefault(in.virtual_host()),
+                                        Features(in.required_features())};
       },
       [](const DeleteVirtualHostReply& in, wire::DeleteVirtualHostReply* out) {
         out->set_queues(in.queues);

@@ -1,8 +1,8 @@
-#include "server/listeners/grpc/services/backup_api.h"
-
+// The methods of varve.v1.BackupService, each bound to the in-process service.
 #include <string>
 
 #include "server/api/backup_service.h"
+#include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/unary_service.h"
 #include "varve/v1/backup.pb.h"
 
@@ -88,7 +88,7 @@ void Add(UnaryService& api, Rpc rpc, BackupService& service,
          void (BackupService::*method)(RequestContext, Request, Reply<Answer>)) {
   const auto decode = [](const ProtoRequest& in) {
     Request out = Read(in);
-    out.required_features.assign(in.required_features().begin(), in.required_features().end());
+    out.required_features = Features(in.required_features());
     return out;
   };
   api.Bind<ProtoRequest, ProtoReply>(rpc, service, method, decode,

@@ -17,11 +17,8 @@
 #include "server/listeners/grpc/http2_meter.h"
 #include "server/listeners/grpc/local_calls.h"
 #include "server/listeners/grpc/queues/queue_api.h"
-#include "server/listeners/grpc/services/backup_api.h"
 #include "server/listeners/grpc/services/login_handler.h"
-#include "server/listeners/grpc/services/mirror_api.h"
 #include "server/listeners/grpc/services/public_api.h"
-#include "server/listeners/grpc/services/security_api.h"
 #include "server/listeners/grpc/services/standard_services.h"
 #include "server/listeners/grpc/stalled_connections.h"
 
@@ -72,17 +69,17 @@ class GrpcServerImpl final : public GrpcServer {
     builder.RegisterService(&service);
     standard_.Publish(service);
   }
+  void Register(grpc::ServerBuilder& builder, std::unique_ptr<RawService> service) {
+    Register(builder, *optional_apis_.emplace_back(std::move(service)));
+  }
 
   OpenStreams streams_;
   ClientShares clients_;
   LocalCalls local_calls_;
   DoorParts parts_;
   const std::unique_ptr<RawService> api_;
-  std::unique_ptr<RawService> queue_api_;
   StandardServices standard_;
-  std::unique_ptr<RawService> security_api_;
-  std::unique_ptr<RawService> backup_api_;
-  std::unique_ptr<RawService> mirror_api_;
+  std::vector<std::unique_ptr<RawService>> optional_apis_;
   std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
@@ -128,23 +125,11 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   grpc::ServerBuilder builder;
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   Register(builder, *api_);
-  if (options.queues != nullptr) {
-    queue_api_ = NewQueueApi(parts_, *options.queues);
-    Register(builder, *queue_api_);
-  }
+  if (options.queues != nullptr) Register(builder, NewQueueApi(parts_, *options.queues));
   Register(builder, standard_);
-  if (options.backup != nullptr) {
-    backup_api_ = NewBackupApi(parts_, *options.backup);
-    Register(builder, *backup_api_);
-  }
-  if (options.mirrors != nullptr) {
-    mirror_api_ = NewMirrorApi(parts_, *options.mirrors);
-    Register(builder, *mirror_api_);
-  }
-  if (options.security != nullptr) {
-    security_api_ = NewSecurityApi(parts_, *options.security);
-    Register(builder, *security_api_);
-  }
+  if (options.backup != nullptr) Register(builder, NewBackupApi(parts_, *options.backup));
+  if (options.mirrors != nullptr) Register(builder, NewMirrorApi(parts_, *options.mirrors));
+  if (options.security != nullptr) Register(builder, NewSecurityApi(parts_, *options.security));
   builder.RegisterCallbackGenericService(&unknown_);
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.

@@ -1,10 +1,10 @@
-#include "server/listeners/grpc/services/mirror_api.h"
-
+// The methods of varve.v1.MirrorService, each bound to the in-process service.
 #include <string>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/api/mirror_service.h"
+#include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/unary_service.h"
 #include "varve/v1/mirror.pb.h"
 

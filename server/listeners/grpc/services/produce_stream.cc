@@ -97,7 +97,7 @@ void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {
       outgoing_.Expect();
       if (!acks.ok()) return OnOpened(open.handle(), acks.status());
       return session_->Open(open.handle(), open.topic(), open.transactional_id(), *acks,
-                            {open.required_features().begin(), open.required_features().end()});
+                            Features(open.required_features()));
     }
     case ProduceStreamRequest::kBatch: {
       const auto& batch = request.batch();

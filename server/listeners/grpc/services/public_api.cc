@@ -1,24 +1,20 @@
 #include "server/listeners/grpc/services/public_api.h"
 
-#include <deque>
-#include <utility>
-
 #include "server/listeners/grpc/external_rewriter.h"
-#include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/services/consume_group_stream.h"
 #include "server/listeners/grpc/services/group_session_stream.h"
 #include "server/listeners/grpc/services/produce_stream.h"
 #include "server/listeners/grpc/services/subscribe_stream.h"
-#include "server/listeners/grpc/unary_call.h"
+#include "server/listeners/grpc/unary_service.h"
 
 namespace varve::server {
 namespace {
 
 namespace v1 = varve::v1;
 
-class PublicApi final : public RawService {
+class PublicApi final : public UnaryService {
  public:
-  explicit PublicApi(const DoorParts& parts) : parts_(parts) {}
+  using UnaryService::UnaryService;
 
   void AddLog(BrokerService& broker);
   void AddTopics(BrokerService& broker);
@@ -30,35 +26,13 @@ class PublicApi final : public RawService {
   template <class ProtoRequest, class ProtoReply, class Service, class Request, class Answer>
   void Add(Rpc rpc, Service& service,
            void (Service::*method)(RequestContext, Request, Reply<Answer>)) {
-    const auto invoke = [this, &service, method](RequestContext context,
-                                                 const google::protobuf::Message& message,
-                                                 UnaryCall& call) {
-      absl::StatusOr<Request> request =
-          server::FromProto(static_cast<const ProtoRequest&>(message));
-      if (!request.ok()) return call.Refuse(request.status());
-      (service.*method)(std::move(context), *std::move(request),
-                        [this, &call](const absl::StatusOr<Answer>& answer) {
-                          if (!answer.ok()) return call.Refuse(answer.status());
-                          ProtoReply reply;
-                          server::ToProto(*answer, &reply);
-                          if (parts_.external != nullptr) parts_.external->Rewrite(&reply);
-                          call.Answer(reply);
-                        });
+    const auto decode = [](const ProtoRequest& in) { return server::FromProto(in); };
+    const auto encode = [this](const Answer& in, ProtoReply* out) {
+      server::ToProto(in, out);
+      if (parts().external != nullptr) parts().external->Rewrite(out);
     };
-    AddCall({rpc, &ProtoRequest::default_instance(), invoke});
+    Bind<ProtoRequest, ProtoReply>(rpc, service, method, decode, encode);
   }
-  void AddCall(UnaryMethod added) {
-    const UnaryMethod& method = methods_.emplace_back(std::move(added));
-    parts_.local_calls->Add(parts_, method);
-    AddUnary(RowOf(method.rpc).method,
-             [this, &method](grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
-                             grpc::ByteBuffer* reply) {
-               return UnaryCall::Begin(parts_, method, call, request, reply);
-             });
-  }
-
-  const DoorParts& parts_;
-  std::deque<UnaryMethod> methods_;
 };
 
 void PublicApi::AddLog(BrokerService& broker) {
@@ -72,10 +46,11 @@ void PublicApi::AddLog(BrokerService& broker) {
                                                     &BrokerService::ListOffsets);
   Add<v1::DeleteRecordsRequest, v1::DeleteRecordsReply>(Rpc::kDeleteRecords, broker,
                                                         &BrokerService::DeleteRecords);
-  AddStream<v1::ProduceStreamReply>(RowOf(Rpc::kProduceStream).method,
-                                    [this](auto* call) { return new ProduceStream(parts_, call); });
+  AddStream<v1::ProduceStreamReply>(RowOf(Rpc::kProduceStream).method, [this](auto* call) {
+    return new ProduceStream(parts(), call);
+  });
   AddStream<grpc::ByteBuffer>(RowOf(Rpc::kSubscribe).method,
-                              [this](auto* call) { return new SubscribeStream(parts_, call); });
+                              [this](auto* call) { return new SubscribeStream(parts(), call); });
 }
 
 void PublicApi::AddTopics(BrokerService& broker) {
@@ -141,9 +116,9 @@ void PublicApi::AddGroups(GroupService& groups) {
   Add<v1::AlterGroupConfigRequest, v1::AlterGroupConfigReply>(
       Rpc::kAlterGroupConfig, groups.share(), &ShareGroupService::AlterSettings);
   AddStream<grpc::ByteBuffer>(RowOf(Rpc::kConsumeGroup).method,
-                              [this](auto* call) { return NewConsumeGroupStream(parts_, call); });
+                              [this](auto* call) { return NewConsumeGroupStream(parts(), call); });
   AddStream<v1::HeartbeatReply>(RowOf(Rpc::kSession).method, [this, &groups](auto* call) {
-    return GroupSessionStream::Begin(parts_, groups, call);
+    return GroupSessionStream::Begin(parts(), groups, call);
   });
 }
 

@@ -1,13 +1,12 @@
-#include "server/listeners/grpc/services/security_api.h"
-
+// The methods of varve.v1.SecurityService, each bound to the in-process service.
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "server/api/security_service.h"
 #include "server/listeners/grpc/queues/virtual_host_calls.h"
+#include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/unary_service.h"
 #include "varve/v1/security.pb.h"
 
@@ -325,7 +324,7 @@ void Add(UnaryService& api, Rpc rpc, SecurityService& service,
          void (SecurityService::*method)(RequestContext, Request, Reply<Answer>)) {
   const auto decode = [](const ProtoRequest& in) -> absl::StatusOr<Request> {
     Request out;
-    out.required_features.assign(in.required_features().begin(), in.required_features().end());
+    out.required_features = Features(in.required_features());
     VARVE_RETURN_IF_ERROR(Read(in, out));
     return out;
   };

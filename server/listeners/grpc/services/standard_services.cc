@@ -1,6 +1,5 @@
 #include "server/listeners/grpc/services/standard_services.h"
 
-#include <string>
 #include <utility>
 
 #include "common/base/error.h"

@@ -97,9 +97,8 @@ bool SubscribeStream::HandleOpen(const varve::v1::SubscribeOpen& open) {
                           " partitions, more than ", kMost));
   const auto isolation = FromProto(open.isolation());
   if (!isolation.ok()) return Fail(isolation.status());
-  SubscribeOptions options{open.max_message_bytes(),
-                           *isolation,
-                           {open.required_features().begin(), open.required_features().end()}};
+  SubscribeOptions options{open.max_message_bytes(), *isolation,
+                           Features(open.required_features())};
   auto session = parts_.service.OpenSubscribe(context_, std::move(options), *this);
   if (!session.ok()) return Fail(session.status());
   session_ = std::move(*session);
