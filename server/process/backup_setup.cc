@@ -51,8 +51,6 @@ std::vector<std::string> RestoreSourcesOf(const Config& config) {
   return absl::StrSplit(config.Text("restore.sources"), absl::ByAnyChar(", "), absl::SkipEmpty());
 }
 
-namespace {
-
 absl::StatusOr<int64_t> ParseOffsetGap(const std::string& text) {
   if (absl::EqualsIgnoreCase(text, "random")) return kRandomOffsetGap;
   int64_t gap = 0;
@@ -61,8 +59,6 @@ absl::StatusOr<int64_t> ParseOffsetGap(const std::string& text) {
                    "restore.offset_gap must be \"random\" or a number from 0 to ",
                    kMaxRestoreOffsetGap);
 }
-
-}  // namespace
 
 absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   for (const char* key :

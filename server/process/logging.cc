@@ -8,9 +8,9 @@
 #include <array>
 #include <atomic>
 #include <chrono>
-#include <ctime>
 #include <memory>
 
+#include "absl/time/time.h"
 #include "common/env/metric_cells.h"
 
 namespace varve::server {
@@ -19,31 +19,14 @@ namespace {
 constexpr std::array kLevels{LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn, LogLevel::kError};
 
 std::string_view NameOf(LogLevel level) {
-  switch (level) {
-    case LogLevel::kDebug:
-      return "debug";
-    case LogLevel::kInfo:
-      return "info";
-    case LogLevel::kWarn:
-      return "warn";
-    case LogLevel::kError:
-      return "error";
-  }
-  return "";
+  constexpr std::array kNames{"debug", "info", "warn", "error"};
+  return kNames[static_cast<size_t>(level)];
 }
 
 spdlog::level::level_enum ToSpdlog(LogLevel level) {
-  switch (level) {
-    case LogLevel::kDebug:
-      return spdlog::level::debug;
-    case LogLevel::kInfo:
-      return spdlog::level::info;
-    case LogLevel::kWarn:
-      return spdlog::level::warn;
-    case LogLevel::kError:
-      return spdlog::level::err;
-  }
-  return spdlog::level::info;
+  constexpr std::array kSame{spdlog::level::debug, spdlog::level::info, spdlog::level::warn,
+                             spdlog::level::err};
+  return kSame[static_cast<size_t>(level)];
 }
 
 struct State {
@@ -66,15 +49,8 @@ State& TheState() {
 }
 
 std::string Timestamp() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const auto micros = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
-  const std::time_t seconds = micros / 1'000'000;
-  std::tm utc{};
-  ::gmtime_r(&seconds, &utc);
-  char text[40];
-  const size_t n = std::strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &utc);
-  const std::string fraction = std::to_string(1'000'000 + micros % 1'000'000).substr(1);
-  return std::string(text, n) + "." + fraction + "Z";
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ",
+                          absl::FromChrono(std::chrono::system_clock::now()), absl::UTCTimeZone());
 }
 
 void AppendEscaped(std::string_view text, std::string* out) {

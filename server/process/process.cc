@@ -24,6 +24,7 @@
 #include "server/process/node_reports.h"
 #include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
+#include "server/process/protocol_port.h"
 #include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
 #include "server/process/suspension_watch.h"
@@ -93,7 +94,7 @@ BrokerProcess::~BrokerProcess() {
   calls_->Stop();
   http_.reset();
   kafka_.listener.reset();
-  amqp_.listener.reset();
+  amqp_.reset();
   external_grpc_.reset();
   grpc_.reset();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
@@ -159,7 +160,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.boot_id = ReadBootId();
   options.suspended_time = ReadSuspendedTime;
   options.report_drop = LogQueueDrop;
-  options.report_share_drop = MakeShareDropLog();
+  options.report_share_drop = LogShareDrop;
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");
@@ -261,9 +262,17 @@ absl::Status BrokerProcess::OpenKafka() {
 }
 
 absl::Status BrokerProcess::OpenAmqp() {
-  VARVE_ASSIGN_OR_RETURN(amqp_, OpenAmqpPort(config_, broker_->services(), executors_.shards.size(),
-                                             view_.connections.clients, tls_.get()));
-  if (amqp_.listener) view_.amqp.store(&amqp_.listener->metrics(), std::memory_order_release);
+  const bool in_cluster = !config_.Text("peer.address").empty();
+  VARVE_ASSIGN_OR_RETURN(ProtocolPort port,
+                         BindProtocolPort(config_, {"amqp", "AMQP", in_cluster},
+                                          executors_.shards.size(), view_.connections.clients));
+  if (port.acceptor == nullptr) return absl::OkStatus();
+  amqp_address_ = port.address;
+  port.server.tls = tls_.get();
+  amqp_ = amqp::Listener::Start(std::move(port.acceptor), broker_->services(),
+                                std::move(port.server), MakeChannelErrorLog(),
+                                static_cast<size_t>(config_.Number("amqp.max_message_bytes")));
+  view_.amqp.store(&amqp_->metrics(), std::memory_order_release);
   return absl::OkStatus();
 }
 
@@ -368,13 +377,13 @@ absl::Status BrokerProcess::Announce() {
       {{"grpc", grpc},
        {"http", http},
        {"kafka", kafka_.address.empty() ? "off" : kafka_.address},
-       {"amqp", amqp_.listener ? amqp_.address : "off"},
+       {"amqp", amqp_ ? amqp_address_ : "off"},
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
   const std::string text = StrCat(
       "grpc=", grpc, " http=", http, peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-      field("kafka", kafka_.address), field("amqp", amqp_.address),
+      field("kafka", kafka_.address), field("amqp", amqp_address_),
       field("external_grpc", external_grpc_->address()),
       field("external_kafka", kafka_.external_address), " pid=", ::getpid(), "\n");
   return broker_->directory().WriteWithReserve(
@@ -414,7 +423,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenExternalGrpc());
   VARVE_RETURN_IF_ERROR(OpenAmqp());
-  view_.ports.Set(amqp_.address, http_->port(), grpc_->port(), kafka_.address);
+  view_.ports.Set(amqp_address_, http_->port(), grpc_->port(), kafka_.address);
   broker_->SetListenerAddresses(kafka_.advertised, external_grpc_->advertised());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
@@ -491,12 +500,12 @@ absl::Status BrokerProcess::Drain() {
   mirrors_->Stop();
   const MonoTime deadline = RealClock().Now() + grace;
   if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
-  if (amqp_.listener && !abruptly_) amqp_.listener->Drain();
+  if (amqp_ && !abruptly_) amqp_->Drain();
   const std::future<void> external_down = external_grpc_->BeginShutdown(grace);
   grpc_->Shutdown(grace);
   external_down.wait();
   if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
-  if (amqp_.listener) amqp_.listener->Shutdown(deadline - RealClock().Now());
+  if (amqp_) amqp_->Shutdown(deadline - RealClock().Now());
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   const auto stopped = [this](absl::Status status) {
     std::lock_guard lock(mutex_);

@@ -18,6 +18,7 @@
 #include "server/broker.h"
 #include "server/config/config.h"
 #include "server/controller/formation.h"
+#include "server/listeners/amqp/net/listener.h"
 #include "server/listeners/console/console.h"
 #include "server/listeners/forward/broker_calls.h"
 #include "server/listeners/grpc/services/grpc_server.h"
@@ -26,7 +27,6 @@
 #include "server/listeners/peer/peer_door.h"
 #include "server/listeners/peer/peer_queue_link.h"
 #include "server/process/admin_pages.h"
-#include "server/process/amqp_port.h"
 #include "server/process/broker_tls.h"
 #include "server/process/descriptor_budget.h"
 #include "server/process/external_grpc_port.h"
@@ -155,7 +155,8 @@ class BrokerProcess {
   std::unique_ptr<GrpcServer> grpc_;
   std::unique_ptr<ExternalGrpcPort> external_grpc_;
   KafkaPort kafka_;
-  AmqpPort amqp_;
+  std::unique_ptr<amqp::Listener> amqp_;  // null if the broker does not serve AMQP
+  std::string amqp_address_;              // with the actual port
   std::unique_ptr<HttpServer> http_;
 };
 

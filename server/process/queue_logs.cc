@@ -53,26 +53,24 @@ void LogQueueDrop(const queues::Drop& drop) {
        {"vhost", EscapeText(queues::VirtualHostNameOf(drop.place.name))}});
 }
 
-std::function<void(const ShareDrop&)> MakeShareDropLog() {
-  return [](const ShareDrop& drop) {
-    constexpr std::array kMessages = {
-        // in the order of ShareDrop::Cause
-        "records reached share.delivery.count.limit, and the share group will not get them again",
-        "a member rejected records, and the share group will not get them again",
-        "retention or a trim deleted records that the share group had not finished"};
-    std::string offsets;
-    for (const auto& [first, last] : drop.ranges)
-      offsets += StrCat(offsets.empty() ? "" : ",", first, first == last ? "" : StrCat("-", last));
-    Log(drop.cause == ShareDrop::Cause::kRejected ? LogLevel::kInfo : LogLevel::kWarn, "groups",
-        kMessages.at(static_cast<size_t>(drop.cause)),
-        {{"group", EscapeText(drop.group)},
-         {"topic", drop.topic},
-         {"partition", drop.partition.value()},
-         {"first_offset", std::ranges::min(drop.ranges).first.value()},
-         {"last_offset", std::ranges::max(drop.ranges).second.value()},
-         {"records", drop.records},
-         {"offsets", offsets}});
-  };
+void LogShareDrop(const ShareDrop& drop) {
+  constexpr std::array kMessages = {
+      // in the order of ShareDrop::Cause
+      "records reached share.delivery.count.limit, and the share group will not get them again",
+      "a member rejected records, and the share group will not get them again",
+      "retention or a trim deleted records that the share group had not finished"};
+  std::string offsets;
+  for (const auto& [first, last] : drop.ranges)
+    offsets += StrCat(offsets.empty() ? "" : ",", first, first == last ? "" : StrCat("-", last));
+  Log(drop.cause == ShareDrop::Cause::kRejected ? LogLevel::kInfo : LogLevel::kWarn, "groups",
+      kMessages.at(static_cast<size_t>(drop.cause)),
+      {{"group", EscapeText(drop.group)},
+       {"topic", drop.topic},
+       {"partition", drop.partition.value()},
+       {"first_offset", std::ranges::min(drop.ranges).first.value()},
+       {"last_offset", std::ranges::max(drop.ranges).second.value()},
+       {"records", drop.records},
+       {"offsets", offsets}});
 }
 
 amqp::ChannelErrorReporter MakeChannelErrorLog() {

@@ -2,8 +2,6 @@
 #ifndef VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
 #define VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
 
-#include <functional>
-
 #include "server/api/queue_types/drops.h"
 #include "server/listeners/amqp/channel_error.h"
 
@@ -13,8 +11,8 @@ struct ShareDrop;
 
 void LogQueueDrop(const queues::Drop& drop);
 
-// The result omits nothing, because operators need the offsets. Each window limits its own rate.
-std::function<void(const ShareDrop&)> MakeShareDropLog();
+// It omits nothing, because operators need the offsets. Each window limits its own rate.
+void LogShareDrop(const ShareDrop& drop);
 
 // The result logs 20 errors at once and then one a second, and says how many it has omitted. Errors
 // that drop messages have a limit of their own, because clients cause others routinely.
