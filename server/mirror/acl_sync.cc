@@ -18,7 +18,6 @@ namespace varve::server::mirror {
 namespace {
 
 constexpr size_t kMaxWriterSentences = 20;
-constexpr int8_t kAnyAcl = 1;
 constexpr int8_t kDenyingAcl = 2;
 
 Acl Normalized(Acl acl) {
@@ -99,10 +98,7 @@ std::optional<Acls> TranslateAcls(const MirrorScope& scope,
 
 Async<std::optional<Acls>> FetchAcls(MirrorScope& scope, Problems* problems) {
   if (scope.spec.skip_acls()) co_return std::nullopt;
-  kafka::wire::DescribeAclsRequest request;
-  request.resource_type_filter = request.pattern_type_filter = request.operation =
-      request.permission_type = kAnyAcl;
-  const auto response = co_await scope.source.Ask(scope.source.any_broker(), request, 1, 3);
+  const auto response = co_await scope.source.AllAcls();
   if (response.ok() && response->error_code == kafka::ErrorCode::SECURITY_DISABLED)
     co_return std::nullopt;
   if (response.ok() && response->error_code == kafka::ErrorCode::NONE)

@@ -123,11 +123,7 @@ Async<HiddenNames> FindHiddenNames(MirrorScope& scope) {
   NameProbes topics(scope, /*topics=*/true);
   NameProbes groups(scope, /*topics=*/false);
   if (topics.open_ended() || groups.open_ended()) {
-    constexpr int8_t kAny = 1;
-    kafka::wire::DescribeAclsRequest request;
-    request.resource_type_filter = request.pattern_type_filter = request.operation =
-        request.permission_type = kAny;
-    const auto acls = co_await scope.source.Ask(scope.source.any_broker(), request, 1, 3);
+    const auto acls = co_await scope.source.AllAcls();
     out.answered = acls.ok();
     if (acls.ok() && acls->error_code == kafka::ErrorCode::NONE) {
       topics.AddAcls(*acls);

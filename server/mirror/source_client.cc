@@ -178,6 +178,14 @@ AsyncOr<SourceMetadata> SourceClient::Metadata(std::optional<std::vector<std::st
   co_return failure;
 }
 
+AsyncOr<kafka::wire::DescribeAclsResponse> SourceClient::AllAcls() {
+  constexpr int8_t kAny = 1;
+  kafka::wire::DescribeAclsRequest request;
+  request.resource_type_filter = request.pattern_type_filter = request.operation =
+      request.permission_type = kAny;
+  return Ask(answering_, request, 1, 3);
+}
+
 Async<SourceOffsets> SourceClient::ListOffsets(std::vector<SourceRoute> routes, Bound bound) {
   SourceOffsets out;
   std::map<std::string, kafka::wire::ListOffsetsRequest> requests;

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/listeners/kafka/wire/describe_acls.h"
 #include "server/mirror/batch_copy.h"
 #include "server/mirror/source_connection.h"
 
@@ -75,6 +76,8 @@ class SourceClient {
   // gets a whole batch, even beyond `max_bytes`.
   AsyncOr<FetchedPartitions> Fetch(std::vector<FetchFrom> partitions, size_t max_bytes,
                                    Nanos max_wait);
+
+  AsyncOr<kafka::wire::DescribeAclsResponse> AllAcls();
 
   template <class Request>
   AsyncOr<typename Request::Response> Ask(std::string address, Request request, int16_t min_version,
