@@ -21,9 +21,7 @@ class ConsumerListing : public std::enable_shared_from_this<ConsumerListing> {
       : scope_(std::move(scope)), query_(std::move(query)), reply_(std::move(reply)) {}
 
   void FindQueue(const std::string& queue) {
-    pb::QueueCommand command = scope_->CommandFor(queue);
-    command.set_connection(0);
-    command.mutable_describe();
+    pb::QueueCommand command = DescribeCommand(scope_->virtual_host().Qualify(queue));
     scope_->SessionOf(queue).Submit(
         std::move(command),
         [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {

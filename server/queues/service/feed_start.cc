@@ -146,9 +146,7 @@ void SubmitDeclare(QueueBackend& backend, pb::QueueCommand command, CommandDone 
       backend.parts().catalogue.feature_level() < kFeatureLevel6)
     return session.Submit(std::move(command), std::move(done));
   // Declaring a queue that exists must not depend on the leaders of its topic.
-  pb::QueueCommand describe;
-  describe.set_queue(definition.name());
-  describe.mutable_describe();
+  pb::QueueCommand describe = DescribeCommand(definition.name());
   auto proceed = [&backend, &session, topic = settings->topic, command = std::move(command),
                   done = std::move(done)](const absl::Status& status,
                                           pb::QueueReply& reply) mutable {

@@ -77,9 +77,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
           security->DeniesUser("*", "", Operation::kWrite,
                                {Resource::Kind::kQueue, *name, scope_->virtual_host().name()}))
         continue;
-      pb::QueueCommand command;
-      command.set_queue(scope_->virtual_host().Qualify(*name));
-      command.mutable_describe();
+      pb::QueueCommand command = DescribeCommand(scope_->virtual_host().Qualify(*name));
       scope_->SessionOf(*name).Submit(
           std::move(command), [this, name, done = join.Add()](const absl::Status& status,
                                                               pb::QueueReply& found) mutable {
@@ -206,9 +204,7 @@ void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<Redr
   if (!right.ok()) return reply(right);
   if (request.target.empty())
     return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
-  pb::QueueCommand command;
-  command.set_queue(scope->virtual_host().Qualify(request.target));
-  command.mutable_describe();
+  pb::QueueCommand command = DescribeCommand(scope->virtual_host().Qualify(request.target));
   PartitionSession& session = scope->SessionOf(request.target);
   session.Submit(std::move(command),
                  [scope, request = std::move(request), reply = std::move(reply)](

@@ -198,9 +198,7 @@ void ListBindings(const ScopeRef& scope, ListBindingsRequest request,
       request.page.all_virtual_hosts || !scope->backend.is_open())
     return ReadBindings(scope, std::move(request), 0, std::move(reply));
   // The table knows a queue's bindings by its id.
-  pb::QueueCommand command = scope->CommandFor(queue);
-  command.set_connection(0);
-  command.mutable_describe();
+  pb::QueueCommand command = DescribeCommand(scope->virtual_host().Qualify(queue));
   scope->SessionOf(queue).Submit(
       std::move(command), [scope, request = std::move(request), reply = std::move(reply)](
                               const absl::Status& status, pb::QueueReply& got) mutable {

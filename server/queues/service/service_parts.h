@@ -118,6 +118,14 @@ inline uint32_t PartitionOfQueue(std::string_view name) {
   return PartitionForKey(name, kQueuesPartitions);
 }
 
+// It names no connection, so it also finds another connection's exclusive queue.
+inline pb::QueueCommand DescribeCommand(const std::string& stored_name) {
+  pb::QueueCommand command;
+  command.set_queue(stored_name);
+  command.mutable_describe();
+  return command;
+}
+
 inline std::string BytesOf(const TopicId& id) { return {id.bytes.begin(), id.bytes.end()}; }
 
 // Waits for several operations. `done` gets the first error, after Seal and after every callback
