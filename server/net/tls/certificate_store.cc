@@ -53,11 +53,6 @@ absl::StatusOr<TlsPem> ReadPemFiles(const TlsOptions& options) {
   return files;
 }
 
-bool SameFiles(const TlsPem& a, const TlsPem& b) {
-  return a.certificate_chain == b.certificate_chain && a.private_key == b.private_key &&
-         a.ca == b.ca;
-}
-
 // It compares contents and not time stamps, so it notices a swapped symbolic link as well.
 class FileCertificateStore final : public CertificateStore {
  public:
@@ -129,8 +124,8 @@ void FileCertificateStore::NoteRefusal(std::string_view listener, std::string_vi
 
 absl::Status FileCertificateStore::UseChangedFiles(bool known_complete) {
   VARVE_ASSIGN_OR_RETURN(const TlsPem files, ReadPemFiles(options_));
-  const bool settled = SameFiles(std::exchange(last_seen_, files), files);
-  if (SameFiles(files, in_use_)) return absl::OkStatus();
+  const bool settled = std::exchange(last_seen_, files) == files;
+  if (files == in_use_) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(TlsContexts contexts, MakeTlsContexts(options_, files));
   VARVE_RETURN_IF_ERROR(contexts.validity);
   // A file that is still being written may be valid and yet lack its last certificates.

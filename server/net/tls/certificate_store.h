@@ -28,6 +28,8 @@ struct TlsPem {
   std::string certificate_chain;
   std::string private_key;
   std::string ca;
+
+  bool operator==(const TlsPem&) const = default;
 };
 
 struct TlsReport {

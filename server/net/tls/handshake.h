@@ -17,8 +17,6 @@ inline constexpr std::chrono::seconds kLoginTimeout{10};
 // The cause for CertificateStore::NoteRefusal, and for the client where its protocol can say it.
 inline constexpr std::string_view kPlaintextOnTlsPort =
     "this port requires TLS, and the client sent plaintext; turn TLS on in the client";
-inline constexpr std::string_view kTlsOnPlaintextPort =
-    "the client began a TLS handshake, and this broker has no tls.cert";
 
 // Whether the first byte waiting on `socket` begins a TLS handshake. It reads nothing and does not
 // block; an Acceptor hands a socket over only when that byte has arrived. No request of Kafka
