@@ -53,7 +53,7 @@ void BrokerPeers::Start() {
   ArmAddressReview();
   StartRegistration();
   lag_survey_ =
-      std::make_shared<LagSurvey>(parts_.self.node, parts_.host, parts_.clock, replica_lag_);
+      std::make_unique<LagSurvey>(parts_.self.node, parts_.host, parts_.clock, replica_lag_);
   lag_survey_->Start();
 }
 

@@ -158,7 +158,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   // Tasks of the metadata partition's shard hold it; null from Stop on.
   std::shared_ptr<BrokerPeers*> self_;
   ReplicaLag replica_lag_;
-  std::shared_ptr<LagSurvey> lag_survey_;
+  std::unique_ptr<LagSurvey> lag_survey_;
   std::unique_ptr<AbsentBrokerCaller> caller_;        // on that shard, from Start to Stop
   std::unique_ptr<BrokerRegistration> registration_;  // likewise
 };

@@ -28,6 +28,8 @@ class Lifetime {
       });
     };
   }
+  // Expires when guarded callbacks stop running. For a callback that must answer even then.
+  [[nodiscard]] std::weak_ptr<const void> token() const { return token_; }
   void Renew() { token_ = std::make_shared<char>(); }
 
  private:

@@ -28,9 +28,9 @@ std::vector<NodeId> NodesOutOfSync(Partition& partition, const ClusterView& view
 }  // namespace
 
 void LagSurvey::Start() {
-  host_.ShardOf(kMetadataGroup).RunAt(clock_.Now() + kSecond, [weak = weak_from_this()] {
-    if (const auto survey = weak.lock()) survey->VisitPartitions();
-  });
+  host_.ShardOf(kMetadataGroup).RunAt(clock_.Now() + kSecond, lifetime_.Guard([this] {
+    VisitPartitions();
+  }));
 }
 
 void LagSurvey::VisitPartitions() {
@@ -47,14 +47,10 @@ void LagSurvey::VisitPartitions() {
           round->lagging[node].insert(partition.group());
         }
       },
-      [round, weak = weak_from_this(), &home = host_.ShardOf(kMetadataGroup)] {
-        home.Post([round, weak] {
-          const auto survey = weak.lock();
-          if (survey == nullptr) return;
-          survey->lag_.Set(survey->self_, SummarizeLag(round->lagging));
-          survey->Start();
-        });
-      });
+      lifetime_.GuardOn(host_.ShardOf(kMetadataGroup), [this, round] {
+        lag_.Set(self_, SummarizeLag(round->lagging));
+        Start();
+      }));
 }
 
 }  // namespace varve::server

@@ -5,15 +5,15 @@
 #include <memory>
 
 #include "common/env/clock.h"
+#include "common/env/lifetime.h"
 #include "server/cluster/replica_lag.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
 
 // Renews this broker's report in `lag` every second, from Start until it is destroyed. It runs on
-// the metadata partition's shard. A shared_ptr must own it, and release it there before the host
-// stops.
-class LagSurvey : public std::enable_shared_from_this<LagSurvey> {
+// the metadata partition's shard. It must be destroyed there before the host stops.
+class LagSurvey {
  public:
   LagSurvey(NodeId self, PartitionHost& host, const Clock& clock, ReplicaLag& lag)
       : self_(self), host_(host), clock_(clock), lag_(lag) {}
@@ -27,6 +27,7 @@ class LagSurvey : public std::enable_shared_from_this<LagSurvey> {
   PartitionHost& host_;
   const Clock& clock_;
   ReplicaLag& lag_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -26,13 +26,9 @@ LogPuller::LogPuller(GroupId group, ReplicaId self, raft::GroupPeers& peers, Exe
       shard_(shard),
       clock_(clock),
       pace_(pace),
-      throttle_(throttle),
-      self_(std::make_shared<LogPuller*>(this)) {}
+      throttle_(throttle) {}
 
-LogPuller::~LogPuller() {
-  Cancel();
-  *self_ = nullptr;
-}
+LogPuller::~LogPuller() { Cancel(); }
 
 void LogPuller::Pull(ReplicaId from, Index first, Index last, bool with_state,
                      std::unique_ptr<storage::StagedLog> staged, Done done) {
@@ -83,8 +79,7 @@ void LogPuller::Send(Nanos repeat_after, MonoTime give_up) {
   peers_.SendPiece(Question());
   timer_.Arm(std::min(repeat_after, give_up - clock_.Now()), [this, repeat_after, give_up] {
     if (clock_.Now() < give_up) return Send(2 * repeat_after, give_up);
-    Finish(token_,
-           MakeError(Reason::DEADLINE_EXCEEDED, "replica ", from_.node, " sent nothing in time"));
+    Finish(MakeError(Reason::DEADLINE_EXCEEDED, "replica ", from_.node, " sent nothing in time"));
   });
 }
 
@@ -93,11 +88,11 @@ void LogPuller::OnPiece(raft::Piece piece) {
   timer_.Cancel();
   if (piece.entries.empty() || piece.entries.front().header.first_index != next_ ||
       piece.entries.back().header.last_index > last_)
-    return Finish(token_, MakeError(Reason::OFFSET_NOT_AVAILABLE, "replica ", from_.node,
-                                    " has not got entry ", next_, " of group ", group_));
+    return Finish(MakeError(Reason::OFFSET_NOT_AVAILABLE, "replica ", from_.node,
+                            " has not got entry ", next_, " of group ", group_));
   if (edition_.value_or(piece.edition) != piece.edition)
-    return Finish(token_, MakeError(Reason::OFFSET_NOT_AVAILABLE, "replica ", from_.node,
-                                    " has compacted group ", group_, " meanwhile"));
+    return Finish(MakeError(Reason::OFFSET_NOT_AVAILABLE, "replica ", from_.node,
+                            " has compacted group ", group_, " meanwhile"));
   edition_ = piece.edition;
   staged_->SetConsistentFrom(std::max(staged_->consistent_from(), piece.consistent_from));
   next_ = piece.entries.back().header.last_index + 1;
@@ -105,21 +100,21 @@ void LogPuller::OnPiece(raft::Piece piece) {
   staging_ = true;
   staged_bytes_ += BytesOf(piece.entries);
   const auto bytes = static_cast<double>(BytesOf(piece.entries));
-  const auto current = [self = self_, token = token_] {
-    return *self != nullptr && (*self)->token_ == token;
+  const auto current = [this, alive = lifetime_.token(), token = token_] {
+    return !alive.expired() && token_ == token;
   };
   staged_->Append(std::move(piece.entries), [this, current, bytes](const absl::Status& status) {
     if (!current()) return;
-    if (throttle_ == nullptr || !status.ok()) return OnStaged(token_, status);
+    if (throttle_ == nullptr || !status.ok()) return OnStaged(status);
     throttle_->Await({group_, self_id_.node}, bytes, shard_, current,
-                     [this] { OnStaged(token_, absl::OkStatus()); });
+                     [this] { OnStaged(absl::OkStatus()); });
   });
 }
 
-void LogPuller::OnStaged(uint64_t token, const absl::Status& status) {
-  if (token != token_ || !pulling()) return;
+void LogPuller::OnStaged(const absl::Status& status) {
+  if (!pulling()) return;
   staging_ = false;
-  if (!status.ok()) return Finish(token, status);
+  if (!status.ok()) return Finish(status);
   if (next_ <= last_ || with_state_) return AskWhenDue();
   Seal();
 }
@@ -142,13 +137,13 @@ void LogPuller::OnStatePiece(raft::StatePiece piece) {
 
 void LogPuller::Seal() {
   staging_ = true;
-  staged_->Finish([self = self_, token = token_](absl::Status finished) {
-    if (*self != nullptr) (*self)->Finish(token, std::move(finished));
-  });
+  staged_->Finish(lifetime_.Guard([this, token = token_](absl::Status finished) {
+    if (token == token_) Finish(std::move(finished));
+  }));
 }
 
-void LogPuller::Finish(uint64_t token, absl::Status status) {
-  if (token != token_ || !pulling()) return;
+void LogPuller::Finish(absl::Status status) {
+  if (!pulling()) return;
   Done done = std::exchange(done_, nullptr);
   std::unique_ptr<storage::StagedLog> staged = std::exchange(staged_, nullptr);
   staging_ = false;

@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "raft/shell/group_peers.h"
 #include "server/cluster/replication_throttle.h"
 #include "server/partition/log/shard_timer.h"
@@ -49,9 +50,9 @@ class LogPuller {
   void Send(Nanos repeat_after, MonoTime give_up);
   // What is asked for next.
   [[nodiscard]] raft::PieceMessage Question() const;
-  void OnStaged(uint64_t token, const absl::Status& status);
+  void OnStaged(const absl::Status& status);
   void Seal();
-  void Finish(uint64_t token, absl::Status status);
+  void Finish(absl::Status status);
 
   const GroupId group_;
   const ReplicaId self_id_;
@@ -74,7 +75,7 @@ class LogPuller {
   std::unique_ptr<storage::StagedLog> staged_;  // null: no pull
   Done done_;
   ShardTimer timer_{shard_, clock_};
-  std::shared_ptr<LogPuller*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -9,14 +9,7 @@ namespace varve::server {
 
 LogStoreAdapter::LogStoreAdapter(storage::PartitionLog& log, storage::DataDirectory& directory,
                                  Executor& shard, RecoveryPace* pace, ReplicationThrottle* throttle)
-    : log_(log),
-      directory_(directory),
-      shard_(shard),
-      pace_(pace),
-      throttle_(throttle),
-      self_(std::make_shared<LogStoreAdapter*>(this)) {}
-
-LogStoreAdapter::~LogStoreAdapter() { *self_ = nullptr; }
+    : log_(log), directory_(directory), shard_(shard), pace_(pace), throttle_(throttle) {}
 
 void LogStoreAdapter::Write(LogWrite write, Done done) {
   Submit({std::nullopt, nullptr, std::move(write), std::move(done)});
@@ -57,16 +50,13 @@ void LogStoreAdapter::WriteWaiting() {
 bool LogStoreAdapter::HasRoomFor(size_t bytes) {
   if (bytes == 0) return true;
   if (room_requested_) return false;
-  const bool granted = directory_.TryReserveDirty(bytes, [&shard = shard_, self = self_] {
-    // Runs on any thread; the adapter is only touched on its shard, which outlives it.
-    shard.Post([self] {
-      if (*self == nullptr) return;
-      (*self)->room_requested_ = false;
-      if (!Planted(Defect::kRoomUnnoticed)) (*self)->WriteWaiting();
-    });
+  // Room is announced on any thread; the adapter is only touched on its shard, which outlives it.
+  Task on_room = lifetime_.GuardOn(shard_, [this] {
+    room_requested_ = false;
+    if (!Planted(Defect::kRoomUnnoticed)) WriteWaiting();
   });
-  room_requested_ = !granted;
-  return granted;
+  room_requested_ = !directory_.TryReserveDirty(bytes, std::move(on_room));
+  return !room_requested_;
 }
 
 // Two frames in one order: the second is durable only if the first is, and a crash between them
@@ -102,12 +92,12 @@ void LogStoreAdapter::InstallNow(Waiting next) {
 }
 
 LogStoreAdapter::Entries LogStoreAdapter::Throttled(NodeId learner, Entries done) {
-  return [this, self = self_, learner,
+  return [this, alive = lifetime_.token(), learner,
           done = std::move(done)](absl::StatusOr<std::vector<Entry>> read) mutable {
-    if (*self == nullptr || !read.ok()) return done(std::move(read));
+    if (alive.expired() || !read.ok()) return done(std::move(read));
     const auto bytes = static_cast<double>(BytesOf(*read));
     throttle_->Await(
-        {log_.group(), learner}, bytes, shard_, [self] { return *self != nullptr; },
+        {log_.group(), learner}, bytes, shard_, [alive] { return !alive.expired(); },
         [done = std::move(done), read = std::move(read)]() mutable { done(std::move(read)); });
   };
 }
@@ -118,17 +108,15 @@ void LogStoreAdapter::Read(ReplicaId reader, Index from, size_t max_bytes, Entri
   const Configurations all = log_.configurations();
   const Configuration& now =
       all.uncommitted ? all.uncommitted->configuration : all.committed.configuration;
-  const bool learns =
-      std::find(now.learners.begin(), now.learners.end(), reader) != now.learners.end();
+  const bool learns = std::ranges::count(now.learners, reader) > 0;
   if (learns && throttle_ != nullptr) done = Throttled(reader.node, std::move(done));
   log_.Read(from, log_.end().last_index, max_bytes,
-            [self = self_, from, done = std::move(done), &shard = shard_,
+            [this, alive = lifetime_.token(), from, done = std::move(done), &shard = shard_,
              pace = learns ? pace_ : nullptr](absl::StatusOr<storage::ReadResult> read) mutable {
               if (!read.ok()) return done(read.status());
               // A repair may have thinned entries above the compaction floor. Only a snapshot tells
               // the follower from where on they give a true state.
-              if (*self != nullptr && from <= (*self)->log_.consistent_from() &&
-                  from <= (*self)->log_.commit_index())
+              if (!alive.expired() && from <= log_.consistent_from() && from <= log_.commit_index())
                 return done(std::vector<Entry>());
               if (pace == nullptr) return done(std::move(read->entries));
               const MonoTime due = pace->Take(BytesOf(read->entries));

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "raft/log_store.h"
 #include "server/cluster/replication_throttle.h"
 #include "server/partition/recovery_pace.h"
@@ -29,7 +30,6 @@ class LogStoreAdapter final : public raft::LogStore {
   // `pace`: of what replicas that are being filled get; null: as fast as they take it.
   LogStoreAdapter(storage::PartitionLog& log, storage::DataDirectory& directory, Executor& shard,
                   RecoveryPace* pace = nullptr, ReplicationThrottle* throttle = nullptr);
-  ~LogStoreAdapter() override;
   [[nodiscard]] LogEnd end() const override { return log_.end(); }
   [[nodiscard]] LogStart start() const override { return log_.start(); }
   [[nodiscard]] HardState hard_state() const override { return log_.hard_state(); }
@@ -73,7 +73,7 @@ class LogStoreAdapter final : public raft::LogStore {
   std::unique_ptr<storage::StagedLog> staged_;
   std::deque<Waiting> waiting_;
   bool room_requested_ = false;
-  std::shared_ptr<LogStoreAdapter*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

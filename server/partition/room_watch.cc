@@ -6,12 +6,8 @@ namespace varve::server {
 
 RoomWatch::RoomWatch(PartitionHost& host, const storage::DataDirectory& directory, Executor& shard,
                      const Clock& clock)
-    : host_(host), directory_(directory), shard_(shard), clock_(clock) {
-  Arm();
-}
-
-void RoomWatch::Arm() {
-  shard_.RunAt(clock_.Now() + kInterval, lifetime_.Guard([this] { Look(); }));
+    : host_(host), directory_(directory), clock_(clock), timer_(shard, clock) {
+  timer_.Arm(kInterval, [this] { Look(); });
 }
 
 void RoomWatch::Look() {
@@ -22,7 +18,7 @@ void RoomWatch::Look() {
     host_.ForEach([](Partition& partition) { partition.ReviewRoom(); });
   }
   if (changed && full) host_.ReviewRetention();
-  Arm();
+  timer_.Arm(kInterval, [this] { Look(); });
 }
 
 }  // namespace varve::server

@@ -4,7 +4,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
-#include "common/env/lifetime.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
 
@@ -24,17 +24,14 @@ class RoomWatch {
             const Clock& clock);
 
  private:
-  void Arm();
   void Look();
 
   PartitionHost& host_;
   const storage::DataDirectory& directory_;
-  Executor& shard_;
   const Clock& clock_;
   bool full_ = false;
   MonoTime told_;
-  // Tasks of the shard hold it; null when this is gone.
-  Lifetime lifetime_;
+  ShardTimer timer_;
 };
 
 }  // namespace varve::server

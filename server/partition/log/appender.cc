@@ -32,15 +32,10 @@ Appender::Appender(AppenderParts parts)
           parts_.group, parts_.log, [this] { OnStateChanged(); },
           [this](Task retry) {
             parts_.shard.RunAt(parts_.clock.Now() + kStateRetryPause,
-                               [self = self_, retry = std::move(retry)]() mutable {
-                                 if (*self != nullptr) retry();
-                               });
+                               lifetime_.Guard(std::move(retry)));
           }),
       ledger_(state_.items()),
-      gate_({parts_.group, parts_.shard, parts_.enlister, [this] { return KnownState(); }}),
-      self_(std::make_shared<Appender*>(this)) {}
-
-Appender::~Appender() { *self_ = nullptr; }
+      gate_({parts_.group, parts_.shard, parts_.enlister, [this] { return KnownState(); }}) {}
 
 void Appender::Stop() {
   stopped_ = true;
@@ -55,7 +50,7 @@ void Appender::Stop() {
   const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   gate_.Clear(stopping);
   for (Waiting& next : std::exchange(waiting_, {})) Reply(std::move(next.done), stopping);
-  parts_.shard.Cancel(std::exchange(name_timer_, TimerId{}));
+  name_timer_.Cancel();
   for (AppendDone& done : std::exchange(nameless_, {})) Reply(std::move(done), stopping);
   for (auto& [producer, done] : std::exchange(questions_, {})) done(stopping);
 }
@@ -121,9 +116,9 @@ bool Appender::QueueGap() {
                    [](const absl::StatusOr<AppendOutcome>&) {}, term, produced, options});
     at = at + width;
   }
-  gap.back().done = [self = self_, term](const absl::StatusOr<AppendOutcome>& outcome) {
-    if (*self != nullptr) (*self)->OnGapDecided(term, outcome.status());
-  };
+  gap.back().done = lifetime_.Guard([this, term](const absl::StatusOr<AppendOutcome>& outcome) {
+    OnGapDecided(term, outcome.status());
+  });
   for (auto last = gap.rbegin(); last != gap.rend(); ++last) waiting_.push_front(std::move(*last));
   return true;
 }
@@ -143,27 +138,22 @@ void Appender::OnGapDecided(Term term, const absl::Status& status) {
 bool Appender::IsHeld() {
   if (parts_.hold == nullptr || !parts_.hold->held()) return false;
   if (std::exchange(awaits_release_, true)) return true;
-  parts_.hold->AwaitEnd(parts_.shard, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->awaits_release_ = false;
-    (*self)->Admit();
-  });
+  parts_.hold->AwaitEnd(parts_.shard, lifetime_.Guard([this] {
+    awaits_release_ = false;
+    Admit();
+  }));
   return true;
 }
 
 bool Appender::ReserveDirty(size_t bytes) {
   if (room_requested_) return false;
-  const bool granted =
-      parts_.directory.TryReserveDirty(bytes, [&shard = parts_.shard, self = self_] {
-        // Runs on any thread; the appender is only touched on its shard, which outlives it.
-        shard.Post([self] {
-          if (*self == nullptr) return;
-          (*self)->room_requested_ = false;
-          (*self)->Admit();
-        });
-      });
-  room_requested_ = !granted;
-  return granted;
+  // Room is announced on any thread; the appender is only touched on its shard, which outlives it.
+  Task on_room = lifetime_.GuardOn(parts_.shard, [this] {
+    room_requested_ = false;
+    Admit();
+  });
+  room_requested_ = !parts_.directory.TryReserveDirty(bytes, std::move(on_room));
+  return !room_requested_;
 }
 
 void Appender::Propose(Waiting next) {
@@ -331,14 +321,11 @@ void Appender::Refuse(AppendDone done, absl::Status why) {
   if (core.role() == raft::Role::kFollower && !core.leader().empty())
     return Reply(std::move(done), parts_.view.NotLeader(parts_.group));
   nameless_.push_back(std::move(done));
-  if (name_timer_ != TimerId{}) return;
-  name_timer_ = parts_.shard.RunAt(parts_.clock.Now() + kLongestNameless, [self = self_] {
-    if (*self != nullptr) (*self)->NameLeader();
-  });
+  if (!name_timer_.armed()) name_timer_.Arm(kLongestNameless, [this] { NameLeader(); });
 }
 
 void Appender::NameLeader() {
-  parts_.shard.Cancel(std::exchange(name_timer_, TimerId{}));
+  name_timer_.Cancel();
   for (AppendDone& done : std::exchange(nameless_, {}))
     Reply(std::move(done), parts_.view.NotLeader(parts_.group));
 }

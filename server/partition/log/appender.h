@@ -15,6 +15,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "common/log/entry.h"
 #include "common/log/producer_state.h"
 #include "raft/shell/group.h"
@@ -60,7 +61,6 @@ class Appender {
  public:
   explicit Appender(AppenderParts parts);
   [[nodiscard]] ClockWatch& clock_watch() const { return parts_.clock_watch; }
-  ~Appender();
 
   // Before anything else; the group outlives the appender's last call.
   void SetGroup(raft::Group& raft) { raft_ = &raft; }
@@ -175,7 +175,7 @@ class Appender {
   std::optional<Term> gap_term_;  // in which empty batches are in flight
 
   std::vector<AppendDone> nameless_;  // refused, and nobody leads
-  TimerId name_timer_;
+  ShardTimer name_timer_{parts_.shard, parts_.clock};
 
   uint64_t segment_bytes_ = 0;     // a segment is full with so many
   uint64_t bytes_in_segment_ = 0;  // of the active segment, proposals included
@@ -189,8 +189,7 @@ class Appender {
   ShardTimer expiry_timer_{parts_.shard, parts_.clock};
   ReachedLimit reached_limit_{parts_.group, parts_.clock, parts_.client_limits};
   bool stopped_ = false;
-  // Guards posted tasks against an appender that is gone.
-  std::shared_ptr<Appender*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -115,20 +115,17 @@ std::optional<ProducerPair> Appender::FindStranded(const ProducerPair& later) co
 // coordinator does not remember is aborted. Meanwhile the producer's batches get
 // CONCURRENT_TRANSACTIONS.
 void Appender::ResolveStranded(const std::string& transactional_id, const ProducerPair& stranded) {
-  auto on_answer = [self = self_, stranded](Reason reason) {
-    if (*self == nullptr || !(*self)->raft_->core().leadership_confirmed()) return;
+  auto on_answer = [this, stranded](const absl::StatusOr<uint64_t>& answer) {
+    if (!raft_->core().leadership_confirmed()) return;
+    const Reason reason = ReasonOf(answer.status());
     const bool committed = reason == Reason::TRANSACTION_COMMITTED;
     if (!committed && reason != Reason::TRANSACTION_ABORTED && reason != Reason::PRODUCER_FENCED)
       return;
-    (*self)->Mark(
-        {stranded, committed ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted},
-        [](const absl::StatusOr<AppendOutcome>&) {});
+    Mark({stranded, committed ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted},
+         [](const absl::StatusOr<AppendOutcome>&) {});
   };
-  parts_.enlister->Enlist(
-      transactional_id, stranded, parts_.group, /*verify_only=*/true,
-      [&shard = parts_.shard, on_answer](const absl::StatusOr<uint64_t>& answer) {
-        shard.Post([on_answer, reason = ReasonOf(answer.status())] { on_answer(reason); });
-      });
+  parts_.enlister->Enlist(transactional_id, stranded, parts_.group, /*verify_only=*/true,
+                          lifetime_.GuardOn(parts_.shard, on_answer));
 }
 
 void Appender::Mark(const TransactionMarker& marker, AppendDone done) {
@@ -139,9 +136,9 @@ void Appender::Mark(const TransactionMarker& marker, AppendDone done) {
   gate_.BeginMarker(marker.pair);
   Append(
       FrameBuffer::Copy(EncodeMarker(marker, parts_.clock.Wall())), 1,
-      [self = self_, pair = marker.pair,
+      [this, alive = lifetime_.token(), pair = marker.pair,
        done = std::move(done)](absl::StatusOr<AppendOutcome> outcome) mutable {
-        if (*self != nullptr) (*self)->gate_.EndMarker(pair);
+        if (!alive.expired()) gate_.EndMarker(pair);
         done(std::move(outcome));
       },
       std::nullopt);
@@ -149,9 +146,7 @@ void Appender::Mark(const TransactionMarker& marker, AppendDone done) {
 
 void Appender::DescribeProducer(int64_t producer, ProducerDone done) {
   questions_.emplace(producer, std::move(done));
-  parts_.shard.Post([self = self_] {
-    if (*self != nullptr) (*self)->AnswerQuestions();
-  });
+  parts_.shard.Post(lifetime_.Guard([this] { AnswerQuestions(); }));
 }
 
 // As far as the answers are known.

@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
+#include "common/env/lifetime.h"
 #include "server/api/defect.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "server/partition/state_machine/stored_fold.h"
@@ -50,9 +51,7 @@ class DecisionLog final : private KeyedState {
         clock_(clock),
         owner_(std::move(owner)),
         fold_(store, partition.group()),
-        log_(std::move(what), partition, store, *this, clock, flusher, flush_interval),
-        self_(std::make_shared<DecisionLog*>(this)) {}
-  ~DecisionLog() override { *self_ = nullptr; }
+        log_(std::move(what), partition, store, *this, clock, flusher, flush_interval) {}
 
   void Start() {
     log_.Open().IgnoreError();  // it is tried again
@@ -189,12 +188,11 @@ class DecisionLog final : private KeyedState {
     const std::vector<KeyedChange> changes = core_->TakeChanges(kBatchBytes);
     if (changes.empty()) return Finish(absl::OkStatus());
     writing_ = true;
-    log_.ProposeAndFold(changes, core_term_, [self = self_](const absl::Status& status) {
-      if (*self == nullptr) return;
-      (*self)->writing_ = false;
-      if (status.ok() || Planted(Defect::kUndecidedCounts)) return (*self)->Write();
-      (*self)->Finish(status);
-    });
+    log_.ProposeAndFold(changes, core_term_, lifetime_.Guard([this](const absl::Status& status) {
+      writing_ = false;
+      if (status.ok() || Planted(Defect::kUndecidedCounts)) return Write();
+      Finish(status);
+    }));
   }
 
   // What was not committed was not decided: the core that believes it is void.
@@ -225,7 +223,7 @@ class DecisionLog final : private KeyedState {
   bool writing_ = false;
   std::deque<std::unique_ptr<Request>> queue_;
   std::vector<std::unique_ptr<Request>> decided_;  // answered when durable
-  std::shared_ptr<DecisionLog*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -84,10 +84,7 @@ KeyedLog::KeyedLog(std::string what, Partition& partition, storage::StateStore& 
       state_(state),
       clock_(clock),
       flusher_(flusher),
-      flush_interval_(flush_interval),
-      self_(std::make_shared<KeyedLog*>(this)) {}
-
-KeyedLog::~KeyedLog() { *self_ = nullptr; }
+      flush_interval_(flush_interval) {}
 
 absl::Status KeyedLog::Open() {
   absl::Status status = OpenFold();
@@ -137,13 +134,9 @@ absl::Status KeyedLog::BeginAnew() {
 void KeyedLog::Start() {
   values_ = std::make_shared<Values>(*this);
   partition_.SetAppliedValues(values_);
-  partition_.SetCommitListener([self = self_](Index) {
-    if (*self != nullptr) (*self)->Pump();
-  });
+  partition_.SetCommitListener(lifetime_.Guard([this](Index) { Pump(); }));
   // Everything in the log of a confirmed leader up to its own first entry is committed.
-  partition_.AwaitLeader([self = self_] {
-    if (*self != nullptr) (*self)->Pump();
-  });
+  partition_.AwaitLeader(lifetime_.Guard([this] { Pump(); }));
   if (!open_) return Fail(failure_);
   Pump();
 }
@@ -168,7 +161,7 @@ absl::Status KeyedLog::CheckDeciding() const {
 // --------------------------------------------------------------------------------------
 
 void KeyedLog::Pump() {
-  if (pumping_ || stopped_ || !open_ || retry_timer_ != TimerId{}) return;
+  if (pumping_ || stopped_ || !open_ || retry_timer_.armed()) return;
   if (absl::Status begun = BeginAnewIfBehind(); !begun.ok()) return FailState(std::move(begun));
   partition_.NoteApplied(state_.position().applied);
   // What a sole voter finds is committed when it leads; others hear it from their leader.
@@ -178,14 +171,13 @@ void KeyedLog::Pump() {
   if (Planted(Defect::kDecidesBeforeFolded)) BeginDeciding();
   if (state_.position().applied >= partition_.foldable_index()) return AfterRun();
   pumping_ = true;
-  partition_.ReadCommitted(state_.position().applied + 1, kFoldReadBytes,
-                           [self = self_](absl::StatusOr<storage::ReadResult> run) {
-                             if (*self == nullptr || (*self)->stopped_) return;
-                             (*self)->pumping_ = false;
-                             if ((*self)->retry_timer_ != TimerId{}) return;  // it has failed since
-                             if (run.ok()) return (*self)->ApplyRun(run->entries);
-                             (*self)->Fail(run.status());
-                           });
+  auto take = [this](const absl::StatusOr<storage::ReadResult>& run) {
+    if (stopped_) return;
+    pumping_ = false;
+    if (retry_timer_.armed()) return;  // it has failed since
+    run.ok() ? ApplyRun(run->entries) : Fail(run.status());
+  };
+  partition_.ReadCommitted(state_.position().applied + 1, kFoldReadBytes, lifetime_.Guard(take));
 }
 
 void KeyedLog::ApplyRun(const std::vector<Entry>& entries) {
@@ -210,12 +202,7 @@ void KeyedLog::ApplyRun(const std::vector<Entry>& entries) {
 
 // The log has the entries: they are folded later.
 void KeyedLog::AwaitRoom() {
-  if (room_timer_ != TimerId{} || stopped_) return;
-  room_timer_ = partition_.shard().RunAt(clock_.Now() + kRetryInterval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->room_timer_ = {};
-    (*self)->Pump();
-  });
+  if (!room_timer_.armed() && !stopped_) room_timer_.Arm(kRetryInterval, [this] { Pump(); });
 }
 
 // The leader may commit what its own disk does not have yet: it decides when it has folded that,
@@ -262,12 +249,7 @@ void KeyedLog::Fail(absl::Status why) {
 }
 
 void KeyedLog::ArmRetry() {
-  if (retry_timer_ != TimerId{} || stopped_) return;
-  retry_timer_ = partition_.shard().RunAt(clock_.Now() + kRetryInterval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->retry_timer_ = {};
-    (*self)->TryAgain();
-  });
+  if (!retry_timer_.armed() && !stopped_) retry_timer_.Arm(kRetryInterval, [this] { TryAgain(); });
 }
 
 // Not while something is being read for the fold as it was.
@@ -299,14 +281,16 @@ void KeyedLog::Propose(const std::vector<KeyedChange>& changes, Term decided_in,
 
 // What is known to be committed when the answer comes includes the entry.
 void KeyedLog::ProposeAndFold(const std::vector<KeyedChange>& changes, Term decided_in, Done done) {
-  Propose(changes, decided_in, [self = self_, done = std::move(done)](absl::Status status) mutable {
+  auto fold = [this, alive = lifetime_.token(),
+               done = std::move(done)](absl::Status status) mutable {
     if (!status.ok()) return done(std::move(status));
-    if (*self == nullptr || (*self)->stopped_)
+    if (alive.expired() || stopped_)
       return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
-    if (!(*self)->failure_.ok()) return done((*self)->Unfolded());
-    (*self)->folded_.emplace((*self)->partition_.commit_index(), std::move(done));
-    (*self)->ResolveFolded();
-  });
+    if (!failure_.ok()) return done(Unfolded());
+    folded_.emplace(partition_.commit_index(), std::move(done));
+    ResolveFolded();
+  };
+  Propose(changes, decided_in, std::move(fold));
 }
 
 void KeyedLog::ResolveFolded() {
@@ -321,12 +305,7 @@ void KeyedLog::ResolveFolded() {
 // --------------------------------------------------------------------------------------
 
 void KeyedLog::ArmStore() {
-  if (store_timer_ != TimerId{} || stopped_) return;
-  store_timer_ = partition_.shard().RunAt(clock_.Now() + kStoreInterval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->store_timer_ = {};
-    (*self)->Store();
-  });
+  if (!store_timer_.armed() && !stopped_) store_timer_.Arm(kStoreInterval, [this] { Store(); });
 }
 
 // The log has the entries: what finds no room is stored later.
@@ -342,18 +321,15 @@ bool KeyedLog::Store() {
 }
 
 void KeyedLog::ArmFlush() {
-  if (flush_timer_ != TimerId{} || stopped_) return;
-  flush_timer_ = partition_.shard().RunAt(clock_.Now() + flush_interval_, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->flush_timer_ = {};
-    if (!(*self)->Store()) return;
+  if (flush_timer_.armed() || stopped_) return;
+  flush_timer_.Arm(flush_interval_, [this] {
+    if (!Store()) return;
+    auto note = lifetime_.GuardOn(partition_.shard(), [this, folded = state_.position().applied] {
+      if (!stopped_) partition_.NoteFolded(folded);
+    });
     // A flush that fails costs a longer catch-up at the next start, nothing else.
-    (*self)->flusher_.Post([&store = (*self)->store_, &shard = (*self)->partition_.shard(), self,
-                            folded = (*self)->state_.position().applied] {
-      if (!store.Flush().ok()) return;
-      shard.Post([self, folded] {
-        if (*self != nullptr && !(*self)->stopped_) (*self)->partition_.NoteFolded(folded);
-      });
+    flusher_.Post([&store = store_, note]() mutable {
+      if (store.Flush().ok()) note();
     });
   });
 }
@@ -362,10 +338,10 @@ void KeyedLog::Stop() {
   if (std::exchange(stopped_, true)) return;
   partition_.SetCommitListener({});
   values_.reset();
-  partition_.shard().Cancel(store_timer_);
-  partition_.shard().Cancel(flush_timer_);
-  partition_.shard().Cancel(retry_timer_);
-  partition_.shard().Cancel(room_timer_);
+  store_timer_.Cancel();
+  flush_timer_.Cancel();
+  retry_timer_.Cancel();
+  room_timer_.Cancel();
   // Proposed already: the next start may find them committed.
   for (auto& [index, done] : std::exchange(folded_, {}))
     done(MakeError(Reason::OUTCOME_UNKNOWN,

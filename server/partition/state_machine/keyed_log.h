@@ -10,7 +10,9 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/env/lifetime.h"
 #include "server/partition/applied_values.h"
+#include "server/partition/log/shard_timer.h"
 #include "server/partition/partition.h"
 #include "storage/state_store/state_store.h"
 
@@ -63,7 +65,6 @@ class KeyedLog {
   // change, on `flusher`, which may block.
   KeyedLog(std::string what, Partition& partition, storage::StateStore& store, KeyedState& state,
            const Clock& clock, Executor& flusher, Nanos flush_interval);
-  ~KeyedLog();
 
   // Opens the fold: a cache of the log; where it does not fit, the log decides. DATA_LOSS when it
   // is ahead of the log.
@@ -126,15 +127,15 @@ class KeyedLog {
   bool was_current_ = false;
   bool open_ = false;     // what the state shows is the fold up to its position
   absl::Status failure_;  // of the fold, until it has all that is committed
-  TimerId retry_timer_;   // of a fold that failed: it stands still
-  TimerId room_timer_;    // of one that found no room
+  ShardTimer retry_timer_{partition_.shard(), clock_};  // of a fold that failed: it stands still
+  ShardTimer room_timer_{partition_.shard(), clock_};   // of one that found no room
   Term deciding_in_;
   uint64_t begun_in_ = 0;              // edition of the compacted log that the fold was begun with
   std::multimap<Index, Done> folded_;  // waits until the fold has applied so much
-  TimerId store_timer_;
-  TimerId flush_timer_;
+  ShardTimer store_timer_{partition_.shard(), clock_};
+  ShardTimer flush_timer_{partition_.shard(), clock_};
   std::shared_ptr<AppliedValues> values_;  // for the partition's repairs, while this runs
-  std::shared_ptr<KeyedLog*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server
