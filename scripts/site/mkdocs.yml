@@ -9,7 +9,6 @@ theme:
   name: material
   custom_dir: theme
   font: false # The theme would fetch its fonts from the network.
-  static_templates: []
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default

@@ -17,6 +17,7 @@ NAMES = {site_path(name): name for name in [*SITE.documents, *SITE.pictures]}
 
 
 def on_config(config: Any) -> None:
+    config["theme"].static_templates.clear()  # The page 404.html and the sitemap need a web server.
     # MkDocs would list the source files, which are not meant to be in the navigation.
     logging.getLogger("mkdocs.structure.nav").setLevel(logging.WARNING)
     config["nav"] = SITE.navigation()
