@@ -503,7 +503,7 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
 }
 
 void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
-  if (gate_.closed()) return ready(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (gate_.closed()) return ready(BrokerStopping());
   security_->store().Open();
   gate_.Open();
   backup_->Start();

@@ -269,8 +269,7 @@ template <class T, class Use>
 void BrokerPeers::WithController(Reply<T> reply, Use use) {
   parts_.host.ShardOf(kMetadataGroup)
       .Post([self = self_, reply = std::move(reply), use = std::move(use)]() mutable {
-        if (*self == nullptr)
-          return reply(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        if (*self == nullptr) return reply(BrokerStopping());
         Controller* controller = (*self)->parts_.controller();
         if (controller == nullptr)
           return reply(MakeError(Reason::STARTING, "the broker is starting"));
@@ -290,14 +289,13 @@ bool BrokerPeers::IsFormerDirectory(const JoinRequest& request) const {
 void BrokerPeers::Join(JoinRequest request, Reply<JoinReply> reply) {
   WithController(std::move(reply), [self = self_, request = std::move(request)](
                                        Controller& controller, Reply<JoinReply> answer) mutable {
-    if (*self == nullptr) return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (*self == nullptr) return answer(BrokerStopping());
     if ((*self)->IsFormerDirectory(request))
       return answer(RetiredDirectoryError(request.broker.node));
     controller.Join(std::move(request),
                     [self, answer = std::move(answer)](absl::StatusOr<ReplicaEpoch> epoch) mutable {
                       if (!epoch.ok()) return answer(epoch.status());
-                      if (*self == nullptr)
-                        return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+                      if (*self == nullptr) return answer(BrokerStopping());
                       const BrokerPeersParts& parts = (*self)->parts_;
                       const Partition* metadata = parts.host.Find(kMetadataGroup);
                       answer(JoinReply{parts.directory.identity().cluster, *epoch,

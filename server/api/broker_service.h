@@ -5,10 +5,13 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/base/error.h"
+#include "common/env/executor.h"
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/messages.h"
 #include "server/api/request_context.h"
@@ -24,6 +27,17 @@ struct RebalanceRequest;
 
 template <class T>
 using Reply = absl::AnyInvocable<void(absl::StatusOr<T>)>;
+
+// Calls `reply` with `result` in a task of its own, so never within the caller.
+template <class Callback, class Result>
+void PostReply(Executor& executor, Callback&& reply, Result&& result) {
+  executor.Post([reply = std::forward<Callback>(reply),
+                 result = std::forward<Result>(result)]() mutable { reply(std::move(result)); });
+}
+
+inline absl::Status BrokerStopping() {
+  return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+}
 
 struct SessionCredit {
   int64_t bytes = 0;

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"
+#include "server/api/broker_service.h"
 #include "server/api/denial_groups.h"
 #include "server/api/security.h"
 #include "server/api/token_login.h"
@@ -168,8 +169,7 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
   const Phase phase = phase_.load(std::memory_order_acquire);
   if (phase == Phase::kStarting && !row.before_ready)
     return MakeError(Reason::STARTING, "the broker is starting");
-  if (phase == Phase::kClosed && !row.before_ready)
-    return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (phase == Phase::kClosed && !row.before_ready) return BrokerStopping();
   if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
     return MakeError(Reason::BROKER_LEFT, "the broker was removed from the cluster");
   VARVE_RETURN_IF_ERROR(

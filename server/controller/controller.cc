@@ -429,7 +429,7 @@ void Controller::Stop() {
   log_.Stop();
   security_writer_.Stop();
   for (auto& [node, join] : std::exchange(joins_, {})) join.second(unknown);
-  if (ready_) std::exchange(ready_, {})(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (ready_) std::exchange(ready_, {})(BrokerStopping());
   store_.Flush().IgnoreError();
   // The metadata partition is destroyed before the controller, so no timer or callback may enter.
   *self_ = nullptr;

@@ -292,8 +292,7 @@ class Controller final : private KeyedState {
   void RetrySoon(void (Controller::*call)(Request, Answer), Request request, Answer answer) {
     auto retry = [self = self_, call, request = std::move(request),
                   answer = std::move(answer)]() mutable {
-      if (*self == nullptr)
-        return answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+      if (*self == nullptr) return answer(BrokerStopping());
       ((*self)->*call)(std::move(request), std::move(answer));
     };
     metadata_.shard().RunAt(clock_.Now() + kLedInterval, std::move(retry));

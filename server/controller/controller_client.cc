@@ -67,7 +67,7 @@ void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<Forw
 }
 
 absl::Status ControllerClient::CheckRoom() const {
-  if (stopped_) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (stopped_) return BrokerStopping();
   if (queued_.size() < kMaxQueued) return absl::OkStatus();
   return MakeError(Reason::OVERLOADED, kMaxQueued, " requests wait for the controller");
 }

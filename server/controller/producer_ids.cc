@@ -29,7 +29,7 @@ void ProducerIds::Take(Done done) {
   if (const std::optional<int64_t> id = TakeFromBlock())
     return requests_.Post([done = std::move(done), id = *id]() mutable { done(id); });
   home_.Post([self = self_, done = std::move(done)]() mutable {
-    if (*self == nullptr) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (*self == nullptr) return done(BrokerStopping());
     (*self)->TakeOrWait(std::move(done));
   });
 }
@@ -42,8 +42,7 @@ void ProducerIds::TakeOrWait(Done done) {
 
 void ProducerIds::Stop() {
   *self_ = nullptr;
-  for (Done& done : std::exchange(waiting_, {}))
-    done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  for (Done& done : std::exchange(waiting_, {})) done(BrokerStopping());
 }
 
 void ProducerIds::AskForBlock() {

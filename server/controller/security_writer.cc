@@ -28,8 +28,7 @@ void SecurityWriter::Change(ChangeSecurityRequest request, Reply<std::string> re
 }
 
 void SecurityWriter::Stop() {
-  for (Waiting& change : std::exchange(waiting_, {}))
-    change.reply(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  for (Waiting& change : std::exchange(waiting_, {})) change.reply(BrokerStopping());
 }
 
 void SecurityWriter::StartWaiting() {

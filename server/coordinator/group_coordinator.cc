@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/broker_service.h"
 
 namespace varve::server {
 namespace {
@@ -67,8 +68,8 @@ GroupCoordinator::~GroupCoordinator() { ForgetCounts(counted_); }
 void GroupCoordinator::Stop() {
   Charge(0);
   timer_.Cancel();
-  gate_.Clear(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-  log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  gate_.Clear(BrokerStopping());
+  log_.Stop(BrokerStopping());
 }
 
 GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {

@@ -55,7 +55,7 @@ TransactionCoordinator::~TransactionCoordinator() { *self_ = nullptr; }
 
 void TransactionCoordinator::Stop() {
   timer_.Cancel();
-  log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  log_.Stop(BrokerStopping());
 }
 
 void TransactionCoordinator::Prepare(TransactionCore& core, const TransactionTimes& times) const {

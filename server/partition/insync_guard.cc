@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/broker_service.h"
 
 namespace varve::server {
 namespace {
@@ -57,8 +58,7 @@ void InsyncGuard::Review() {
       }
       first.outcome = NotEnoughCopies(first.required);
     }
-    replica_.shard().Post(
-        [held = std::move(first)]() mutable { held.done(std::move(held.outcome)); });
+    PostReply(replica_.shard(), std::move(first.done), std::move(first.outcome));
   }
   timer_.Cancel();
 }

@@ -107,9 +107,7 @@ void LogCleaner::OnCommitted(Index index) {
 }
 
 void LogCleaner::ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome) {
-  replica_.shard().Post([done = std::move(done), outcome = std::move(outcome)]() mutable {
-    done(std::move(outcome));
-  });
+  PostReply(replica_.shard(), std::move(done), std::move(outcome));
 }
 
 void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {

@@ -152,7 +152,7 @@ void Partition::Stop() {
 
 // This check comes before the one for space: a follower must name the leader even if it is full.
 absl::Status Partition::WhyNotLeading() const {
-  if (replica_->stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (replica_->stopped()) return BrokerStopping();
   if (out_of_service()) return view_.NotLeader(options_.group);
   if (!log_->suspicion().ok()) return replica_->ForClient(log_->suspicion());
   return raft_->core().role() == raft::Role::kLeader ? absl::OkStatus()
@@ -209,14 +209,14 @@ void Partition::Mark(const TransactionMarker& marker, AppendDone done) {
     absl::StatusOr<AppendOutcome> outcome = AppendOutcome{};
     if (!serving() || !WakeState() || FirstOpenTransaction(state().items()))
       outcome = MakeError(Reason::OFFSET_NOT_AVAILABLE, "the partition's state is not yet known");
-    return shard_.Post([done = std::move(done), outcome]() mutable { done(outcome); });
+    return PostReply(shard_, std::move(done), std::move(outcome));
   }
   appender_->Mark(marker, std::move(done));
 }
 
 void Partition::DescribeProducer(int64_t producer, ProducerDone done) {
   if (serving()) return appender_->DescribeProducer(producer, std::move(done));
-  shard_.Post([done = std::move(done), why = WhyNotServing()]() mutable { done(std::move(why)); });
+  PostReply(shard_, std::move(done), WhyNotServing());
 }
 
 void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
@@ -235,7 +235,7 @@ void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
   if (why.ok()) why = replica_->KnowsStart().status();
   if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
   if (why.ok()) return cleaner_->TrimTo(before, std::move(done));
-  shard_.Post([done = std::move(done), why = std::move(why)]() mutable { done(why); });
+  PostReply(shard_, std::move(done), std::move(why));
 }
 
 // If the derived state cannot be rebuilt and this is the only copy of the log, the state restarts

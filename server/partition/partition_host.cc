@@ -62,7 +62,7 @@ void PartitionHost::With(GroupId group, absl::AnyInvocable<void(Partition*)> use
 }
 
 absl::Status PartitionHost::WhyMissing(GroupId group) const {
-  if (stopping_.load()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (stopping_.load()) return BrokerStopping();
   if (!catalogue_.HasGroup(group)) return MakeError(Reason::UNKNOWN_TOPIC, "the topic was deleted");
   return view_.NotLeader(group);
 }
@@ -104,7 +104,7 @@ void PartitionHost::PlaceOnShard(Shard& shard, Placement placement,
                                  absl::AnyInvocable<void(absl::Status)> done) {
   const GroupId group = placement.options.group;
   const ReplicaEpoch epoch = placement.options.self.epoch;
-  if (stopping_.load()) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (stopping_.load()) return done(BrokerStopping());
   shard.successors.erase(group);
   if (Partition* open = Find(group)) {
     open->SetPolicy(placement.options.policy);
@@ -209,8 +209,7 @@ void PartitionHost::OnCreated(Shard& shard, PartitionOptions options,
                               absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log,
                               absl::AnyInvocable<void(absl::Status)> done) {
   absl::Status status = log.status();
-  if (status.ok() && stopping_.load())
-    status = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (status.ok() && stopping_.load()) status = BrokerStopping();
   if (status.ok()) Adopt(shard, options, std::move(*log));
   if (log.ok()) log->reset();
   done(std::move(status));
@@ -251,7 +250,7 @@ void PartitionHost::Remove(GroupId group, ReplicaEpoch through,
 
 void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through,
                                   absl::AnyInvocable<void(absl::Status)> done) {
-  if (stopping_.load()) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (stopping_.load()) return done(BrokerStopping());
   if (const auto at = shard.successors.find(group);
       at != shard.successors.end() && at->second.options.self.epoch <= through)
     shard.successors.erase(at);

@@ -162,8 +162,7 @@ void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppe
                                 result = std::move(result)]() mutable { done(std::move(result)); });
   };
   if (append.abandoned()) return refuse(MakeError(Reason::CANCELLED, "the caller went away"));
-  if (parts.gate.closed())
-    return refuse(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (parts.gate.closed()) return refuse(BrokerStopping());
   auto batch = ValidateItem(parts.catalogue, *append.target, std::move(append.item), append.sticky,
                             parts.clock.Wall());
   if (!batch.ok()) {

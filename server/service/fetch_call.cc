@@ -338,8 +338,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     for (size_t i = 0; i < reply_.results.size(); ++i) {
       if (reply_.results[i].entries.empty()) continue;
       parts_.workers.Post(client_, [self = shared_from_this(), i] {
-        if (self->parts_.gate.closed())
-          self->pending_->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        if (self->parts_.gate.closed()) self->pending_->Answer(BrokerStopping());
         if (self->pending_->answered()) return;
         self->decoder_->Decode(self->request_.partitions[i], &self->reply_.results[i]);
       });

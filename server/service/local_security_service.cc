@@ -182,8 +182,7 @@ void LocalSecurityService::OnWorker(const RequestContext& context, const Pending
   ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
   parts_.requests.Post(
       [this, client = std::move(client), pending, work = std::move(work)]() mutable {
-        if (parts_.gate.closed())
-          return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        if (parts_.gate.closed()) return pending->Answer(BrokerStopping());
         parts_.workers.Post(client, [pending, task = std::move(work)]() mutable {
           if (!pending->answered()) task();
         });

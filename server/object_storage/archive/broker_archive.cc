@@ -69,9 +69,7 @@ Reply<T> BrokerArchive::OnShard(GroupId group, Reply<T> reply, Counter& failures
           reply = std::move(reply)](absl::StatusOr<T> result) mutable {
     if (!result.ok() && ReasonOf(result.status()) != Reason::CANCELLED)
       NoteFailure(group, result.status(), failures);
-    shard.Post([done = std::move(reply), result = std::move(result)]() mutable {
-      done(std::move(result));
-    });
+    PostReply(shard, std::move(reply), std::move(result));
   };
 }
 

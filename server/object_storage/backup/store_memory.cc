@@ -16,10 +16,6 @@ constexpr int kRememberedWriters = 32;
 constexpr int kMostRememberedDamage = 500;
 constexpr size_t kMostErrorBytes = 2000;
 
-absl::Status ControllerStopped() {
-  return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
-}
-
 }  // namespace
 
 bool StoreMemory::durable() const { return parts_.catalogue.feature_level() >= kFeatureLevel9; }
@@ -42,7 +38,7 @@ void StoreMemory::Load(ObjectStore::Done done) {
       .Post([find = parts_.controller, &catalogue = parts_.catalogue, term = term_,
              take = std::move(take)]() mutable {
         const Controller* controller = find();
-        take(controller != nullptr ? controller->ReadObjectStore(term) : ControllerStopped(),
+        take(controller != nullptr ? controller->ReadObjectStore(term) : BrokerStopping(),
              catalogue.feature_level());
       });
 }
@@ -60,7 +56,7 @@ void StoreMemory::Save(ObjectStore::Done done) {
       .Post([find = parts_.controller, term = term_, value = std::move(value),
              take = std::move(take)]() mutable {
         Controller* controller = find();
-        if (controller == nullptr) return take(ControllerStopped());
+        if (controller == nullptr) return take(BrokerStopping());
         controller->WriteObjectStore(term, std::move(value), std::move(take));
       });
 }

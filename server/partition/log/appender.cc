@@ -47,7 +47,7 @@ void Appender::Stop() {
     Reply(std::move(append.done), unknown);
     for (AppendDone& done : append.repeated) Reply(std::move(done), unknown);
   }
-  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  const absl::Status stopping = BrokerStopping();
   gate_.Clear(stopping);
   for (Waiting& next : std::exchange(waiting_, {})) Reply(std::move(next.done), stopping);
   name_timer_.Cancel();
@@ -331,9 +331,7 @@ void Appender::NameLeader() {
 }
 
 void Appender::Reply(AppendDone done, absl::StatusOr<AppendOutcome> outcome) {
-  parts_.shard.Post([done = std::move(done), outcome = std::move(outcome)]() mutable {
-    done(std::move(outcome));
-  });
+  PostReply(parts_.shard, std::move(done), std::move(outcome));
 }
 
 }  // namespace varve::server

@@ -83,14 +83,11 @@ absl::Status WithoutStoreDetails(const absl::Status& why) {
 }
 
 void LogSearch::Stop() {
-  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
-  for (auto& [id, done] : std::exchange(in_flight_, {})) PostError(std::move(done), stopping);
+  const absl::Status stopping = BrokerStopping();
+  for (auto& [id, done] : std::exchange(in_flight_, {}))
+    PostReply(replica_.shard(), std::move(done), stopping);
   for (TimeSearch& search : std::exchange(waiting_, {}))
-    PostError(std::move(search.done), stopping);
-}
-
-void LogSearch::PostError(Done done, absl::Status why) {
-  replica_.shard().Post([done = std::move(done), why = std::move(why)]() mutable { done(why); });
+    PostReply(replica_.shard(), std::move(search.done), stopping);
 }
 
 LogSearch::Done LogSearch::Track(Done done) {
@@ -101,7 +98,8 @@ LogSearch::Done LogSearch::Track(Done done) {
 }
 
 void LogSearch::AskArchive(ArchiveQuery query, Offset from, Offset end, Done done) {
-  if (replica_.archive() == nullptr) return PostError(std::move(done), NoArchiveHere(replica_));
+  if (replica_.archive() == nullptr)
+    return PostReply(replica_.shard(), std::move(done), NoArchiveHere(replica_));
   replica_.archive()->Find({replica_.group(), replica_.archived(), from, end}, query,
                            [tracked = Track(std::move(done))](absl::StatusOr<Match> found) mutable {
                              if (!found.ok()) return tracked(WithoutStoreDetails(found.status()));
@@ -144,7 +142,7 @@ void LogSearch::OnStateChanged() {
 // on in the archive.
 void LogSearch::Continue(TimeSearch search) {
   const absl::StatusOr<bool> known = replica_.KnowsStart();
-  if (!known.ok()) return PostError(std::move(search.done), known.status());
+  if (!known.ok()) return PostReply(replica_.shard(), std::move(search.done), known.status());
   if (!*known) return waiting_.push_back(std::move(search));
   const ArchiveQuery query = search.query;
   const Offset end = search.end;

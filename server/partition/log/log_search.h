@@ -70,7 +70,6 @@ class LogSearch {
   void AskLog(ArchiveQuery query, Offset end, Done done);
   // The log and the archive may drop their callbacks, so `done` is kept here for Stop.
   Done Track(Done done);
-  void PostError(Done done, absl::Status why);
   [[nodiscard]] Match LocalEpochEnd(Term epoch) const;
 
   const LocalReplica& replica_;

@@ -67,16 +67,16 @@ absl::Status RestoredAt(Offset first, Offset asked) {
 }  // namespace
 
 void PartitionReader::Stop() {
-  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  const absl::Status stopping = BrokerStopping();
   for (auto& [id, read] : std::exchange(reads_, {}))
-    replica_.shard().Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
+    PostReply(replica_.shard(), std::move(read.done), stopping);
   search_.Stop();
   for (auto& [id, done] : std::exchange(barriers_, {})) ReplyConfirmed(std::move(done), stopping);
   WakeAllReaders();
 }
 
 absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
-  if (replica_.stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (replica_.stopped()) return BrokerStopping();
   const LogBounds now = replica_.bounds();
   const Offset from = point.offset;
   // A follower's bounds may be stale, its log start included.
@@ -153,7 +153,7 @@ void PartitionReader::OnRead(const raft::ReadResult& read) {
 void PartitionReader::ReplyConfirmed(ConfirmDone done, absl::Status status) {
   replica_.shard().Post(
       [alive = replica_.lifetime(), done = std::move(done), status = std::move(status)]() mutable {
-        done(alive.expired() ? MakeError(Reason::SHUTTING_DOWN, "the broker is stopping") : status);
+        done(alive.expired() ? BrokerStopping() : status);
       });
 }
 
@@ -180,7 +180,7 @@ void PartitionReader::ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation 
 
 // A suspect replica that is the only voter serves the records that it knows to be committed.
 absl::Status PartitionReader::CheckServing() const {
-  if (replica_.stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (replica_.stopped()) return BrokerStopping();
   const bool shows = !replica_.log().suspicion().ok() && !replica_.out_of_service();
   return replica_.serving() || shows ? absl::OkStatus() : replica_.WhyNotServing();
 }
@@ -223,20 +223,14 @@ void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation
   const bool judged = known.value_or(false) || ReasonOf(known.status()) == Reason::LOG_DIVERGED;
   if (judged && from.leader_epoch != Term{} && search_.NeedsArchivedEpochs(from))
     return CheckArchivedHistory(std::move(pending), known.status());
-  if (!known.ok())
-    return replica_.shard().Post(
-        [done = std::move(pending.done), why = known.status()]() mutable { done(why); });
+  if (!known.ok()) return PostReply(replica_.shard(), std::move(pending.done), known.status());
   if (!*known)
     return AwaitState(
         [this, pending = std::move(pending)]() mutable { ReadAnew(std::move(pending)); });
   pending.from.leader_epoch = replica_.leader_epoch();
   pending.end = EndFor(isolation);
-  if (max_bytes == 0 || from.offset >= pending.end) {
-    return replica_.shard().Post(
-        [done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
-          done(std::move(out));
-        });
-  }
+  if (max_bytes == 0 || from.offset >= pending.end)
+    return PostReply(replica_.shard(), std::move(pending.done), NothingAt(pending.from));
   if (from.offset < replica_.local_start()) return ReadArchived(std::move(pending));
   const uint64_t read = ++last_read_;
   reads_.emplace(read, std::move(pending));
@@ -347,23 +341,18 @@ void PartitionReader::FindBounds(Isolation isolation, BoundsDone done) {
   const absl::Status status = CheckServing();
   absl::StatusOr<bool> known = status.ok() ? replica_.KnowsStart() : status;
   if (known.value_or(false)) known = KnowsEnough(isolation);
-  if (known.ok() && !*known) {
-    state_readers_.push_back([this, isolation, done = std::move(done)]() mutable {
+  if (known.ok() && !*known)
+    return AwaitState([this, isolation, done = std::move(done)]() mutable {
       FindBounds(isolation, std::move(done));
     });
-    return;
-  }
   auto found = known.ok() ? absl::StatusOr<LogBounds>(replica_.bounds()) : known.status();
-  replica_.shard().Post(
-      [done = std::move(done), found = std::move(found)]() mutable { done(found); });
+  PostReply(replica_.shard(), std::move(done), std::move(found));
 }
 
 void PartitionReader::FindAppendTime(WallTime time, MatchDone done) {
   const LogBounds bounds = replica_.bounds();
-  if (absl::Status status = CheckReadable({bounds.log_start, {}}); !status.ok()) {
-    return replica_.shard().Post(
-        [done = std::move(done), status = std::move(status)]() mutable { done(status); });
-  }
+  if (absl::Status status = CheckReadable({bounds.log_start, {}}); !status.ok())
+    return PostReply(replica_.shard(), std::move(done), std::move(status));
   search_.FindTime({ArchiveQuery::Kind::kAppendTime, time.value()}, bounds.high_watermark,
                    std::move(done));
 }
@@ -372,8 +361,7 @@ void PartitionReader::Find(const OffsetQuery& query, Isolation isolation, MatchD
   FindBounds(isolation, [this, alive = replica_.lifetime(), query, isolation,
                          done = std::move(done)](const absl::StatusOr<LogBounds>& bounds) mutable {
     if (!bounds.ok()) return done(bounds.status());
-    if (alive.expired() || replica_.stopped())
-      return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (alive.expired() || replica_.stopped()) return done(BrokerStopping());
     if (const auto* epoch = std::get_if<EpochEndQuery>(&query))
       return search_.FindEpochEnd(epoch->epoch, std::move(done));
     if (const auto* tier = std::get_if<TierQuery>(&query)) return done(FindTier(*tier, replica_));

@@ -42,8 +42,7 @@ std::optional<ReadOutcome> PartitionReader::SkipArchived(ReadPoint from, Isolati
 
 void PartitionReader::ReadArchived(PendingRead pending) {
   if (replica_.archive() == nullptr)
-    return replica_.shard().Post(
-        [done = std::move(pending.done), why = NoArchiveHere(replica_)]() mutable { done(why); });
+    return PostReply(replica_.shard(), std::move(pending.done), NoArchiveHere(replica_));
   const Offset from = pending.from.offset;
   const size_t max_bytes = pending.max_bytes;
   // Fetches that gave up waiting for a download leave many equal reads behind.

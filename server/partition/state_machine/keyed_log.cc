@@ -6,6 +6,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_builder.h"
+#include "server/api/broker_service.h"
 #include "server/api/defect.h"
 #include "server/partition/log/client_errors.h"
 
@@ -147,7 +148,7 @@ bool KeyedLog::alone() const {
 }
 
 absl::Status KeyedLog::CheckDeciding() const {
-  if (stopped_) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (stopped_) return BrokerStopping();
   if (!partition_.serving()) return partition_.WhyNotServing();
   if (!failure_.ok())
     return MakeError(Reason::LEADER_UNKNOWN, "another replica has to lead ", what_, ": ",

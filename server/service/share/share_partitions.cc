@@ -11,8 +11,6 @@ namespace {
 // A group's counters stay this long after its last window, so that a scrape sees their last values.
 constexpr Nanos kSeriesGrace = 300 * kSecond;
 
-absl::Status Stopping() { return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"); }
-
 }  // namespace
 
 ShareMember ShareMemberOf(const std::string& id) {
@@ -42,7 +40,7 @@ void SharePartitions::Stop() {
   stopped_.store(true);
   for (Shard& shard : shards_) {
     shard.executor->Post([self = shared_from_this(), &shard] {
-      for (auto& [key, window] : shard.windows) window->Close(Stopping());
+      for (auto& [key, window] : shard.windows) window->Close(BrokerStopping());
       shard.windows.clear();
     });
   }
@@ -51,7 +49,7 @@ void SharePartitions::Stop() {
 absl::StatusOr<SharePartition*> SharePartitions::Find(const std::string& group,
                                                       const SharePlace& place) {
   VARVE_RETURN_IF_ERROR(place.status);
-  if (stopped_.load()) return Stopping();
+  if (stopped_.load()) return BrokerStopping();
   if (!parts_.gate.open()) return MakeError(Reason::LEADER_UNKNOWN, "the broker does not serve");
   const Partition* const partition = parts_.host.Find(place.log);
   if (partition == nullptr) return parts_.host.WhyMissing(place.log);

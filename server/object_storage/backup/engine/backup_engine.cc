@@ -75,7 +75,7 @@ BackupEngine::BackupEngine(BackupParts parts, BackupStatus& status)
       timer_(parts_.home, parts_.clock) {}
 
 void BackupEngine::Stop() {
-  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  const absl::Status stopping = BrokerStopping();
   cuts_.EndHold();
   if (leader_ != nullptr) leader_->Resign(stopping);
   if (upload_reply_) std::exchange(upload_reply_, nullptr)(stopping);

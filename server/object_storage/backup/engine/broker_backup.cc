@@ -113,7 +113,7 @@ void BrokerBackup::Serve(BackupPeerRequest request, Reply<ForwardReply> reply) {
                     reply = std::move(reply)]() mutable {
     if (!enabled.ok()) return reply(enabled);
     const auto engine = weak.lock();
-    if (engine == nullptr) return reply(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (engine == nullptr) return reply(BrokerStopping());
     stored::BackupCall call;
     if (!call.ParseFromString(request.call))
       return reply(MakeError(Reason::INVALID_REQUEST, "the call about the backup does not parse"));
@@ -154,8 +154,7 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
   parts_.home.Post([weak = engine_, valid, pending, call, convert, context] {
     if (!valid.ok()) return pending->Answer(valid);
     const auto engine = weak.lock();
-    if (engine == nullptr)
-      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (engine == nullptr) return pending->Answer(BrokerStopping());
     engine->AskController(call, context,
                           [pending, convert](const absl::StatusOr<stored::BackupAnswer>& answer) {
                             if (!answer.ok()) return pending->Answer(answer.status());
@@ -228,8 +227,7 @@ void BrokerBackup::RestoreQueue(RequestContext context, RestoreQueueRequest requ
   parts_.home.Post([weak = engine_, enabled = CheckEnabled(), pending, context, request] {
     if (!enabled.ok()) return pending->Answer(enabled);
     const auto engine = weak.lock();
-    if (engine == nullptr)
-      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (engine == nullptr) return pending->Answer(BrokerStopping());
     engine->RestoreQueue(context, request, AnswerWith(pending));
   });
 }

@@ -238,8 +238,7 @@ void TopicOffsets::OpenCoordinators() {
   parts_.host.ShardOf(kMetadataGroup)
       .Post([find = parts_.controller, next = std::move(next)]() mutable {
         Controller* controller = find();
-        if (controller == nullptr)
-          return next(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        if (controller == nullptr) return next(BrokerStopping());
         controller->OpenInternalTopic(InternalTopicNamed(kGroupsTopic), std::move(next));
       });
 }

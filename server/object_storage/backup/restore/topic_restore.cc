@@ -26,8 +26,6 @@ Term ControllerTerm(const ClusterView& view) {
   return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
 }
 
-absl::Status NoController() { return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"); }
-
 }  // namespace
 
 TopicRestore::TopicRestore(const BackupParts& parts, CallBroker call_broker,
@@ -144,7 +142,7 @@ void TopicRestore::ReserveGroups() {
                                     next = std::move(next)](Partition* metadata) mutable {
     Controller* controller = find();
     if (metadata == nullptr || controller == nullptr)
-      return next(ReplicaId{}, absl::StatusOr<GroupId>(NoController()));
+      return next(ReplicaId{}, absl::StatusOr<GroupId>(BrokerStopping()));
     controller->ReserveGroups(
         topic, [broker = metadata->self(), next = std::move(next)](
                    absl::StatusOr<GroupId> first) mutable { next(broker, std::move(first)); });
@@ -268,7 +266,7 @@ void TopicRestore::Create() {
   parts_.host.ShardOf(kMetadataGroup)
       .Post([find = parts_.controller, topic = topic_, next = std::move(next)]() mutable {
         Controller* controller = find();
-        if (controller == nullptr) return next(NoController());
+        if (controller == nullptr) return next(BrokerStopping());
         controller->AdoptTopic(topic, std::move(next));
       });
 }
