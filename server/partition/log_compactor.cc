@@ -203,7 +203,6 @@ void LogCompactor::ArmCompactionDeadline() {
       std::clamp<int64_t>(*deadline - clock_watch_.BestWall(), kLeastDeadlineWaitMs,
                           kLongestCompactionWait / kMillisecond);
   compaction_wait_ = 0;
-  compaction_timer_.Cancel();
   compaction_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewCompaction(); });
 }
 

@@ -159,27 +159,24 @@ absl::Status Partition::WhyNotLeading() const {
                                                      : view_.NotLeader(options_.group);
 }
 
-// The disks that are full may be those of the followers.
-absl::Status Partition::CheckRoom() {
+// Both kinds of writers pass this check on the shard, so a mirror's batch never follows a client's.
+absl::Status Partition::CheckAppend(const AppendOptions& options) {
+  VARVE_CHECK(shard_.InExecutor());
+  VARVE_RETURN_IF_ERROR(WhyNotLeading());
+  const bool mirrored = cleaner_->policy().mirrored;
+  if (!mirrored && options.mirror_offset)
+    return MakeError(Reason::PROPOSAL_LOST, "the topic was promoted");
+  if (mirrored && !options.mirror_offset)
+    return MakeError(Reason::TOPIC_MIRRORED, "the topic is read-only while a mirror copies it");
+  // The disks that are full may be those of the followers.
   absl::Status room = space_->CheckRoom();
   if (!room.ok()) ReviewArchive();
   return room;
 }
 
-// Both kinds of writers pass this check on the shard, so a mirror's batch never follows a client's.
-absl::Status Partition::CheckWriter(const AppendOptions& options) const {
-  const bool mirrored = cleaner_->policy().mirrored;
-  if (mirrored == options.mirror_offset.has_value()) return absl::OkStatus();
-  if (!mirrored) return MakeError(Reason::PROPOSAL_LOST, "the topic was promoted");
-  return MakeError(Reason::TOPIC_MIRRORED, "the topic is read-only while a mirror copies it");
-}
-
 void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
                        std::optional<Term> expected_term, AppendOptions options) {
-  VARVE_CHECK(shard_.InExecutor());
-  absl::Status why = WhyNotLeading();
-  if (why.ok()) why = CheckWriter(options);
-  if (why.ok()) why = CheckRoom();
+  absl::Status why = CheckAppend(options);
   if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appended_bytes_ += batch.payload_bytes();
@@ -188,10 +185,7 @@ void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
 
 void Partition::AppendTransactional(std::string transactional_id, FrameBuffer batch,
                                     uint32_t records, AppendDone done, AppendOptions options) {
-  VARVE_CHECK(shard_.InExecutor());
-  absl::Status why = WhyNotLeading();
-  if (why.ok()) why = CheckWriter(options);
-  if (why.ok()) why = CheckRoom();
+  absl::Status why = CheckAppend(options);
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appended_bytes_ += batch.payload_bytes();
   appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
@@ -283,8 +277,6 @@ void Partition::MakeSuspect() {
   raft_->Give(raft::DiskSuspect{});
   members_->ReportSuspect();
 }
-
-void Partition::OnRefusedMessage(const raft::RefusedMessage& /*refused*/) { ++refused_messages_; }
 
 void Partition::OnProposal(raft::ProposalResult result) {
   if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result);
@@ -420,16 +412,6 @@ void Partition::Read(ReadPoint from, size_t max_bytes, Isolation isolation, Read
   reader_->Read(from, max_bytes, isolation, Markers::kHidden, std::move(done));
 }
 void Partition::ConfirmLeading(ConfirmDone done) { reader_->ConfirmLeading(std::move(done)); }
-void Partition::FindBounds(Isolation isolation, BoundsDone done) {
-  reader_->FindBounds(isolation, std::move(done));
-}
-void Partition::FindAppendTime(WallTime time, MatchDone done) {
-  reader_->FindAppendTime(time, std::move(done));
-}
-Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
-  return reader_->AwaitAbove(offset, isolation, std::move(wake));
-}
-void Partition::CancelWait(WaiterId waiter) { reader_->CancelWait(waiter); }
 void Partition::OnRead(const raft::ReadResult& read) { reader_->OnRead(read); }
 
 void Partition::SetPolicy(const LogPolicy& policy) {
@@ -474,7 +456,6 @@ void Partition::ProposeConfiguration(const Configuration& next) {
   members_->ProposeConfiguration(next);
 }
 void Partition::SetGoal(ReplicaGoal goal) { members_->SetGoal(std::move(goal)); }
-const ReplicaGoal& Partition::goal() const { return members_->goal(); }
 
 absl::Status Partition::TransferTo(NodeId node) { return leadership_->TransferTo(node); }
 bool Partition::has_successor() const { return leadership_->has_successor(); }

@@ -88,12 +88,9 @@ struct PartitionContext {
 class Partition final : private raft::GroupListener {
  public:
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadOutcome>)>;
-  using MatchDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<OffsetMatch>>)>;
-  using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
   using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
   using ProducerDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<ProducerState>>)>;
-  using WaiterId = uint64_t;
 
   Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log, Executor& shard,
             const PartitionContext& context);
@@ -142,7 +139,6 @@ class Partition final : private raft::GroupListener {
   void ProposeConfiguration(const Configuration& next);
   // Takes effect at once where this replica leads, else when it does.
   void SetGoal(ReplicaGoal goal);
-  [[nodiscard]] const ReplicaGoal& goal() const;
   // Hands leadership to the replica on the node: NOT_LEADER, or OVERLOADED when that one cannot
   // take over at once. Succeeds or is given up within an election timeout.
   absl::Status TransferTo(NodeId node);
@@ -168,11 +164,6 @@ class Partition final : private raft::GroupListener {
   // Asks a majority whether this replica still leads. With OK it exists, and its bounds cover all
   // that was acknowledged before the call; else WhyNotServing.
   void ConfirmLeading(ConfirmDone done);
-  // The bounds as readers may rely on them: with kReadCommitted once all that is committed is known
-  // of transactions. WhyNotServing when this replica does not lead, or no longer.
-  void FindBounds(Isolation isolation, BoundsDone done);
-  // First committed record appended at or after `time`.
-  void FindAppendTime(WallTime time, MatchDone done);
 
   // Moves the log start up to `before`, or to the high watermark; `done` gets the log start, which
   // may lie above. A Trim entry decides it. OFFSET_OUT_OF_RANGE beyond the high watermark;
@@ -199,10 +190,6 @@ class Partition final : private raft::GroupListener {
   // When this replica's role or term last changed.
   [[nodiscard]] MonoTime role_since() const { return role_since_; }
 
-  // Calls `wake` once: when a reader gets beyond `offset`, or serving state changed (then ask
-  // again).
-  WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake);
-  void CancelWait(WaiterId waiter);
   // Calls `wake` once when a leader is known, and, if that is this replica, when its leadership is
   // confirmed (at once, posted, if it is already).
   void AwaitLeader(Task wake);
@@ -260,8 +247,6 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] bool asleep() const { return raft_->asleep(); }
   [[nodiscard]] ReplicaId self() const { return options_.self; }
   [[nodiscard]] const std::string& data_path() const { return directory_.path(); }
-  // Messages that no correct replica sends.
-  [[nodiscard]] uint64_t refused_messages() const { return refused_messages_; }
   [[nodiscard]] Executor& shard() { return shard_; }
   // All but the topic's name and number. `placed`: where the metadata wants replicas; members alone
   // count when it is empty.
@@ -285,11 +270,10 @@ class Partition final : private raft::GroupListener {
   void OnLeadershipConfirmed() override;
   void OnPrepareInstall(const raft::PrepareInstall& prepare) override;
   void OnStageInstall(const raft::StageInstall& stage) override;
-  void OnRefusedMessage(const raft::RefusedMessage& refused) override;
+  void OnRefusedMessage(const raft::RefusedMessage&) override {}  // The group counts them.
 
   absl::Status WhyNotLeading() const;
-  absl::Status CheckRoom();
-  absl::Status CheckWriter(const AppendOptions& options) const;
+  absl::Status CheckAppend(const AppendOptions& options);
   void CampaignFirst(int attempts);
   void ReachLeastTerm();
   void OnStateChanged();
@@ -322,7 +306,6 @@ class Partition final : private raft::GroupListener {
   NodeId noted_leader_;  // in the view
   NodeId doubted_leader_;
   bool state_failed_ = false;
-  uint64_t refused_messages_ = 0;
   uint64_t appended_bytes_ = 0;  // since TakeTrafficBytes
   absl::AnyInvocable<void(Index)> commit_listener_;
   Index foldable_told_;

@@ -10,10 +10,6 @@
 namespace varve::server {
 namespace {
 
-bool IsLearner(const Configuration& now, ReplicaId replica) {
-  return std::find(now.learners.begin(), now.learners.end(), replica) != now.learners.end();
-}
-
 void AddBacklog(const ArchiveBacklog& more, ArchiveBacklog* sum) {
   sum->bytes += more.bytes;
   if (!sum->since || (more.since && *more.since < *sum->since)) sum->since = more.since;
@@ -41,7 +37,7 @@ void PartitionCensus::Add(const Partition& partition) {
   compactions_due += IsDue(backlog) ? 1 : 0;
   apply_lag_max = std::max(apply_lag_max, partition.apply_lag());
   newest_term = std::max(newest_term, core.term());
-  if (IsLearner(core.log().configuration(), core.self())) {
+  if (std::ranges::count(core.log().configuration().learners, core.self()) > 0) {
     ++learners;
   } else if (core.role() == raft::Role::kFollower) {
     ++followers;

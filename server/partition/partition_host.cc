@@ -67,7 +67,7 @@ absl::Status PartitionHost::WhyMissing(GroupId group) const {
   return view_.NotLeader(group);
 }
 
-void PartitionHost::Place(Placement placement, absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::Place(Placement placement, Done done) {
   const GroupId group = placement.options.group;
   Shard& shard = ShardFor(group);
   shard.executor->Post(
@@ -100,8 +100,7 @@ bool PartitionHost::ClosePartition(Shard& shard, GroupId group) {
   return true;
 }
 
-void PartitionHost::PlaceOnShard(Shard& shard, Placement placement,
-                                 absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::PlaceOnShard(Shard& shard, Placement placement, Done done) {
   const GroupId group = placement.options.group;
   const ReplicaEpoch epoch = placement.options.self.epoch;
   if (stopping_.load()) return done(BrokerStopping());
@@ -126,8 +125,7 @@ void PartitionHost::PlaceOnShard(Shard& shard, Placement placement,
 
 // Raft cannot drop voters without their majority, so the log is changed while the replica is
 // closed.
-void PartitionHost::ForceSoleVoter(Shard& shard, Placement placement,
-                                   absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::ForceSoleVoter(Shard& shard, Placement placement, Done done) {
   const GroupId group = placement.options.group;
   const bool empty = Find(group)->log().end().last_index == Index{};
   ClosePartition(shard, group);
@@ -148,8 +146,7 @@ void PartitionHost::ForceSoleVoter(Shard& shard, Placement placement,
 }
 
 void PartitionHost::OpenAsSoleVoter(Shard& shard, const Placement& placement,
-                                    std::unique_ptr<storage::PartitionLog> log,
-                                    absl::AnyInvocable<void(absl::Status)> done) {
+                                    std::unique_ptr<storage::PartitionLog> log, Done done) {
   storage::PartitionLog& target = *log;
   target.Write(SoleVoterWrite(target, placement.options.self, placement.abandoned_through),
                [this, &shard, options = placement.options, log = std::move(log),
@@ -189,8 +186,7 @@ void PartitionHost::BeginSuccessorIfCalled(Shard& shard, GroupId group,
   });
 }
 
-void PartitionHost::Create(Shard& shard, Placement placement,
-                           absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::Create(Shard& shard, Placement placement, Done done) {
   const GroupId group = placement.options.group;
   const ReplicaEpoch epoch = placement.options.self.epoch;
   std::optional<storage::Bootstrap> bootstrap = std::exchange(placement.bootstrap, {});
@@ -207,7 +203,7 @@ void PartitionHost::Create(Shard& shard, Placement placement,
 
 void PartitionHost::OnCreated(Shard& shard, PartitionOptions options,
                               absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log,
-                              absl::AnyInvocable<void(absl::Status)> done) {
+                              Done done) {
   absl::Status status = log.status();
   if (status.ok() && stopping_.load()) status = BrokerStopping();
   if (status.ok()) Adopt(shard, options, std::move(*log));
@@ -238,8 +234,7 @@ void PartitionHost::Adopt(Shard& shard, const PartitionOptions& options,
     shard.coordinators.emplace(options.group, std::move(coordinator));
 }
 
-void PartitionHost::Remove(GroupId group, ReplicaEpoch through,
-                           absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::Remove(GroupId group, ReplicaEpoch through, Done done) {
   Shard& shard = ShardFor(group);
   shard.executor->Post([this, &shard, group, through, done = std::move(done)]() mutable {
     WhenUnchanging(shard, group, [this, &shard, group, through, done = std::move(done)]() mutable {
@@ -248,8 +243,7 @@ void PartitionHost::Remove(GroupId group, ReplicaEpoch through,
   });
 }
 
-void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through,
-                                  absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through, Done done) {
   if (stopping_.load()) return done(BrokerStopping());
   if (const auto at = shard.successors.find(group);
       at != shard.successors.end() && at->second.options.self.epoch <= through)
@@ -271,8 +265,7 @@ void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch thro
              });
 }
 
-void PartitionHost::RemoveData(Shard& shard, GroupId group,
-                               absl::AnyInvocable<void(absl::Status)> done) {
+void PartitionHost::RemoveData(Shard& shard, GroupId group, Done done) {
   directory_.RemoveLog(group, *shard.executor,
                        [done = std::move(done)](absl::Status status) mutable {
                          done(absl::IsNotFound(status) ? absl::OkStatus() : status);
@@ -298,14 +291,6 @@ void PartitionHost::Drain(size_t leaders, absl::AnyInvocable<void(size_t)> done)
 
 void PartitionHost::ReviewRetention() {
   ForEach([](Partition& partition) { partition.ReviewRetention(); });
-}
-
-void PartitionHost::ForEach(std::function<void(Partition&)> use) {
-  for (auto& shard : shards_) {
-    shard->executor->Post([&shard = *shard, use] {
-      for (auto& [group, partition] : shard.partitions) use(*partition);
-    });
-  }
 }
 
 void PartitionHost::ForEach(std::function<void(Partition&)> use, Task done) {

@@ -44,6 +44,8 @@ struct Placement {
 // additional shard to itself, so that the controller's long tasks delay no other partition.
 class PartitionHost final : public raft::GroupRouter {
  public:
+  using Done = absl::AnyInvocable<void(absl::Status)>;
+
   // All must outlive the host. `shards` is not empty. `seed`: of the partitions' elections.
   // The first shard stands in for `metadata` and `requests` if they are null.
   PartitionHost(storage::DataDirectory& directory, std::vector<Executor*> shards,
@@ -58,10 +60,9 @@ class PartitionHost final : public raft::GroupRouter {
   void DeliverPieces(std::vector<raft::PieceMessage> pieces) override;
   void Tell(std::vector<raft::PeerNews> news) override;
   void TellAll(raft::PeerNews::Kind kind, NodeId node) override;
-  // Runs `use` for each partition, on its shard.
-  void ForEach(std::function<void(Partition&)> use);
-  // The same, then `done`, on the shard that is the last to finish.
-  void ForEach(std::function<void(Partition&)> use, Task done);
+  // Runs `use` for each partition, on its shard, and then `done` on the last shard to finish.
+  void ForEach(
+      std::function<void(Partition&)> use, Task done = [] {});
 
   // Where replicas tell of themselves, from the partitions on that are placed after it.
   void SetReports(ReplicaReports* reports) { reports_ = reports; }
@@ -83,10 +84,10 @@ class PartitionHost final : public raft::GroupRouter {
   // only when the removal of the former is committed. Then its data goes and the successor begins.
   // One whose epoch was lost is suspect, and is told as of the placement's. `done` gets the error
   // of storage, if any, and does not wait for a successor.
-  void Place(Placement placement, absl::AnyInvocable<void(absl::Status)> done);
+  void Place(Placement placement, Done done);
   // Stops the replica and removes its data for good, if its epoch is at most `through`; `done` when
   // that is durable. OK when no such replica is here.
-  void Remove(GroupId group, ReplicaEpoch through, absl::AnyInvocable<void(absl::Status)> done);
+  void Remove(GroupId group, ReplicaEpoch through, Done done);
   // From now on no replica here begins to lead, if another one can, and up to `leaders` more hand
   // over. `done`, on some shard, with how many groups are led here that another voter could lead.
   void Drain(size_t leaders, absl::AnyInvocable<void(size_t)> done);
@@ -140,26 +141,22 @@ class PartitionHost final : public raft::GroupRouter {
   };
   [[nodiscard]] size_t IndexOf(GroupId group) const;
   [[nodiscard]] Shard& ShardFor(GroupId group) const;
-  void PlaceOnShard(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
-  void ForceSoleVoter(Shard& shard, Placement placement,
-                      absl::AnyInvocable<void(absl::Status)> done);
+  void PlaceOnShard(Shard& shard, Placement placement, Done done);
+  void ForceSoleVoter(Shard& shard, Placement placement, Done done);
   void OpenAsSoleVoter(Shard& shard, const Placement& placement,
-                       std::unique_ptr<storage::PartitionLog> log,
-                       absl::AnyInvocable<void(absl::Status)> done);
+                       std::unique_ptr<storage::PartitionLog> log, Done done);
   void BeginSuccessorIfCalled(Shard& shard, GroupId group,
                               const std::vector<raft::Message>& messages);
-  void Create(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
-  void RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through,
-                     absl::AnyInvocable<void(absl::Status)> done);
-  void RemoveData(Shard& shard, GroupId group, absl::AnyInvocable<void(absl::Status)> done);
+  void Create(Shard& shard, Placement placement, Done done);
+  void RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through, Done done);
+  void RemoveData(Shard& shard, GroupId group, Done done);
   // Closes what is open of the group; whether it had a partition.
   bool ClosePartition(Shard& shard, GroupId group);
   // Runs `task` now, or when the change of the group that is under way is done.
   void WhenUnchanging(Shard& shard, GroupId group, Task task);
   void EndChange(Shard& shard, GroupId group);
   void OnCreated(Shard& shard, PartitionOptions options,
-                 absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log,
-                 absl::AnyInvocable<void(absl::Status)> done);
+                 absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log, Done done);
   void Adopt(Shard& shard, const PartitionOptions& options,
              std::unique_ptr<storage::PartitionLog> log);
 

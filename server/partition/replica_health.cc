@@ -50,10 +50,6 @@ ConfigurationChange ChangeOf(const raft::Core& core) {
   return now.learners.empty() ? ConfigurationChange::kNone : ConfigurationChange::kLearning;
 }
 
-bool Holds(const std::vector<ReplicaId>& replicas, ReplicaId replica) {
-  return std::find(replicas.begin(), replicas.end(), replica) != replicas.end();
-}
-
 std::string WhyNotInSync(const ReplicaStatus& replica) {
   if (replica.membership == Membership::kMissing) return "is no member";
   if (!replica.live) return "its broker is unresponsive";
@@ -269,14 +265,13 @@ std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(
   for (const ReplicaId member : now.learners)
     out.push_back(DescribeMember(member, Membership::kLearner));
   for (const ReplicaId member : now.outgoing)
-    if (!Holds(now.voters, member) && !Holds(now.learners, member))
+    if (std::ranges::count(now.voters, member) == 0 &&
+        std::ranges::count(now.learners, member) == 0)
       out.push_back(DescribeMember(member, Membership::kLeaving));
   for (const ReplicaId wanted : placed)
-    if (std::none_of(out.begin(), out.end(),
-                     [&](const ReplicaStatus& r) { return r.replica == wanted; }))
+    if (std::ranges::count(out, wanted, &ReplicaStatus::replica) == 0)
       out.push_back(DescribeMember(wanted, Membership::kMissing));
-  std::sort(out.begin(), out.end(),
-            [](const auto& a, const auto& b) { return a.replica < b.replica; });
+  std::ranges::sort(out, {}, &ReplicaStatus::replica);
   return out;
 }
 
@@ -305,8 +300,7 @@ PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
   out.replicas = DescribeMembers(placed);
   out.change = ChangeOf(core);
   const size_t wanted = placed.empty() ? core.log().configuration().voters.size() : placed.size();
-  const auto in_sync = std::count_if(out.replicas.begin(), out.replicas.end(),
-                                     [](const ReplicaStatus& r) { return r.in_sync; });
+  const auto in_sync = std::ranges::count_if(out.replicas, &ReplicaStatus::in_sync);
   out.under_replicated = static_cast<size_t>(in_sync) < wanted;
   // A status request must not load the state of an idle partition.
   const StateKeeper& state = replica_.state();

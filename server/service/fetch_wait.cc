@@ -66,7 +66,8 @@ std::shared_ptr<Task> FetchWait::End(std::unique_lock<std::mutex> lock) {
     Executor& shard = host_.ShardOf(waiters.front().group);
     shard.Post([&host = host_, waiters = std::move(waiters)] {
       for (const Waiter& waiter : waiters)
-        if (Partition* partition = host.Find(waiter.group)) partition->CancelWait(waiter.id);
+        if (Partition* partition = host.Find(waiter.group))
+          partition->reader().CancelWait(waiter.id);
     });
   }
   return wake;

@@ -8,6 +8,7 @@
 
 #include "common/env/executor.h"
 #include "server/api/messages.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -32,7 +33,7 @@ class FetchWait : public std::enable_shared_from_this<FetchWait> {
  private:
   struct Waiter {
     GroupId group;
-    Partition::WaiterId id;
+    PartitionReader::WaiterId id;
   };
 
   void Register(uint64_t wait, const std::vector<Position>& positions);

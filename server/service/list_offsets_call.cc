@@ -62,7 +62,7 @@ void QueryOne(Partition& partition, const OffsetQuery& query, Isolation isolatio
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
   if (const auto* time = std::get_if<TimePosition>(&position)) {
-    return partition.FindAppendTime(
+    return partition.reader().FindAppendTime(
         time->time, [bounds = partition.bounds(), done = std::move(done)](
                         absl::StatusOr<std::optional<OffsetMatch>> found) mutable {
           if (!found.ok()) return done(found.status());
@@ -72,7 +72,7 @@ void ResolvePosition(Partition& partition, const Position& position, Isolation i
   }
   // Nothing but the end depends on what is known of transactions.
   const bool end = std::holds_alternative<EndPosition>(position);
-  partition.FindBounds(
+  partition.reader().FindBounds(
       end ? isolation : Isolation::kReadUncommitted,
       [position, isolation, done = std::move(done)](absl::StatusOr<LogBounds> bounds) mutable {
         done(bounds.ok() ? Locate(position, isolation, *bounds) : bounds.status());

@@ -74,7 +74,7 @@ class SubscribeState : public std::enable_shared_from_this<SubscribeState> {
     Tier tier = Tier::kLocal;  // of `next`, as far as is known
     ReadPoint next;
     LogBounds bounds;
-    std::optional<Partition::WaiterId> waiter;  // while the phase is kWaiting
+    std::optional<PartitionReader::WaiterId> waiter;  // while the phase is kWaiting
     MemoryPermit memory;
   };
   using Ticket = SubscribeTicket;
@@ -470,7 +470,7 @@ void SubscribeState::AwaitMore(Ticket ticket, const Handle& handle) {
     if (!self) return;
     const std::lock_guard lock(self->mutex_);
     if (Handle* waiting = self->Find(ticket))
-      waiting->waiter = partition->AwaitAbove(beyond, isolation, wake);
+      waiting->waiter = partition->reader().AwaitAbove(beyond, isolation, wake);
   });
 }
 
@@ -478,7 +478,7 @@ void SubscribeState::AwaitMore(Ticket ticket, const Handle& handle) {
 void SubscribeState::StopWaiting(Handle& handle) {
   if (!handle.waiter) return;
   parts_.host.With(handle.group, [waiter = *handle.waiter](Partition* partition) {
-    if (partition != nullptr) partition->CancelWait(waiter);
+    if (partition != nullptr) partition->reader().CancelWait(waiter);
   });
   handle.waiter.reset();
 }

@@ -53,8 +53,13 @@ class PartitionReader {
   // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
   void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);
+  // The bounds as readers may rely on them: with kReadCommitted once all that is committed is known
+  // of transactions. WhyNotServing when this replica does not lead, or no longer.
   void FindBounds(Isolation isolation, BoundsDone done);
+  // First committed record appended at or after `time`.
   void FindAppendTime(WallTime time, MatchDone done);
+  // Calls `wake` once: when a reader gets beyond `offset`, or serving state changed (then ask
+  // again).
   WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake,
                       ReadSource source = ReadSource::kLeader);
   void CancelWait(WaiterId waiter);

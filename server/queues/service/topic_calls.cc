@@ -9,6 +9,7 @@
 #include "server/api/gate.h"
 #include "server/api/work_pool.h"
 #include "server/coordinator/transaction_coordinator.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/queues/core/message.h"
@@ -122,7 +123,8 @@ void ServeFindEnd(const ServiceParts& parts, PartitionHost& host, const pb::Link
   host.With(group, [&host, group, asked, send = std::move(send)](Partition* partition) mutable {
     if (partition == nullptr) return send(host.WhyMissing(group), {});
     // This loads the transaction state. The caller repeats its call until that is done.
-    partition->FindBounds(Isolation::kReadCommitted, [](const absl::StatusOr<LogBounds>&) {});
+    partition->reader().FindBounds(Isolation::kReadCommitted,
+                                   [](const absl::StatusOr<LogBounds>&) {});
     partition->ConfirmLeading([partition, asked,
                                send = std::move(send)](const absl::Status& leads) mutable {
       if (!leads.ok()) return send(leads, {});

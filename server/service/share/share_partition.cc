@@ -68,7 +68,7 @@ void SharePartition::Close(const absl::Status& why) {
   conditions_.reset();
   if (dead_letters_) dead_letters_->Stop();
   if (Partition* const partition = Leading(); partition != nullptr && log_wait_)
-    partition->CancelWait(log_wait_->first);
+    partition->reader().CancelWait(log_wait_->first);
   if (store_) store_->Stop(why);
   // After a fence, the calls go on at once with a new window.
   const bool fenced = ReasonOf(why) == Reason::SHARE_STATE_FENCED;
@@ -320,7 +320,7 @@ void SharePartition::KeepOrDropRest() {
 }
 
 void SharePartition::SkipTrimmed(Partition& partition, Offset from) {
-  partition.FindBounds(
+  partition.reader().FindBounds(
       Isolation::kReadUncommitted, lifetime_.Guard([this, from, gaps = partition.offset_gaps()](
                                                        const absl::StatusOr<LogBounds>& bounds) {
         if (!bounds.ok()) return Close(bounds.status());
@@ -379,11 +379,12 @@ void SharePartition::WakeOrWait(Partition& partition) {
   }
   const Offset next = window_->NextToRead().value_or(Offset(std::numeric_limits<int64_t>::max()));
   if (log_wait_ && log_wait_->second == next) return;
-  if (log_wait_) partition.CancelWait(log_wait_->first);
-  const uint64_t wait = partition.AwaitAbove(next, isolation(), lifetime_.Guard([this, next] {
-    if (log_wait_ && log_wait_->second == next) log_wait_.reset();
-    Advance();
-  }));
+  if (log_wait_) partition.reader().CancelWait(log_wait_->first);
+  const uint64_t wait =
+      partition.reader().AwaitAbove(next, isolation(), lifetime_.Guard([this, next] {
+        if (log_wait_ && log_wait_->second == next) log_wait_.reset();
+        Advance();
+      }));
   log_wait_.emplace(wait, next);
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "raft/core/message.h"
+#include "server/partition/log/partition_reader.h"
 #include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/transaction_cluster.h"
 
@@ -91,8 +92,8 @@ TEST_F(CommittedEndTest, ASubscriptionFromTheEndBeginsThere) {
 TEST_F(CommittedEndTest, WhoeverWaitsForItHearsThatTheLeadershipIsOver) {
   std::optional<absl::StatusOr<LogBounds>> found;
   OnPartition("a", [&](Partition& partition) {
-    partition.FindBounds(Isolation::kReadCommitted,
-                         [&](absl::StatusOr<LogBounds> got) { found = std::move(got); });
+    partition.reader().FindBounds(Isolation::kReadCommitted,
+                                  [&](absl::StatusOr<LogBounds> got) { found = std::move(got); });
     std::vector<raft::Message> messages;
     messages.push_back({partition.group(), ReplicaId{NodeId(2), {}}, partition.self(),
                         partition.leader_epoch() + 1, raft::HeartbeatReply{}});

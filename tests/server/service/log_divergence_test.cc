@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "server/controller/survivor_wait.h"
+#include "server/partition/log/partition_reader.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -161,7 +162,7 @@ TEST_F(LogDivergenceTest, NobodyWaitsForRecordsAtAFollower) {
   cluster.OnReplica(
       (*cluster.LeaderOf("t", 0) + 1) % 3, *cluster.node(0).broker().catalogue().FindGroup("t", {}),
       [&](Partition* replica) {
-        replica->AwaitAbove(Offset{1}, Isolation::kReadCommitted, [&] { woken = true; });
+        replica->reader().AwaitAbove(Offset{1}, Isolation::kReadCommitted, [&] { woken = true; });
       });
   EXPECT_TRUE(cluster.scheduler.RunUntil([&] { return woken; }, kSecond));
 }
