@@ -15,8 +15,7 @@ constexpr size_t kMaxNoteAddressBytes = 300;
 constexpr size_t kBytesAfterClockHistory = sizeof(uint8_t) + 4 * sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
-  out->PutBytes(
-      {reinterpret_cast<const char*>(mark.directory.bytes.data()), mark.directory.bytes.size()});
+  out->PutBytes(mark.directory.view());
   out->Put(mark.process_epoch);
   out->Put(mark.incarnation);
   out->Put(mark.durable.value());

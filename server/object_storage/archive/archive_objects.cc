@@ -10,19 +10,11 @@
 namespace varve::server {
 namespace {
 
-constexpr std::string_view kSegmentIndexMagic = "varveidx";
-constexpr std::string_view kArchivePageMagic = "varvepag";
-constexpr std::string_view kArchiveGarbageMagic = "varvegbg";
-constexpr uint32_t kArchiveObjectVersion = 1;
-constexpr size_t kArchiveMagicBytes = 8;
+constexpr ObjectFrame kSegmentIndexFrame{"varveidx", 1};
+constexpr ObjectFrame kArchivePageFrame{"varvepag", 1};
+constexpr ObjectFrame kArchiveGarbageFrame{"varvegbg", 1};
 constexpr size_t kEncodedBlockBytes = 48;
 constexpr size_t kEncodedRangeBytes = 16;
-
-std::string HexDigits(uint64_t value, size_t digits) {
-  std::string out(digits, '0');
-  for (size_t i = digits; i-- > 0; value >>= 4) out[i] = "0123456789abcdef"[value & 15];
-  return out;
-}
 
 // Yields 0 for text that is no number; the callers compare the key that follows from the result.
 uint64_t HexAt(std::string_view text, size_t at, size_t digits) {
@@ -30,30 +22,6 @@ uint64_t HexAt(std::string_view text, size_t at, size_t digits) {
   uint64_t value = 0;
   std::from_chars(part.data(), part.data() + part.size(), value, 16);
   return value;
-}
-
-std::string SealObject(std::string_view magic, std::string_view body) {
-  std::string bytes(magic);
-  ByteWriter out(&bytes);
-  out.Put(kArchiveObjectVersion);
-  out.PutSized(body);
-  out.Put(Crc32c(bytes));
-  return bytes;
-}
-
-absl::StatusOr<ByteReader> OpenObject(std::string_view magic, std::string_view bytes) {
-  ByteReader in(bytes);
-  const bool named = in.GetBytes(kArchiveMagicBytes) == magic;
-  const auto version = in.Get<uint32_t>();
-  const std::string_view body = in.GetSized();
-  const std::string_view covered = bytes.substr(0, in.position());
-  const auto checksum = in.Get<uint32_t>();
-  if (!in.ok() || in.remaining() != 0 || !named || checksum != Crc32c(covered))
-    return MakeError(Reason::DATA_LOSS, "it has a wrong length or checksum");
-  if (version != kArchiveObjectVersion)
-    return MakeError(Reason::NEWER_FORMAT, "it has version ", version,
-                     ", which this varve does not know");
-  return ByteReader(body);
 }
 
 absl::Status NotTheNamedObject() {
@@ -137,6 +105,36 @@ absl::StatusOr<EntryHeader> VerifiedFrameAt(std::string_view frames, Offset offs
 }
 
 }  // namespace
+
+std::string ObjectFrame::Seal(std::string_view body) const {
+  std::string bytes(magic);
+  ByteWriter out(&bytes);
+  out.Put(version);
+  out.PutSized(body);
+  out.Put(Crc32c(bytes));
+  return bytes;
+}
+
+absl::StatusOr<ByteReader> ObjectFrame::Open(std::string_view bytes) const {
+  ByteReader in(bytes);
+  const bool named = in.GetBytes(magic.size()) == magic;
+  const auto stated = in.Get<uint32_t>();
+  const std::string_view body = in.GetSized();
+  const std::string_view covered = bytes.substr(0, in.position());
+  const auto checksum = in.Get<uint32_t>();
+  if (!in.ok() || in.remaining() != 0 || !named || checksum != Crc32c(covered))
+    return MakeError(Reason::DATA_LOSS, subject, " has a wrong length or checksum");
+  if (stated != version)
+    return MakeError(Reason::NEWER_FORMAT, subject, " has version ", stated,
+                     ", which this varve does not know");
+  return ByteReader(body);
+}
+
+std::string HexDigits(uint64_t value, size_t digits) {
+  std::string out(digits, '0');
+  for (size_t i = digits; i-- > 0; value >>= 4) out[i] = "0123456789abcdef"[value & 15];
+  return out;
+}
 
 std::string ArchivePrefix(const DirectoryId& generation) {
   return StrCat("archive/", generation.ToString(), "/");
@@ -253,7 +251,7 @@ std::string EncodeSegmentIndex(const ArchiveId& id, const SegmentIndex& index, A
   PutRanges(index.aborted, &out);
   PutRanges(index.unknown, &out);
   if (!index.lost.empty()) PutRanges(index.lost, &out);
-  std::string bytes = SealObject(kSegmentIndexMagic, body);
+  std::string bytes = kSegmentIndexFrame.Seal(body);
   *row = SummaryRow(index.blocks, 0);
   row->id = id;
   row->has_losses = !index.lost.empty();
@@ -262,7 +260,7 @@ std::string EncodeSegmentIndex(const ArchiveId& id, const SegmentIndex& index, A
 }
 
 absl::StatusOr<SegmentIndex> DecodeSegmentIndex(const ArchiveRow& row, std::string_view bytes) {
-  VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kSegmentIndexMagic, bytes));
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, kSegmentIndexFrame.Open(bytes));
   SegmentIndex index;
   if (GetArchiveId(&in) != row.id || !GetBlocks(&in, &index.blocks) ||
       !GetRanges(&in, &index.aborted) || !GetRanges(&in, &index.unknown) ||
@@ -273,7 +271,7 @@ absl::StatusOr<SegmentIndex> DecodeSegmentIndex(const ArchiveRow& row, std::stri
 }
 
 absl::StatusOr<ArchiveSpan> SpanOfSegmentIndex(std::string_view bytes) {
-  VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kSegmentIndexMagic, bytes));
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, kSegmentIndexFrame.Open(bytes));
   GetArchiveId(&in);
   std::vector<ArchiveBlock> blocks;
   if (!GetBlocks(&in, &blocks) || !in.ok() || blocks.empty())
@@ -287,7 +285,7 @@ std::string EncodeArchivePage(const ArchiveId& id, const std::vector<ArchiveRow>
   ByteWriter out(&body);
   PutArchiveId(id, &out);
   PutArchiveRows(rows, &out);
-  std::string bytes = SealObject(kArchivePageMagic, body);
+  std::string bytes = kArchivePageFrame.Seal(body);
   *page = SummaryRow(rows, static_cast<uint8_t>(rows.front().level + 1));
   page->id = id;
   page->object_bytes = static_cast<uint32_t>(bytes.size());
@@ -296,7 +294,7 @@ std::string EncodeArchivePage(const ArchiveId& id, const std::vector<ArchiveRow>
 
 absl::StatusOr<std::vector<ArchiveRow>> DecodeArchivePage(const ArchiveRow& page,
                                                           std::string_view bytes) {
-  VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kArchivePageMagic, bytes));
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, kArchivePageFrame.Open(bytes));
   const ArchiveId id = GetArchiveId(&in);
   VARVE_ASSIGN_OR_RETURN(std::vector<ArchiveRow> rows, GetArchiveRows(&in));
   const auto is_below = [&](const ArchiveRow& row) { return row.level + 1 == page.level; };
@@ -351,11 +349,11 @@ std::string EncodeArchiveGarbage(const ArchiveGarbage& garbage) {
     PutArchiveId(id, &out);
     out.Put(since.value());
   }
-  return SealObject(kArchiveGarbageMagic, body);
+  return kArchiveGarbageFrame.Seal(body);
 }
 
 absl::StatusOr<ArchiveGarbage> DecodeArchiveGarbage(std::string_view bytes) {
-  VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kArchiveGarbageMagic, bytes));
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, kArchiveGarbageFrame.Open(bytes));
   ArchiveGarbage garbage;
   while (in.remaining() > 0) {
     const ArchiveId id = GetArchiveId(&in);

@@ -22,6 +22,19 @@ inline constexpr size_t kArchiveBlockBytes = size_t{256} << 10;
 // A part exceeds its target size only if it has a single entry.
 inline constexpr uint32_t kMaxArchivePartBytes = uint32_t{64} << 20;
 
+// The frame of a stored object: magic, version, body and checksum.
+struct ObjectFrame {
+  std::string_view magic;
+  uint32_t version = 0;
+  std::string_view subject = "it";  // what errors call the object
+
+  [[nodiscard]] std::string Seal(std::string_view body) const;
+  [[nodiscard]] absl::StatusOr<ByteReader> Open(std::string_view bytes) const;  // reads the body
+};
+
+// The last so many hexadecimal digits, for a key.
+std::string HexDigits(uint64_t value, size_t digits);
+
 // Where the objects of one log are.
 struct ArchivePlace {
   DirectoryId generation;

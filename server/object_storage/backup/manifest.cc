@@ -7,12 +7,12 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/log/derived_state.h"
+#include "server/object_storage/archive/archive_objects.h"
 
 namespace varve::server {
 namespace {
 
-constexpr std::string_view kManifestMagic = "varvepnt";
-constexpr uint32_t kManifestVersion = 1;
+constexpr ObjectFrame kManifestFrame{"varvepnt", 1, "the manifest"};
 // So many small extents in a row are uploaded again as one, which keeps the manifest small.
 constexpr int kMergedExtents = 15;
 constexpr uint64_t kMostMergedBytes = uint64_t{4} << 20;
@@ -90,27 +90,12 @@ void PlanMerge(const stored::LogImage& previous, stored::UploadTask* task) {
 }  // namespace
 
 std::string EncodeManifest(const Manifest& manifest) {
-  const std::string body = manifest.SerializeAsString();
-  std::string out(kManifestMagic);
-  ByteWriter writer(&out);
-  writer.Put<uint32_t>(kManifestVersion);
-  writer.PutSized(body);
-  writer.Put<uint32_t>(Crc32c(out));
-  return out;
+  return kManifestFrame.Seal(manifest.SerializeAsString());
 }
 
 absl::StatusOr<Manifest> DecodeManifest(std::string_view bytes) {
-  ByteReader in(bytes);
-  const std::string_view magic = in.GetBytes(kManifestMagic.size());
-  const auto version = in.Get<uint32_t>();
-  const std::string_view body = in.GetSized();
-  const std::string_view covered = bytes.substr(0, in.position());
-  const auto checksum = in.Get<uint32_t>();
-  if (!in.ok() || in.remaining() != 0 || magic != kManifestMagic || checksum != Crc32c(covered))
-    return MakeError(Reason::DATA_LOSS, "the manifest has a wrong length or checksum");
-  if (version != kManifestVersion)
-    return MakeError(Reason::NEWER_FORMAT, "the manifest has version ", version,
-                     ", which this varve does not know");
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, kManifestFrame.Open(bytes));
+  const std::string_view body = in.GetBytes(in.remaining());
   Manifest manifest;
   if (body.size() > kMaxManifestBytes ||
       !manifest.ParseFromArray(body.data(), static_cast<int>(body.size())))
@@ -124,9 +109,7 @@ PointName NameOf(const Manifest& manifest) {
                  {manifest.term(), manifest.round()},
                  WallTime(manifest.time_ms()),
                  manifest.stale().empty()};
-  std::copy_n(manifest.generation().begin(),
-              std::min(manifest.generation().size(), name.generation.bytes.size()),
-              name.generation.bytes.begin());
+  name.generation.Read(manifest.generation());
   return name;
 }
 

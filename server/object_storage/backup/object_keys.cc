@@ -4,18 +4,13 @@
 
 #include "absl/time/time.h"
 #include "common/base/strings.h"
+#include "server/object_storage/archive/archive_objects.h"
 
 namespace varve::server {
 namespace {
 
 constexpr size_t kIdChars = 36;
 constexpr size_t kHexChars = 16;
-
-std::string KeyHex(uint64_t value, size_t digits = kHexChars) {
-  std::string out(digits, '0');
-  for (size_t i = digits; i-- > 0; value >>= 4) out[i] = "0123456789abcdef"[value & 15];
-  return out;
-}
 
 // Takes 16 hexadecimal digits and the separator from the front of `text`.
 bool TakeKeyHex(std::string_view* text, char separator, uint64_t* out) {
@@ -27,7 +22,7 @@ bool TakeKeyHex(std::string_view* text, char separator, uint64_t* out) {
 }
 
 std::string RoundText(RoundId round) {
-  return StrCat(KeyHex(round.term), "-", KeyHex(round.number), "-");
+  return StrCat(HexDigits(round.term, kHexChars), "-", HexDigits(round.number, kHexChars), "-");
 }
 
 std::optional<RoundId> TakeRound(std::string_view* key, const std::string& prefix) {
@@ -54,12 +49,14 @@ std::string QueueRestoresPrefix(const DirectoryId& generation) {
 }
 
 std::string PackKey(const DirectoryId& generation, RoundId round, uint32_t node, uint32_t number) {
-  return StrCat(PacksPrefix(generation), RoundText(round), KeyHex(node, 8), "-", KeyHex(number, 8));
+  return StrCat(PacksPrefix(generation), RoundText(round), HexDigits(node, 8), "-",
+                HexDigits(number, 8));
 }
 
 std::string PointKey(const PointName& point) {
   return StrCat(PointsPrefix(point.generation), RoundText(point.round),
-                KeyHex(static_cast<uint64_t>(point.time.value())), point.complete ? "-c" : "-p");
+                HexDigits(static_cast<uint64_t>(point.time.value()), kHexChars),
+                point.complete ? "-c" : "-p");
 }
 
 std::optional<DirectoryId> GenerationOfKey(std::string_view key) {

@@ -13,12 +13,6 @@
 namespace varve::server {
 namespace {
 
-DirectoryId DirectoryIdIn(std::string_view bytes) {
-  DirectoryId id;
-  std::ranges::copy(bytes.substr(0, id.bytes.size()), id.bytes.begin());
-  return id;
-}
-
 // An extent of release 0.2.0 does not say where it ends.
 std::optional<Offset> EndOf(const stored::LogImage* image) {
   if (image == nullptr) return Offset{};
@@ -87,7 +81,7 @@ uint64_t ShareLoader::ReplicatedBytes() const {
 // A stale partition that was never uploaded has no image, and begins empty on the first broker.
 void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
                        ObjectStore::Done done) {
-  generation_ = DirectoryIdIn(plan.generation());
+  generation_.Read(plan.generation());
   loader_.term = Term(plan.term());
   loader_.own_generation = generation_;
   loader_.defers_archive = plan.defers_history() && !options_.accept_loss;
@@ -226,13 +220,11 @@ NewMetadata ShareLoader::DescribeCluster(const RestorePlan& plan) const {
   for (const stored::RestoreShare& share : plan.shares()) {
     if (NodeId(share.node()) == self_.node) continue;
     BrokerRecord& broker = next.brokers.emplace_back();
-    broker.info = {NodeId(share.node()),
-                   DirectoryIdIn(share.directory_id()),
-                   "",
-                   share.peer_address(),
-                   "",
-                   share.max_feature_level(),
-                   share.rack()};
+    broker.info.node = NodeId(share.node());
+    broker.info.directory.Read(share.directory_id());
+    broker.info.peer_address = share.peer_address();
+    broker.info.max_feature_level = share.max_feature_level();
+    broker.info.rack = share.rack();
     broker.metadata_epoch = self_.epoch;
     broker.joined = parts_.clock.Wall();
   }

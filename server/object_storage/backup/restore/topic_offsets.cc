@@ -93,8 +93,7 @@ void ClampOffsets(const std::vector<TopicOffsets::Bounds>& bounds, stored::Resto
 absl::StatusOr<stored::BackupAnswer> ApplyOffsets(const stored::BackupCall& call, GroupCore& core,
                                                   const GroupTimes& times) {
   TopicId topic;
-  std::ranges::copy(std::string_view(call.topic_id()).substr(0, topic.bytes.size()),
-                    topic.bytes.begin());
+  topic.Read(call.topic_id());
   stored::BackupAnswer answer;
   for (const stored::RestoredGroup& group : call.groups()) {
     std::vector<OffsetToCommit> offsets;
