@@ -52,7 +52,10 @@ PointQueues::PointQueues(ObjectStore& store, Executor& home, const Manifest& poi
               [this, &store, &home, generation = NameOf(point).generation,
                image](ObjectStore::Done done) -> std::shared_ptr<void> {
                 auto reader = std::make_shared<ImageReader>(store, home, generation, *image);
-                ReadOn(*reader, std::move(done));
+                const auto apply = [this](const std::vector<Entry>& entries) {
+                  return ApplyKeyedEntries(entries, &values_, DescribesQueue);
+                };
+                reader->ReadEach(apply, std::move(done));
                 return reader;
               });
   }
@@ -61,15 +64,6 @@ PointQueues::PointQueues(ObjectStore& store, Executor& home, const Manifest& poi
 void PointQueues::Run(Reply<std::vector<QueueInPoint>> reply) {
   jobs_.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
     status.ok() ? reply(Queues()) : reply(status);
-  });
-}
-
-void PointQueues::ReadOn(ImageReader& reader, ObjectStore::Done done) {
-  reader.Next([this, &reader,
-               done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
-    if (!entries.ok() || entries->empty()) return done(entries.status());
-    const absl::Status status = ApplyKeyedEntries(*entries, &values_, DescribesQueue);
-    status.ok() ? ReadOn(reader, std::move(done)) : done(status);
   });
 }
 

@@ -29,7 +29,6 @@ class PointQueues {
   void Run(Reply<std::vector<QueueInPoint>> reply);
 
  private:
-  void ReadOn(ImageReader& reader, ObjectStore::Done done);
   [[nodiscard]] absl::StatusOr<std::vector<QueueInPoint>> Queues() const;
 
   PartitionJobs jobs_;

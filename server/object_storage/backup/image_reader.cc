@@ -150,21 +150,21 @@ void ImageReader::SkipToState() {
 }
 
 void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
+  const auto apply = [values](const std::vector<Entry>& entries) {
+    return values != nullptr ? ApplyKeyedEntries(entries, values) : absl::OkStatus();
+  };
   ReadState(
-      [this, values, done = std::move(done)](const absl::StatusOr<std::string>& state) mutable {
-        if (!state.ok()) return done(state.status());
-        ReadRest(values, std::move(done));
+      [this, apply, done = std::move(done)](const absl::StatusOr<std::string>& state) mutable {
+        state.ok() ? ReadEach(apply, std::move(done)) : done(state.status());
       });
 }
 
-void ImageReader::ReadRest(KeyedValues* values, ObjectStore::Done done) {
-  Next([this, values,
+void ImageReader::ReadEach(Take take, ObjectStore::Done done) {
+  Next([this, take = std::move(take),
         done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
     if (!entries.ok() || entries->empty()) return done(entries.status());
-    const absl::Status applied =
-        values != nullptr ? ApplyKeyedEntries(*entries, values) : absl::OkStatus();
-    if (!applied.ok()) return done(applied);
-    ReadRest(values, std::move(done));
+    const absl::Status taken = take(*entries);
+    taken.ok() ? ReadEach(std::move(take), std::move(done)) : done(taken);
   });
 }
 

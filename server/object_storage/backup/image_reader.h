@@ -43,6 +43,9 @@ class ImageReader {
   void ReadState(Reply<std::string> reply);
   // The next entries from the log start on; none at the end.
   void Next(Reply<std::vector<Entry>> reply);
+  // Passes the entries of each remaining extent to `take`, until that fails.
+  using Take = std::function<absl::Status(const std::vector<Entry>&)>;
+  void ReadEach(Take take, ObjectStore::Done done);
   // The archived segments that the log names. Requires that the state and all entries were read.
   [[nodiscard]] std::optional<ArchiveList> archived() const;
   // Makes ReadAll leave out the entries that the state covers, which is enough for archived().
@@ -57,7 +60,6 @@ class ImageReader {
   void Deliver();
   absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
                                             const SharedBytes& bytes);
-  void ReadRest(KeyedValues* values, ObjectStore::Done done);
 
   StoreCalls calls_;
   Executor& home_;

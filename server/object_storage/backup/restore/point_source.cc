@@ -21,16 +21,6 @@ std::string_view WithoutEndSlashes(std::string_view url) {
 
 }  // namespace
 
-void ReadEntries(ImageReader& reader, std::function<absl::Status(const std::vector<Entry>&)> take,
-                 ObjectStore::Done done) {
-  reader.Next([&reader, take = std::move(take),
-               done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
-    if (!entries.ok() || entries->empty()) return done(entries.status());
-    if (const absl::Status taken = take(*entries); !taken.ok()) return done(taken);
-    ReadEntries(reader, std::move(take), std::move(done));
-  });
-}
-
 // The URL that is opened is the setting's, and never the request's.
 absl::Status PointSource::Open() {
   ObjectStore* store = parts_.options.store;

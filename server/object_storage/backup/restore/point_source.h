@@ -13,10 +13,6 @@
 
 namespace varve::server {
 
-// Passes each extent of the image to `take`. The reader must outlive the work.
-void ReadEntries(ImageReader& reader, std::function<absl::Status(const std::vector<Entry>&)> take,
-                 ObjectStore::Done done);
-
 // Confined to the backup's executor. A request can choose only among the stores that the broker's
 // settings name, and never an endpoint or credentials.
 class PointSource {

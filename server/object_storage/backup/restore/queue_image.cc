@@ -51,7 +51,7 @@ void QueueImage::Open(std::string virtual_host, std::string queue, ObjectStore::
   FindDefinition(0);
 }
 
-void QueueImage::Scan(GroupId group, Take take, Task next) {
+void QueueImage::Scan(GroupId group, ImageReader::Take take, Task next) {
   auto end =
       lifetime_.GuardOn(home_, [this, next = std::move(next)](const absl::Status& status) mutable {
         status.ok() ? next() : done_(status);
@@ -59,8 +59,8 @@ void QueueImage::Scan(GroupId group, Take take, Task next) {
   values_.clear();
   const stored::LogImage* image = FindImage(point_, group);
   if (image == nullptr) return end(absl::OkStatus());
-  ReadEntries(reader_.emplace(store_, home_, NameOf(point_).generation, *image), std::move(take),
-              std::move(end));
+  reader_.emplace(store_, home_, NameOf(point_).generation, *image)
+      .ReadEach(std::move(take), std::move(end));
 }
 
 // The partition of a queue depends on its stored name, which may include the id of a virtual host

@@ -35,9 +35,8 @@ class QueueImage {
   void Next(Reply<std::vector<stored::QueuePublish>> reply);
 
  private:
-  using Take = std::function<absl::Status(const std::vector<Entry>&)>;
   // Passes the log's extents to `take`, and then runs `next`.
-  void Scan(GroupId group, Take take, Task next);
+  void Scan(GroupId group, ImageReader::Take take, Task next);
   void FindDefinition(uint32_t tried);
   void ReadChunkKeys();
   absl::Status NoteKeys(const std::vector<Entry>& entries, int extent);

@@ -165,8 +165,7 @@ void TopicOffsets::Read(ObjectStore& store, const Manifest& point, const TopicEn
           const auto keeps = [id = shared->id](std::string_view key) {
             return IsKeyForTopic(key, id);
           };
-          ReadEntries(
-              *reader,
+          reader->ReadEach(
               [values, keeps](const std::vector<Entry>& entries) {
                 return ApplyKeyedEntries(entries, values.get(), keeps);
               },
@@ -264,12 +263,11 @@ void TopicOffsets::OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer) 
     calls_.pop_front();
     return SendNext();
   }
-  absl::Status why =
+  const absl::Status why =
       MakeError(Reason::INVALID_REQUEST, "the topic was not restored, because ", kGroupsTopic, "/",
                 GroupId(calls_.front().group_id()) - kFirstGroupsPartition,
                 " does not take its offsets: ", MessageOf(answer.status()));
-  SetErrorDetail("advice", "Run 'varve doctor', or restore the topic with --no-offsets.", &why);
-  done_(why);
+  done_(WithAdvice(why, "Run 'varve doctor', or restore the topic with --no-offsets."));
 }
 
 }  // namespace varve::server
