@@ -48,34 +48,30 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   const auto add = [&](ConditionCode code, std::string cause) {
     out.push_back({code, 0, std::move(cause), self_, GroupId{}});
   };
+  const auto add_if_caused = [&](ConditionCode code, const std::string& cause) {
+    if (!cause.empty()) add(code, cause);
+  };
   if (!sight.health.ok()) add(ConditionCode::kDiskFailed, std::string(MessageOf(sight.health)));
   if (!sight.room.ok() && sight.health.ok())
     add(ConditionCode::kDiskFull, std::string(MessageOf(sight.room)));
-  if (sight.room.ok() && !sight.disk_nearly_full.empty())
-    add(ConditionCode::kDiskNearlyFull, sight.disk_nearly_full);
-  if (sight.room.ok() && !sight.disk_filling.empty())
-    add(ConditionCode::kDiskFilling, sight.disk_filling);
-  if (sight.not_joined.empty() && !sight.not_ready.empty())
-    add(ConditionCode::kNotReady, sight.not_ready);
+  if (sight.room.ok()) add_if_caused(ConditionCode::kDiskNearlyFull, sight.disk_nearly_full);
+  if (sight.room.ok()) add_if_caused(ConditionCode::kDiskFilling, sight.disk_filling);
+  if (sight.not_joined.empty()) add_if_caused(ConditionCode::kNotReady, sight.not_ready);
   if (sight.disk_slow)
     add(ConditionCode::kDiskSlow, "a write or sync of the journal does not come back");
-  if (!sight.not_joined.empty()) add(ConditionCode::kNotJoined, sight.not_joined);
-  if (!sight.clock_off.empty()) add(ConditionCode::kClockOff, sight.clock_off);
-  if (!sight.deletion_pause.empty()) add(ConditionCode::kDeletionPaused, sight.deletion_pause);
-  if (!sight.certificate_expiring.empty())
-    add(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
-  if (!sight.certificate_not_reloaded.empty())
-    add(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
-  if (!sight.backup_failing.empty()) add(ConditionCode::kBackupFailing, sight.backup_failing);
-  if (!sight.backup_late.empty()) add(ConditionCode::kBackupLate, sight.backup_late);
-  if (!sight.backup_damaged.empty()) add(ConditionCode::kBackupDamaged, sight.backup_damaged);
-  if (!sight.backup_unverified.empty())
-    add(ConditionCode::kBackupUnverified, sight.backup_unverified);
-  if (!sight.archive_failing.empty()) add(ConditionCode::kArchiveFailing, sight.archive_failing);
-  if (!sight.mirror_stopped.empty()) add(ConditionCode::kMirrorStopped, sight.mirror_stopped);
-  if (!sight.mirror_behind.empty()) add(ConditionCode::kMirrorBehind, sight.mirror_behind);
-  if (!sight.mirror_incomplete.empty())
-    add(ConditionCode::kMirrorIncomplete, sight.mirror_incomplete);
+  add_if_caused(ConditionCode::kNotJoined, sight.not_joined);
+  add_if_caused(ConditionCode::kClockOff, sight.clock_off);
+  add_if_caused(ConditionCode::kDeletionPaused, sight.deletion_pause);
+  add_if_caused(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
+  add_if_caused(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
+  add_if_caused(ConditionCode::kBackupFailing, sight.backup_failing);
+  add_if_caused(ConditionCode::kBackupLate, sight.backup_late);
+  add_if_caused(ConditionCode::kBackupDamaged, sight.backup_damaged);
+  add_if_caused(ConditionCode::kBackupUnverified, sight.backup_unverified);
+  add_if_caused(ConditionCode::kArchiveFailing, sight.archive_failing);
+  add_if_caused(ConditionCode::kMirrorStopped, sight.mirror_stopped);
+  add_if_caused(ConditionCode::kMirrorBehind, sight.mirror_behind);
+  add_if_caused(ConditionCode::kMirrorIncomplete, sight.mirror_incomplete);
   for (const raft::PeerState& peer : sight.peers) {
     if (const auto relay = sight.relays.find(peer.node); peer.live && relay != sight.relays.end())
       out.push_back(

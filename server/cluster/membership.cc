@@ -16,8 +16,7 @@ bool Has(const Replicas& replicas, ReplicaId replica) {
 }
 
 bool HasNode(const Replicas& replicas, NodeId node) {
-  return std::any_of(replicas.begin(), replicas.end(),
-                     [node](const ReplicaId& r) { return r.node == node; });
+  return std::ranges::count(replicas, node, &ReplicaId::node) > 0;
 }
 
 bool MajorityLives(const Replicas& voters, const std::set<ReplicaId>& ready) {

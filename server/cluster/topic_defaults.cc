@@ -112,11 +112,4 @@ const TopicSettingRow* FindByBrokerName(std::string_view name) {
   return nullptr;
 }
 
-bool IsAliasRow(const TopicSettingRow& row) {
-  return !row.known_to_kafka && row.field != nullptr &&
-         std::ranges::any_of(TopicSettingRows(), [&row](const TopicSettingRow& other) {
-           return other.field == row.field && other.known_to_kafka;
-         });
-}
-
 }  // namespace varve::server

@@ -31,8 +31,6 @@ std::string DescribeShortening(const TopicConfig& before, const TopicConfig& aft
 std::string BrokerNameOf(const TopicSettingRow& row);
 // Returns null if no topic setting has this broker name.
 const TopicSettingRow* FindByBrokerName(std::string_view name);
-// Whether the row is only another name for a setting that Kafka knows.
-bool IsAliasRow(const TopicSettingRow& row);
 
 }  // namespace varve::server
 

@@ -234,6 +234,13 @@ const TopicSettingRow* FindTopicSetting(std::string_view name) {
   return at != rows.end() && at->name == name ? &*at : nullptr;
 }
 
+bool IsAliasRow(const TopicSettingRow& row) {
+  return !row.known_to_kafka && row.field != nullptr &&
+         std::ranges::any_of(TopicSettingRows(), [&row](const TopicSettingRow& other) {
+           return other.field == row.field && other.known_to_kafka;
+         });
+}
+
 int64_t MaximumOf(const TopicSettingRow& row) {
   if (!row.words.empty()) return static_cast<int64_t>(row.words.size()) - 1;
   if (row.type == TopicSettingType::kBoolean) return 1;

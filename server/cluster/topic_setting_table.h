@@ -81,6 +81,8 @@ std::span<const TopicSettingRow> TopicSettingRows();
 const TopicSettingRow* FindTopicSetting(std::string_view name);
 // The largest value that the row accepts as it is.
 int64_t MaximumOf(const TopicSettingRow& row);
+// Whether the row is only another name for a setting that Kafka knows.
+bool IsAliasRow(const TopicSettingRow& row);
 
 }  // namespace varve::server
 

@@ -399,12 +399,7 @@ std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
     std::optional<TopicSetting> setting = DescribeSetting(row, config);
     if (!setting) continue;
     // Kafka would refuse varve's own names from a tool that copies all settings of a topic.
-    const auto is_kafkas_name = [&row](const TopicSettingRow& other) {
-      return other.field == row.field && other.known_to_kafka;
-    };
-    if (!row.known_to_kafka &&
-        (setting->is_default || std::ranges::any_of(TopicSettingRows(), is_kafkas_name)))
-      continue;
+    if (IsAliasRow(row) || (!row.known_to_kafka && setting->is_default)) continue;
     out.push_back(*std::move(setting));
   }
   return out;
