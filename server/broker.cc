@@ -60,19 +60,6 @@ Broker::~Broker() {
 }
 
 absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Clock& clock,
-                                                     Random& random,
-                                                     std::unique_ptr<storage::StateStore> store,
-                                                     BrokerOptions options,
-                                                     BrokerExecutors executors) {
-  return Open(
-      files, clock, random,
-      [&store]() -> absl::StatusOr<std::unique_ptr<storage::StateStore>> {
-        return std::move(store);
-      },
-      std::move(options), std::move(executors));
-}
-
-absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Clock& clock,
                                                      Random& random, StoreOpener open_store,
                                                      BrokerOptions options,
                                                      BrokerExecutors executors) {

@@ -144,14 +144,9 @@ class Broker {
   // Opens the store of the folds; called once the data directory is open and locked, so that
   // nothing is touched in a directory that is in use or not ours.
   using StoreOpener = absl::AnyInvocable<absl::StatusOr<std::unique_ptr<storage::StateStore>>()>;
+  // The store may be empty or stale: it is a cache. All references must outlive the broker.
   static absl::StatusOr<std::unique_ptr<Broker>> Open(FileSystem& files, const Clock& clock,
                                                       Random& random, StoreOpener open_store,
-                                                      BrokerOptions options,
-                                                      BrokerExecutors executors);
-  // `store` may be empty or stale: it is a cache. All references must outlive the broker.
-  static absl::StatusOr<std::unique_ptr<Broker>> Open(FileSystem& files, const Clock& clock,
-                                                      Random& random,
-                                                      std::unique_ptr<storage::StateStore> store,
                                                       BrokerOptions options,
                                                       BrokerExecutors executors);
   ~Broker();

@@ -37,9 +37,10 @@ absl::Status SimBroker::Start() {
   executors.background = make("background");
   executors.metadata = make("metadata");
   executors.requests = make("requests");
-  auto opened = server::Broker::Open(*files_, scheduler_.clock(), *random_,
-                                     storage::OpenMemoryStateStore(fold_disk_),
-                                     {.directory = options_.directory}, std::move(executors));
+  auto opened = server::Broker::Open(
+      *files_, scheduler_.clock(), *random_,
+      [this] { return storage::OpenMemoryStateStore(fold_disk_); },
+      {.directory = options_.directory}, std::move(executors));
   if (!opened.ok()) {
     Kill();
     return AddContext(opened.status(), "opening the data directory");

@@ -102,9 +102,10 @@ class SimBroker {
     BrokerOptions options;
     options.directory.path = "data";
     options.directory.node = NodeId(1);
-    auto opened =
-        Broker::Open(disk_, scheduler.clock(), *random_, storage::OpenMemoryStateStore(state_disk_),
-                     options, std::move(executors));
+    auto opened = Broker::Open(
+        disk_, scheduler.clock(), *random_,
+        [this] { return storage::OpenMemoryStateStore(state_disk_); }, options,
+        std::move(executors));
     if (!opened.ok()) return opened.status();
     broker_ = std::move(*opened);
     std::optional<absl::Status> ready;

@@ -163,8 +163,9 @@ void SimNode::OpenBroker(const Formed* formed) {
     options.directory.new_recovery_number = formed->recovery_number;
     options.entry = {formed->founds, formed->metadata_epoch, formed->known};
   }
-  auto opened = Broker::Open(*disk_, clock_, *random_, storage::OpenMemoryStateStore(state_disk_),
-                             std::move(options), std::move(executors));
+  auto opened = Broker::Open(
+      *disk_, clock_, *random_, [this] { return storage::OpenMemoryStateStore(state_disk_); },
+      std::move(options), std::move(executors));
   if (!opened.ok()) {
     failure_ = opened.status();
     if (options_.replace_damaged && storage::IsDamage(failure_, trace)) GiveUpDirectory();

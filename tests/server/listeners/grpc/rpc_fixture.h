@@ -52,9 +52,10 @@ class RpcFixture : public ::testing::Test {
     options.directory.path = directory_ + "/data";
     options.directory.node = NodeId(1);
     options.directory.journal.file_bytes = 8 << 20;
-    auto opened = Broker::Open(RealFileSystem(), RealClock(), *random_,
-                               storage::OpenMemoryStateStore(storage::NewMemoryStateDisk()),
-                               options, executors);
+    auto opened = Broker::Open(
+        RealFileSystem(), RealClock(), *random_,
+        [] { return storage::OpenMemoryStateStore(storage::NewMemoryStateDisk()); }, options,
+        executors);
     ASSERT_TRUE(opened.ok()) << opened.status();
     broker_ = std::move(*opened);
     mirrors_ = mirror::MirrorHost::Make({*broker_, RealClock(), *connector_, *timers_, nullptr});
