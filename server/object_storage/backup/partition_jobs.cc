@@ -53,13 +53,10 @@ absl::Status PartitionJobs::Outcome() const {
     names += StrCat(names.empty() ? "" : ", ",
                     name != names_.end() ? name->second : StrCat("group ", group));
   }
-  absl::Status why =
-      AddContext(damaged_.begin()->second, StrCat("the backup of ", names, " is damaged"));
-  SetErrorDetail("advice",
-                 "Put the object back into the object store, use another restore point, or restore "
-                 "the rest by accepting the loss. See docs/operations/backup-runbook.md.",
-                 &why);
-  return why;
+  return WithAdvice(
+      AddContext(damaged_.begin()->second, StrCat("the backup of ", names, " is damaged")),
+      "Put the object back into the object store, use another restore point, or restore "
+      "the rest by accepting the loss. See docs/operations/backup-runbook.md.");
 }
 
 }  // namespace varve::server

@@ -13,11 +13,6 @@ namespace {
 constexpr int64_t kReloadMs = 10'000;
 constexpr int64_t kLongestSessionUseMs = 3'600'000;
 
-template <class... Pieces>
-absl::Status WrongCredentials(const Pieces&... pieces) {
-  return NoCredentials(StoreFault::kCredentials, StrCat(pieces...));
-}
-
 }  // namespace
 
 absl::StatusOr<AwsCredentials> CredentialProvider::Get() {

@@ -16,11 +16,6 @@ namespace {
 constexpr size_t kMaxRoleBytes = size_t{64} << 10;  // of a token file, and of an answer
 constexpr std::string_view kMetadataService = "the instance metadata service";
 
-template <class... Pieces>
-absl::Status WrongSource(const Pieces&... pieces) {
-  return NoCredentials(StoreFault::kCredentials, StrCat(pieces...));
-}
-
 absl::Status ServiceUnreachable(const absl::Status& why, std::string_view secret = {}) {
   return NoCredentials(
       IsCertificateFailure(why) ? StoreFault::kCertificate : StoreFault::kUnreachable,
@@ -63,9 +58,9 @@ absl::Status NoCredentials(StoreFault fault, std::string_view cause) {
 absl::StatusOr<std::string> RoleClient::ReadTokenFile(const std::string& path,
                                                       std::string_view variable) {
   if (path.starts_with("eyJ"))  // The next error would quote it.
-    return WrongSource(variable, " must be a file name, not the token itself");
+    return WrongCredentials(variable, " must be a file name, not the token itself");
   const auto text = ReadWholeFile(files_, path, kMaxRoleBytes);
-  if (!text.ok()) return WrongSource(variable, " cannot be read: ", MessageOf(text.status()));
+  if (!text.ok()) return WrongCredentials(variable, " cannot be read: ", MessageOf(text.status()));
   return std::string(TrimFileText(*text));
 }
 
@@ -75,7 +70,7 @@ absl::StatusOr<RoleSession> RoleClient::AssumeRole() {
   // Whoever gets such a token can take the role at AWS.
   if (sources_.token_service_is_store &&
       (IsTokenForAws(token) || IsRoleOfAwsAccount(sources_.role)))
-    return WrongSource(
+    return WrongCredentials(
         "the web identity token is meant for AWS, so the broker does not send it to ",
         sources_.token_service,
         "; set object_store.credentials_file, or name the token service in AWS_ENDPOINT_URL_STS");
@@ -97,14 +92,14 @@ absl::StatusOr<RoleSession> RoleClient::AssumeRole() {
                           DecodeRefusal(*response, {token, UriEncode(token, false)}));
   std::optional<RoleSession> session = DecodeRoleSession(response->body);
   if (!session.has_value())
-    return WrongSource(sources_.token_service, " sent a malformed answer to ", origin);
+    return WrongCredentials(sources_.token_service, " sent a malformed answer to ", origin);
   session->credentials.origin = origin;
   return *std::move(session);
 }
 
 absl::StatusOr<RoleSession> RoleClient::AskRoleService() {
   const RoleService& service = sources_.role_service;
-  if (!service.problem.empty()) return WrongSource(service.problem);
+  if (!service.problem.empty()) return WrongCredentials(service.problem);
   return service.kind == RoleService::Kind::kContainer ? AskContainerAgent()
                                                        : AskInstanceMetadata();
 }
@@ -117,7 +112,7 @@ absl::StatusOr<RoleSession> RoleClient::AskContainerAgent() {
         token, ReadTokenFile(service.token_file, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"));
   }
   if (!std::ranges::all_of(token, [](char c) { return c >= ' ' && c <= '~'; }))
-    return WrongSource("the container's authorization token must be one line of ASCII");
+    return WrongCredentials("the container's authorization token must be one line of ASCII");
   // The agent of EKS Pod Identity calls AWS before it answers.
   HttpClientRequest request{
       .url = service.url, .timeout = 10 * kSecond, .max_response_bytes = kMaxRoleBytes};
@@ -168,7 +163,7 @@ absl::StatusOr<RoleSession> RoleClient::AskInstanceMetadata() {
   const std::string_view role =
       TrimFileText(std::string_view(roles->body).substr(0, roles->body.find('\n')));
   if (roles->status == 404 || (roles->status == 200 && role.empty()))
-    return WrongSource(
+    return WrongCredentials(
         "no variable or file has a key, and the EC2 instance has no role; attach an instance "
         "profile, or set object_store.credentials_file");
   if (roles->status != 200 || !IsHeaderWord(role) ||

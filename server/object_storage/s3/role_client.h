@@ -5,6 +5,7 @@
 #include <atomic>
 #include <string>
 
+#include "common/base/error.h"
 #include "common/http/http_client.h"
 #include "server/object_storage/s3/s3_options.h"
 #include "server/object_storage/s3/s3_responses.h"
@@ -13,6 +14,10 @@ namespace varve::server {
 
 // A StoreError which says that the store has no credentials, and why.
 absl::Status NoCredentials(StoreFault fault, std::string_view cause);
+template <class... Pieces>
+absl::Status WrongCredentials(const Pieces&... pieces) {
+  return NoCredentials(StoreFault::kCredentials, StrCat(pieces...));
+}
 
 // Each call blocks, and asks the service anew. Errors are those of NoCredentials, and hold no
 // token. Thread-safe. The arguments of the constructor must outlive the object.

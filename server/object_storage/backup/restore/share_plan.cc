@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/object_storage/backup/store_calls.h"
 
 namespace varve::server {
 namespace {
@@ -50,13 +51,10 @@ uint64_t UsableBytes(uint64_t free_bytes) {
 absl::Status LackOfSpace(const std::string& what, uint64_t bytes, const std::string& who,
                          uint64_t usable) {
   constexpr uint64_t kMiB = 1 << 20;
-  absl::Status why =
+  return WithAdvice(
       MakeError(Reason::NO_SPACE, what, " needs ", (bytes + kMiB - 1) / kMiB,
-                " MiB of disk space, and ", who, " can take ", usable / kMiB, " MiB");
-  SetErrorDetail("advice",
-                 "Enlarge the disks, add brokers, or leave topics out with restore.without_topics.",
-                 &why);
-  return why;
+                " MiB of disk space, and ", who, " can take ", usable / kMiB, " MiB"),
+      "Enlarge the disks, add brokers, or leave topics out with restore.without_topics.");
 }
 
 absl::Status AssignLogs(const Manifest& point, const std::set<std::string>& omitted,
