@@ -334,7 +334,6 @@ PartitionTotals PartitionHost::Totals() const {
 }
 
 // --- From other nodes
-// -----------------------------------------------------------------------------
 
 // One task for each shard that a packet concerns, and one step of the core's effects for each
 // group.

@@ -11,8 +11,6 @@
 
 namespace varve::server {
 
-class Partition;
-
 // Serves one call, one log after another. Confined to the backup's executor. What the answer names
 // is durable in the store. A log that cannot be read fails alone, and an error of the store fails
 // the call. The logs are pinned meanwhile; the pins of an uploader that is destroyed lapse.

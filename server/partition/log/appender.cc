@@ -177,7 +177,6 @@ void Appender::Propose(Waiting next) {
 }
 
 // --- Segments
-// -------------------------------------------------------------------------------------
 
 // The leader alone decides where segments begin, so that they are equal on every replica.
 void Appender::WantSegmentIfFull(uint64_t next_frame_bytes) {
@@ -237,7 +236,6 @@ void Appender::OnSegmentDecided(const raft::ProposalResult& result) {
 }
 
 // --- What becomes of proposals
-// --------------------------------------------------------------------
 
 void Appender::OnRoleChange(const raft::RoleChange& change) {
   ledger_.Clear();

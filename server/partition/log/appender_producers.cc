@@ -80,7 +80,6 @@ Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waitin
 }
 
 // --- Transactions
-// ---------------------------------------------------------------------------------
 
 // What a leader that has committed in its term has folded; it is woken for that.
 const StateItems* Appender::KnownState() {
@@ -170,7 +169,6 @@ void Appender::AnswerQuestions() {
 }
 
 // --- Forgetting
-// -----------------------------------------------------------------------------------
 
 std::vector<WallTime> Appender::LastAppends() const {
   std::vector<WallTime> out;

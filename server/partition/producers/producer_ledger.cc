@@ -221,7 +221,6 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
 }
 
 // --- What becomes of proposals
-// --------------------------------------------------------------------
 
 template <class Use>
 void ProducerLedger::With(raft::ProposalId id, Use use) {

@@ -100,7 +100,6 @@ void StateKeeper::OnRebuilt(absl::StatusOr<DerivedState> rebuilt) {
 }
 
 // --- Where to begin
-// -------------------------------------------------------------------------------
 
 void StateKeeper::Load(Index at_most) {
   reading_ = true;
@@ -188,7 +187,6 @@ void StateKeeper::Fail(absl::Status why) {
 }
 
 // --- Folding
-// --------------------------------------------------------------------------------------
 
 void StateKeeper::Pump() {
   if (asleep_ || reading_ || !failure_.ok()) return;
@@ -271,7 +269,6 @@ absl::Status StateKeeper::Compare(const Entry& segment_start) {
 }
 
 // --- Saving
-// ---------------------------------------------------------------------------------------
 
 // Without items there is nothing to save: the segment start says so itself.
 void StateKeeper::NoteSegmentStart(Index index) {

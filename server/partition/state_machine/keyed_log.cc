@@ -159,7 +159,6 @@ absl::Status KeyedLog::CheckDeciding() const {
 }
 
 // --- Folding
-// --------------------------------------------------------------------------------------
 
 void KeyedLog::Pump() {
   if (pumping_ || stopped_ || !open_ || retry_timer_.armed()) return;
@@ -232,7 +231,6 @@ void KeyedLog::BeginDeciding() {
 }
 
 // --- Failures
-// -------------------------------------------------------------------------------------
 
 // Of what the state shows nothing is sure.
 void KeyedLog::FailState(absl::Status why) {
@@ -267,7 +265,6 @@ absl::Status KeyedLog::Unfolded() const {
 }
 
 // --- Decisions
-// ------------------------------------------------------------------------------------
 
 void KeyedLog::Propose(const std::vector<KeyedChange>& changes, Term decided_in, Done done) {
   auto batch = EncodeKeyedBatch(changes, clock_.Wall());
@@ -303,7 +300,6 @@ void KeyedLog::ResolveFolded() {
 }
 
 // --- Storing
-// --------------------------------------------------------------------------------------
 
 void KeyedLog::ArmStore() {
   if (!store_timer_.armed() && !stopped_) store_timer_.Arm(kStoreInterval, [this] { Store(); });
