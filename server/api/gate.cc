@@ -4,7 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"

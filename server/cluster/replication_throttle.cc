@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <set>
 #include <vector>
-#include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/topic_settings.h"

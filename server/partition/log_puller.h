@@ -14,7 +14,6 @@
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/recovery_pace.h"
 #include "storage/log/staged_log.h"
-#include "storage/partition_log.h"
 
 namespace varve::server {
 

@@ -9,7 +9,6 @@
 
 #include "common/base/error.h"
 #include "common/base/error_outcome.h"
-#include "common/base/text.h"
 #include "server/api/peer_call_codec.h"
 #include "server/api/work_pool.h"
 #include "server/cluster/cluster_view.h"

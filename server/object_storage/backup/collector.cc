@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/object_storage/archive/archive_objects.h"
 

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "common/base/error.h"
 #include "server/object_storage/archive/archive_objects.h"
 
 namespace varve::server {

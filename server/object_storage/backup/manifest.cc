@@ -4,7 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/log/derived_state.h"
 #include "server/object_storage/archive/archive_objects.h"

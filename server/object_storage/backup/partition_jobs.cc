@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 
 namespace varve::server {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/error.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "common/base/types.h"
-#include "common/log/config.h"
 #include "common/log/entry.h"
 #include "common/log/unused_offsets.h"
 #include "server/api/messages.h"

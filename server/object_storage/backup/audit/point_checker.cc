@@ -4,7 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/object_storage/archive/archive_auditor.h"

@@ -4,7 +4,6 @@
 #include <memory>
 #include <utility>
 
-#include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/object_scan.h"
 

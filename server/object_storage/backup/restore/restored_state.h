@@ -10,7 +10,6 @@
 #include "server/controller/entity_values.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/restore/log_tail.h"
-#include "storage/data_directory.h"
 
 namespace varve::server {
 

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 #include "server/object_storage/backup/store_calls.h"
 
 namespace varve::server {

@@ -5,8 +5,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
-#include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
 #include "server/controller/entity_key.h"
 #include "server/coordinator/group_coordinator.h"
