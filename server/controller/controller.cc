@@ -99,7 +99,9 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
                 }),
       self_(std::make_shared<Controller*>(this)) {}
 
-Controller::~Controller() { *self_ = nullptr; }
+Controller::~Controller() {
+  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
+}
 
 void Controller::Start(Done ready) {
   fold_.PublishSettingsTo(host_.throttle().settings());

@@ -17,7 +17,9 @@ ProducerIds::ProducerIds(ProducerIdsParts parts, Executor& home, Executor& reque
       requests_(requests),
       self_(std::make_shared<ProducerIds*>(this)) {}
 
-ProducerIds::~ProducerIds() { *self_ = nullptr; }
+ProducerIds::~ProducerIds() {
+  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
+}
 
 std::optional<int64_t> ProducerIds::TakeFromBlock() {
   const std::lock_guard lock(mutex_);

@@ -18,7 +18,9 @@ constexpr Nanos kTimeout = 5 * kSecond;
 ReplicaReporter::ReplicaReporter(ReplicaReporterParts parts)
     : parts_(std::move(parts)), self_(std::make_shared<ReplicaReporter*>(this)) {}
 
-ReplicaReporter::~ReplicaReporter() { *self_ = nullptr; }
+ReplicaReporter::~ReplicaReporter() {
+  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
+}
 
 void ReplicaReporter::Start(Executor& home) {
   std::lock_guard lock(mutex_);
