@@ -100,6 +100,8 @@ PLANTED = [
     ("links", "docs/a.md", "[gone](b.md#gone)\n", "heading"),
     ("links", "storage/log.cc", "// See docs/gone.md.\n"),
     ("tests", "tests/raft/forgotten_test.py", "assert False\n"),
+    ("tests", "tests/raft/core_test.py", "import unittest\n", "a second runner"),
+    ("tests", "tests/sim/CMakeLists.txt", "varve_script_test(a COMMAND python3 a.py)\n", "a second runner"),
     ("traps", "tests/raft/traps.md", "| 51 | x | | open |\n", "second row"),
     ("traps", "tests/raft/traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
     ("traps", "tests/raft/traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),

@@ -95,10 +95,27 @@ def _names_folder(text, lists, path):
     return any(folder in words.split() for words in named)
 
 
+OTHER_RUNNER = re.compile(r"^\s*(?:import|from) unittest\b|^if __name__ ==|^(?:sys\.exit\()?main\(", re.MULTILINE)
+OTHER_REGISTRATION = re.compile(r"varve_script_test\([^)]*(?:\.py\b|pytest)")
+
+
+def _second_runners(tree):
+    """pytest runs every Python test, and varve_pytest registers it."""
+    for path in tree.files:
+        if path.endswith("_test.py") and path not in SPEAKS_OF_THEM:
+            found, advice = OTHER_RUNNER.search(tree.text(path)), "write pytest functions, without unittest or a main"
+        elif path.endswith("CMakeLists.txt"):
+            found, advice = OTHER_REGISTRATION.search(tree.text(path)), "register a Python test with varve_pytest"
+        else:
+            continue
+        if found:
+            yield Problem(path, found.string.count("\n", 0, found.end()) + 1, "tests", f"a second runner; {advice}")
+
+
 def check_tests_are_named(tree):
     """A file of tests is named, with or without its ending, by the CMakeLists.txt that is nearest above it;
     a C++ file may also lie in a folder that it names, and a Python file may match its glob."""
-    problems = []
+    problems = list(_second_runners(tree))
     for path in tree.files:
         test = re.fullmatch(r"tests/(?:.*/)?(\w+_test)\.(?:cc|py|sh)", path)
         if not test:

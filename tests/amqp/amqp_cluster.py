@@ -1,85 +1,34 @@
-"""Real brokers for tests with AMQP clients.
-
-A test script defines functions named test_* and ends with `main(globals())`. Run it with Debian's
-Python, which has the clients:
-
-    /usr/bin/python3 tests/amqp/NAME_test.py VARVED VARVE HISTORY_CHECK [PART_OF_A_TEST_NAME]
+"""A shared cluster, and short forms of what tests do with pika.
 
 To check what a case expects against RabbitMQ, set RABBITMQ_ADDRESS to the HOST:PORT of a scratch
 server. It then takes the place of the shared cluster, and cases marked `varve_only` are skipped.
 """
-import atexit
 import contextlib
-import functools
 import os
-import pathlib
-import sys
 import time
 import types
-import urllib.request
 import uuid
 
 import pika
-
-SOURCE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCE / "tests/kafka"))
-import kafka_cluster  # noqa: E402
-from kafka_cluster import Skip, reserved_ports, run, wait_for  # noqa: E402, F401
+import pytest
+from varve_harness import Cluster, once_per_file, until_file_ends, wait_for
 
 RABBITMQ = os.environ.get("RABBITMQ_ADDRESS")
+varve_only = pytest.mark.skipif(bool(RABBITMQ), reason="RabbitMQ differs here")
 
 
-class Cluster(kafka_cluster.Cluster):
-    """`with Cluster(3) as cluster:` runs brokers 1 to 3. Each broker's `amqp` is its HOST:PORT."""
-
-    def __init__(self, size=1, settings=None, start=True):
-        super().__init__(size, settings, start)
-        for broker, port in zip(self.brokers.values(), reserved_ports(size), strict=True):
-            broker.amqp = f"127.0.0.1:{port}"
-            broker.settings["amqp.address"] = (settings or {}).get("amqp.address", broker.amqp)
-
-    def url(self, node=1, user="guest", password="guest"):
-        return f"amqp://{user}:{password}@{self.brokers[node].amqp}/"
-
-    def connect(self, node=1, **parameters):
-        return connect(self.brokers[node].amqp, **parameters)
-
-    def metrics(self, node=1):
-        """The lines of the metrics page."""
-        with urllib.request.urlopen(f"http://{self.brokers[node].http}/metrics", timeout=30) as page:
-            return page.read().decode().splitlines()
-
-    def metric(self, series, node=1):
-        """The value of a series, named with its labels as on the page."""
-        return next(float(line.split()[-1]) for line in self.metrics(node) if line.startswith(series + " "))
-
-
-def connect(address, user="guest", password="guest", **parameters):
-    host, port = address.rsplit(":", 1)
-    parameters.setdefault("credentials", pika.PlainCredentials(user, password))
-    return pika.BlockingConnection(
-        pika.ConnectionParameters(host, int(port), socket_timeout=30, stack_timeout=60, **parameters))
-
-
-@functools.cache
+@once_per_file
 def shared():
-    """Three brokers that all cases of a script share. Cases keep apart by using `unique` names."""
+    """Three brokers that all cases of a file share. Cases keep apart by using `unique` names."""
     if RABBITMQ:
         cluster = Cluster(0)
         cluster.brokers = dict.fromkeys((1, 2, 3), types.SimpleNamespace(amqp=RABBITMQ))
         return cluster
-    cluster = Cluster(3).__enter__()
-    atexit.register(cluster.__exit__, None, None, None)
-    return cluster
+    return until_file_ends(Cluster(3))
 
 
-def varve_only(test):
-    @functools.wraps(test)
-    def checked():
-        if RABBITMQ:
-            raise Skip("RabbitMQ differs here")
-        test()
-    return checked
+def url(broker):
+    return f"amqp://guest:guest@{broker.amqp}/"
 
 
 def unique(prefix="q"):
@@ -89,7 +38,7 @@ def unique(prefix="q"):
 @contextlib.contextmanager
 def open_channel(node=1, confirm=True, cluster=None, **parameters):
     """A channel on a new connection. With `confirm`, basic_publish waits for the broker's answer."""
-    connection = (cluster or shared()).connect(node, **parameters)
+    connection = (cluster or shared()).amqp(node, **parameters)
     try:
         channel = connection.channel()
         if confirm:
@@ -176,14 +125,3 @@ def refused(code, text=""):
         assert isinstance(error, pika.exceptions.ConnectionClosedByBroker) == hard, error
     else:
         raise AssertionError(f"the broker did not answer {code}")
-
-
-def main(names):
-    """Runs the test_* functions among `names`, and shows the shared brokers' logs after a failure."""
-    try:
-        kafka_cluster.main(names)
-    except SystemExit as end:
-        if end.code and shared.cache_info().currsize and not RABBITMQ:
-            for broker in shared().brokers.values():
-                print(f"--- log of broker {broker.node}\n{broker.log()[-3000:]}", file=sys.stderr)
-        raise

@@ -1,37 +1,34 @@
 """Celery with real workers. The client and the workers connect to different brokers."""
-import atexit
-import functools
 import importlib
 import os
 import pathlib
-import subprocess
 import sys
 import time
 
-from amqp_cluster import main, shared, unique, wait_for
+from amqp_cluster import shared, unique, url
+from varve_harness import once_per_file, wait_for
 
 QUEUE = unique("tasks")
 TIMEOUT = 60
 
 
-@functools.cache
+@once_per_file
 def tasks():
-    os.environ.update(TEST_BROKER=f"py{shared().url(1)}/", TEST_QUEUE=QUEUE, TEST_DIRECTORY=str(shared().directory))
+    os.environ.update(TEST_BROKER=f"py{url(shared()[1])}/", TEST_QUEUE=QUEUE,
+                      TEST_DIRECTORY=str(shared().directory))
     return importlib.import_module("celery_app")
 
 
 def start_worker(queue, node, *options):
     """Celery has the kernel kill a worker's pool processes with it."""
     tasks()
-    worker = subprocess.Popen(
+    return shared().spawn(
         [sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker", f"--queues={queue}",
          f"--hostname={queue}@test", "--without-mingle", "--loglevel=critical", *options],
-        cwd=pathlib.Path(__file__).parent, env={**os.environ, "TEST_BROKER": f"py{shared().url(node)}/"})
-    atexit.register(lambda: (worker.kill(), worker.wait()))
-    return worker
+        cwd=pathlib.Path(__file__).parent, env={**os.environ, "TEST_BROKER": f"py{url(shared()[node])}/"})
 
 
-@functools.cache
+@once_per_file
 def served():
     """The app, with a worker for its default queue that prefetches one task."""
     start_worker(QUEUE, 2, "--concurrency=1", "--task-events")
@@ -79,7 +76,3 @@ def test_acks_late_reruns_the_task_of_a_killed_worker():
     worker.wait()
     start_worker(queue, 3, "--pool=solo")
     assert result.get(TIMEOUT) is True
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -2,8 +2,9 @@
 import time
 
 import pika
-from amqp_cluster import (Inbox, declare, declare_exchange, depth, drain, get, main, open_channel, publish, pump,
-                          refused, varve_only, wait_for)
+from amqp_cluster import (Inbox, declare, declare_exchange, depth, drain, get, open_channel, publish, pump, refused,
+                          varve_only)
+from varve_harness import wait_for
 
 
 def dead_lettering(channel, arguments=None, **flags):
@@ -261,7 +262,3 @@ def test_purge_and_delete_count_the_messages():
         assert channel.queue_delete(queue).method.message_count == 0
         with refused(404):
             depth(channel, queue)
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -1,7 +1,7 @@
 """The reply codes of requests that the broker refuses. They are those of RabbitMQ."""
 import pika
-from amqp_cluster import (Inbox, declare, declare_exchange, depth, get, main, open_channel, publish, refused, shared,
-                          unique, varve_only)
+from amqp_cluster import (Inbox, declare, declare_exchange, depth, get, open_channel, publish, refused, shared, unique,
+                          varve_only)
 
 
 def check(cases):
@@ -116,11 +116,13 @@ def test_a_channel_error_returns_its_deliveries():
 
 
 def test_wrong_logins_and_virtual_hosts():
-    for parameters, kind, code in [({"password": "wrong"}, pika.exceptions.ProbableAuthenticationError, "403"),
-                                   ({"user": "admin"}, pika.exceptions.ProbableAuthenticationError, "403"),
-                                   ({"virtual_host": "other"}, pika.exceptions.ProbableAccessDeniedError, "530")]:
+    login, errors = pika.PlainCredentials, pika.exceptions
+    for parameters, kind, code in [
+            ({"credentials": login("guest", "wrong")}, errors.ProbableAuthenticationError, "403"),
+            ({"credentials": login("admin", "guest")}, errors.ProbableAuthenticationError, "403"),
+            ({"virtual_host": "other"}, errors.ProbableAccessDeniedError, "530")]:
         try:
-            shared().connect(**parameters)
+            shared().amqp(**parameters)
             raise AssertionError(f"the broker accepted {parameters}")
         except kind as error:
             assert code in str(error), error
@@ -129,7 +131,3 @@ def test_wrong_logins_and_virtual_hosts():
 @varve_only
 def test_a_reply_text_escapes_and_shortens_the_name():
     check([(404, "no queue 'a\\x1b[2Jb", lambda channel: depth(channel, "a\x1b[2Jb" + "é" * 120))])
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -3,9 +3,10 @@ import contextlib
 import socket
 import subprocess
 
-from amqp_cluster import Cluster, Skip, declare, drain, main, open_channel, publish, wait_for
+from amqp_cluster import declare, drain, open_channel, publish
 from pika import spec
 from raw_amqp import Raw, message
+from varve_harness import Cluster, Skip, wait_for
 
 
 def test_port_zero_shutdown_and_off():
@@ -69,11 +70,7 @@ def test_a_full_disk_blocks_publishers_but_not_consumers():
                 return isinstance(publisher.method(), spec.Connection.Blocked)
 
             wait_for(blocked, "connection.blocked")
-            assert cluster.metric("varve_amqp_blocked_connections") == 1
+            assert cluster[1].metric("varve_amqp_blocked_connections") == 1
             assert drain(consumer, queue) == [b"before"]
             (disk / "ballast").unlink()
             assert {publisher.method().NAME, publisher.method().NAME} == {"Connection.Unblocked", "Basic.Ack"}
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -6,8 +6,9 @@ import datetime
 import decimal
 
 import pika
-from amqp_cluster import (Inbox, declare, declare_exchange, depth, drain, get, main, open_channel, publish, pump,
-                          refused, unique, wait_for)
+from amqp_cluster import (Inbox, declare, declare_exchange, depth, drain, get, open_channel, publish, pump, refused,
+                          unique)
+from varve_harness import wait_for
 
 
 def subscribe(channel, exchange, *keys, arguments=None):
@@ -216,7 +217,3 @@ def test_properties_and_bodies_arrive_unchanged():
             sender.basic_publish("", queue, body, properties)
             _, received, received_body = get(receiver, queue)
             assert received.encode() == properties.encode() and received_body == body
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -3,9 +3,10 @@ import contextlib
 import socket
 import struct
 
-from amqp_cluster import declare, depth, main, open_channel, publish, shared, varve_only, wait_for
+from amqp_cluster import declare, depth, open_channel, publish, shared, varve_only
 from pika import spec
-from raw_amqp import (BODY, HEADER, HEARTBEAT, METHOD, PROTOCOL_HEADER, Raw, frame, header, message, method, sized)
+from raw_amqp import BODY, HEADER, HEARTBEAT, METHOD, PROTOCOL_HEADER, Raw, frame, header, message, method, sized
+from varve_harness import wait_for
 
 PUBLISH = method(1, spec.Basic.Publish(0, "", "nowhere"))
 
@@ -260,11 +261,7 @@ def test_a_consumer_that_does_not_read_is_paused():
 def test_connections_are_counted():
     with raw(3).open() as client:
         client.call(2, spec.Channel.Open())
-        wait_for(lambda: shared().metric("varve_amqp_channels", 3) == 2, "two channels")
-        assert shared().metric("varve_amqp_connections", 3) == 1
-    wait_for(lambda: shared().metric("varve_amqp_channels", 3) == 0, "no channels")
-    assert shared().metric("varve_amqp_received_bytes_total", 3) > 0
-
-
-if __name__ == "__main__":
-    main(globals())
+        wait_for(lambda: shared()[3].metric("varve_amqp_channels") == 2, "two channels")
+        assert shared()[3].metric("varve_amqp_connections") == 1
+    wait_for(lambda: shared()[3].metric("varve_amqp_channels") == 0, "no channels")
+    assert shared()[3].metric("varve_amqp_received_bytes_total") > 0

@@ -1,17 +1,14 @@
 """A broker that requires TLS and a login: mechanisms, the rights of every method, revocation and quotas."""
-import atexit
 import collections
 import contextlib
-import functools
-import os
 import ssl
-import sys
 import time
 
 import pika
-from amqp_cluster import Cluster, Inbox, declare, depth, main, publish, pump, refused, run, unique, wait_for
+from amqp_cluster import Inbox, declare, depth, publish, pump, refused, unique
 from pika import spec
 from raw_amqp import PROTOCOL_HEADER, Raw
+from varve_harness import Cluster, once_per_file, program, run, until_file_ends, wait_for
 
 
 def password_of(user):
@@ -22,14 +19,13 @@ class SecuredBroker(Cluster):
     def __init__(self):
         super().__init__(1)
         self.tls = self.directory / "tls"
-        run([sys.argv[2], "tls", "init", "127.0.0.1", "--dir", self.tls])
-        (self.directory / "password").write_text(password_of("admin"))
-        self.brokers[1].settings.update({
-            "security.authentication": "required", "security.admin_password_file": self.directory / "password",
-            "tls.cert": self.tls / "127.0.0.1.crt", "tls.key": self.tls / "127.0.0.1.key",
-            "tls.ca": self.tls / "ca.crt"})
-        os.environ.update(VARVE_USER="admin", VARVE_PASSWORD=password_of("admin"),
-                          VARVE_TLS_CA=str(self.tls / "ca.crt"))
+        run([program("VARVE"), "tls", "init", "127.0.0.1", "--dir", self.tls])
+        self.require_login(password_of("admin"))
+        self.configure({"tls.cert": self.tls / "127.0.0.1.crt", "tls.key": self.tls / "127.0.0.1.key",
+                        "tls.ca": self.tls / "ca.crt"})
+
+    def varve(self, *arguments, **options):
+        return super().varve(*arguments, "--tls-ca", self.tls / "ca.crt", **options)
 
     def add_user(self):
         user = unique("user")
@@ -48,17 +44,15 @@ class SecuredBroker(Cluster):
         context = ssl.create_default_context(cafile=self.tls / "ca.crt")
         credentials = pika.PlainCredentials(user, password or password_of(user))
         if certificate:
-            run([sys.argv[2], "tls", "add-user", user, "--dir", self.tls])
+            run([program("VARVE"), "tls", "add-user", user, "--dir", self.tls])
             context.load_cert_chain(self.tls / f"user-{user}.crt", self.tls / f"user-{user}.key")
             credentials = pika.credentials.ExternalCredentials()
-        return self.connect(credentials=credentials, ssl_options=pika.SSLOptions(context, "127.0.0.1"))
+        return self.amqp(credentials=credentials, ssl_options=pika.SSLOptions(context, "127.0.0.1"))
 
 
-@functools.cache
+@once_per_file
 def secured():
-    broker = SecuredBroker().__enter__()
-    atexit.register(broker.__exit__, None, None, None)
-    return broker
+    return until_file_ends(SecuredBroker())
 
 
 @contextlib.contextmanager
@@ -202,7 +196,7 @@ def test_guest_wrong_passwords_and_plaintext_are_refused():
         assert isinstance(close, spec.Connection.Close) and "requires TLS" in close.reply_text, close
         assert client.frame() is None
     with login_refused(530):
-        broker.connect()
+        broker.amqp()
     wait_for(lambda: "requires TLS" in broker.brokers[1].log(), "the log to name the cause")
     assert "not-the-password" not in broker.brokers[1].log()
 
@@ -246,7 +240,3 @@ def test_with_optional_authentication_guest_is_the_anonymous_user():
             assert client.declare()
         with Raw(cluster.brokers[1].amqp) as client:
             assert isinstance(client.login(response=b"\0guest\0wrong"), spec.Connection.Close)
-
-
-if __name__ == "__main__":
-    main(globals())

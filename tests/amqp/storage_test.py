@@ -2,7 +2,8 @@
 import contextlib
 import shutil
 
-from amqp_cluster import Cluster, Inbox, declare, depth, drain, get, main, open_channel, publish, wait_for
+from amqp_cluster import Inbox, declare, depth, drain, get, open_channel, publish
+from varve_harness import Cluster, wait_for
 
 MIB = 1 << 20
 
@@ -39,7 +40,3 @@ def test_space_returns_around_an_unacknowledged_message():
             publish(channel, queue, "duplicate", message_id="old")
             wait_for(lambda: depth(channel, queue) == 2, "the old message")
             assert drain(channel, queue) == [b"old", b"new"]
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -15,20 +15,17 @@ varve_test(client_test
 
 varve_script_test(varve_client_install_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS compile)
-varve_script_test(client.released_programs_test LABELS compile COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/released_programs_test.py $<TARGET_FILE:varve_client> $<TARGET_FILE:varved>)
+varve_pytest(client.released_programs_test released_programs_test.py PROGRAMS varve_client LABELS compile)
 
-# The security commands as a user types them. tests/tls/tls_cluster.py reads the arguments.
+# The security commands as a user types them.
 add_executable(varve_rotating_client security/rotating_client.cc)
 target_compile_options(varve_rotating_client PRIVATE ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve_rotating_client PRIVATE varve::client)
-foreach(name local_commands_test secured_cluster_test)
-  varve_script_test(client.security.${name} LABELS process TIMEOUT 300 COMMAND /usr/bin/python3 -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/security/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>)
-endforeach()
+varve_pytest(client.security.local_commands_test security/local_commands_test.py)
+varve_pytest(client.security.secured_cluster_test security/secured_cluster_test.py
+  PROGRAMS varve_rotating_client varve_example_secure)
 
-# Commands against a real broker, in pipes, shells and terminals. commands/command_cluster.py reads the arguments.
+# Commands against a real broker, in pipes, shells and terminals.
 foreach(name positions_test terminal_test value_format_test)
-  varve_script_test(client.commands.${name} LABELS process TIMEOUT 300 COMMAND /usr/bin/python3 -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/commands/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> -)
+  varve_pytest(client.commands.${name} commands/${name}.py)
 endforeach()

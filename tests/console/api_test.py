@@ -1,19 +1,17 @@
 """The console's API without a browser: who may call it, and what it does with bad or many requests."""
-import contextlib
-import functools
 import json
 import select
 
-from console_api import Api, Cluster, encode, main_with, reason_of, wait_for
+from console_api import Api, encode, reason_of
 from secure_cluster import SecureCluster, password_of
+from varve_harness import Cluster, once_per_file, until_file_ends, wait_for
 
-RESOURCES = contextlib.ExitStack()
 BROWSER = {"User-Agent": "Mozilla/5.0 (KHTML, like Gecko)", "Accept-Language": "en"}
 
 
-@functools.cache
+@once_per_file
 def lone_broker():
-    return RESOURCES.enter_context(Cluster(settings={"http.allowed_hosts": "Varve.example:8080, db1"}))
+    return until_file_ends(Cluster(settings={"http.allowed_hosts": "Varve.example:8080, db1"}))
 
 
 def anonymous():
@@ -151,6 +149,3 @@ def test_every_broker_holds_the_caller_to_its_own_rights():
         wait_for(lambda: sorted(admin.post("samples")[1]) == ["1", "2", "3"], "the counters of all brokers")
         audit = [line for node in (2, 3) for line in cluster.brokers[node].log().splitlines() if "denied" in line]
         assert any("reader" in line and "http" in line for line in audit), audit
-
-
-main_with(RESOURCES, globals())

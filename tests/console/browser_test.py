@@ -1,6 +1,5 @@
 """Every page and action of the console in Chromium. The tests share three brokers, and the last kills one."""
 import contextlib
-import functools
 import http.server
 import json
 import tempfile
@@ -11,24 +10,24 @@ import urllib.parse
 import confluent_kafka
 import msgpack
 import pika
-from console_api import Api, Cluster, main_with, reserved_ports, wait_for
+from console_api import Api
 from console_page import FOREIGN_NAME, Page
 from secure_cluster import SecureCluster, password_of
 from selenium.webdriver.common.keys import Keys
+from varve_harness import Cluster, once_per_file, until_file_ends, wait_for
 from varve_harness.identity_provider import IdentityProvider
 from wire_client import WireClient
 
-RESOURCES = contextlib.ExitStack()
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
 ORDERS = 3000
 
 
-@functools.cache
+@once_per_file
 def world():
     """Three brokers with the topic `orders`, and a browser at the first one."""
-    cluster = Cluster(3, {"security.authentication": "optional", "shards": 1})
-    cluster.brokers[1].settings["amqp.address"] = f"127.0.0.1:{reserved_ports(1)[0]}"
-    RESOURCES.enter_context(cluster)
+    cluster = Cluster(3, {"security.authentication": "optional", "shards": 1, "amqp.address": "off"})
+    cluster[1].settings["amqp.address"] = cluster[1].amqp
+    until_file_ends(cluster)
     api = Api(cluster.brokers[1])
     api.call("TopicService/CreateTopic", {"name": "orders", "partitions": 3})
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
@@ -36,7 +35,7 @@ def world():
         value = json.dumps({"order": number, "item": "needle" if number == 1234 else "tea", "paid": True})
         producer.produce("orders", value, f"customer-{number}", partition=number % 3)
     assert producer.flush(30) == 0
-    return cluster, api, RESOURCES.enter_context(Page(cluster.brokers[1].http))
+    return cluster, api, until_file_ends(Page(cluster.brokers[1].http))
 
 
 def test_empty_pages_say_what_to_do():
@@ -490,6 +489,3 @@ def test_the_page_reports_a_killed_broker_and_keeps_working():
     page.see("open the HTTP address of another broker", "shipping")
     page.picture("connection-lost")
     assert page.script_errors() == []
-
-
-main_with(RESOURCES, globals())

@@ -1,24 +1,9 @@
-"""Requests to the console's API as its page sends them, and the brokers of tests/kafka."""
+"""Requests to the console's API as its page sends them."""
 import base64
 import http.client
 import json
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
-from kafka_cluster import Cluster, main, reserved_ports, wait_for  # noqa: E402
-
-__all__ = ["Api", "Cluster", "encode", "main", "main_with", "reason_of", "reserved_ports", "wait_for"]
-
-
-def main_with(resources, names):
-    """Runs the tests, and closes what they share. Its brokers print their logs only after a failure."""
-    with resources:
-        try:
-            main(names)
-        except SystemExit as end:
-            if end.code:
-                raise
+from varve_harness import wait_for
 
 
 def encode(data):

@@ -1,6 +1,4 @@
 """The console's pages for queues, exchanges, consumers, policies and virtual hosts, and the text of records."""
-import contextlib
-import functools
 import json
 import urllib.parse
 from typing import Any
@@ -8,20 +6,18 @@ from typing import Any
 import confluent_kafka
 import msgpack
 import pika
-from console_api import Api, Cluster, main_with, reserved_ports
+from console_api import Api
 from console_page import Page
+from varve_harness import Cluster, once_per_file, until_file_ends
 
-RESOURCES = contextlib.ExitStack()
 HOST = "shop/<b>&"
 IN_HOST = urllib.parse.urlencode({"vhost": HOST})
 
 
-@functools.cache
+@once_per_file
 def world() -> tuple[Any, Any, Any]:
-    cluster = Cluster(1, {"security.authentication": "optional", "shards": 1})
-    cluster.brokers[1].settings["amqp.address"] = f"127.0.0.1:{reserved_ports(1)[0]}"
-    RESOURCES.enter_context(cluster)
-    return cluster, Api(cluster.brokers[1]), RESOURCES.enter_context(Page(cluster.brokers[1].http))
+    cluster = until_file_ends(Cluster(1, {"security.authentication": "optional", "shards": 1}))
+    return cluster, Api(cluster.brokers[1]), until_file_ends(Page(cluster.brokers[1].http))
 
 
 def submit(page: Any, button: str, confirm: str, **fields: object) -> None:
@@ -167,6 +163,3 @@ def test_acls_name_their_virtual_host_and_go_with_it() -> None:
     page.open("access/acls")
     page.rows("ACLs", lambda rows: [row[5] for row in rows] == ["every one"])
     assert page.script_errors() == []
-
-
-main_with(RESOURCES, globals())

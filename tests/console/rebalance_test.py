@@ -1,15 +1,10 @@
 """The overview in Chromium while one broker leaves and another is in maintenance."""
-import contextlib
-
-from console_api import Cluster, main_with
 from console_page import Page
 
-RESOURCES = contextlib.ExitStack()
 
-
-def test_the_overview_shows_who_leaves_and_the_bytes_left():
-    cluster = RESOURCES.enter_context(Cluster(4, {"shards": 1}))
-    page = RESOURCES.enter_context(Page(cluster[1].http))
+def test_the_overview_shows_who_leaves_and_the_bytes_left(make_cluster, cleanup):
+    cluster = make_cluster(4, {"shards": 1})
+    page = cleanup.enter_context(Page(cluster[1].http))
     cluster.create_topic("orders", 4)
     for partition in range(4):
         cluster.varve("produce", "orders", "--partition", partition, stdin=("x" * 65535 + "\n") * 64)
@@ -29,6 +24,3 @@ def test_the_overview_shows_who_leaves_and_the_bytes_left():
     cluster.varve("cluster", "rebalance", "--resume", "--rate", "off")
     page.until(lambda: "Rebalancing" not in page.text(), "the card to go")
     assert page.script_errors() == []
-
-
-main_with(RESOURCES, globals())

@@ -1,6 +1,7 @@
 """The console with a real topic of 10,000 partitions."""
-from console_api import Api, Cluster, encode, main
+from console_api import Api, encode
 from console_page import Page
+from varve_harness import Cluster
 
 
 def test_ten_thousand_partitions_are_listed_searched_and_read():
@@ -24,6 +25,3 @@ def test_ten_thousand_partitions_are_listed_searched_and_read():
         page.open("topics")
         page.see(f"{len(items):,} records")
         assert page.script_errors() == []
-
-
-main(globals())

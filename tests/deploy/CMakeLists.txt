@@ -1,30 +1,21 @@
 # What an operator deploys: the files, and the page that says how.
 varve_script_test(deploy_files_test LABELS process TIMEOUT 120 COMMAND sh
   ${CMAKE_CURRENT_SOURCE_DIR}/files_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_BINARY_DIR}/tmp/deploy_files)
-varve_script_test(deploy_page_test LABELS process TIMEOUT 180 COMMAND python3
-  ${CMAKE_CURRENT_SOURCE_DIR}/page_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/tmp/deploy_page)
+varve_pytest(deploy_page_test page_test.py TIMEOUT 180)
 varve_script_test(prometheus_files_test LABELS unit COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/prometheus_files_test.sh)
-varve_script_test(alerts_agree_test LABELS unit COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/alerts_agree_test.py)
-varve_script_test(getting_started_test LABELS process TIMEOUT 180 COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
-  ${CMAKE_BINARY_DIR}/tmp/getting_started README.md docs/getting-started.md)
-varve_script_test(security_page_test LABELS process TIMEOUT 180 COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
-  ${CMAKE_BINARY_DIR}/tmp/security_page docs/operations/security.md)
+varve_pytest(alerts_agree_test alerts_agree_test.py LABELS unit)
+varve_pytest(getting_started_test getting_started_test.py CASES first_steps TIMEOUT 180)
+varve_pytest(security_page_test getting_started_test.py CASES security_page TIMEOUT 180)
 varve_pytest(deploy.rollout_script_test rollout_script_test.py)
 
 # Packages, the image and the chart. Most of the slow tests need root, Debian's archive or conda-forge.
-function(varve_deploy_test name timeout)
-  varve_script_test(deploy.${name} LABELS process ${ARGN} TIMEOUT ${timeout}
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py ${CMAKE_BINARY_DIR})
-endfunction()
-varve_deploy_test(environment_test 60)
-varve_deploy_test(fetch_content_test 180)
-varve_deploy_test(local_cluster_test 120)
-varve_deploy_test(package_contents_test 600 slow)
-varve_deploy_test(clean_install_test 3600 slow)
-varve_deploy_test(image_test 1800 slow)
-varve_deploy_test(image_from_source_test 10800 slow)
-varve_deploy_test(chart_test 3600 slow)
-varve_deploy_test(chart_rollout_test 1800 slow)
-varve_deploy_test(current_libraries_test 14400 slow)
+varve_pytest(deploy.environment_test environment_test.py TIMEOUT 60)
+varve_pytest(deploy.fetch_content_test fetch_content_test.py TIMEOUT 180)
+varve_pytest(deploy.local_cluster_test local_cluster_test.py TIMEOUT 120)
+varve_pytest(deploy.package_contents_test package_contents_test.py LABELS process slow TIMEOUT 600)
+varve_pytest(deploy.clean_install_test clean_install_test.py LABELS process slow TIMEOUT 3600)
+varve_pytest(deploy.image_test image_test.py LABELS process slow TIMEOUT 1800)
+varve_pytest(deploy.image_from_source_test image_from_source_test.py LABELS process slow TIMEOUT 10800)
+varve_pytest(deploy.chart_test chart_test.py LABELS process slow TIMEOUT 3600)
+varve_pytest(deploy.chart_rollout_test chart_rollout_test.py LABELS process slow TIMEOUT 1800)
+varve_pytest(deploy.current_libraries_test current_libraries_test.py LABELS process slow TIMEOUT 14400)

@@ -1,10 +1,9 @@
 """The shipped alerts and the conditions of `varve doctor` cover each other, and no missing scrape restarts an alert."""
 import re
-from pathlib import Path
 
 import yaml
+from varve_harness import SOURCE
 
-SOURCE = Path(__file__).resolve().parents[2]
 TEXT = (SOURCE / "deploy/prometheus/alerts.yml").read_text()
 RULES = {rule["alert"]: rule for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"]}
 DOCTOR = dict(re.findall(r"- alert: (\w+) +# doctor: (.*)", TEXT))
@@ -23,7 +22,7 @@ def conditions_of(alert):
     return set() if DOCTOR[alert] in NO_CONDITION else set(DOCTOR[alert].split())
 
 
-def every_alert_has_a_condition_or_needs_history():
+def test_every_alert_has_a_condition_or_needs_history():
     assert set(DOCTOR) == set(RULES), f"these lack the comment '# doctor: ...': {set(RULES) - set(DOCTOR)}"
     for alert, rule in RULES.items():
         assert conditions_of(alert) <= set(SEVERITY), f"{alert} names an unknown condition"
@@ -35,7 +34,7 @@ def every_alert_has_a_condition_or_needs_history():
             assert re.match(r"(sum by \(.*?\) \()?(increase|changes)\(", rule["expr"]), f"{alert} counts no events"
 
 
-def every_condition_has_an_alert():
+def test_every_condition_has_an_alert():
     named = set().union(*map(conditions_of, RULES))
     for alert, severity in (("VarveCriticalCondition", "critical"), ("VarveCondition", "warning")):
         rule = RULES[alert]
@@ -48,7 +47,7 @@ def every_condition_has_an_alert():
     assert {code for code in SEVERITY if code.startswith("queue")} <= named | PROBED
 
 
-def severities_agree():
+def test_severities_agree():
     for alert, rule in RULES.items():
         severities = {SEVERITY[code] for code in conditions_of(alert)}
         if rule["labels"]["severity"] == "critical":
@@ -60,7 +59,7 @@ def severities_agree():
             assert code in critical, f"{code} is critical, and its alert is not"
 
 
-def a_missing_value_restarts_no_wait():
+def test_a_missing_value_restarts_no_wait():
     for alert, rule in RULES.items():
         wait = seconds(rule.get("for", "0s"))
         if wait < 60:
@@ -69,9 +68,3 @@ def a_missing_value_restarts_no_wait():
             assert window and seconds(window) >= 45, f"{alert} must read {metric} with last_over_time"
         for window in re.findall(r"last_over_time\([^[]*\[(\w+)\]", rule["expr"]):
             assert seconds(window) < wait, f"a single sample would fire {alert}"
-
-
-every_alert_has_a_condition_or_needs_history()
-every_condition_has_an_alert()
-severities_agree()
-a_missing_value_restarts_no_wait()

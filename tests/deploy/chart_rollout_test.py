@@ -9,10 +9,11 @@ import os
 import threading
 import time
 
-from support.cases import SOURCE, Skip, attempt, conda_environment, require_namespaces, run, run_cases, wait_until
+import pytest
+from support.cases import attempt, conda_environment, require_namespaces, run, wait_for
 from support.control_plane import ControlPlane
-from support.image import isolate_network
 from support.rollout import Rollout
+from varve_harness import SOURCE, Skip, isolate_network
 
 CHART = "deploy/helm/varve"
 RELEASE_0_1_0 = "2c1085e7"
@@ -55,12 +56,12 @@ class Release:
                 {"type": "Ready", "status": str(ready), "lastTransitionTime": since}]}})
 
     def expect_new_pod(self, node):
-        wait_until(f"a new pod {node}", lambda: self.pods().get(node, self.known[node]) != self.known[node], 60)
+        wait_for(lambda: self.pods().get(node, self.known[node]) != self.known[node], f"a new pod {node}", seconds=60)
         self.known[node] = self.pods()[node]
         assert self.pods() == self.known
 
     def expect_wait(self, rollout, reason):
-        wait_until(reason, lambda: rollout.says(reason), 60)
+        wait_for(lambda: rollout.says(reason), reason, seconds=60)
         assert self.pods() == self.known
         assert not rollout.done.exists()
 
@@ -69,10 +70,11 @@ class Release:
             self.expect_new_pod(node)
             self.expect_wait(rollout, f"varve-{node} is not ready")
             self.report(node)
-        wait_until("the end of the rollout", rollout.done.exists)
+        wait_for(rollout.done.exists, "the end of the rollout")
         assert self.pods() == self.known
 
 
+@pytest.fixture(scope="module", name="release")
 def release_0_1_0(work):
     require_namespaces()
     if attempt("git", "-C", SOURCE, "archive", "--output", work / "old.tar", RELEASE_0_1_0, CHART).returncode:
@@ -87,7 +89,7 @@ def release_0_1_0(work):
         release = Release(api, brokers)
         done = release.helm("auth.allowAnonymous=true", f"minReadySeconds={MIN_READY}", chart=work / CHART)
         assert done.returncode == 0, done.stderr
-        wait_until("the pods", lambda: len(release.pods()) == 3)
+        wait_for(lambda: len(release.pods()) == 3, "the pods")
         release.known = release.pods()
         for node in release.known:
             release.report(node)
@@ -95,13 +97,13 @@ def release_0_1_0(work):
         brokers.shutdown()
 
 
-def an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other(release):
+def test_an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other(release):
     release.report(1, ready=False)
     with release.upgrade("image.tag=second") as rollout:
         release.finish(rollout, 1, 3, 2)
 
 
-def each_step_waits_for_min_ready_seconds_replicas_and_the_budget(release):
+def test_each_step_waits_for_min_ready_seconds_replicas_and_the_budget(release):
     with release.upgrade("settings.log.level=warn") as rollout:
         release.expect_new_pod(3)
         release.report(3, age=0)
@@ -116,7 +118,7 @@ def each_step_waits_for_min_ready_seconds_replicas_and_the_budget(release):
         release.finish(rollout, 2, 1)
 
 
-def a_broken_update_stops_at_one_pod_and_can_be_undone(release):
+def test_a_broken_update_stops_at_one_pod_and_can_be_undone(release):
     with release.upgrade("image.tag=broken") as first:
         release.expect_new_pod(3)
         release.report(1, ready=False)
@@ -128,13 +130,13 @@ def a_broken_update_stops_at_one_pod_and_can_be_undone(release):
             release.finish(second, 3)
 
 
-def a_lost_pod_returns_while_another_is_down(release):
+def test_a_lost_pod_returns_while_another_is_down(release):
     release.report(1, ready=False)
     release.api.call("DELETE", PODS + "/varve-2")
     release.expect_new_pod(2)
 
 
-def the_rollout_pod_is_restricted_and_is_no_broker(release):
+def test_the_rollout_pod_is_restricted_and_is_no_broker(release):
     api = release.api
     pod = api.call("GET", "/apis/apps/v1/namespaces/default/deployments/varve-rollout")["spec"]["template"]
     assert not api.call("GET", BUDGET)["spec"]["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
@@ -143,14 +145,8 @@ def the_rollout_pod_is_restricted_and_is_no_broker(release):
     api.call("POST", PODS + "?dryRun=All", {"metadata": {"name": "rollout"}, "spec": pod["spec"]})
 
 
-def one_upgrade_removes_at_most_one_broker(release):
+def test_one_upgrade_removes_at_most_one_broker(release):
     done = release.helm("replicas=1")
     assert done.returncode != 0 and "from 3 to 1" in done.stderr, done.stderr
     assert release.pods() == release.known
     assert release.helm("replicas=2").returncode == 0
-
-
-run_cases(release_0_1_0, an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other,
-          each_step_waits_for_min_ready_seconds_replicas_and_the_budget,
-          a_broken_update_stops_at_one_pod_and_can_be_undone, a_lost_pod_returns_while_another_is_down,
-          the_rollout_pod_is_restricted_and_is_no_broker, one_upgrade_removes_at_most_one_broker)

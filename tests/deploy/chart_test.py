@@ -9,13 +9,15 @@ import os
 import re
 import types
 
+import pytest
 import yaml
-from support.cases import BUILD, SOURCE, conda_environment, require, run, run_cases, wait_until
+from support.cases import conda_environment, require, run, wait_for
 from support.control_plane import ControlPlane
-from support.image import Image, isolate_network
+from support.image import Image
 from support.kubelet import Kubelet, variables_of
 from support.network import PublishedPort, with_hosts
 from support.rollout import Rollout
+from varve_harness import BUILD, SOURCE, isolate_network
 
 CHART = SOURCE / "deploy/helm/varve"
 ZONE = "topology.kubernetes.io/zone"
@@ -33,6 +35,7 @@ SERVICE_MONITORS = {
                  "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}
 
 
+@pytest.fixture(scope="module", name="test")
 def empty_cluster(work):
     require("kcat", "curl", "openssl")
     tools = conda_environment("kubernetes", "kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd")
@@ -100,7 +103,7 @@ def run_page(test, mark):
         env={"PATH": path, "KUBECONFIG": str(test.api.kubeconfig), "HOME": str(test.work)})
 
 
-def wrong_values_are_refused_with_their_cause(test):
+def test_wrong_values_are_refused_with_their_cause(test):
     for values, cause in [((), "auth.allowAnonymous=true"),
                           (("auth.adminPasswordSecret=admin",), "needs tls.secretName"),
                           ((*SECURE, "auth.oidc.audience=varve"), "auth.oidc needs an issuer"),
@@ -117,7 +120,7 @@ def wrong_values_are_refused_with_their_cause(test):
         assert done.returncode != 0 and cause in done.stderr, (values, done.stderr)
 
 
-def the_api_server_accepts_every_variant(test):
+def test_the_api_server_accepts_every_variant(test):
     succeeded(helm(test, "lint", "--strict", CHART, values=SECURE))
     render(test, "auth.allowAnonymous=true", "replicas=1", "zones.rackFrom=none", "listenHost=[::]")
     with_tokens = str(render(test, *SECURE, "auth.oidc.issuer=https://id.test", "auth.oidc.audience=varve",
@@ -138,20 +141,20 @@ def the_api_server_accepts_every_variant(test):
         "max_connections": 1000000}
 
 
-def newer_kubernetes_needs_no_cluster_role_for_the_rack(test):
+def test_newer_kubernetes_needs_no_cluster_role_for_the_rack(test):
     items = render(test, *SECURE, options=["--kube-version=1.35.0"])
     assert "ClusterRole" not in {kind for kind, _ in items}
     (container,) = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]["containers"]
     assert variables_of({"metadata": {"labels": {ZONE: "zone-b"}}}, container)["VARVE_RACK"] == "zone-b"
 
 
-def the_memory_limit_reaches_the_broker(test):
+def test_the_memory_limit_reaches_the_broker(test):
     items = render(test, *SECURE, "resources.limits.memory=2Gi")
     (container,) = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]["containers"]
     assert {"name": "VARVE_MEMORY_LIMIT", "value": "2Gi"} in container["env"]
 
 
-def the_values_in_the_manual_reach_the_pods(test):
+def test_the_values_in_the_manual_reach_the_pods(test):
     files = []
     for page in ("kubernetes.md", "oidc.md"):
         for text in re.findall(r"```yaml values\n(.*?)```", (SOURCE / "docs/operations" / page).read_text(), re.DOTALL):
@@ -167,7 +170,7 @@ def the_values_in_the_manual_reach_the_pods(test):
         assert {port["appProtocol"] for port in items["Service", "other-varve-brokers"]["spec"]["ports"]} == {"tcp"}
 
 
-def the_backup_settings_reach_the_broker(test):
+def test_the_backup_settings_reach_the_broker(test):
     items = render(test, *SECURE, "objectStore.url=s3://new", "objectStore.credentialsSecret=aws",
                    "restore.url=s3://old")
     pod = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]
@@ -178,7 +181,7 @@ def the_backup_settings_reach_the_broker(test):
     assert variables["VARVE_OBJECT_STORE_CREDENTIALS_FILE"] == mount + "/credentials"
 
 
-def three_brokers_form_a_secure_cluster(test):
+def test_three_brokers_form_a_secure_cluster(test):
     run_page(test, "secrets")
     test.api.call("PATCH", test.kubelet.namespace,
                   {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
@@ -197,14 +200,14 @@ def three_brokers_form_a_secure_cluster(test):
     assert anonymous.returncode != 0
 
 
-def brokers_spread_over_zones_and_know_their_rack(test):
+def test_brokers_spread_over_zones_and_know_their_rack(test):
     zones = {int(name[-1]): NODES[pod.spec["nodeName"]] for name, pod in test.pods.items()}
     assert len(set(zones.values())) == 3, zones
     brokers = json.loads(varve(test, "cluster", "describe", "-o", "json"))["brokers"]
     assert {broker["node"]: broker["rack"] for broker in brokers} == zones
 
 
-def the_service_monitor_describes_a_working_scrape(test):
+def test_the_service_monitor_describes_a_working_scrape(test):
     varve(test, "user", "create", "prometheus", "--password-stdin", input="a long password\n")
     varve(test, "acl", "allow", "prometheus", "--cluster", "--describe")
     upgrade(test, *MONITORED, "minReadySeconds=0")
@@ -228,9 +231,9 @@ def evict(test, name):
     return test.api.request("POST", f"{test.kubelet.namespace}/pods/{name}/eviction", eviction)[0]
 
 
-def the_disruption_budget_allows_one_eviction(test):
+def test_the_disruption_budget_allows_one_eviction(test):
     before = test.pods["varve-2"]
-    wait_until("the first eviction", lambda: evict(test, "varve-2") == 201)
+    wait_for(lambda: evict(test, "varve-2") == 201, "the first eviction")
     assert evict(test, "varve-3") == 429
     test.kubelet.wait_for("the new pod", lambda: test.pods.get("varve-2", before) is not before)
     wait_for_healthy_cluster(test)
@@ -240,7 +243,7 @@ def addresses_of(test):
     return {pod.network.address for pod in test.pods.values()}
 
 
-def the_cluster_returns_after_all_addresses_change(test):
+def test_the_cluster_returns_after_all_addresses_change(test):
     before = addresses_of(test)
     test.api.call("DELETE", test.kubelet.namespace + "/pods")
     test.kubelet.wait_for("new pods", lambda: len(addresses_of(test) - before) == 3)
@@ -249,7 +252,7 @@ def the_cluster_returns_after_all_addresses_change(test):
     assert sorted(varve(test, "consume", "orders", "-e").split()) == ["first", "second", "third"]
 
 
-def a_fourth_broker_joins_without_a_restart_of_the_others(test):
+def test_a_fourth_broker_joins_without_a_restart_of_the_others(test):
     before = addresses_of(test)
     upgrade(test, "replicas=4")
     wait_for_healthy_cluster(test, brokers=4)
@@ -275,7 +278,7 @@ def load_balancers(test):
         yield hosts
 
 
-def an_update_gives_outside_clients_their_addresses(test):
+def test_an_update_gives_outside_clients_their_addresses(test):
     before = addresses_of(test)
     upgrade(test, "external.type=LoadBalancer", "external.domain=example.com", "settings.log.format=json")
     with Rollout(test.api, "varve"):
@@ -296,12 +299,3 @@ def an_update_gives_outside_clients_their_addresses(test):
         assert "varve-4.example.com:9640" in varve_outside("broker", "list")
     assert sorted(kcat(test, test.kubelet.hosts, SERVICE, "-C", "-t", "orders", "-e").split()) == records
     assert sorted(varve(test, "consume", "orders", "-e").split()) == records
-
-
-run_cases(empty_cluster, wrong_values_are_refused_with_their_cause, the_api_server_accepts_every_variant,
-          newer_kubernetes_needs_no_cluster_role_for_the_rack, the_memory_limit_reaches_the_broker,
-          the_values_in_the_manual_reach_the_pods,
-          the_backup_settings_reach_the_broker, three_brokers_form_a_secure_cluster,
-          brokers_spread_over_zones_and_know_their_rack, the_service_monitor_describes_a_working_scrape,
-          the_disruption_budget_allows_one_eviction, the_cluster_returns_after_all_addresses_change,
-          a_fourth_broker_joins_without_a_restart_of_the_others, an_update_gives_outside_clients_their_addresses)

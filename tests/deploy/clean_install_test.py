@@ -7,8 +7,10 @@ import hashlib
 import re
 import shutil
 
-from support.cases import SOURCE, commit_source, make_packages, run_cases
+import pytest
+from support.cases import commit_source, make_packages
 from support.clean_root import CleanRoot
+from varve_harness import SOURCE
 
 PROGRAMS = "/packages/{0}/varve-server_*.deb /packages/{0}/varve-cli_*.deb /packages/{0}/libvarve0_*.deb"
 MOVED_TARBALL = "/srv/moved here"
@@ -24,13 +26,14 @@ file(SIZE ${varve_PROTO_DIR}/varve/v1/log.proto size)
 """
 
 
+@pytest.fixture(scope="module", name="root")
 def root_with_packages(work):
     root = CleanRoot(work / "root")
     make_packages(root / "/packages/first")
     make_packages(root / "/packages/second", "--only", "deb", "--revision", "2")
     shutil.copy(SOURCE / "tests/deploy/main_job.sh", root / "/usr/local/bin")
     root.apt("update")
-    yield root
+    return root
 
 
 def with_broker(root, script):
@@ -51,19 +54,19 @@ def data_of(root):
                    path.is_file() and hashlib.sha256(path.read_bytes()).digest()) for path in (top, *top.rglob("*"))}
 
 
-def the_tarball_runs_anywhere_without_packages(root):
+def test_the_tarball_runs_anywhere_without_packages(root):
     root.shell(f"tar -C /opt -xf /packages/first/varve-*.tar.gz && mv /opt/varve-* '{MOVED_TARBALL}'")
     root.shell(f"main_job.sh '{MOVED_TARBALL}'", user="nobody")
 
 
-def the_packages_run_the_main_job(root):
+def test_the_packages_run_the_main_job(root):
     root.apt("install " + PROGRAMS.format("first"))
     assert root.shell("systemctl is-enabled varved || true") == "disabled\n"
     assert root.shell("stat -c '%U %a' /var/lib/varve; ls -A /var/lib/varve") == "varve 700\n"
     root.shell("main_job.sh /usr", user="nobody")
 
 
-def upgrade_and_removal_keep_the_data(root):
+def test_upgrade_and_removal_keep_the_data(root):
     with_broker(root, "varve topic create kept --partitions 1; varve produce kept record")
     root.shell("systemctl enable varved; sed -i 's/level: info/level: warn/' /etc/varve/varved.yaml")
     before = data_of(root)
@@ -88,7 +91,7 @@ def check_producer(root, program, topic):
     assert output == "1 records are durable\nrecord\n", output
 
 
-def find_package_finds_the_packages_and_the_tarball(root):
+def test_find_package_finds_the_packages_and_the_tarball(root):
     root.apt("install g++ cmake ninja-build /packages/second/libvarve-*.deb")
     (root / "/project").mkdir()
     (root / "/project/CMakeLists.txt").write_text(PROJECT)
@@ -102,7 +105,7 @@ def find_package_finds_the_packages_and_the_tarball(root):
         check_producer(root, f"/{name}-build/produce", name)
 
 
-def fetch_content_needs_only_what_the_manual_names(root):
+def test_fetch_content_needs_only_what_the_manual_names(root):
     root.shell("dpkg --purge libvarve-testing-dev libvarve-dev")
     page = (SOURCE / "docs/operations/install.md").read_text().partition("### FetchContent")[2]
     root.apt(f"install {PROGRAMS.format('second')} " + re.search(r"apt install ((?:.*\\\n)*.*)", page)[1])
@@ -113,8 +116,3 @@ def fetch_content_needs_only_what_the_manual_names(root):
     root.shell("ninja -C /fetching/build -j$(nproc)")
     assert "/fetching/build/_deps/varve-build/client/libvarve.so" in root.shell("ldd /fetching/build/produce")
     check_producer(root, "/fetching/build/produce", "fetched")
-
-
-run_cases(root_with_packages, the_tarball_runs_anywhere_without_packages, the_packages_run_the_main_job,
-          upgrade_and_removal_keep_the_data, find_package_finds_the_packages_and_the_tarball,
-          fetch_content_needs_only_what_the_manual_names)

@@ -2,14 +2,17 @@
 
 import os
 
-from support.cases import BUILD, SOURCE, attempt, conda_environment, run, run_cases
+import pytest
+from support.cases import attempt, conda_environment, run
+from varve_harness import BUILD, SOURCE
 
 HOURS = 3600
 # It stays, so that a second run compiles only what has changed.
 DIRECTORY = BUILD / "current-libraries"
 
 
-def configured_build(_):
+@pytest.fixture(scope="module", name="build")
+def configured_build():
     os.environ.pop("VARVE_SLOW", None)  # the short forms of the unit tests suffice
     lines = (SOURCE / "cmake/conda-forge.txt").read_text().splitlines()
     prefix = conda_environment("libraries", *(line for line in lines if line and not line.startswith("#")))
@@ -18,16 +21,16 @@ def configured_build(_):
     run(*activated, "cmake", "-S", SOURCE, "-B", DIRECTORY, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}",
         "-DCMAKE_BUILD_TYPE=Dev", "-DVARVE_UNITY=ON", "-DVARVE_PLANTED_DEFECTS=ON", "-DVARVE_BENCH=OFF",
         "-DCMAKE_CXX_FLAGS=-DNDEBUG")
-    yield prefix, activated
+    return prefix, activated
 
 
-def the_libraries_come_from_the_environment(build):
+def test_the_libraries_come_from_the_environment(build):
     cache = (DIRECTORY / "CMakeCache.txt").read_text()
     for package in ("gRPC", "Protobuf", "absl", "RocksDB", "httplib"):
         assert f"\n{package}_DIR:PATH={build[0]}/" in cache, package
 
 
-def everything_builds_and_the_unit_tests_pass(build):
+def test_everything_builds_and_the_unit_tests_pass(build):
     jobs = len(os.sched_getaffinity(0))
     built = attempt(*build[1], "cmake", "--build", DIRECTORY, "--parallel", jobs, "--", "-k", "0", timeout=3 * HOURS)
     errors = dict.fromkeys(line for line in built.stdout.splitlines() if "error: " in line or line.startswith("FAILED"))
@@ -37,11 +40,7 @@ def everything_builds_and_the_unit_tests_pass(build):
               timeout=HOURS)[-400:])
 
 
-def the_installed_programs_run_the_main_job(build):
+def test_the_installed_programs_run_the_main_job(build):
     prefix = DIRECTORY / "installed"
     run("cmake", "--install", DIRECTORY, "--prefix", prefix)
     run(SOURCE / "tests/deploy/main_job.sh", prefix, env=os.environ | {"PORT": str(20000 + os.getpid() % 10000)})
-
-
-run_cases(configured_build, the_libraries_come_from_the_environment, everything_builds_and_the_unit_tests_pass,
-          the_installed_programs_run_the_main_job)

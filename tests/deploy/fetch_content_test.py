@@ -3,18 +3,21 @@
 import json
 import re
 
-from support.cases import SOURCE, commit_source, require, run, run_cases
+import pytest
+from support.cases import commit_source, require, run
+from varve_harness import SOURCE
 
 
+@pytest.fixture(scope="module", name="build")
 def configured_project(work):
     require("git", "cmake", "ninja")
     commit_source(work / "varve.git")
     run("cmake", "-S", SOURCE / "tests/deploy/fetch_project", "-B", work / "build", "-G", "Ninja",
         f"-DURL=file://{work}/varve.git", "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON")
-    yield work / "build"
+    return work / "build"
 
 
-def the_parent_keeps_its_build_type_and_flags(build):
+def test_the_parent_keeps_its_build_type_and_flags(build):
     assert "\nCMAKE_BUILD_TYPE:STRING=\n" in (build / "CMakeCache.txt").read_text()
     commands = json.loads((build / "compile_commands.json").read_text())
     command = next(entry["command"] for entry in commands if entry["file"].endswith("examples/produce.cc"))
@@ -22,18 +25,14 @@ def the_parent_keeps_its_build_type_and_flags(build):
     assert flags == ["-Wall", "-Wconversion", "-Wpedantic", "-Werror", "-std=gnu++20", "-o", "-c"], command
 
 
-def only_the_client_is_built(build):
+def test_only_the_client_is_built(build):
     commands = run("ninja", "-C", build, "-t", "commands", "all")
     assert "libvarve.so" in commands
     assert not re.findall(r"varve-build/(?:server|storage|raft|tests|client/cli)\S*|varve_example\w+", commands)
 
 
-def no_dependency_of_the_broker_is_looked_for(build):
+def test_no_dependency_of_the_broker_is_looked_for(build):
     names = re.findall(r"^([\w-]+):\w+=", (build / "CMakeCache.txt").read_text(), re.MULTILINE)
     assert "gRPC_DIR" in names
     unwanted = "rocksdb|gtest|benchmark|prometheus|httplib|jemalloc|spdlog|yaml|cjose|cli11|python|msgpack|esbuild"
     assert [name for name in names if re.search(unwanted, name, re.IGNORECASE)] == []
-
-
-run_cases(configured_project, the_parent_keeps_its_build_type_and_flags, only_the_client_is_built,
-          no_dependency_of_the_broker_is_looked_for)

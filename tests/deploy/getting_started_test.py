@@ -1,22 +1,22 @@
 """Runs the commands of pages one after another in one shell, and compares the output that they show.
 
-The pages use the default ports, so the shell gets a network namespace of its own.
-Usage: getting_started_test.py BUILD_DIR SOURCE_DIR DIRECTORY PAGE..."""
+The pages use the default ports, so the shell gets a network namespace of its own."""
 import os
 import re
 import shutil
 import subprocess
-import sys
+import tempfile
 from pathlib import Path
 
-BUILD, SOURCE, DIRECTORY = map(Path, sys.argv[1:4])
-PAGES = sys.argv[4:]
+import pytest
+from varve_harness import BUILD, SOURCE
+
 # The end of the PID namespace ends every broker that a failed run leaves behind.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 END = "-- end of block\n"
 
 
-def steps(page):
+def steps(page, directory):
     """Returns each block of commands, with the output that follows it on the page.
 
     A block whose language is followed by a file name is saved under that name."""
@@ -27,37 +27,32 @@ def steps(page):
         elif kind == "text output":
             found[-1][1] = text
         elif re.fullmatch(r"\w+ \w+\.\w+", kind):
-            (DIRECTORY / kind.split()[1]).write_text(text)
+            (directory / kind.split()[1]).write_text(text)
     assert sum(bool(output) for _, output in found) >= 3, f"{page} shows less output than expected"
     return found
 
 
-def main():
+@pytest.mark.parametrize("pages", [["README.md", "docs/getting-started.md"], ["docs/operations/security.md"]],
+                         ids=["first_steps", "security_page"])
+def test_the_commands_print_what_the_pages_show(pages, cleanup):
     if subprocess.run([*ISOLATED, "true"], capture_output=True).returncode:
-        print("SKIP: needs namespaces")
-        return 77
-    shutil.rmtree(DIRECTORY, ignore_errors=True)
-    (DIRECTORY / "build").mkdir(parents=True)
-    (DIRECTORY / "build/quick").symlink_to(BUILD)
-    (DIRECTORY / "client").symlink_to(SOURCE / "client")
-    (DIRECTORY / "deploy").mkdir()
-    shutil.copy(SOURCE / "deploy/local_cluster.sh", DIRECTORY / "deploy")
-    shutil.copytree(SOURCE / "deploy/prometheus", DIRECTORY / "deploy/prometheus")
-    wanted = [step for page in PAGES for step in steps(page)]
+        pytest.skip("needs namespaces")
+    directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+    (directory / "build").mkdir()
+    (directory / "build/quick").symlink_to(BUILD)
+    (directory / "client").symlink_to(SOURCE / "client")
+    (directory / "deploy").mkdir()
+    shutil.copy(SOURCE / "deploy/local_cluster.sh", directory / "deploy")
+    shutil.copytree(SOURCE / "deploy/prometheus", directory / "deploy/prometheus")
+    wanted = [step for page in pages for step in steps(page, directory)]
     script = "set -eo pipefail\nip link set lo up\n" + "".join(f"{text}printf -- '{END}'\n" for text, _ in wanted)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VARVE")}
-    environment["XDG_CONFIG_HOME"] = str(DIRECTORY / "config")
-    if "README.md" not in PAGES:  # The other pages rely on the PATH that it sets.
+    environment["XDG_CONFIG_HOME"] = str(directory / "config")
+    if "README.md" not in pages:  # The other pages rely on the PATH that it sets.
         environment["PATH"] = f"{BUILD}/server:{BUILD}/client/cli:{environment['PATH']}"
-    done = subprocess.run([*ISOLATED, "bash", "-c", script], cwd=DIRECTORY, env=environment, text=True,
+    done = subprocess.run([*ISOLATED, "bash", "-c", script], cwd=directory, env=environment, text=True,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, timeout=150)
     printed = done.stdout.split(END)
     assert done.returncode == 0, "this block failed:\n" + wanted[len(printed) - 1][0]
     for (text, output), got in zip(wanted, printed, strict=False):
         assert got.endswith(output), f"{text}printed:\n{got}but the page shows:\n{output}"
-    shutil.rmtree(DIRECTORY)
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

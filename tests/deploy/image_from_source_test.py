@@ -4,12 +4,9 @@ import os
 import re
 from pathlib import Path
 
-from support.cases import BUILD, run, run_cases
+from support.cases import run
 from support.image import Image, read_stages
-
-
-def work_directory(work):
-    yield work
+from varve_harness import BUILD
 
 
 def packages_of_included_headers():
@@ -22,7 +19,7 @@ def packages_of_included_headers():
             if any(path.startswith("/usr/include/") and path in headers for path in listing.read_text().splitlines())}
 
 
-def the_build_stage_installs_what_a_release_needs(work):
+def test_the_build_stage_installs_what_a_release_needs(work):
     """It stops before the compiler runs, so it takes minutes instead of half an hour."""
     assert read_stages()["build"][-1][1].startswith("scripts/package ")
     (work / "configured").mkdir()
@@ -36,11 +33,8 @@ def the_build_stage_installs_what_a_release_needs(work):
     assert "librocksdb-dev" in needed and not missing, (needed, missing)
 
 
-def the_dockerfile_builds_from_the_source_alone(work):
+def test_the_dockerfile_builds_from_the_source_alone(work):
     image = Image(work, {})
     version = image.root.shell("varved --version", user="varve")
     assert version.split()[:2] == run(BUILD / "server/varved", "--version").split()[:2]
     assert not image.place("/usr/bin/c++").exists()
-
-
-run_cases(work_directory, the_build_stage_installs_what_a_release_needs, the_dockerfile_builds_from_the_source_alone)

@@ -11,10 +11,12 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
+import pytest
 import yaml
-from support.cases import BUILD, CACHE, SOURCE, Skip, attempt, conda_environment, require, run, run_cases, wait_until
-from support.image import DIES_WITH_TEST, DOCKERFILE, Container, Image, isolate_network
+from support.cases import CACHE, attempt, conda_environment, require, run, wait_for
+from support.image import DIES_WITH_TEST, DOCKERFILE, Container, Image
 from support.network import Network, PublishedPort, make_bridge, with_hosts
+from varve_harness import BUILD, SOURCE, Skip, isolate_network
 
 COMPOSE = SOURCE / "deploy/docker/compose.yaml"
 ANONYMOUS = {"VARVE_SECURITY_ALLOW_ANONYMOUS": "true"}
@@ -32,11 +34,12 @@ def installed_hadolint():
     return prefix / "bin/hadolint"
 
 
+@pytest.fixture(scope="module", name="test")
 def built_image(work):
     compose, hadolint = conda_environment("docker", "docker-compose") / "bin/docker-compose", installed_hadolint()
     image = Image.of_build_under_test(work)
     isolate_network()
-    yield types.SimpleNamespace(work=work, image=image, compose=compose, hadolint=hadolint)
+    return types.SimpleNamespace(work=work, image=image, compose=compose, hadolint=hadolint)
 
 
 @contextlib.contextmanager
@@ -57,26 +60,26 @@ def check_health(test, container):
 
 
 def wait_until_healthy(test, container):
-    wait_until("the health check", lambda: check_health(test, container).returncode == 0)
+    wait_for(lambda: check_health(test, container).returncode == 0, "the health check")
 
 
-def the_dockerfile_passes_hadolint(test):
+def test_the_dockerfile_passes_hadolint(test):
     run(test.hadolint, DOCKERFILE)
 
 
-def the_image_keeps_the_licences_and_has_no_compiler(test):
+def test_the_image_keeps_the_licences_and_has_no_compiler(test):
     assert test.image.place("/usr/share/doc/varve/licences/libasio-dev/copyright").is_file()
     assert not test.image.place("/usr/bin/cc").exists()
     print("size:", run("du", "--summarize", "--human-readable", test.image.directory).split()[0])
 
 
-def without_settings_the_broker_refuses_to_be_open(test):
+def test_without_settings_the_broker_refuses_to_be_open(test):
     with started(test, "refused") as container:
         assert container.process.wait(60) == 78
         assert "VARVE_SECURITY_ALLOW_ANONYMOUS=true" in container.log.read_text()
 
 
-def a_broker_runs_without_root_and_keeps_its_volume(test):
+def test_a_broker_runs_without_root_and_keeps_its_volume(test):
     with started(test, "alone", variables=ANONYMOUS) as container:
         wait_until_healthy(test, container)
         assert os.stat(f"/proc/{container.pid()}").st_uid == 10001
@@ -88,7 +91,7 @@ def a_broker_runs_without_root_and_keeps_its_volume(test):
         assert container.output("varve", "consume", "kept", "-e") == "record\n"
 
 
-def the_health_check_follows_flags_and_tls(test):
+def test_the_health_check_follows_flags_and_tls(test):
     secrets = test.work / "secrets"
     run(BUILD / "client/cli/varve", "tls", "init", "broker", "--dir", secrets)
     run("chown", "--recursive", test.image.settings["USER"], secrets)
@@ -101,9 +104,9 @@ def compose_services(test):
     return json.loads(run(test.compose, "--file", COMPOSE, "config", "--format", "json"))["services"]
 
 
-def a_broker_that_waits_for_others_is_unhealthy_and_stops(test):
+def test_a_broker_that_waits_for_others_is_unhealthy_and_stops(test):
     with started(test, "waiting", variables=compose_services(test)["varve-1"]["environment"]) as container:
-        wait_until("the answer 503", lambda: "starting" in check_health(test, container).stdout)
+        wait_for(lambda: "starting" in check_health(test, container).stdout, "the answer 503")
         assert check_health(test, container).returncode == 1
         assert container.stop() == 128 + signal.SIGTERM
 
@@ -146,7 +149,7 @@ def start_brokers(test, services, hosts, stack):
                                           variables=services[name]["environment"]))
 
 
-def the_compose_file_makes_a_monitored_cluster(test):
+def test_the_compose_file_makes_a_monitored_cluster(test):
     require("kcat", "prometheus")
     services, hosts = compose_services(test), test.work / "hosts"
     varve = BUILD / "client/cli/varve"
@@ -156,10 +159,10 @@ def the_compose_file_makes_a_monitored_cluster(test):
         for broker in brokers:
             wait_until_healthy(test, broker)
         brokers[0].output("varve", "topic", "create", "orders", "--partitions", "3", "--replication", "3")
-        wait_until("three targets", lambda: brokers_that_prometheus_sees() == 3)
+        wait_for(lambda: brokers_that_prometheus_sees() == 3, "three targets")
         # The containers' names do not resolve on the host, and the published ports do not exist in a container.
-        wait_until("doctor on the host", lambda: attempt(varve, "doctor").returncode == 0)
-        wait_until("doctor in a container", lambda: brokers[1].execute("varve", "doctor").returncode == 0)
+        wait_for(lambda: attempt(varve, "doctor").returncode == 0, "doctor on the host")
+        wait_for(lambda: brokers[1].execute("varve", "doctor").returncode == 0, "doctor in a container")
         assert "varve_build_info" in run("curl", "--fail", "http://127.0.0.1:9654/metrics")
         assert brokers[0].stop() == 0
         run("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", input="record\n")
@@ -167,7 +170,7 @@ def the_compose_file_makes_a_monitored_cluster(test):
         assert brokers[2].output("varve", "consume", "orders", "-e") == "record\n"
 
 
-def grafana_is_given_the_dashboard_and_prometheus(test):
+def test_grafana_is_given_the_dashboard_and_prometheus(test):
     services = compose_services(test)
     files = {volume["target"]: yaml.safe_load(Path(volume["source"]).read_text())
              for volume in services["grafana"]["volumes"]}
@@ -175,10 +178,3 @@ def grafana_is_given_the_dashboard_and_prometheus(test):
     assert source["url"] == f"http://prometheus:{services['prometheus']['ports'][0]['target']}"
     folder = files["/etc/grafana/provisioning/dashboards/varve.yaml"]["providers"][0]["options"]["path"]
     assert files[folder + "/varve.json"]["panels"]
-
-
-run_cases(built_image, the_dockerfile_passes_hadolint, the_image_keeps_the_licences_and_has_no_compiler,
-          without_settings_the_broker_refuses_to_be_open,
-          a_broker_runs_without_root_and_keeps_its_volume, the_health_check_follows_flags_and_tls,
-          a_broker_that_waits_for_others_is_unhealthy_and_stops, the_compose_file_makes_a_monitored_cluster,
-          grafana_is_given_the_dashboard_and_prometheus)

@@ -4,7 +4,8 @@ import os
 import re
 import subprocess
 
-from support.cases import SOURCE, attempt, run, run_cases, wait_until
+from support.cases import attempt, run, wait_for
+from varve_harness import SOURCE
 
 SCRIPT = SOURCE / "deploy/local_cluster.sh"
 MOCK = """#!/usr/bin/python3
@@ -14,11 +15,7 @@ signal.pause()
 """
 
 
-def work_directory(work):
-    yield work
-
-
-def a_broker_that_is_slow_to_be_executed_is_waited_for(work):
+def test_a_broker_that_is_slow_to_be_executed_is_waited_for(work):
     mock, cluster = work / "varved", work / "slow"
     mock.write_text(MOCK)
     mock.chmod(0o755)
@@ -27,33 +24,34 @@ def a_broker_that_is_slow_to_be_executed_is_waited_for(work):
     script = subprocess.Popen([SCRIPT, "start", cluster], env=os.environ | {"VARVED": str(mock)},
                               stdout=subprocess.DEVNULL)
     try:
-        wait_until("the last broker", (cluster / "3.ready").exists)
+        wait_for((cluster / "3.ready").exists, "the last broker")
         with (cluster / "1.log").open():
-            wait_until("the first broker", (cluster / "1.ready").exists)
+            wait_for((cluster / "1.ready").exists, "the first broker")
         assert script.wait(60) == 0
     finally:
         run(SCRIPT, "wipe", cluster)
 
 
-def a_broker_that_exits_is_reported(work):
+def test_a_broker_that_exits_is_reported(work):
     done = attempt(SCRIPT, "start", work / "failing", env=os.environ | {"VARVED": "/bin/false"})
     assert done.returncode == 1
     assert "broker 1 exited" in done.stderr, done.stderr
 
 
-def brokers_are_found_under_any_spelling_of_their_directory(work):
+def test_brokers_are_found_under_any_spelling_of_their_directory(work):
     mock = work / "varved"
     mock.write_text(MOCK)
     mock.chmod(0o755)
-    subprocess.run([SCRIPT, "start", "spelt"], cwd=work, env=os.environ | {"VARVED": str(mock)},
-                   stdout=subprocess.DEVNULL, check=True)
     try:
+        # The output is a pipe, so `start` returns only if the brokers do not hold it open.
+        said = run(SCRIPT, "start", "spelt", cwd=work, env=os.environ | {"VARVED": str(mock)}, timeout=60)
+        assert "three brokers are ready" in said
         assert run(SCRIPT, "status", f"{work}/spelt/").count(" runs, ") == 3
     finally:
         run(SCRIPT, "wipe", "spelt", cwd=work)
 
 
-def prometheus_gets_the_brokers_and_the_alerts(work):
+def test_prometheus_gets_the_brokers_and_the_alerts(work):
     mock, cluster = work / "varved", work / "watched cluster"
     mock.write_text(MOCK)
     mock.chmod(0o755)
@@ -81,13 +79,8 @@ def prometheus_gets_the_brokers_and_the_alerts(work):
     assert not cluster.exists()
 
 
-def wipe_spares_a_directory_that_is_no_cluster(work):
+def test_wipe_spares_a_directory_that_is_no_cluster(work):
     (work / "disks/data1").mkdir(parents=True)
     done = attempt(SCRIPT, "wipe", work / "disks")
     assert (work / "disks/data1").exists()
     assert done.returncode == 1 and "nothing was removed" in done.stderr, done.stderr
-
-
-run_cases(work_directory, a_broker_that_is_slow_to_be_executed_is_waited_for, a_broker_that_exits_is_reported,
-          brokers_are_found_under_any_spelling_of_their_directory, prometheus_gets_the_brokers_and_the_alerts,
-          wipe_spares_a_directory_that_is_no_cluster)

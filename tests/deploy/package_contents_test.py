@@ -2,7 +2,9 @@
 
 import re
 
-from support.cases import BUILD, SOURCE, attempt, make_packages, run, run_cases
+import pytest
+from support.cases import attempt, make_packages, run
+from varve_harness import BUILD, SOURCE
 
 EXPECTED = {
     "varve-server": ["usr/bin/varved", "lib/systemd/system/varved.service", "etc/varve/varved.yaml",
@@ -17,20 +19,21 @@ EXPECTED = {
 }
 
 
+@pytest.fixture(scope="module", name="packages")
 def unpacked_packages(work):
     unpacked = {}
     for package in make_packages(work / "packages", "--only", "deb").iterdir():
         name = package.name.split("_")[0]
         unpacked[name] = work / name
         run("dpkg-deb", "--raw-extract", package, unpacked[name])
-    yield unpacked
+    return unpacked
 
 
 def field(package, name):
     return re.search(rf"^{name}: (.*)$", (package / "DEBIAN/control").read_text(), re.MULTILINE)[1]
 
 
-def each_file_is_in_one_package(packages):
+def test_each_file_is_in_one_package(packages):
     assert packages.keys() == EXPECTED.keys()
     owners = {}
     for name, root in packages.items():
@@ -41,7 +44,7 @@ def each_file_is_in_one_package(packages):
         assert [path for path in paths if owners.get(path) != name] == [], name
 
 
-def packages_and_programs_have_the_same_version(packages):
+def test_packages_and_programs_have_the_same_version(packages):
     for program in ("server/varved", "client/cli/varve"):
         version = re.search(r"\d+\.\d+\.\d+", run(BUILD / program, "--version"))[0]
         assert {field(root, "Version") for root in packages.values()} == {version + "-1"}
@@ -50,14 +53,14 @@ def packages_and_programs_have_the_same_version(packages):
     assert set(re.findall(r"image: varve:(\S+)", (SOURCE / "deploy/docker/compose.yaml").read_text())) == {version}
 
 
-def clients_do_not_depend_on_the_libraries_of_the_broker(packages):
+def test_clients_do_not_depend_on_the_libraries_of_the_broker(packages):
     assert "librocksdb" in field(packages["varve-server"], "Depends")
     assert "libgrpc" in field(packages["libvarve0"], "Depends")
     for name in ("libvarve0", "libvarve-dev", "varve-cli"):
         assert not re.search("rocksdb|varve-server|testing", field(packages[name], "Depends")), name
 
 
-def only_a_removal_acts_on_a_running_broker(packages):
+def test_only_a_removal_acts_on_a_running_broker(packages):
     server = packages["varve-server"]
     assert (server / "DEBIAN/conffiles").read_text().split() == ["/etc/varve/varved.yaml"]
     assert "\nExecStart=/usr/bin/varved " in (server / "lib/systemd/system/varved.service").read_text()
@@ -67,7 +70,7 @@ def only_a_removal_acts_on_a_running_broker(packages):
     assert not (server / "var").exists()
 
 
-def a_wrong_build_directory_is_refused(packages):
+def test_a_wrong_build_directory_is_refused(packages):
     directory = packages["varve-server"].parent / "build"
     directory.mkdir()
     command = (SOURCE / "scripts/package", "--build", directory, "--out", directory)
@@ -76,8 +79,3 @@ def a_wrong_build_directory_is_refused(packages):
         "CMAKE_PROJECT_NAME:STATIC=varve\nCMAKE_PROJECT_VERSION:STATIC=0.1.0\nVARVE_PLANTED_DEFECTS:BOOL=ON\n")
     assert "is a development build" in attempt(*command).stderr
     assert "Build these targets first" in attempt(*command, "--allow-development-build").stderr
-
-
-run_cases(unpacked_packages, each_file_is_in_one_package, packages_and_programs_have_the_same_version,
-          clients_do_not_depend_on_the_libraries_of_the_broker, only_a_removal_acts_on_a_running_broker,
-          a_wrong_build_directory_is_refused)

@@ -4,18 +4,19 @@ Each namespace is a host with its own /etc, /usr/local, /var/lib and /tmp. Block
   ```sh on=HOST[,HOST]         commands, in one shell for each host: builder, host1 to host3, client, monitor
   ```LANGUAGE on=HOST file=F   a file, in the host's working directory
   ```text output               what the commands of the block before end with
-Usage: page_test.py BUILD_DIR SOURCE_DIR DIRECTORY
 """
+import contextlib
 import os
 import pathlib
 import re
 import select
 import shutil
 import subprocess
-import sys
 import time
 
-BUILD, SOURCE, DIRECTORY = (os.path.abspath(argument) for argument in sys.argv[1:4])
+import pytest
+from varve_harness import BUILD, SOURCE
+
 PAGE = os.path.join(SOURCE, "docs/operations/deploy.md")
 STAND_INS = os.path.join(SOURCE, "tests/deploy/stand_ins")
 HOSTS = {"host1": 1, "host2": 2, "host3": 3, "client": 4, "monitor": 5}
@@ -77,7 +78,7 @@ def read_page():
     return marked
 
 
-def check_build_command():
+def test_the_page_builds_all_that_it_installs():
     """The test installs from a tree that is built in full, and would not miss a target that the page leaves out."""
     with open(PAGE) as page:
         built = set(re.search(r"ninja -C build/release (.*)", page.read()).group(1).split())
@@ -160,9 +161,9 @@ class Network:
             subprocess.run(["ip", "netns", "delete", name], check=False)
 
 
-def make_host(host, number):
+def make_host(work, host, number):
     """The host's directories and its shell, whose end takes all of its processes along."""
-    root = os.path.join(DIRECTORY, str(number))
+    root = os.path.join(work, str(number))
     for place in ("var/lib", "usr/local", "tmp", "work"):
         os.makedirs(os.path.join(root, place))
     os.chmod(os.path.join(root, "tmp"), 0o1777)
@@ -176,13 +177,13 @@ def make_host(host, number):
                         "--kill-child", "--mount-proc", "bash", "-c", HOST_SHELL, "host", root, STAND_INS, host])
 
 
-def make_builder():
+def make_builder(work):
     """Whoever built the tree that this test belongs to."""
-    work = os.path.join(DIRECTORY, "builder")
-    os.makedirs(os.path.join(work, "build"))
-    os.symlink(BUILD, os.path.join(work, "build/release"))
-    return Shell("builder", ["bash", "-eu"], directory=work, environment=dict(
-        os.environ, PATH=STAND_INS + ":" + os.environ["PATH"], HOSTS_DIRECTORY=DIRECTORY))
+    home = os.path.join(work, "builder")
+    os.makedirs(os.path.join(home, "build"))
+    os.symlink(BUILD, os.path.join(home, "build/release"))
+    return Shell("builder", ["bash", "-eu"], directory=home, environment=dict(
+        os.environ, PATH=STAND_INS + ":" + os.environ["PATH"], HOSTS_DIRECTORY=work))
 
 
 def why_not():
@@ -201,53 +202,50 @@ def why_not():
 # --- The page
 
 
-def show_logs():
+def show_logs(work):
     for number in range(1, 6):
         for name in ("varved", "prometheus"):
-            path = os.path.join(DIRECTORY, str(number), "tmp", name + ".log")
+            path = os.path.join(work, str(number), "tmp", name + ".log")
             if os.path.exists(path):
                 with open(path) as log:
                     print("--- %s of host %d\n%s" % (name, number, "".join(log.readlines()[-15:])))
 
 
-def hurry_prometheus():
+def hurry_prometheus(work):
     """A scrape each second instead of every 15 s is all that the test changes of what the page does."""
-    path = os.path.join(DIRECTORY, "5/etc/prometheus/prometheus.yml")
+    path = os.path.join(work, "5/etc/prometheus/prometheus.yml")
     with open(path) as file:
         text = file.read()
     with open(path, "w") as file:
         file.write(text.replace("scrape_interval: 15s", "scrape_interval: 1s"))
 
 
-def execute(blocks, shells):
-    done, last = 0, ""
+def execute(work, blocks, shells):
+    last = ""
     for block in blocks:
         begin = time.monotonic()
         if block.is_output:
             assert last.endswith(block.text), "line %d: the page says\n%sand it was\n%s" % (
                 block.line, block.text, last)
-            done += 1
             continue
         for host in block.hosts:
             if block.file:
-                with open(os.path.join(DIRECTORY, str(HOSTS[host]), "work", block.file), "w") as file:
+                with open(os.path.join(work, str(HOSTS[host]), "work", block.file), "w") as file:
                     file.write(block.text)
                 continue
             if "restart prometheus" in block.text:
-                hurry_prometheus()
+                hurry_prometheus(work)
             last = shells[host].execute(block.text)
             if last is None:
-                show_logs()
-                sys.exit("FAIL: deploy_page: line %d of docs/operations/deploy.md, on %s" % (block.line, host))
-        done += 1
+                show_logs(work)
+                pytest.fail("line %d of docs/operations/deploy.md, on %s" % (block.line, host))
         print("line %3d on %-18s %5.1f s" % (block.line, ",".join(block.hosts), time.monotonic() - begin), flush=True)
-    return done
 
 
-def check_hosts():
+def check_hosts(work):
     """The processes are what the unit says: the user's, without rights, with many files."""
     for number in (1, 2, 3):
-        root = os.path.join(DIRECTORY, str(number))
+        root = os.path.join(work, str(number))
         with open(os.path.join(root, "etc/passwd")) as file:
             user = next(line.split(":") for line in file if line.startswith("varve:"))
         state = os.stat(os.path.join(root, "var/lib/varve"))
@@ -255,34 +253,18 @@ def check_hosts():
         assert user[6].strip().endswith("nologin"), user
         with open(os.path.join(root, "tmp/varved.log")) as log:
             assert "ready" in log.read()
-    assert "reload complete" in pathlib.Path(DIRECTORY, "1/tmp/varved.log").read_text()
-    left = [path for pattern in ("*.key", "*.password") for path in pathlib.Path(DIRECTORY).glob("?/tmp/" + pattern)]
+    assert "reload complete" in pathlib.Path(work, "1/tmp/varved.log").read_text()
+    left = [path for pattern in ("*.key", "*.password") for path in pathlib.Path(work).glob("?/tmp/" + pattern)]
     assert not left, "secrets were left in /tmp: %s" % left
 
 
-def main():
+def test_the_commands_of_the_page_work(work, cleanup):
     blocks = read_page()
-    check_build_command()
-    reason = why_not()
-    if reason:
-        print("SKIP: deploy_page: %s; only the marks of the page were read (%d blocks)" % (reason, len(blocks)))
-        return 77
-    shutil.rmtree(DIRECTORY, ignore_errors=True)
-    os.makedirs(DIRECTORY)
-    shells = {}
-    with Network():
-        try:
-            shells["builder"] = make_builder()
-            for host, number in HOSTS.items():
-                shells[host] = make_host(host, number)
-            done = execute(blocks, shells)
-            check_hosts()
-        finally:
-            for shell in shells.values():
-                shell.close()
-    print("%d blocks of the page" % done)
-    print("1 passed, 0 failed, 0 skipped")
-    return 0
-
-
-sys.exit(main())
+    if reason := why_not():
+        pytest.skip(f"{reason}; only the marks of the page were read ({len(blocks)} blocks)")
+    cleanup.enter_context(Network())
+    shells = {"builder": cleanup.enter_context(contextlib.closing(make_builder(work)))}
+    for host, number in HOSTS.items():
+        shells[host] = cleanup.enter_context(contextlib.closing(make_host(work, host, number)))
+    execute(work, blocks, shells)
+    check_hosts(work)

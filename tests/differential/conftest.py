@@ -5,8 +5,6 @@ import tempfile
 
 import pytest
 
-from varve_harness import Skip
-
 
 @pytest.fixture(scope="module")
 def start_reference():
@@ -14,10 +12,7 @@ def start_reference():
     with contextlib.ExitStack() as cleanup:
         def start(reference):
             directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="varve-reference-")))
-            try:
-                return cleanup.enter_context(reference(directory)), directory
-            except Skip as reason:
-                pytest.skip(str(reason))
+            return cleanup.enter_context(reference(directory)), directory
 
         yield start
 

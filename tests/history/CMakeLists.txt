@@ -11,5 +11,4 @@ target_link_libraries(varve-history-check PRIVATE varve_history)
 
 varve_test(history_test SOURCES checker_test.cc history_reader_test.cc verdict_report_test.cc
   DEPS varve_history nlohmann_json::nlohmann_json)
-varve_script_test(history_check_test LABELS process TIMEOUT 60 COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/history_check_test.py $<TARGET_FILE:varve-history-check>)
+varve_pytest(history_check_test history_check_test.py PROGRAMS varve-history-check TIMEOUT 60)

@@ -1,9 +1,8 @@
 """The exit code of varve-history-check, which is all that a storm asks it for."""
 import json
-import subprocess
-import sys
 
-CHECKER = sys.argv[1]
+import pytest
+from varve_harness import CommandLine, program
 
 
 def history(records):
@@ -19,12 +18,11 @@ def history(records):
     return "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
 
 
-CASES = [("whole", history([[0, 10]]), 0, "clean"),
-         ("the record is gone", history([]), 1, "unseen"),
-         ("cut short", history([[0, 10]])[:-20], 2, "line 5")]
-
-for name, text, code, word in CASES:
-    for form in ([], ["--json"]):
-        done = subprocess.run([CHECKER, *form, "-"], input=text, text=True, capture_output=True, check=False,
-                              timeout=30)
-        assert done.returncode == code and word in done.stdout + done.stderr, (name, form, done)
+@pytest.mark.parametrize("form", [[], ["--json"]], ids=["text", "json"])
+@pytest.mark.parametrize("text, code, word", [
+    pytest.param(history([[0, 10]]), 0, "clean", id="whole"),
+    pytest.param(history([]), 1, "unseen", id="the record is gone"),
+    pytest.param(history([[0, 10]])[:-20], 2, "line 5", id="cut short")])
+def test_the_exit_code(form, text, code, word):
+    done = CommandLine(program("HISTORY_CHECK"), {}).attempt(*form, "-", stdin=text)
+    assert done.returncode == code and word in done.stdout + done.stderr, done

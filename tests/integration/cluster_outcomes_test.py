@@ -1,53 +1,60 @@
 """What three real brokers do when a leader is frozen, a disk goes back in time, is wiped, damaged, full or fails, when
 a clock is wrong, or a directory belongs to another cluster: each outcome that the project promises, shown; and what
-`varve doctor` says of it."""
+`varve doctor` says of it. The tests build on each other."""
 import os
 import shutil
 import subprocess
-import sys
 import time
 
+import pytest
 from full_disks import on_small_disks
-from outcome_cluster import Cluster, await_true, group_files
-from reserved_ports import reserved_ports
+from observed_cluster import SMALL_FILES, ObservedCluster, group_files, inspect
+from varve_harness import CommandLine, program, reserved_address, wait_for
 
-VARVED, VARVE, RECORDER, CHECKER, FAULTY_MACHINE, DIRECTORY = sys.argv[1:7]
 FOREIGN = 11  # exit code
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with ObservedCluster(SMALL_FILES) as cluster:
+        yield cluster
+
+
 def others(cluster, node):
-    return ",".join(address for n, address in cluster.clients.items() if n != node)
+    return ",".join(broker.grpc for broker in cluster if broker.node != node)
 
 
-def await_produced(cluster, topic, value, servers, seconds=20):
+def await_produced(cluster, topic, value, servers):
     """Until somebody acknowledges it; a value may be in the log twice then."""
-    def done():
-        return cluster.attempt("produce", topic, "-q", "--delivery-timeout", "2s",
-                               stdin=value + "\n", servers=servers).returncode == 0
-    await_true("an acknowledgement of " + value, done, seconds)
+    wait_for(lambda: cluster.cli.attempt("produce", topic, "-q", "--delivery-timeout", "2s", "-s", servers,
+                                         stdin=value + "\n").returncode == 0, "an acknowledgement of " + value, 20)
 
 
-def frozen_leader(cluster):
+def test_full_disks():
+    on_small_disks()
+
+
+def test_frozen_leader(cluster):
     """Acknowledges and serves nothing stale when it wakes."""
     cluster.varve("topic", "create", "frozen", "--partitions", "1")
     cluster.produce("frozen", ["before"])
-    leader = cluster.leader("frozen")
-    broker = cluster.brokers[leader]
+    leader = cluster.leaders("frozen")[0]
+    broker = cluster[leader]
     # What lies in its socket when it wakes comes from clients that still think it leads.
-    early = subprocess.Popen([VARVE, "produce", "frozen", "-q", "--delivery-timeout", "10s",
-                              "--linger", "200ms", "--server", cluster.clients[leader]],
+    early = cluster.spawn([program("VARVE"), "produce", "frozen", "-q", "--delivery-timeout", "10s",
+                              "--linger", "200ms", "--server", cluster[leader].grpc],
                              stdin=subprocess.PIPE, text=True)
     early.stdin.write("connected\n")
     early.stdin.flush()
-    await_true("a producer with a stream to the leader", lambda: "connected" in cluster.read("frozen"))
+    wait_for(lambda: "connected" in cluster.read("frozen"), "a producer with a stream to the leader")
     broker.freeze()
     early.stdin.write("early\n")
     early.stdin.close()
     begin = time.monotonic()
     await_produced(cluster, "frozen", "after", others(cluster, leader))
     gap = time.monotonic() - begin
-    stale = [subprocess.Popen([VARVE, "consume", "frozen", "-e", "-q", "--server",
-                               cluster.clients[leader]], stdout=subprocess.PIPE, text=True)
+    stale = [cluster.spawn([program("VARVE"), "consume", "frozen", "-e", "-q", "--server",
+                               cluster[leader].grpc], stdout=subprocess.PIPE, text=True)
              for _ in range(3)]
     time.sleep(0.7)  # they wait for the frozen process, as for one that is far away
     broker.thaw()
@@ -58,38 +65,60 @@ def frozen_leader(cluster):
     read = cluster.read("frozen")
     assert read[0] == "before" and "after" in read, read
     assert read.count("early") in ((1,) if acknowledged else (0, 1)), read
-    for servers in cluster.clients.values():
-        assert cluster.read("frozen", servers=servers) == read
+    for each in cluster:
+        assert cluster.read("frozen", each.grpc) == read
     print("next acknowledgement after %.2f s; the early one %s" % (
         gap, "was acknowledged" if acknowledged else "was not"))
 
 
-def restored_image(cluster):
+def test_foreign_cluster(cluster):
+    """A directory of another cluster than the brokers that it is to meet is refused, with an exit code of its own."""
+    broker = cluster[3]
+    broker.stop()
+    os.rename(broker.data_dir, f"{broker.data_dir}.own")
+    seeds = broker.settings["bootstrap.nodes"]
+    broker.settings["bootstrap.nodes"] = "3@" + broker.peer
+    others = [cluster[1], cluster[2]]
+    for other in others:  # While they run, an empty broker at this address joins them.
+        other.kill()
+    broker.start()  # a cluster of its own
+    broker.stop()
+    broker.settings["bootstrap.nodes"] = seeds
+    for other in others:
+        other.launch()
+    for other in others:
+        other.await_ready()
+    broker.forget_log()
+    assert broker.try_start() == FOREIGN, broker.log()
+    assert "belongs to cluster" in broker.log(), broker.log()
+    broker.wipe()
+    os.rename(f"{broker.data_dir}.own", broker.data_dir)
+    broker.start()
+
+
+def test_restored_image(cluster):
     """Suspect as soon as a peer that saw more answers; the others serve everything."""
     cluster.varve("topic", "create", "restored", "--partitions", "1")
     cluster.produce("restored", ["in the image"])
-    broker = cluster.brokers[2]
+    broker = cluster[2]
     broker.stop()
-    shutil.copytree(broker.data, broker.data + ".image")
+    shutil.copytree(broker.data_dir, f"{broker.data_dir}.image")
     broker.start()
-    assert broker.await_ready() is None
     for i in range(5):
         cluster.produce("restored", ["later %d" % i])
     time.sleep(0.3)
-    broker.kill()
     broker.wipe()
-    os.rename(broker.data + ".image", broker.data)
+    os.rename(f"{broker.data_dir}.image", broker.data_dir)
     broker.forget_log()
     for _ in range(2):  # found out by what the others remember; then it is known here as well
-        broker.start()
-        code = broker.await_ready()
+        code = broker.try_start()
         if code is None:  # it was ready before the first of the others was heard
-            await_true("the image is found out", lambda: "is older than other brokers remember" in broker.log())
+            broker.await_log("is older than other brokers remember")
             broker.kill()
         else:
             assert code == 10, broker.log()[-2000:]
-            assert "mv %s %s.damaged" % (broker.data, broker.data) in broker.log()
-        suspect = [group["replica"]["suspect"] for group in broker.inspect()["groups"]]
+            assert "mv %s %s.damaged" % (broker.data_dir, broker.data_dir) in broker.log()
+        suspect = [group["replica"]["suspect"] for group in inspect(broker)["groups"]]
         assert suspect and all(suspect), suspect
     assert code == 10
     await_produced(cluster, "restored", "the others go on", others(cluster, 2))
@@ -101,17 +130,13 @@ def restored_image(cluster):
 
 def join_once_reachable(cluster, broker):
     """With an empty directory, and at first with an address for the others at which it does not listen."""
-    address = cluster.peers[broker.node]
-    cluster.peers[broker.node] = "127.0.0.1:%d" % reserved_ports(1)[0]
-    broker.settings = ["--peer.advertise=" + address]
+    settings = broker.settings
+    broker.settings = settings | {"peer.address": reserved_address(), "peer.advertise": broker.peer}
     begin = time.monotonic()
-    broker.start()
+    broker.launch()
     cluster.await_condition("not_joined", broker.node, "the metadata does not know node", begin)
-    broker.kill()
-    cluster.peers[broker.node] = address
-    broker.settings = []
-    broker.start()
-    assert broker.await_ready() is None, broker.log()[-2000:]
+    broker.settings = settings
+    broker.restart()
 
 
 def damage(cluster):
@@ -125,7 +150,7 @@ def damage(cluster):
     for number in hurt:
         for _ in range(4):  # each more than a segment, and one batch perhaps
             cluster.produce("sole", [os.urandom(500).hex() for _ in range(200)], "-p", str(number), "--batch-bytes=8KiB")
-    broker = cluster.brokers[node]
+    broker = cluster[node]
     broker.stop()
     closed, last = (group_files(broker, partitions[number]["group_id"], ".log")[place]
                     for number, place in zip(hurt, (1, -1)))
@@ -134,14 +159,14 @@ def damage(cluster):
     return broker, closed, last
 
 
-def broker_in_trouble(cluster):
+def test_broker_in_trouble(cluster):
     """Files are damaged, its clock is wrong, and then its disk fails: it says so, and the others go on."""
     broker, closed, last = damage(cluster)
-    node, failed = broker.node, broker.data + ".failed"
-    broker.environment = {"LD_PRELOAD": FAULTY_MACHINE, "DISK_FAILS_WITH": failed, "CLOCK_AHEAD_SECONDS": "5"}
+    node, failed = broker.node, f"{broker.data_dir}.failed"
+    broker.environment = {"LD_PRELOAD": program("FAULTY_MACHINE"), "DISK_FAILS_WITH": failed,
+                          "CLOCK_AHEAD_SECONDS": "5"}
     begin = time.monotonic()
     broker.start()
-    assert broker.await_ready() is None, broker.log()[-2000:]
     cluster.await_condition("damaged", node, os.path.basename(closed), begin, "sole")
     cluster.await_condition("suspect", node, os.path.basename(last), begin, "sole")
     cluster.await_condition("clock_off", node, "ms ahead of the median", begin)
@@ -153,89 +178,35 @@ def broker_in_trouble(cluster):
     broker.kill()
     broker.environment = {}
     broker.start()
-    assert broker.await_ready() is None, broker.log()[-2000:]
     cluster.varve("topic", "delete", "sole", "--yes")  # nobody has another copy
-    cluster.await_healthy()
-
-
-def foreign_cluster(cluster):
-    """A directory of another cluster than the brokers that it is to meet is refused, with an exit code of its own."""
-    broker = cluster.brokers[3]
-    broker.stop()
-    os.rename(broker.data, broker.data + ".own")
-    seeds, cluster.seeds = cluster.seeds, "3@" + cluster.peers[3]
-    others = [cluster.brokers[1], cluster.brokers[2]]
-    for other in others:  # While they run, an empty broker at this address joins them.
-        other.kill()
-    broker.start()
-    assert broker.await_ready() is None  # a cluster of its own
-    broker.stop()
-    cluster.seeds = seeds
-    for other in others:
-        other.start()
-    for other in others:
-        assert other.await_ready() is None, other.log()[-2000:]
-    broker.forget_log()
-    broker.start()
-    assert broker.await_ready() == FOREIGN, broker.log()
-    assert "belongs to cluster" in broker.log(), broker.log()
-    broker.wipe()
-    os.rename(broker.data + ".own", broker.data)
-    broker.start()
-    assert broker.await_ready() is None, broker.log()[-2000:]
+    cluster.await_repaired()
 
 
 def recover(broker, *options):
-    return subprocess.run([VARVED, "recover", broker.data, *options], capture_output=True,
-                          text=True, timeout=60, check=False)
+    return CommandLine(broker.program, {}).attempt("recover", broker.data_dir, *options)
 
 
-def majority_lost(cluster):
+def test_majority_lost(cluster):
     """The survivor goes on alone by an operator's decision; the lost come back only emptied."""
     cluster.varve("topic", "create", "majority", "--partitions", "1")
     cluster.produce("majority", ["kept"])
     # What is committed is on the survivor, too.
-    await_true("equal logs", lambda: "behind" not in cluster.varve("topic", "describe", "majority"))
-    for broker in cluster.brokers.values():
-        broker.kill()
-    survivor, lost = cluster.brokers[1], cluster.brokers[2]
+    wait_for(lambda: "behind" not in cluster.varve("topic", "describe", "majority"), "equal logs")
+    cluster.kill()
+    survivor, lost = cluster[1], cluster[2]
     said = recover(survivor, "--only-survivor")
     assert said.returncode == 10 and "nothing was changed" in said.stdout, said
     assert "the voter on node 3 is removed" in said.stdout, said
     done = recover(survivor, "--only-survivor", "--accept-loss")
     assert done.returncode == 0, done
-    assert survivor.inspect()["damaged_files"] == 0
+    assert inspect(survivor)["damaged_files"] == 0
     survivor.start()
-    assert survivor.await_ready() is None, survivor.log()[-2000:]
-    alone = cluster.clients[1]
+    alone = cluster[1].grpc
     await_produced(cluster, "majority", "alone", alone)
     assert cluster.read("majority", servers=alone)[0] == "kept"
     lost.forget_log()
-    lost.start()
-    await_true("the lost one is stopped", lambda: "recovered without this broker" in lost.log())
-    if lost.await_ready() is None:
-        lost.kill()
+    lost.launch()
+    lost.await_log("recovered without this broker")
     lost.wipe()
     lost.start()
-    assert lost.await_ready() is None, lost.log()[-2000:]
     await_produced(cluster, "majority", "together", alone)
-
-
-def main():
-    begin = time.monotonic()
-    filled = on_small_disks(VARVED, VARVE, RECORDER, CHECKER, DIRECTORY + "_full")
-    if filled:
-        print("full_disks        %.1f s" % (time.monotonic() - begin), flush=True)
-    outcomes = (frozen_leader, foreign_cluster, restored_image, broker_in_trouble, majority_lost)
-    with Cluster(VARVED, VARVE, DIRECTORY) as cluster:
-        cluster.start()
-        for outcome in outcomes:
-            begin = time.monotonic()
-            outcome(cluster)
-            print("%-17s %.1f s" % (outcome.__name__, time.monotonic() - begin), flush=True)
-    if not filled:
-        print("SKIP: full_disks: needs namespaces, or another way to mount small disks")
-    print("%d passed, 0 failed, %d skipped" % (len(outcomes) + filled, not filled))
-
-
-main()

@@ -2,51 +2,39 @@
 Every write is acknowledged, the checker of histories finds nothing wrong (tests/history/README.md), and the stopped replicas
 hold equal sequences of entries."""
 import json
-import os
 import random
-import sys
 import time
-import urllib.request
 
-from local_cluster import LocalCluster
+from observed_cluster import SEED, SLOW
 from recorded_load import RecordedLoad, add_to_history, judge, operation_lines
 from replica_sequences import compare_replicas
 
-VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
-CLUSTER = LocalCluster(VARVED, VARVE, DIRECTORY)
-SEED = int(os.environ.get("VARVE_SEED", "1"))
-KILLS = 15 if os.environ.get("VARVE_SLOW") else 2
+KILLS = 15 if SLOW else 2
 PARTITIONS = 3
 RATE = 3000  # records/s
 
 
-def form_cluster():
-    begin = time.monotonic()
-    CLUSTER.start()
-    CLUSTER.varve("topic", "create", "t", "--partitions", str(PARTITIONS), servers=CLUSTER.clients[3])
-    print("three brokers and the first topic after %.1f s" % (time.monotonic() - begin))
-    assert all(CLUSTER.leaders("t")), CLUSTER.leaders("t")
-    http = CLUSTER.brokers[1].ready_fields()["http"]
-    with urllib.request.urlopen("http://%s/admin/peers" % http, timeout=10) as page:
-        peers = json.load(page)["peers"]
+def create_topic(cluster):
+    cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS), "-s", cluster[3].grpc)
+    assert all(cluster.leaders("t")), cluster.leaders("t")
+    peers = json.loads(cluster[1].http_get("/admin/peers")[1])["peers"]
     assert [(peer["node"], peer["live"]) for peer in peers] == [(2, True), (3, True)], peers
 
 
-def record(name, *options):
+def record(cluster, name, *options):
     """One producer for each partition, which sends what is unknown again."""
-    return RecordedLoad(RECORDER, CLUSTER.servers.split(",")[0], os.path.join(DIRECTORY, name), partitions=PARTITIONS,
+    return RecordedLoad(cluster, name, partitions=PARTITIONS, servers=cluster[1].grpc,
                         options=["--seed", str(SEED), "--writers", "1", "--rate", str(RATE), *options])
 
 
-def kill_leaders():
+def kill_leaders(cluster):
     draw = random.Random(SEED)
     for _ in range(KILLS):
         time.sleep(draw.uniform(0.5, 1.5))
-        victim = CLUSTER.brokers[draw.choice([node for node in CLUSTER.leaders("t") if node])]
+        victim = cluster[draw.choice([node for node in cluster.leaders("t") if node])]
         victim.kill()
         time.sleep(draw.uniform(0.2, 1.5))
         victim.start()
-        victim.await_ready()
 
 
 def finish(load):
@@ -55,30 +43,21 @@ def finish(load):
     assert load.told["failed"] == 0 and load.told["unknown"] == 0, load.told
 
 
-def main():
+def test_nothing_is_lost_when_leaders_or_all_brokers_are_killed(cluster):
     print("VARVE_SEED", SEED)
-    loads = []
-    try:
-        form_cluster()
-        loads.append(record("history.jsonl"))
-        loads[0].await_progress()
-        kill_leaders()
-        finish(loads[0])
-        assert sum(loads[0].acknowledged()) > 1000, loads[0].told
-        judge(CHECKER, loads[0].path)
-        # The same once more from disk alone: the final read of another load finds what this one wrote.
-        CLUSTER.kill()
-        CLUSTER.start()
-        loads.append(record("both.jsonl", "--first-process", "1000"))
-        finish(loads[1])
-        add_to_history(loads[1].path, operation_lines(loads[0].path))
-        judge(CHECKER, loads[1].path)
-        CLUSTER.await_healthy()
-        compare_replicas(CLUSTER)
-    finally:
-        for load in loads:
-            load.kill()
-        CLUSTER.kill()
-
-
-main()
+    create_topic(cluster)
+    first = record(cluster, "history")
+    first.await_progress()
+    kill_leaders(cluster)
+    finish(first)
+    assert sum(first.acknowledged()) > 1000, first.told
+    judge(first.path)
+    # The same once more from disk alone: the final read of another load finds what this one wrote.
+    cluster.kill()
+    cluster.start()
+    second = record(cluster, "both", "--first-process", "1000")
+    finish(second)
+    add_to_history(second.path, operation_lines(first.path))
+    judge(second.path)
+    cluster.await_healthy()
+    compare_replicas(cluster)

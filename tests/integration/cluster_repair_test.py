@@ -4,13 +4,12 @@ import glob
 import os
 import shutil
 import signal
-import sys
 import time
 
-from outcome_cluster import Cluster, await_true, group_files
+from observed_cluster import SLOW, SMALL_FILES, ObservedCluster, group_files, inspect
 from replica_sequences import compare_replicas
+from varve_harness import wait_for
 
-VARVED, VARVE, DIRECTORY = sys.argv[1:4]
 BLOCK = 4096
 METADATA = 1
 
@@ -38,10 +37,6 @@ def cut(path, position):
 
 def delete(path, _):
     os.remove(path)
-
-
-def group_of(broker, topic):
-    return broker.cluster.partitions(topic)[0]["group_id"]
 
 
 def middle(path):
@@ -98,28 +93,28 @@ def metadata_index(broker, _):
 
 
 def named(*names, position=100):
-    return lambda broker, _: (os.path.join(broker.data, *names), position)
+    return lambda broker, _: (os.path.join(broker.data_dir, *names), position)
 
 
 def fold(pattern):
     def find(broker, _):
-        return middle(sorted(glob.glob(os.path.join(broker.data, "fold", pattern)))[-1])
+        return middle(sorted(glob.glob(os.path.join(broker.data_dir, "fold", pattern)))[-1])
     return find
 
 
 def journal(newest):
     def find(broker, _):
-        files = [f for f in broker.inspect()["journal"] if f["newest_checkpoint"] == newest]
-        return os.path.join(broker.data, files[-1]["file"]), BLOCK + 100
+        files = [f for f in inspect(broker)["journal"] if f["newest_checkpoint"] == newest]
+        return os.path.join(broker.data_dir, files[-1]["file"]), BLOCK + 100
     return find
 
 
 def journal_commit(broker, topics):
     """One of the newest file with frames of one topic alone, and commits behind it."""
-    file = [f for f in broker.inspect("--commits")["journal"] if f["newest_checkpoint"]][0]
+    file = [f for f in inspect(broker, "--commits")["journal"] if f["newest_checkpoint"]][0]
     commits = [c for c in file["commits"][:-1]
                if {f["group"] for f in c["frames"]} - {0} == {topics["lost"]}]
-    return os.path.join(broker.data, file["file"]), commits[-1]["position"] + BLOCK + 100
+    return os.path.join(broker.data_dir, file["file"]), commits[-1]["position"] + BLOCK + 100
 
 
 STOP, KILL = signal.SIGTERM, signal.SIGKILL
@@ -186,11 +181,10 @@ ROUNDS = [
     (STOP, [("identity", named("identity"), delete, REPLACED)]),
 ]
 # By default: each kind of damage, each outcome, and most kinds of files once.
-CHOSEN_ROUNDS = ROUNDS if os.environ.get("VARVE_SLOW") else [ROUNDS[n] for n in (0, 2, 3, 7, 9, 10, 11, 12, 17)]
+CHOSEN_ROUNDS = ROUNDS if SLOW else [ROUNDS[n] for n in (0, 2, 3, 7, 9, 10, 11, 12, 17)]
 
 
-def check_rounds():
-    """Each kind of file suffers each damage."""
+def test_each_kind_of_file_suffers_each_damage():
     damages = {}
     for _, damaged in ROUNDS:
         for kind, _, how, *_ in damaged:
@@ -199,11 +193,11 @@ def check_rounds():
         assert how == {flip, cut, delete}, kind
 
 
-class RepairTest:
+class Repairs:
     def __init__(self, cluster):
         self.cluster = cluster
-        self.broker = cluster.brokers[3]
-        self.broker.settings = ["--storage.scrub_period=300ms"]
+        self.broker = cluster[3]
+        self.broker.settings["storage.scrub_period"] = "300ms"
         self.written = {}
         self.topics = {}
 
@@ -212,7 +206,7 @@ class RepairTest:
         for topic in ("t", "cut", "headless", "deleted", "lost"):
             self.cluster.varve("topic", "create", topic, "--partitions", "1", "--set",
                                "segment.bytes=65536")
-            self.topics[topic] = group_of(self.broker, topic)
+            self.topics[topic] = self.cluster.partitions(topic)[0]["group_id"]
             self.written[topic] = []
             self.produce(topic, 20)
         self.produce("t", 300)
@@ -225,70 +219,65 @@ class RepairTest:
 
     def check_reads(self, topics):
         """Every record, through every broker."""
-        for servers in self.cluster.clients.values():
+        for broker in self.cluster:
             for topic in topics:
-                read = self.cluster.read(topic, servers=servers)
-                assert read == self.written[topic], (topic, servers, len(read))
+                read = self.cluster.read(topic, broker.grpc)
+                assert read == self.written[topic], (topic, broker, len(read))
 
     def compare(self):
         """Leaders served the reads; this broker's copies have to equal theirs. Stops the cluster."""
-        self.cluster.await_healthy()
+        self.cluster.await_repaired()
         compare_replicas(self.cluster)
 
     def damaged_groups(self):
-        return {group["group"] for group in self.broker.inspect()["groups"]
+        return {group["group"] for group in inspect(self.broker)["groups"]
                 for file in group["segments"] + group["indexes"] + group["states"]
                 if file["state"] in ("corrupt", "missing")}
 
     def await_clean(self):
         """While it runs: no damage, and no replica that is suspect."""
         def clean():
-            seen = self.broker.inspect()
+            seen = inspect(self.broker)
             suspect = [group["group"] for group in seen["groups"]
                        if group["replica"] and group["replica"]["suspect"]]
             return not self.damaged_groups() and not suspect and seen["damaged_files"] == 0
-        await_true("clean files", clean)
+        wait_for(clean, "clean files")
 
     def epoch(self, topic):
         """Of the replica of the topic's only partition; 0 while there is none."""
-        replicas = [group["replica"] for group in self.broker.inspect()["groups"]
+        replicas = [group["replica"] for group in inspect(self.broker)["groups"]
                     if group["group"] == self.topics[topic] and group["replica"]]
         return replicas[0]["replica_epoch"] if replicas else 0
 
     def journal_is_needed(self):
         """Whether the next start redoes what an older file of it holds."""
-        newest = [file for file in self.broker.inspect()["journal"] if file["newest_checkpoint"]][0]
+        newest = [file for file in inspect(self.broker)["journal"] if file["newest_checkpoint"]][0]
         return len(newest["checkpoint"]["live_files"]) > 1
 
     def damage(self, end, damaged, topics):
         for topic in topics:
             self.produce(topic, 20)
         self.produce("t", 40)  # closes a segment now and then
-        self.broker.end(end)
+        self.broker.send_signal(end)
+        self.broker.await_exit()
         assert end != STOP or not self.journal_is_needed(), "a clean stop leaves frames to redo"
         places = [find(self.broker, self.topics) for _, find, *_ in damaged]
         for (_, _, how, *_), (path, position) in zip(damaged, places):
             how(path, position)
         self.broker.forget_log()
 
-    def start(self):
-        self.broker.start()
-        assert self.broker.await_ready() is None, self.broker.log()[-2000:]
-
     def expect_refused(self):
         """Where it may not be replaced, the operator is told what to do."""
-        settings = self.broker.settings
-        self.broker.settings = [*settings, "--storage.replace_damaged=false"]
-        self.broker.start()
-        code = self.broker.await_ready()
-        self.broker.settings = settings
+        self.broker.flags = ["--storage.replace_damaged=false"]
+        code = self.broker.try_start()
+        self.broker.flags = []
         log = self.broker.log()
         error = [line for line in log.splitlines() if line.startswith("varved: error: ")]
-        command = "mv %s %s.damaged" % (self.broker.data, self.broker.data)
+        command = "mv %s %s.damaged" % (self.broker.data_dir, self.broker.data_dir)
         assert code == 10 and len(error) == 1 and command in error[0], (code, log[-2000:])
 
     def expect_replaced(self):
-        aside = os.path.join(self.broker.data, "damaged")
+        aside = os.path.join(self.broker.data_dir, "damaged")
         assert aside in self.broker.log() and os.path.isdir(aside), self.broker.log()[-2000:]
         self.await_clean()
         shutil.rmtree(aside)  # the operator's part: there is room for one
@@ -305,11 +294,11 @@ class RepairTest:
         self.damage(end, damaged, topics)
         if first_replaced:
             self.expect_refused()
-        self.start()
+        self.broker.start()
         if SUSPECT in outcomes:
             assert "may have lost" in self.broker.log(), self.broker.log()[-2000:]
         for topic in anew:
-            await_true("a new epoch of " + topic, lambda t=topic: self.epoch(t) > before[t])
+            wait_for(lambda t=topic: self.epoch(t) > before[t], "a new epoch of " + topic)
         if REPLACED in outcomes:
             self.expect_replaced()
         self.await_clean()
@@ -328,10 +317,6 @@ class RepairTest:
         self.compare()
 
 
-def main():
-    check_rounds()
-    with Cluster(VARVED, VARVE, DIRECTORY) as cluster:
-        RepairTest(cluster).run()
-
-
-main()
+def test_a_broker_recovers_from_damaged_files():
+    with ObservedCluster(SMALL_FILES, start=False) as cluster:
+        Repairs(cluster).run()

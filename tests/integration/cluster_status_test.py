@@ -1,69 +1,17 @@
 """Three real brokers as the command line shows them: describe, doctor with its exit codes, and deletions through any."""
 import json
-import os
-import shutil
-import signal
-import subprocess
-import sys
 import time
 
-from reserved_ports import reserved_ports
+from observed_cluster import NODES, UNHEALTHY
+from varve_harness import wait_for
 
-VARVED, VARVE, DIRECTORY = sys.argv[1:4]
-NODES = (1, 2, 3)
-UNHEALTHY = 9
 # How long before its cause a condition may be said to have begun: some things are looked at once a second.
 SEEN_EARLIER_MS = 1000
 
-PORTS = reserved_ports(6)
-PEERS = {node: "127.0.0.1:%d" % PORTS[node - 1] for node in NODES}
-CLIENTS = {node: "127.0.0.1:%d" % PORTS[node + 2] for node in NODES}
-SERVERS = ",".join(CLIENTS.values())
-PROCESSES = {}
 
-
-def ready_file(node):
-    return os.path.join(DIRECTORY, "ready%d" % node)
-
-
-def start(node):
-    if os.path.exists(ready_file(node)):
-        os.remove(ready_file(node))
-    log = open(os.path.join(DIRECTORY, "log%d" % node), "a")
-    PROCESSES[node] = subprocess.Popen(
-        [VARVED, "--data_dir=" + os.path.join(DIRECTORY, "data%d" % node), "--node_id=%d" % node,
-         "--grpc.address=" + CLIENTS[node], "--http.address=127.0.0.1:0",
-         "--peer.address=" + PEERS[node], "--ready-file=" + ready_file(node),
-         "--bootstrap.nodes=" + ", ".join("%d@%s" % item for item in PEERS.items())], stderr=log)
-
-
-def kill(node):
-    PROCESSES[node].send_signal(signal.SIGKILL)
-    PROCESSES[node].wait()
-
-
-def wait_until(holds, what, seconds=40, seen=()):
-    """`seen` is shown in a failure."""
-    deadline = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < deadline, ("not in time: " + what, seen)
-        time.sleep(0.05)  # other processes tell nobody when they are done
-
-
-def run(*arguments, servers=SERVERS, stdin=None):
-    return subprocess.run([VARVE, *arguments, "--server", servers], input=stdin, text=True,
-                          capture_output=True, timeout=60, check=False)
-
-
-def varve(*arguments, **options):
-    done = run(*arguments, **options)
-    assert done.returncode == 0, (arguments, done.returncode, done.stdout[-2000:], done.stderr)
-    return done.stdout
-
-
-def doctor():
+def doctor(cluster):
     """Exit code, and the conditions by code."""
-    done = run("doctor", "-o", "json")
+    done = cluster.cli.attempt("doctor", "-o", "json")
     found = {}
     if done.returncode in (0, UNHEALTHY):
         report = json.loads(done.stdout)
@@ -74,28 +22,24 @@ def doctor():
     return done.returncode, found
 
 
-def describe(servers=SERVERS):
-    return json.loads(varve("topic", "describe", "t", "-o", "json", servers=servers))[0]
-
-
-def check_healthy():
-    wait_until(lambda: doctor()[0] == 0, "a healthy cluster")
-    assert run("doctor").stdout.startswith("healthy: 3 of 3 brokers answered"), run("doctor")
-    cluster = json.loads(varve("cluster", "describe", "-o", "json"))
-    assert cluster["partitions"] == {"total": 3, "leaderless": 0, "under_replicated": 0}, cluster
-    assert len(cluster["metadata"]["replicas"]) == 3, cluster["metadata"]
-    brokers = json.loads(varve("broker", "list", "-o", "json"))
+def check_healthy(cluster):
+    wait_for(lambda: doctor(cluster)[0] == 0, "a healthy cluster")
+    assert cluster.cli.attempt("doctor").stdout.startswith("healthy: 3 of 3 brokers answered")
+    whole = cluster.cli.json("cluster", "describe")
+    assert whole["partitions"] == {"total": 3, "leaderless": 0, "under_replicated": 0}, whole
+    assert len(whole["metadata"]["replicas"]) == 3, whole["metadata"]
+    brokers = cluster.cli.json("broker", "list")
     assert [broker["state"] for broker in brokers] == ["serving"] * 3, brokers
     assert sum(broker["leaders"] for broker in brokers) == 3, brokers
-    peers = json.loads(varve("broker", "describe", "2", "-o", "json"))["peers"]
+    peers = cluster.cli.json("broker", "describe", "2")["peers"]
     assert [(peer["node"], peer["live"]) for peer in peers] == [(1, True), (3, True)], peers
-    assert run("broker", "describe", "9").returncode == 2
-    assert run("partition", "describe", "t", "7").returncode == 3
+    assert cluster.cli.attempt("broker", "describe", "9").returncode == 2
+    assert cluster.cli.attempt("partition", "describe", "t", "7").returncode == 3
 
 
-def check_views():
+def check_views(cluster):
     """Whoever is asked, the leaders speak for their partitions."""
-    views = [describe(servers=CLIENTS[node]) for node in NODES]
+    views = [cluster.cli.json("topic", "describe", "t", "-s", broker.grpc)[0] for broker in cluster]
     for view in views:
         for partition in view["partitions"]:
             assert partition["serving"] and not partition["under_replicated"], partition
@@ -104,31 +48,30 @@ def check_views():
         rows = [[partition[key] for partition in view["partitions"]] for view in views]
         assert rows[0] == rows[1] == rows[2], (key, rows)
     assert sum(partition["high_watermark"] for partition in views[0]["partitions"]) == 900
-    assert varve("partition", "list", "--under-replicated", "-o", "json") == "[]\n"
-    one = json.loads(varve("partition", "describe", "t", "0", "-o", "json"))
+    assert cluster.varve("partition", "list", "--under-replicated", "-o", "json") == "[]\n"
+    one = cluster.cli.json("partition", "describe", "t", "0")
     assert sorted(own["role"] for own in one["reported_by"]) == ["follower", "follower", "leader"]
 
 
-def check_deletions():
+def check_deletions(cluster):
     """Each broker alone is asked about each partition; the client finds its leader."""
     for round_, node in enumerate(NODES, 1):
         for partition in range(3):
-            got = varve("topic", "delete-records", "t", "--partition", str(partition), "--before",
-                        str(10 * round_), "--yes", "-o", "json", servers=CLIENTS[node])
+            got = cluster.varve("topic", "delete-records", "t", "--partition", str(partition), "--before",
+                                str(10 * round_), "--yes", "-o", "json", "-s", cluster[node].grpc)
             assert json.loads(got) == {"log_start": 10 * round_}, (node, partition, got)
-    assert [p["log_start"] for p in describe()["partitions"]] == [30, 30, 30]
-    beyond = run("topic", "delete-records", "t", "--before", "100000", "--yes",
-                 servers=CLIENTS[1])
+    assert [p["log_start"] for p in cluster.partitions("t")] == [30, 30, 30]
+    beyond = cluster.cli.attempt("topic", "delete-records", "t", "--before", "100000", "--yes", "-s", cluster[1].grpc)
     assert beyond.returncode == 1, beyond
 
 
-def await_stated(code, cause, begin):
+def await_stated(cluster, code, cause, begin):
     """Until doctor states this of each partition of t, with its cause and an age of two seconds; never with an age from
     before `begin`, when it was brought about."""
     seen = []
 
     def lasts():
-        exit_code, found = doctor()
+        exit_code, found = doctor(cluster)
         most_ms = 1000 * (time.monotonic() - begin) + SEEN_EARLIER_MS
         seen[:] = [c for c in found.get(code, ()) if c["topic"] == "t"]
         assert not seen or exit_code == UNHEALTHY, (exit_code, seen)
@@ -136,58 +79,40 @@ def await_stated(code, cause, begin):
         return (sorted(c["partition"] for c in seen) == [0, 1, 2]
                 and all(cause in c["cause"] and c["age_ms"] >= 2000 for c in seen))
 
-    wait_until(lasts, "%s: %s" % (code, cause), seen=seen)
+    wait_for(lasts, "%s: %s" % (code, cause), seen=seen.copy)
 
 
-def check_conditions():
+def check_conditions(cluster):
     begin = time.monotonic()
-    kill(3)
-    await_stated("under_replicated", "2 of 3 replicas in sync; not: node 3 (its broker is unresponsive)", begin)
-    wait_until(lambda: all(c["stated_by"] for c in doctor()[1]["broker_unreachable"]),
-               "the brokers miss it too")
-    code, found = doctor()
+    cluster[3].kill()
+    await_stated(cluster, "under_replicated", "2 of 3 replicas in sync; not: node 3 (its broker is unresponsive)",
+                 begin)
+    wait_for(lambda: all(c["stated_by"] for c in doctor(cluster)[1]["broker_unreachable"]), "the brokers miss it too")
+    code, found = doctor(cluster)
     elapsed_ms = 1000 * (time.monotonic() - begin)
     assert code == UNHEALTHY, code
     assert [c["node"] for c in found["broker_unreachable"]] == [3], found
     assert 1000 < found["broker_unreachable"][0]["age_ms"] <= elapsed_ms + 500, (elapsed_ms, found)
     assert "gets no heartbeats from node 3" in found["broker_unreachable"][0]["cause"], found
-    text = run("doctor")
+    text = cluster.cli.attempt("doctor")
     assert text.returncode == UNHEALTHY and "What to do" in text.stdout, text
     begin = time.monotonic()
-    kill(2)
-    await_stated("leaderless", "no majority of its voters is reachable from here", begin)
-    code, found = doctor()
+    cluster[2].kill()
+    await_stated(cluster, "leaderless", "no majority of its voters is reachable from here", begin)
+    code, found = doctor(cluster)
     assert code == UNHEALTHY and found["leaderless"][0]["severity"] == "critical", found
-    assert json.loads(varve("partition", "list", "--leaderless", "-o", "json"))
-    start(2)
-    start(3)
-    wait_until(lambda: doctor()[0] == 0, "everybody is back")
-    kill(1)
-    kill(2)
-    kill(3)
-    assert run("doctor", "--timeout", "2s").returncode in (6, 7), "nobody answers"
+    assert cluster.cli.json("partition", "list", "--leaderless")
+    cluster.start()
+    wait_for(lambda: doctor(cluster)[0] == 0, "everybody is back")
+    cluster.kill()
+    assert cluster.cli.attempt("doctor", "--timeout", "2s").returncode in (6, 7), "nobody answers"
 
 
-def main():
-    shutil.rmtree(DIRECTORY, ignore_errors=True)
-    os.makedirs(DIRECTORY)
-    try:
-        for node in NODES:
-            start(node)
-        for node in NODES:
-            wait_until(lambda node=node: os.path.exists(ready_file(node)), "node %d" % node)
-        varve("topic", "create", "t", "--partitions", "3")
-        for partition in range(3):
-            varve("produce", "t", "-p", str(partition), stdin="x\n" * 300)
-        check_healthy()
-        check_views()
-        check_deletions()
-        check_conditions()
-    finally:
-        for process in PROCESSES.values():
-            if process.poll() is None:
-                process.kill()
-                process.wait()
-
-
-main()
+def test_the_command_line_shows_the_cluster(cluster):
+    cluster.varve("topic", "create", "t", "--partitions", "3")
+    for partition in range(3):
+        cluster.varve("produce", "t", "-p", partition, stdin="x\n" * 300)
+    check_healthy(cluster)
+    check_views(cluster)
+    check_deletions(cluster)
+    check_conditions(cluster)

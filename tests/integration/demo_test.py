@@ -4,15 +4,20 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 
-VARVED, VARVE, DIRECTORY = sys.argv[1:4]
+from observed_cluster import SLOW
+from varve_harness import CommandLine, program
+
 # Without a number, --kill has to kill at least 5 leaders.
-KILLS, HOW = (20, ["--kills", "20"]) if os.environ.get("VARVE_SLOW") else (5, ["--kill"])
-ENVIRONMENT = dict(os.environ, TMPDIR=DIRECTORY)
+KILLS, HOW = (20, ["--kills", "20"]) if SLOW else (5, ["--kill"])
 
 
-def brokers():
+def demo(directory, *options, varved=None):
+    return CommandLine(program("VARVE"), {"TMPDIR": str(directory)}).attempt(
+        "demo", *options, "--varved", varved or program("VARVED"), seconds=60 + 20 * KILLS)
+
+
+def brokers(tmp_path):
     """Command lines of processes whose data is in our directory."""
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
@@ -21,20 +26,24 @@ def brokers():
                 words = line.read().decode(errors="replace").split("\0")
         except OSError:
             continue  # it ended meanwhile
-        if any(word.startswith("--data_dir=" + DIRECTORY) for word in words):
+        if any(word.startswith(f"--data_dir={tmp_path}") for word in words):
             found.append(words)
     return found
 
 
-def check_nothing_left():
-    assert brokers() == [], brokers()
-    assert os.listdir(DIRECTORY) == [], os.listdir(DIRECTORY)
+def check_nothing_left(tmp_path):
+    assert brokers(tmp_path) == [], brokers(tmp_path)
+    assert os.listdir(tmp_path) == [], os.listdir(tmp_path)
 
 
-def check_kills():
-    done = subprocess.run([VARVE, "demo", *HOW, "--varved", VARVED, "-o", "json"],
-                          env=ENVIRONMENT, text=True, capture_output=True, timeout=60 + 20 * KILLS,
-                          check=False)
+def test_a_missing_broker_program(tmp_path):
+    missing = demo(tmp_path, varved="/nowhere")
+    assert missing.returncode == 1 and "127" in missing.stderr, missing
+    check_nothing_left(tmp_path)
+
+
+def test_kills(tmp_path):
+    done = demo(tmp_path, *HOW, "-o", "json")
     assert done.returncode == 0, (done.returncode, done.stdout, done.stderr)
     result = json.loads(done.stdout)
     print(done.stdout, end="")
@@ -43,47 +52,32 @@ def check_kills():
     assert result["read"] == result["sent"] and result["duplicated"] == 0, result
     assert 0 < result["longest_gap_ms"] < 10000, result
     assert done.stderr.count("kill -9 of node") == KILLS, done.stderr
-    check_nothing_left()
+    check_nothing_left(tmp_path)
 
 
-def check_interrupt():
+def test_interrupt(tmp_path):
     """Ctrl-C at a terminal goes to the whole process group: the brokers are in groups of their own."""
-    demo = subprocess.Popen([VARVE, "demo", "--varved", VARVED], env=ENVIRONMENT, text=True,
-                            stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
+    process = subprocess.Popen([program("VARVE"), "demo", "--varved", program("VARVED")], text=True,
+                               env=os.environ | {"TMPDIR": str(tmp_path)},
+                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
     lines = []
-    for line in demo.stdout:
+    for line in process.stdout:
         lines.append(line)
         if "leads" in line:
             break
-    assert len(brokers()) == 3, brokers()
-    os.killpg(demo.pid, signal.SIGINT)
-    rest, errors = demo.communicate(timeout=60)
-    assert demo.returncode == 0, (demo.returncode, lines, rest, errors)
+    assert len(brokers(tmp_path)) == 3, brokers(tmp_path)
+    os.killpg(process.pid, signal.SIGINT)
+    rest, errors = process.communicate(timeout=60)
+    assert process.returncode == 0, (process.returncode, lines, rest, errors)
     assert "READ BACK" in rest, rest
-    check_nothing_left()
+    check_nothing_left(tmp_path)
 
 
-def check_keep():
-    done = subprocess.run([VARVE, "demo", "--seconds", "1", "--keep", "--varved", VARVED],
-                          env=ENVIRONMENT, text=True, capture_output=True, timeout=60, check=False)
+def test_keep(tmp_path):
+    done = demo(tmp_path, "--seconds", "1", "--keep")
     assert done.returncode == 0, (done.returncode, done.stdout, done.stderr)
     kept = done.stdout.strip().splitlines()[-1]
     assert kept.startswith("kept: "), kept
     assert os.path.exists(os.path.join(kept[len("kept: "):], "node3.log")), kept
-    assert brokers() == [], brokers()
-
-
-def main():
-    shutil.rmtree(DIRECTORY, ignore_errors=True)
-    os.makedirs(DIRECTORY)
-    missing = subprocess.run([VARVE, "demo", "--varved", "/nowhere"], env=ENVIRONMENT, text=True,
-                             capture_output=True, timeout=60, check=False)
-    assert missing.returncode == 1 and "127" in missing.stderr, missing
-    check_nothing_left()
-    check_kills()
-    check_interrupt()
-    check_keep()
-    shutil.rmtree(DIRECTORY)
-
-
-main()
+    assert brokers(tmp_path) == [], brokers(tmp_path)
+    shutil.rmtree(tmp_path)

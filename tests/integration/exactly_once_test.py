@@ -13,20 +13,16 @@ import pathlib
 import random
 import signal
 import subprocess
-import sys
 import threading
 import time
 
-from local_cluster import LocalCluster
-from outcome_cluster import await_true
+from observed_cluster import SEED, SLOW
 from recorded_load import RecordedLoad, judge
 from replica_sequences import compare_replicas
+from varve_harness import program, wait_for
 
-VARVED, VARVE, RECORDER, CHECKER, TRANSFORM, DIRECTORY = sys.argv[1:7]
-CLUSTER = LocalCluster(VARVED, VARVE, DIRECTORY)
-SEED = int(os.environ.get("VARVE_SEED", "1"))
-SECONDS = 600 if os.environ.get("VARVE_SLOW") else 10
-LEAST_OF_EACH_KIND = 3 if os.environ.get("VARVE_SLOW") else 1
+SECONDS = 600 if SLOW else 10
+LEAST_OF_EACH_KIND = 3 if SLOW else 1
 RATE = 1600         # recorded records/s offered
 PARTITIONS = 6
 WORKERS = 3
@@ -37,16 +33,16 @@ HANDED_OVER = {}  # by topic
 class Load(threading.Thread):
     """Numbered lines for as long as it is wanted; few, since the recorded load makes the rate."""
 
-    def __init__(self):
+    def __init__(self, cluster):
         super().__init__()
+        self.cluster = cluster
         self.sent = 0
         self.wanted = True
         self.failure = None
 
     def run(self):
-        producer = subprocess.Popen(
-            [VARVE, "produce", "in", "--server", CLUSTER.servers], text=True, stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        producer = self.cluster.spawn([program("VARVE"), "produce", "in"], text=True, stdin=subprocess.PIPE,
+                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         while self.wanted:
             producer.stdin.write("".join("r%08d\n" % i for i in range(self.sent, self.sent + 20)))
             producer.stdin.flush()
@@ -60,8 +56,9 @@ class Transfers(threading.Thread):
     """One transaction after another takes an amount from an account and gives it to another one. Some are aborted, and
     some programs are killed on the way."""
 
-    def __init__(self):
+    def __init__(self, cluster):
         super().__init__()
+        self.cluster = cluster
         self.draw = random.Random(SEED + 1)
         self.wanted = True
         self.ended = self.aborted = self.killed = 0
@@ -77,8 +74,8 @@ class Transfers(threading.Thread):
         amount = self.draw.randrange(1, 1000)
         aborts, dies = self.draw.random() < 0.2, self.draw.random() < 0.2
         process = subprocess.Popen(
-            [VARVE, "produce", "accounts", "--key-separator", ":", "--transactional-id", "till", "--server",
-             CLUSTER.servers] + ["--abort"] * aborts, text=True, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
+            [program("VARVE"), "produce", "accounts", "--key-separator", ":", "--transactional-id", "till", "--server",
+             self.cluster.servers] + ["--abort"] * aborts, text=True, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE)
         if dies:
             threading.Timer(self.draw.uniform(0, 0.05), process.kill).start()
@@ -97,7 +94,7 @@ class Transfers(threading.Thread):
 
     def check(self):
         """Each one moves something: what was seen of half a transfer would show in the sum."""
-        amounts = [int(value) for partition in read("accounts") for value in partition]
+        amounts = [int(value) for partition in read(self.cluster, "accounts") for value in partition]
         assert sum(amounts) == 0, "%d is missing after %d bookings" % (-sum(amounts), len(amounts))
         assert 2 * self.ended <= len(amounts) <= 2 * (self.ended + self.killed), (len(amounts), self.ended, self.killed)
         assert not self.failures, self.failures[:3]
@@ -107,21 +104,22 @@ class Transfers(threading.Thread):
 class Worker:
     """An instance of the example, which ends when it finds nothing to do, and is started again."""
 
-    def __init__(self, number):
+    def __init__(self, cluster, number):
+        self.cluster = cluster
         self.name = "worker%d" % number
-        self.log = os.path.join(DIRECTORY, self.name + ".log")
+        self.log = os.path.join(self.cluster.directory, self.name + ".log")
         self.process = None
         self.starts = 0
         self.frozen_until = None
 
     def start(self):
         """By way of another broker each time; one that is down is no use to it."""
-        ready = [node for node, broker in CLUSTER.brokers.items() if broker.running()]
-        address = CLUSTER.clients[ready[self.starts % len(ready)]]
+        ready = self.cluster.running()
+        address = ready[self.starts % len(ready)].grpc
         self.starts += 1
         with open(self.log, "a") as log:
-            self.process = subprocess.Popen([TRANSFORM, address, "in", "out", self.name], stdout=log,
-                                            stderr=log)
+            self.process = self.cluster.spawn([program("EXAMPLE_TRANSFORM"), address, "in", "out", self.name],
+                                              stdout=log, stderr=log)
 
     def keep(self):
         if self.frozen_until is not None and time.monotonic() >= self.frozen_until:
@@ -141,37 +139,36 @@ class Worker:
         self.frozen_until = time.monotonic() + 7
 
 
-def kill_one_that_leads(draw, topic):
-    broker = CLUSTER.brokers[draw.choice(CLUSTER.await_leaders(topic))]
+def kill_one_that_leads(cluster, draw, topic):
+    broker = cluster[draw.choice(cluster.await_leaders(topic))]
     broker.kill()
     time.sleep(draw.uniform(0, 0.5))
     broker.start()
-    broker.await_ready()
 
 
-def kill_leader(draw, _workers):
-    kill_one_that_leads(draw, draw.choice(("in", "out", "paid")))
+def kill_leader(cluster, draw, _workers):
+    kill_one_that_leads(cluster, draw, draw.choice(("in", "out", "paid")))
 
 
-def kill_coordinator(draw, _workers):
-    kill_one_that_leads(draw, draw.choice(("@groups", "@transactions")))
+def kill_coordinator(cluster, draw, _workers):
+    kill_one_that_leads(cluster, draw, draw.choice(("@groups", "@transactions")))
 
 
-def freeze_broker(draw, _workers):
-    broker = draw.choice(list(CLUSTER.brokers.values()))
-    broker.process.send_signal(signal.SIGSTOP)
+def freeze_broker(cluster, draw, _workers):
+    broker = draw.choice(list(cluster))
+    broker.freeze()
     time.sleep(draw.uniform(0.1, 3))
-    broker.process.send_signal(signal.SIGCONT)
+    broker.thaw()
 
 
-def hand_over(draw, _workers):
+def hand_over(cluster, draw, _workers):
     """Leaders of what is read, written and decided. Who cannot take over at once refuses."""
     for topic in "in", "out", "paid", "@groups", "@transactions":
-        leaders = CLUSTER.await_leaders(topic)
+        leaders = cluster.await_leaders(topic)
         partition = draw.randrange(len(leaders))
-        successor = draw.choice([node for node in CLUSTER.brokers if node != leaders[partition]])
+        successor = draw.choice([node for node in cluster.brokers if node != leaders[partition]])
         with contextlib.suppress(AssertionError):
-            CLUSTER.varve("partition", "transfer", topic, str(partition), "--to", str(successor))
+            cluster.varve("partition", "transfer", topic, str(partition), "--to", str(successor))
             HANDED_OVER[topic] = HANDED_OVER.get(topic, 0) + 1
 
 
@@ -180,18 +177,18 @@ def awake(workers):
     return [worker for worker in workers if worker.frozen_until is None] or workers
 
 
-def kill_worker(draw, workers):
+def kill_worker(_cluster, draw, workers):
     worker = draw.choice(awake(workers))
     worker.kill()
     time.sleep(draw.uniform(0, 0.5))
     worker.start()
 
 
-def freeze_worker(draw, workers):
+def freeze_worker(_cluster, draw, workers):
     draw.choice(awake(workers)).freeze()
 
 
-def storm(workers, plain, paid):
+def storm(cluster, workers, plain, paid):
     """Each kind once, in a drawn order, then each again: none is missing, whatever the seed."""
     draw = random.Random(SEED)
     counts = dict.fromkeys((kill_leader, kill_coordinator, freeze_broker, hand_over, kill_worker, freeze_worker), 0)
@@ -201,7 +198,7 @@ def storm(workers, plain, paid):
         for worker in workers:
             worker.keep()
         kind = min(counts, key=lambda each: (counts[each], draw.random()))
-        kind(draw, workers)
+        kind(cluster, draw, workers)
         counts[kind] += 1
         plain.await_progress()
         if min(counts.values()) > rounds:
@@ -225,30 +222,28 @@ def values(lines):
     return out
 
 
-def read(topic):
-    return values(CLUSTER.varve("consume", topic, "--exit", "-o", "jsonl").splitlines())
+def read(cluster, topic):
+    return values(cluster.varve("consume", topic, "--exit", "-o", "jsonl").splitlines())
 
 
-def keep_until(workers, reached, seconds=120):
-    deadline = time.monotonic() + seconds
-    while True:
+def keep_until(cluster, workers, reached):
+    def kept():
         for worker in workers:
             worker.keep()
-        if reached():
-            return
-        assert time.monotonic() < deadline, CLUSTER.varve("group", "describe", "transform")
-        time.sleep(0.3)
+        return reached()
+
+    wait_for(kept, "the workers", 120, 0.3, seen=lambda: cluster.varve("group", "describe", "transform"))
 
 
-def all_is_copied(wanted):
+def all_is_copied(cluster, wanted):
     """Whether the group has been through everything."""
-    rows = json.loads(CLUSTER.varve("group", "lag", "transform", "-o", "json"))
+    rows = cluster.cli.json("group", "lag", "transform")
     return len(rows) == PARTITIONS and sum(row["committed"] or 0 for row in rows) == wanted
 
 
-def check(watched):
-    came = read("in")
-    went = read("out")
+def check(cluster, watched):
+    came = read(cluster, "in")
+    went = read(cluster, "out")
     for partition in range(PARTITIONS):
         wanted = [value.upper() for value in came[partition]]
         if went[partition] != wanted:
@@ -264,43 +259,42 @@ def check(watched):
         assert len(seen[partition]) == len(went[partition]), "a reader missed the end"
 
 
-def record(topic, *options):
-    return RecordedLoad(RECORDER, CLUSTER.servers, os.path.join(DIRECTORY, topic + ".jsonl"), topic=topic,
-                        partitions=PARTITIONS, options=["--seed", str(SEED), "--readers", "1", *options])
+def record(cluster, topic, *options):
+    return RecordedLoad(cluster, topic, topic, PARTITIONS, ["--seed", str(SEED), "--readers", "1", *options])
 
 
-def run(workers, load, transfers, recorded, watched):
+def run_storm(cluster, workers, load, transfers, recorded, watched):
     """The storm, from the first copied record until all have come to their end."""
     for worker in workers:
         worker.start()
     load.start()
     transfers.start()
-    recorded.append(record("t", "--rate", str(RATE), "--writers", "1"))
-    recorded.append(record("paid", "--rate", "100", "--transactions", "3"))
+    recorded.append(record(cluster, "t", "--rate", str(RATE), "--writers", "1"))
+    recorded.append(record(cluster, "paid", "--rate", "100", "--transactions", "3"))
     for each in recorded:
         each.await_progress()
     # Coordinators are there from now on.
-    keep_until(workers, lambda: os.path.getsize(watched) > 0)
-    storm(workers, *recorded)
+    keep_until(cluster, workers, lambda: os.path.getsize(watched) > 0)
+    storm(cluster, workers, *recorded)
     # What a frozen one left open would hide the end of the output.
-    keep_until(workers, lambda: all(worker.frozen_until is None for worker in workers))
+    keep_until(cluster, workers, lambda: all(worker.frozen_until is None for worker in workers))
     load.wanted = transfers.wanted = False
     for each in recorded:
         each.finish()
     load.join()
     transfers.join()
     assert load.failure is None, load.failure
-    keep_until(workers, lambda: all_is_copied(load.sent))
+    keep_until(cluster, workers, lambda: all_is_copied(cluster, load.sent))
 
 
-def end_what_is_open(seconds=60):
+def end_what_is_open(cluster, seconds=60):
     """Until brokers have nothing to write by themselves, since not all would get it while they stop: the sessions of
     killed workers run out, and what killed programs left open is aborted."""
     deadline = time.monotonic() + seconds
     while True:
-        groups = json.loads(CLUSTER.varve("group", "list", "-o", "json"))
+        groups = cluster.cli.json("group", "list")
         members = [row["members"] for row in groups if row["group"] == "transform"]
-        listed = json.loads(CLUSTER.varve("txn", "list", "-o", "json"))
+        listed = cluster.cli.json("txn", "list")
         states = {row["transactional_id"]: row["state"] for row in listed if row["state"] != "empty"}
         if members == [0] and not states:
             return
@@ -308,47 +302,32 @@ def end_what_is_open(seconds=60):
         for name, state in states.items():
             if state == "ongoing":
                 with contextlib.suppress(AssertionError):  # it ended meanwhile
-                    CLUSTER.varve("txn", "abort", name)
+                    cluster.varve("txn", "abort", name)
         time.sleep(0.3)
 
 
-def main():
+def test_each_record_is_transformed_exactly_once(cluster, cleanup):
     print("VARVE_SEED", SEED)
-    workers = [Worker(number) for number in range(WORKERS)]
-    load = Load()
-    transfers = Transfers()
-    recorded = []
-    reader = None
-    watched = os.path.join(DIRECTORY, "watched")
-    try:
-        CLUSTER.start()
-        for topic in "in", "out", "accounts", "t", "paid":
-            CLUSTER.varve("topic", "create", topic, "--partitions", str(PARTITIONS))
-        with open(watched, "w") as out, open(watched + ".log", "w") as log:
-            reader = subprocess.Popen([VARVE, "consume", "out", "-o", "jsonl", "--server", CLUSTER.servers],
-                                      stdout=out, stderr=log)
-        run(workers, load, transfers, recorded, watched)
-        await_true("the reader reaches the end", lambda: pathlib.Path(watched).read_text().count("\n") >= load.sent, 60)
-        check(watched)
-        reader.kill()
-        for worker in workers:
-            worker.kill()
-        transfers.check()
-        for each in recorded:
-            judge(CHECKER, each.path)
-        print("%d records, each once; %d starts of workers" % (load.sent, sum(worker.starts for worker in workers)))
-        assert load.sent > 1000, load.sent
-        end_what_is_open()
-        CLUSTER.await_healthy()
-        compare_replicas(CLUSTER)
-    finally:
-        load.wanted = transfers.wanted = False
-        for each in recorded:
-            each.kill()
-        for process in [reader] + [worker.process for worker in workers]:
-            if process is not None and process.poll() is None:
-                process.kill()
-        CLUSTER.kill()
-
-
-main()
+    workers = [Worker(cluster, number) for number in range(WORKERS)]
+    load, transfers, recorded = Load(cluster), Transfers(cluster), []
+    for thread in load, transfers:
+        cleanup.callback(setattr, thread, "wanted", False)
+    watched = os.path.join(cluster.directory, "watched")
+    for topic in "in", "out", "accounts", "t", "paid":
+        cluster.varve("topic", "create", topic, "--partitions", str(PARTITIONS))
+    with open(watched, "w") as out, open(watched + ".log", "w") as log:
+        reader = cluster.spawn([program("VARVE"), "consume", "out", "-o", "jsonl"], stdout=out, stderr=log)
+    run_storm(cluster, workers, load, transfers, recorded, watched)
+    wait_for(lambda: pathlib.Path(watched).read_text().count("\n") >= load.sent, "the reader reaches the end", 60)
+    check(cluster, watched)
+    reader.kill()
+    for worker in workers:
+        worker.kill()
+    transfers.check()
+    for each in recorded:
+        judge(each.path)
+    print("%d records, each once; %d starts of workers" % (load.sent, sum(worker.starts for worker in workers)))
+    assert load.sent > 1000, load.sent
+    end_what_is_open(cluster)
+    cluster.await_healthy()
+    compare_replicas(cluster)

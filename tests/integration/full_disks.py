@@ -1,11 +1,13 @@
 """Three real brokers whose disks fill up under a recorded load, one, two and all of them: records are taken while two
 have room, else refused with NO_SPACE; votes, trims and deletions work, and all resumes by itself."""
 import os
+import pathlib
 import subprocess
 import time
 
-from outcome_cluster import Cluster, await_true
+from observed_cluster import SMALL_FILES, ObservedCluster
 from recorded_load import RecordedLoad, judge
+from varve_harness import Skip, wait_for
 
 # Whose disks are full: 0 is the broker that leads when the round begins, 1 and 2 are the others.
 ROUNDS = {"a follower": [1], "the leader": [0], "two brokers": [0, 1], "all brokers": [0, 1, 2]}
@@ -16,12 +18,12 @@ class SmallDisk:
     """A tmpfs for one broker's directory, which something else can fill."""
 
     def __init__(self, broker):
-        self.path = broker.data + ".disk"
+        self.path = f"{broker.data_dir}.disk"
         os.makedirs(self.path)
         done = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=%dm" % DISK_MIB, "tmpfs", self.path],
                               capture_output=True, text=True, check=False)
         self.mounted = done.returncode == 0
-        broker.data = os.path.join(self.path, "data")
+        broker.data_dir = broker.settings["data_dir"] = pathlib.Path(self.path, "data")
 
     def fill(self):
         with open(self.path + "/ballast", "wb", 0) as ballast:
@@ -41,9 +43,9 @@ class SmallDisk:
 
 def await_leader(cluster, but=0):
     def led():
-        leader = cluster.leader("t")
+        leader = cluster.leaders("t")[0]
         return leader if leader not in (0, None, but) else None
-    return await_true("a leader", led)
+    return wait_for(led, "a leader")
 
 
 def full_nodes(cluster):
@@ -51,25 +53,24 @@ def full_nodes(cluster):
 
 
 def refusals(cluster):
-    return sum(broker.refused("NO_SPACE") for broker in cluster.brokers.values())
+    return sum(broker.metric("varve_request_errors_total", reason="NO_SPACE") or 0 for broker in cluster)
 
 
 def expect_refused(cluster, load):
     """None of the load's records is taken, and brokers say why."""
-    await_true("no record is taken", lambda: load.run_on(0.5)[0] == 0)
+    wait_for(lambda: load.run_on(0.5)[0] == 0, "no record is taken")
     before = refusals(cluster)
-    await_true("refusals for want of room", lambda: refusals(cluster) > before)
+    wait_for(lambda: refusals(cluster) > before, "refusals for want of room")
 
 
 def expect_all_else(cluster, number):
     """Trims, votes and deletions work."""
     cluster.varve("topic", "delete-records", "trimmed", "--partition", "0", "--before", str(50 * (number + 1)), "--yes")
     assert cluster.partitions("trimmed")[0]["log_start"] == 50 * (number + 1)
-    victim = cluster.brokers[await_leader(cluster)]
+    victim = cluster[await_leader(cluster)]
     victim.kill()
     await_leader(cluster, but=victim.node)
     victim.start()
-    assert victim.await_ready() is None, victim.log()[-2000:]
     cluster.varve("topic", "delete", "spare%d" % number, "--yes")
 
 
@@ -94,39 +95,33 @@ def run_round(cluster, disks, load, number, name):
     begin = time.monotonic()
     load.await_progress()
     print("full: %s; records %.2f s after there was room again" % (name, time.monotonic() - begin))
-    await_true("room everywhere", lambda: not full_nodes(cluster))
+    wait_for(lambda: not full_nodes(cluster), "room everywhere")
 
 
-def run_rounds(cluster, disks, recorder, checker):
+def run_rounds(cluster, disks):
     cluster.start()
     cluster.varve("topic", "create", "t", "--partitions", "1")
     cluster.varve("topic", "create", "trimmed", "--partitions", "1")
     cluster.produce("trimmed", ["x"] * 1000)
     for number in range(len(ROUNDS)):
         cluster.varve("topic", "create", "spare%d" % number, "--partitions", "1")
-    load = RecordedLoad(recorder, cluster.servers, os.path.join(cluster.directory, "history.jsonl"),
-                        options=["--rate", "1000", "--size", "1000"])
-    try:
-        load.await_progress()
-        for number, name in enumerate(ROUNDS):
-            run_round(cluster, disks, load, number, name)
-        load.finish()
-        assert sum(load.acknowledged()) > 1000, load.told
-        judge(checker, load.path)
-    finally:
-        load.kill()
+    load = RecordedLoad(cluster, options=["--rate", "1000", "--size", "1000"])
+    load.await_progress()
+    for number, name in enumerate(ROUNDS):
+        run_round(cluster, disks, load, number, name)
+    load.finish()
+    assert sum(load.acknowledged()) > 1000, load.told
+    judge(load.path)
 
 
-def on_small_disks(varved, varve, recorder, checker, directory):
-    """False when this machine does not let a test mount small disks."""
-    with Cluster(varved, varve, directory) as cluster:
-        disks = {node: SmallDisk(broker) for node, broker in cluster.brokers.items()}
+def on_small_disks():
+    with ObservedCluster(SMALL_FILES, start=False) as cluster:
+        disks = {broker.node: SmallDisk(broker) for broker in cluster}
         try:
             if not all(disk.mounted for disk in disks.values()):
-                return False
-            run_rounds(cluster, disks, recorder, checker)
-            return True
+                raise Skip("needs namespaces, or another way to mount small disks")
+            run_rounds(cluster, disks)
         finally:
-            cluster.kill_all()
+            cluster.kill()
             for disk in disks.values():
                 disk.unmount()

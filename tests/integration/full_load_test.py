@@ -6,47 +6,40 @@ import datetime
 import json
 import os
 import re
-import shutil
 import subprocess
-import sys
 import time
-import urllib.request
 
-from local_cluster import LocalCluster
+from varve_harness import program
 
-VARVED, VARVE, DIRECTORY = sys.argv[1:4]
 SECONDS = int(os.environ.get("VARVE_FULL_LOAD_SECONDS", "3600"))
 PATIENCE = 2.0  # from the end of a stall to the last election that it explains
 CALM = 8.0      # without elections before the load begins: leaders are spread by then
 # Three replicas of 8 partitions fit on any disk with it, however long the run.
 SETTINGS = ("--partitions", "8", "--replication", "3", "--set", "segment.bytes=32MiB", "--set", "retention.bytes=64MiB")
-ELECTIONS = re.compile(r"^varve_raft_elections_total (\S+)$", re.MULTILINE)
 STALL = re.compile(r"(\S+) \w+ \w+ (.*) stalled_ms=(\d+)")
 
 
 class ElectionWatch:
     """The elections that brokers began since it was made, hand-overs among them, each as (not before, not after, node)."""
 
-    def __init__(self, addresses):
-        self.addresses = addresses
+    def __init__(self, cluster):
+        self.cluster = cluster
         self.elections = []
         self.before = {}  # by node: when it was asked last, and the count
         self.look()
 
     def look(self):
-        for node, address in self.addresses.items():
-            asked = time.time()
-            with urllib.request.urlopen("http://%s/metrics" % address, timeout=60) as answer:
-                page = answer.read().decode()
-            count = int(float(ELECTIONS.search(page).group(1)))
+        for broker in self.cluster:
+            asked, node = time.time(), broker.node
+            count = int(broker.metric("varve_raft_elections_total"))
             since, known = self.before.get(node, (asked, count))
             self.elections.extend([(since, time.time(), node)] * (count - known))
             self.before[node] = (asked, count)
 
 
-def await_calm(addresses):
+def await_calm(cluster):
     deadline = time.monotonic() + 120
-    watch = ElectionWatch(addresses)
+    watch = ElectionWatch(cluster)
     calm_since = time.monotonic()
     while time.monotonic() < calm_since + CALM:
         assert time.monotonic() < deadline, "elections without end before there is any load"
@@ -60,12 +53,11 @@ def await_calm(addresses):
 def logged_stalls(cluster):
     """(begin, end, node, what it was) of each, as the brokers' logs tell."""
     stalls = []
-    for node in cluster.brokers:
-        with open(os.path.join(cluster.directory, "log%d" % node), encoding="utf-8") as log:
-            for line in filter(None, map(STALL.match, log)):
-                stamp, what, length = line.groups()
-                end = datetime.datetime.strptime(stamp, "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
-                stalls.append((end - int(length) / 1000, end, node, "%s ms: %s" % (length, what)))
+    for broker in cluster:
+        for line in filter(None, map(STALL.match, broker.log().splitlines())):
+            stamp, what, length = line.groups()
+            end = datetime.datetime.strptime(stamp, "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
+            stalls.append((end - int(length) / 1000, end, broker.node, "%s ms: %s" % (length, what)))
     return stalls
 
 
@@ -83,15 +75,16 @@ def judge(begun, elections, stalls):
     return unexplained
 
 
-def run(cluster):
-    cluster.start()
+def test_no_election_begins_without_a_stall(cluster, cleanup):
+    for broker in cluster:
+        cleanup.callback(broker.wipe)  # Even a failed run leaves only the logs, because the data takes gigabytes.
     cluster.await_healthy()
     cluster.varve("topic", "create", "load", *SETTINGS)
-    await_calm(cluster.http)
+    await_calm(cluster)
     begun = time.time()
-    watch = ElectionWatch(cluster.http)
-    command = [VARVE, "perf", "produce", "--topic", "load", "--duration", "%ds" % SECONDS, "-q", "-o", "json",
-               "--server", cluster.servers]
+    watch = ElectionWatch(cluster)
+    command = [program("VARVE"), "perf", "produce", "--topic", "load", "--duration", "%ds" % SECONDS, "-q",
+               "-o", "json", "--server", cluster.servers]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as load:
         try:
             while load.poll() is None:
@@ -107,17 +100,3 @@ def run(cluster):
     print("%d records in %.0f s, %.1f MB/s" % (report["records"], report["seconds"], report["bytes_per_second"] / 1e6))
     assert report["failed"] == 0 and report["seconds"] > 0.9 * SECONDS, report
     assert unexplained == 0, "%d elections without a stall" % unexplained
-
-
-def main():
-    cluster = LocalCluster(VARVED, VARVE, DIRECTORY)
-    try:
-        run(cluster)
-    finally:
-        cluster.kill()
-        for broker in cluster.brokers.values():
-            shutil.rmtree(broker.data, ignore_errors=True)  # gigabytes; the logs stay
-
-
-if __name__ == "__main__":
-    main()

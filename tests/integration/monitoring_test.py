@@ -1,40 +1,25 @@
 """Three live brokers against everything that names their metrics: docs/reference/metrics.md, the dashboard, the alert rules.
 
-A real Prometheus runs the rules, with their waits made short: a killed broker fires its alert.
-Usage: monitoring_test.py VARVED VARVE SOURCE_DIR DIRECTORY
+A real Prometheus runs the rules, with their waits made short: a killed broker fires its alert. The tests build on
+each other.
 """
-import functools
 import json
 import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 import urllib.error
 import urllib.parse
 import urllib.request
 
+import pytest
 import yaml
-
-from local_cluster import LocalCluster
-from reserved_ports import reserved_ports
-
-VARVED, VARVE, SOURCE, DIRECTORY = sys.argv[1:5]
+from observed_cluster import ObservedCluster
+from varve_harness import SOURCE, program, reserved_ports, wait_for
 
 TABLE_ROW = re.compile(r"\| `(\w+)` \| (\w+) \| (.*?) \| (.*?) \| (.*?) \|$")
 SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? \S+$")
-
-
-def poll(what, condition, seconds=30.0):
-    """The first true value of the condition; fails when there is none in time."""
-    deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        assert time.monotonic() < deadline, "not within %.0f s: %s" % (seconds, what)
-        time.sleep(0.1)  # between two looks at what only another process knows
 
 
 def get(address, path):
@@ -212,185 +197,38 @@ class Prometheus:
                 for alert in (data["alerts"] if data else []) if alert["state"] == "firing"}
 
 
-def check_dashboard(prometheus):
-    """Each panel shows something of what use() did."""
-    for where, expression in dashboard_expressions():
-        concrete = expression.replace("$__rate_interval", "1m").replace("$instance", ".*")
-        poll("%s shows something: %s" % (where, concrete), lambda asked=concrete: prometheus.query(asked), seconds=20)
-    print("all %d queries of the dashboard show something" % len(dashboard_expressions()))
-
-
-def check_broker_down(cluster, prometheus):
-    quiet = {name for name, _ in prometheus.firing()} & {"VarveBrokerDown", "VarveUnderReplicated", "VarveLeaderless"}
-    assert not quiet, quiet
-    begin = time.monotonic()
-    cluster.brokers[2].kill()
-    poll("VarveBrokerDown fires for broker 2",
-         lambda: ("VarveBrokerDown", cluster.http[2]) in prometheus.firing())
-    print("VarveBrokerDown fired %.1f s after the kill" % (time.monotonic() - begin))
-    down = {instance for name, instance in prometheus.firing() if name == "VarveBrokerDown"}
-    assert down == {cluster.http[2]}, down
-    poll("VarveUnderReplicated fires", lambda: ("VarveUnderReplicated", "") in prometheus.firing())
-    cluster.brokers[2].start()
-    cluster.brokers[2].await_ready()
-    poll("both alerts end", lambda: not {name for name, _ in prometheus.firing()} &
-         {"VarveBrokerDown", "VarveUnderReplicated"})
-    print("both alerts ended %.1f s after the kill" % (time.monotonic() - begin))
-
-
 def use(cluster):
-    missing = subprocess.run([VARVE, "topic", "describe", "missing", "--server", cluster.servers],
-                             capture_output=True, timeout=60, check=False)
-    assert missing.returncode == 3, missing
+    cluster.varve("topic", "describe", "missing", code=3)
     cluster.varve("produce", "watched", stdin="".join("record %d\n" % i for i in range(1000)))
     assert len(cluster.varve("consume", "watched", "-e", "-f", "%v\\n").splitlines()) >= 1000
 
 
-@functools.cache
-def log_messages():
-    """Those of proto/varve/v1/log.proto."""
-    generated = os.path.join(DIRECTORY, "messages")
-    os.makedirs(generated)
-    subprocess.run(["protoc", "-I" + os.path.join(SOURCE, "proto"), "--python_out=" + generated,
-                    "varve/v1/error.proto", "varve/v1/log.proto"], timeout=30, check=True)
-    sys.path.insert(0, generated)
-    from varve.v1 import log_pb2
-    return log_pb2
-
-
-def ask(cluster, method, request, reply):
-    """The answer of the broker that leads what the request is about."""
-    import grpc  # here, since the interpreter that begins may not have it
-    refusals = {}  # by broker; poll() shows them when nobody has answered
-
-    def answer():
-        for address in cluster.clients.values():
-            with grpc.insecure_channel(address) as channel:
-                call = channel.unary_unary("/varve.v1.LogService/" + method, type(request).SerializeToString,
-                                           reply.FromString)
-                try:
-                    got = call(request, timeout=10)
-                except grpc.RpcError as error:
-                    refusals[address] = error.details()
-                    continue
-            refused = [result.error.message for result in getattr(got, "results", []) if result.HasField("error")]
-            if not refused:
-                return got
-            refusals[address] = refused
-        return None
-
-    return poll(refusals, answer)
-
-
 def send_numbered(cluster, times, **transaction):
     """Sends the first batch of a new producer so often, and nothing more; what was answered."""
-    log = log_messages()
-    pair = ask(cluster, "InitProducer", log.InitProducerRequest(**transaction), log.InitProducerReply)
-    records = log.PlainRecords(records=[log.PlainRecord(value=b"numbered")], producer_id=pair.producer_id,
-                               producer_epoch=pair.producer_epoch, first_sequence=0)
-    request = log.ProduceRequest(topic="watched", items=[log.ProduceItem(partition=0, records=records)],
-                                 transactional_id=transaction.get("transactional_id", ""))
-    return [ask(cluster, "Produce", request, log.ProduceReply).results[0] for _ in range(times)]
+    producer = cluster.api.init_producer(**transaction)
+    return [cluster.api.produce("watched", ["numbered"], producer=producer,
+                                transactional_id=transaction.get("transactional_id", "")) for _ in range(times)]
 
 
-def check_repeated(cluster, prometheus):
-    """A batch that comes again, as after an answer that got lost, is appended once and counted."""
-    counted = 'sum(varve_batches_repeated_total{topic="watched"})'
-    before = poll(counted, lambda: prometheus.query(counted))[0]["value"][1]
-    first, second = send_numbered(cluster, 2)
-    assert second.duplicate and second.base_offset == first.base_offset, (first, second)
-    poll("the repeated batch is counted", lambda: prometheus.query("%s > %s" % (counted, before)))
-    print("a batch that was sent twice was seen")
+@pytest.fixture(scope="module")
+def cluster():
+    for name in ("prometheus", "promtool"):
+        if shutil.which(name) is None:
+            pytest.skip(f"{name} is not installed")
+    with ObservedCluster() as cluster:
+        yield cluster
 
 
-def check_groups(cluster, prometheus):
-    """What happens to a group is seen where it is coordinated, and nowhere else."""
-    def await_value(metric, value):
-        query = 'varve_group_%s{group="readers"} == %d' % (metric, value)
-        poll(query, lambda: len(prometheus.query(query)) == 1)
-
-    cluster.varve("consume", "watched", "-g", "readers", "-e")
-    await_value("lag_records", 0)
-    await_value("members", 0)
-    cluster.varve("produce", "watched", stdin="late\n" * 50)
-    await_value("lag_records", 50)
-    poll("the lag gets older", lambda: prometheus.query('varve_group_lag_seconds{group="readers"} > 2'))
-    member = subprocess.Popen([VARVE, "consume", "watched", "-g", "readers", "--session-timeout", "1s", "--server",
-                               cluster.servers], stdout=subprocess.DEVNULL)
-    try:
-        await_value("members", 1)
-        await_value("lag_records", 0)
-    finally:
-        member.kill()
-        member.wait()
-    await_value("members_expired_total", 1)
-    await_value("members", 0)
-    await_value("rebalances_total", 2)
-    assert prometheus.query('varve_group_commits_total{group="readers"} > 3'), "not only where it began"
-    print("a group's members, lag, rebalances, commits and a member that died were seen")
+@pytest.fixture(scope="module")
+def prometheus(cluster):
+    with Prometheus(cluster.directory / "prometheus", [broker.http for broker in cluster], load_rules()) as prometheus:
+        cluster.varve("topic", "create", "watched", "--partitions", "3")
+        wait_for(lambda: len(prometheus.query("up == 1")) == 3, "Prometheus to scrape all brokers")
+        use(cluster)
+        yield prometheus
 
 
-def check_transactions(cluster, prometheus):
-    """Ended by an operator, by a producer's next instance, by its producers, and by nobody until its time is over."""
-    def await_ended(outcome, by):
-        query = 'sum(varve_transactions_total{outcome="%s", by="%s"}) == 1' % (outcome, by)
-        poll(query, lambda: prometheus.query(query))
-
-    def begin():
-        """A producer whose records are held back until its transaction ends."""
-        producer = subprocess.Popen([VARVE, "produce", "watched", "--transactional-id", "till", "--server",
-                                     cluster.servers], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-                                    stderr=subprocess.DEVNULL, text=True)
-        producer.stdin.write("held\n" * 20)
-        producer.stdin.flush()
-        poll("a transaction is open", lambda: prometheus.query("sum(varve_transactions_open) == 1"))
-        poll("its records are held back", lambda: prometheus.query("sum(varve_held_back_records) >= 20"))
-        return producer
-
-    with begin() as producer:
-        poll("it gets older", lambda: prometheus.query("max(varve_held_back_seconds) > 2"))
-        held = json.loads(cluster.varve("txn", "describe", "till", "-o", "json"))
-        assert "its producer has not ended it" in held["why"], held
-        assert sum(at["held_back_records"] for at in held["holds_back"] if at["topic"] == "watched") >= 20, held
-        cluster.varve("txn", "abort", "till")
-        await_ended("aborted", "operator")
-        poll("nothing is held back", lambda: prometheus.query("sum(varve_held_back_records) == 0"))
-        poll("all markers are there", lambda: prometheus.query("sum(varve_transaction_markers_missing) == 0"))
-        producer.kill()
-    with begin() as producer:
-        cluster.varve("produce", "watched", "--transactional-id", "till", "--abort", stdin="no\n")
-        await_ended("aborted", "successor")
-        await_ended("aborted", "producer")
-        producer.stdin.write("late\n")
-        producer.stdin.flush()
-        poll("the former instance is refused",
-             lambda: prometheus.query('sum(varve_request_errors_total{reason="PRODUCER_FENCED"}) > 0'))
-        producer.kill()
-    cluster.varve("produce", "watched", "--transactional-id", "till", stdin="yes\n")
-    await_ended("committed", "producer")
-    remembered = "sum(varve_producers) >= %d" % (int(prometheus.query("sum(varve_producers)")[0]["value"][1]) + 1)
-    send_numbered(cluster, 1, transactional_id="left", transaction_timeout_ms=1000)
-    poll("its producer is remembered", lambda: prometheus.query(remembered))
-    await_ended("aborted", "timeout")
-    print("transactions that were open, aborted and committed were seen, and a former instance that was refused")
-
-
-def check_compaction(cluster, prometheus):
-    """One topic is compacted, the other one has to wait for a day."""
-    settings = ("--partitions", "1", "--set", "cleanup.policy=compact", "--set", "segment.bytes=65536")
-    cluster.varve("topic", "create", "compacted", *settings)
-    cluster.varve("topic", "create", "waiting", *settings, "--set", "min.compaction.lag.ms=1d")
-    lines = "".join("k%d=%s\n" % (i % 10, "x" * 100) for i in range(1000))
-    for topic in ("compacted", "waiting") * 2:  # the second time closes the segment of the first
-        cluster.varve("produce", topic, "--key-separator", "=", stdin=lines)
-    for seen in ("varve_compactions_total > 0", "varve_compacted_records_total > 0",
-                 "varve_compaction_read_bytes_total > 0", "varve_compaction_waiting_bytes > 65536",
-                 "varve_compactions_due == 1"):
-        poll(seen + " on all brokers", lambda asked=seen: len(prometheus.query(asked)) == 3)
-    print("compaction, and what waits for it, was seen on all brokers")
-
-
-def check_queues(cluster, prometheus):
+def test_queues(cluster, prometheus):
     """Only a queue's leader exports it, and temporary queues share one series."""
     cluster.varve("queue", "create", "jobs", "--dead-letter-queue", "jobs.dead")
     cluster.varve("queue", "create", "scratch-1", "scratch-2", "--auto-delete")
@@ -402,46 +240,132 @@ def check_queues(cluster, prometheus):
                  'varve_queue_dead_letters_total{queue="jobs"} == 1', 'varve_queue_oldest_age_seconds{queue="jobs"} > 0',
                  'varve_queue_stalled_seconds{queue="jobs.dead"} > 0', "sum(varve_queues) == 4",
                  'sum(varve_queue_ready_messages{queue="_temporary"}) == 6'):
-        poll(seen, lambda asked=seen: len(prometheus.query(asked)) == 1)
+        wait_for(lambda asked=seen: len(prometheus.query(asked)) == 1, seen)
     assert not prometheus.query('{queue=~"scratch.*"}')
-    print("a queue's depth, age, redeliveries and dead letters were seen")
 
 
-def check_all(cluster, rules):
-    store = os.path.join(DIRECTORY, "prometheus")
-    with Prometheus(store, list(cluster.http.values()), rules) as prometheus:
-        cluster.varve("topic", "create", "watched", "--partitions", "3")
-        poll("Prometheus scrapes all brokers", lambda: len(prometheus.query("up == 1")) == 3)
-        use(cluster)
-        check_queues(cluster, prometheus)
-        pages = [get(address, "/metrics") for address in cluster.http.values()]
-        live = {}
-        for page in pages:
-            parse_page(page, live)
-        check_docs(live)
-        check_lint(pages)
-        check_names(live, dashboard_expressions() + rule_expressions(rules))
-        check_repeated(cluster, prometheus)
-        check_groups(cluster, prometheus)
-        check_transactions(cluster, prometheus)
-        check_compaction(cluster, prometheus)
-        check_dashboard(prometheus)
-        check_broker_down(cluster, prometheus)
+def test_the_documents_name_what_is_exported(cluster, prometheus):
+    pages = [get(broker.http, "/metrics") for broker in cluster]
+    live = {}
+    for page in pages:
+        parse_page(page, live)
+    check_docs(live)
+    check_lint(pages)
+    check_names(live, dashboard_expressions() + rule_expressions(load_rules()))
 
 
-def main():
-    for program in ("prometheus", "promtool"):
-        if shutil.which(program) is None:
-            print("SKIP: monitoring: %s is not installed" % program)
-            return 77
-    cluster = LocalCluster(VARVED, VARVE, DIRECTORY)
+def test_repeated(cluster, prometheus):
+    """A batch that comes again, as after an answer that got lost, is appended once and counted."""
+    counted = 'sum(varve_batches_repeated_total{topic="watched"})'
+    before = wait_for(lambda: prometheus.query(counted), counted)[0]["value"][1]
+    first, second = send_numbered(cluster, 2)
+    assert second.duplicate and second.base_offset == first.base_offset, (first, second)
+    wait_for(lambda: prometheus.query("%s > %s" % (counted, before)), "the repeated batch is counted")
+
+
+def test_groups(cluster, prometheus):
+    """What happens to a group is seen where it is coordinated, and nowhere else."""
+    def await_value(metric, value):
+        query = 'varve_group_%s{group="readers"} == %d' % (metric, value)
+        wait_for(lambda: len(prometheus.query(query)) == 1, query)
+
+    cluster.varve("consume", "watched", "-g", "readers", "-e")
+    await_value("lag_records", 0)
+    await_value("members", 0)
+    cluster.varve("produce", "watched", stdin="late\n" * 50)
+    await_value("lag_records", 50)
+    wait_for(lambda: prometheus.query('varve_group_lag_seconds{group="readers"} > 2'), "the lag gets older")
+    member = cluster.spawn([program("VARVE"), "consume", "watched", "-g", "readers", "--session-timeout", "1s"],
+                           stdout=subprocess.DEVNULL)
     try:
-        cluster.start()
-        check_all(cluster, load_rules())
+        await_value("members", 1)
+        await_value("lag_records", 0)
     finally:
-        cluster.kill()
-    print("10 passed, 0 failed, 0 skipped")
-    return 0
+        member.kill()
+        member.wait()
+    await_value("members_expired_total", 1)
+    await_value("members", 0)
+    await_value("rebalances_total", 2)
+    assert prometheus.query('varve_group_commits_total{group="readers"} > 3'), "not only where it began"
 
 
-sys.exit(main())
+def test_transactions(cluster, prometheus):
+    """Ended by an operator, by a producer's next instance, by its producers, and by nobody until its time is over."""
+    def await_ended(outcome, by):
+        query = 'sum(varve_transactions_total{outcome="%s", by="%s"}) == 1' % (outcome, by)
+        wait_for(lambda: prometheus.query(query), query)
+
+    def begin():
+        """A producer whose records are held back until its transaction ends."""
+        producer = cluster.spawn([program("VARVE"), "produce", "watched", "--transactional-id", "till"],
+                                 stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, text=True)
+        producer.stdin.write("held\n" * 20)
+        producer.stdin.flush()
+        wait_for(lambda: prometheus.query("sum(varve_transactions_open) == 1"), "a transaction is open")
+        wait_for(lambda: prometheus.query("sum(varve_held_back_records) >= 20"), "its records are held back")
+        return producer
+
+    with begin() as producer:
+        wait_for(lambda: prometheus.query("max(varve_held_back_seconds) > 2"), "it gets older")
+        held = cluster.cli.json("txn", "describe", "till")
+        assert "its producer has not ended it" in held["why"], held
+        assert sum(at["held_back_records"] for at in held["holds_back"] if at["topic"] == "watched") >= 20, held
+        cluster.varve("txn", "abort", "till")
+        await_ended("aborted", "operator")
+        wait_for(lambda: prometheus.query("sum(varve_held_back_records) == 0"), "nothing is held back")
+        wait_for(lambda: prometheus.query("sum(varve_transaction_markers_missing) == 0"), "all markers are there")
+        producer.kill()
+    with begin() as producer:
+        cluster.varve("produce", "watched", "--transactional-id", "till", "--abort", stdin="no\n")
+        await_ended("aborted", "successor")
+        await_ended("aborted", "producer")
+        producer.stdin.write("late\n")
+        producer.stdin.flush()
+        wait_for(lambda: prometheus.query('sum(varve_request_errors_total{reason="PRODUCER_FENCED"}) > 0'),
+                 "the former instance is refused")
+        producer.kill()
+    cluster.varve("produce", "watched", "--transactional-id", "till", stdin="yes\n")
+    await_ended("committed", "producer")
+    remembered = "sum(varve_producers) >= %d" % (int(prometheus.query("sum(varve_producers)")[0]["value"][1]) + 1)
+    send_numbered(cluster, 1, transactional_id="left", transaction_timeout_ms=1000)
+    wait_for(lambda: prometheus.query(remembered), "its producer is remembered")
+    await_ended("aborted", "timeout")
+
+
+def test_compaction(cluster, prometheus):
+    """One topic is compacted, the other one has to wait for a day."""
+    settings = ("--partitions", "1", "--set", "cleanup.policy=compact", "--set", "segment.bytes=65536")
+    cluster.varve("topic", "create", "compacted", *settings)
+    cluster.varve("topic", "create", "waiting", *settings, "--set", "min.compaction.lag.ms=1d")
+    lines = "".join("k%d=%s\n" % (i % 10, "x" * 100) for i in range(1000))
+    for topic in ("compacted", "waiting") * 2:  # the second time closes the segment of the first
+        cluster.varve("produce", topic, "--key-separator", "=", stdin=lines)
+    for seen in ("varve_compactions_total > 0", "varve_compacted_records_total > 0",
+                 "varve_compaction_read_bytes_total > 0", "varve_compaction_waiting_bytes > 65536",
+                 "varve_compactions_due == 1"):
+        wait_for(lambda asked=seen: len(prometheus.query(asked)) == 3, seen + " on all brokers")
+
+
+def test_dashboard(prometheus):
+    """Each panel shows something of what use() did."""
+    for where, expression in dashboard_expressions():
+        concrete = expression.replace("$__rate_interval", "1m").replace("$instance", ".*")
+        wait_for(lambda asked=concrete: prometheus.query(asked),
+                 "%s shows something: %s" % (where, concrete), seconds=20)
+    print("all %d queries of the dashboard show something" % len(dashboard_expressions()))
+
+
+def test_broker_down(cluster, prometheus):
+    quiet = {name for name, _ in prometheus.firing()} & {"VarveBrokerDown", "VarveUnderReplicated", "VarveLeaderless"}
+    assert not quiet, quiet
+    begin = time.monotonic()
+    cluster[2].kill()
+    wait_for(lambda: ("VarveBrokerDown", cluster[2].http) in prometheus.firing(), "VarveBrokerDown fires for broker 2")
+    print("VarveBrokerDown fired %.1f s after the kill" % (time.monotonic() - begin))
+    down = {instance for name, instance in prometheus.firing() if name == "VarveBrokerDown"}
+    assert down == {cluster[2].http}, down
+    wait_for(lambda: ("VarveUnderReplicated", "") in prometheus.firing(), "VarveUnderReplicated fires")
+    cluster[2].start()
+    wait_for(lambda: not {name for name, _ in prometheus.firing()} &
+         {"VarveBrokerDown", "VarveUnderReplicated"}, "both alerts end")
+    print("both alerts ended %.1f s after the kill" % (time.monotonic() - begin))

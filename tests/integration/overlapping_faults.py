@@ -3,14 +3,14 @@ import itertools
 import signal
 import time
 
-from local_cluster import SEEDS
+from observed_cluster import NODES
 
 
 class OverlappingFaults:
     """Each method is one such fault, healing included; `order` is the three nodes, shuffled."""
 
-    def __init__(self, cluster, relay, draw):
-        self.cluster, self.relay, self.draw = cluster, relay, draw
+    def __init__(self, cluster, draw):
+        self.cluster, self.draw = cluster, draw
         kinds = [self.kill_all, self.kill_two, self.kill_beside_stopped, self.stop_beside_starting,
                  self.kill_beside_cut, self.ring]
         self.draw.shuffle(kinds)
@@ -20,7 +20,7 @@ class OverlappingFaults:
     def strike(self):
         """The one whose turn it is; its name."""
         kind = next(self.turns)
-        order = list(SEEDS)
+        order = list(NODES)
         self.draw.shuffle(order)
         kind(*order)
         self.counts[kind.__name__] += 1
@@ -32,16 +32,15 @@ class OverlappingFaults:
     def restart(self, *nodes):
         for node in nodes:
             self.wait(0.3)
-            self.cluster.brokers[node].start()
-            self.relay.know(node, self.cluster.brokers[node].process.pid)
+            self.cluster[node].launch()
         for node in nodes:
-            self.cluster.brokers[node].await_ready()
+            self.cluster[node].await_ready()
 
     def kill(self, *nodes):
         for node in nodes:
-            self.cluster.brokers[node].process.send_signal(signal.SIGKILL)
+            self.cluster[node].send_signal(signal.SIGKILL)
         for node in nodes:
-            self.cluster.brokers[node].process.wait()
+            self.cluster[node].await_exit()
 
     def kill_all(self, first, second, third):
         self.kill(first, second, third)
@@ -53,35 +52,34 @@ class OverlappingFaults:
         self.restart(first, second)
 
     def kill_beside_stopped(self, first, second, _):
-        stopped = self.cluster.brokers[first].process
-        stopped.send_signal(signal.SIGSTOP)
+        stopped = self.cluster[first]
+        stopped.freeze()
         self.wait(2)
         self.kill(second)
         self.wait(1)
-        stopped.send_signal(signal.SIGCONT)
+        stopped.thaw()
         self.restart(second)
 
     def stop_beside_starting(self, first, second, _):
         self.kill(first)
-        self.cluster.brokers[first].start()
-        self.relay.know(first, self.cluster.brokers[first].process.pid)
+        self.cluster[first].launch()
         self.wait(0.6)
-        self.cluster.brokers[second].process.send_signal(signal.SIGSTOP)
+        self.cluster[second].freeze()
         self.wait(2)
-        self.cluster.brokers[second].process.send_signal(signal.SIGCONT)
-        self.cluster.brokers[first].await_ready()
+        self.cluster[second].thaw()
+        self.cluster[first].await_ready()
 
     def kill_beside_cut(self, first, second, third):
-        self.relay.cut([(first, second), (first, third), (second, first), (third, first)])
+        self.cluster.set_cuts({(first, second), (first, third), (second, first), (third, first)})
         self.wait(3)
         self.kill(second)
-        self.relay.heal()
+        self.cluster.heal()
         self.restart(second)
 
     def ring(self, first, second, third):
         """Each hears one of the others only; then one of them, both."""
-        self.relay.cut([(first, second), (second, third), (third, first)])
+        self.cluster.set_cuts({(first, second), (second, third), (third, first)})
         self.wait(4)
-        self.relay.cut([(second, first)])
+        self.cluster.set_cuts({(second, first)})
         self.wait(2)
-        self.relay.heal()
+        self.cluster.heal()

@@ -4,18 +4,20 @@ import subprocess
 import threading
 import time
 
+from varve_harness import program
+
 PATIENCE = 20  # seconds until writes go on; far beyond the budgets, which are printed
 
 
 class RecordedLoad:
-    """The recorder's process, and the counters that it last told."""
+    """The recorder's process, and the counters that it last told. It is killed with the cluster."""
 
-    def __init__(self, recorder, servers, path, topic="t", partitions=1, options=()):
-        self.path = path
+    def __init__(self, cluster, name="history", topic="t", partitions=1, options=(), servers=None):
+        self.path = cluster.directory / f"{name}.jsonl"
         self.partitions = range(partitions)
-        self.process = subprocess.Popen(
-            [recorder, "--server", servers, "--topic", topic, "--out", path, *options], text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = cluster.spawn(
+            [program("HISTORY_RECORD"), "--server", servers or cluster.servers, "--topic", topic, "--out", self.path,
+             *options], text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.told = {"now": 0, "acknowledged": [0] * partitions, "problems": []}
         self.changed = threading.Condition()
         self.listener = threading.Thread(target=self.listen)
@@ -110,16 +112,16 @@ def add_to_history(path, added):
         history.write(json.dumps(end, separators=(",", ":")) + "\n")
 
 
-def figures(checker, path):
+def figures(path):
     """What the checker counts in a history."""
-    done = subprocess.run([checker, "--json", path], text=True, capture_output=True, check=False, timeout=600)
+    done = subprocess.run([program("HISTORY_CHECK"), "--json", path], text=True, capture_output=True, timeout=600)
     return json.loads(done.stdout)["figures"]
 
 
-def judge(checker, path):
-    done = subprocess.run([checker, path], text=True, capture_output=True, check=False, timeout=600)
+def judge(path):
+    done = subprocess.run([program("HISTORY_CHECK"), path], text=True, capture_output=True, check=False, timeout=600)
     print(done.stdout + done.stderr, end="")
-    assert done.returncode == 0, "the history has anomalies; it is kept in " + path
+    assert done.returncode == 0, f"{path} has anomalies"
 
 
 def percentile(values, share):

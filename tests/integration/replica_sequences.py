@@ -5,35 +5,31 @@ import json
 import signal
 import subprocess
 
-from local_cluster import SEEDS
+from observed_cluster import NODES
+from varve_harness import run
 
 METADATA = 1  # the group whose entries are not records
 FIELDS = ("first_index", "last_index", "term", "kind", "base_offset", "last_offset",
           "payload_bytes", "payload_crc")
 
 
-def stop_cleanly(cluster, seconds=60):
-    brokers = [broker for broker in cluster.brokers.values() if broker.running()]
+def stop_cleanly(cluster):
+    brokers = cluster.running()
     for broker in brokers:
-        broker.process.send_signal(signal.SIGTERM)
-    for broker in brokers:
-        code = broker.process.wait(timeout=seconds)
-        assert code == 0, "broker %d ended with %d" % (broker.node, code)
+        broker.send_signal(signal.SIGTERM)
+    assert [broker.await_exit() for broker in brokers] == [0] * len(brokers)
 
 
 def replicas_of(cluster, node):
     """The journal's record of each replica, by group, with its fold if it has one. The directory has to be clean."""
-    done = subprocess.run([cluster.varved, "inspect", "--json", cluster.brokers[node].data],
-                          capture_output=True, text=True, check=False)
-    assert done.returncode == 0, (node, done.returncode, done.stdout[-2000:], done.stderr)
-    report = json.loads(done.stdout)
+    report = json.loads(run([cluster[node].program, "inspect", "--json", cluster[node].data_dir]))
     folds = {fold["group"]: fold for fold in report["fold"]["groups"]}
     return {group["group"]: dict(group["replica"], fold=folds.get(group["group"])) for group in report["groups"]}
 
 
 def logs_of(cluster, node):
     """(group, entries in order) of each group in turn; one log at a time is held."""
-    inspect = subprocess.Popen([cluster.varved, "inspect", "--entries", cluster.brokers[node].data],
+    inspect = subprocess.Popen([cluster[node].program, "inspect", "--entries", cluster[node].data_dir],
                                stdout=subprocess.PIPE, text=True)
     entries = map(json.loads, inspect.stdout)
     for group, found in itertools.groupby(entries, key=lambda entry: entry["group"]):
@@ -79,7 +75,7 @@ def compare_group(group, records, logs):
     return len(first)
 
 
-def compare_replicas(cluster, nodes=SEEDS):
+def compare_replicas(cluster, nodes=NODES):
     """Stops the cluster, of which each partition is on all these nodes. Above all log starts and up to
     the end of the shortest replica, each group's entries must be equal in index, term, kind, offsets and
     payload CRC, or in their outline as far as one of them has compacted; folds that have got equally far must be

@@ -1,6 +1,5 @@
-"""What compare_group takes for equal, and what not. The last line is the counts."""
-import sys
-
+"""What compare_group takes for equal, and what not."""
+import pytest
 from replica_sequences import METADATA, compare_group
 
 TOPIC = METADATA + 1
@@ -56,24 +55,13 @@ DIFFERENT = {
 }
 
 
-def main():
-    failed = []
-    for name, (arguments, entries) in EQUAL.items():
-        try:
-            if compare_group(*arguments) != entries:
-                failed.append("FAIL: %s: wrong count" % name)
-        except AssertionError as difference:
-            failed.append("FAIL: %s: %s" % (name, difference))
-    for name, arguments in DIFFERENT.items():
-        try:
-            compare_group(*arguments)
-            failed.append("FAIL: %s: taken for equal" % name)
-        except AssertionError:
-            pass
-    print(*failed, sep="\n", end="\n" if failed else "")
-    total = len(EQUAL) + len(DIFFERENT)
-    print("%d passed, %d failed, 0 skipped" % (total - len(failed), len(failed)))
-    return 1 if failed else 0
+@pytest.mark.parametrize("case", EQUAL)
+def test_equal(case):
+    arguments, entries = EQUAL[case]
+    assert compare_group(*arguments) == entries
 
 
-sys.exit(main())
+@pytest.mark.parametrize("case", DIFFERENT)
+def test_different(case):
+    with pytest.raises(AssertionError):
+        compare_group(*DIFFERENT[case])

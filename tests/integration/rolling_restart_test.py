@@ -3,26 +3,21 @@ sees an error. It also prints the gaps in the writes."""
 import bisect
 import json
 import os
-import re
 import signal
 import socket
-import sys
 import time
-import urllib.request
 
 from bare_sync import BareSync
-from local_cluster import SEEDS, LocalCluster
+from observed_cluster import NODES, SLOW
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
+from varve_harness import wait_for
 
-VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
-SLOW = bool(os.environ.get("VARVE_SLOW"))
 ROUNDS = 10 if SLOW else 1
 PARTITIONS = 30
 RATE = 1000
 CALM = 3 if SLOW else 1  # seconds before the first restart
 MOST_HAND_OVER = 15      # seconds until a broker that drains leads nothing
 MOST_RETURN = 80         # seconds until its leaders are back; each election postpones that
-LED = re.compile(r'^varve_raft_groups\{role="leader"\} (\S+)$', re.MULTILINE)
 
 
 class IdleClient:
@@ -39,46 +34,34 @@ class IdleClient:
 
 def await_leaders(cluster, what, fits, seconds):
     """Until the number of partitions that each node leads is as wanted."""
-    deadline = time.monotonic() + seconds
-    while True:
-        leaders = cluster.leaders("t")
-        if fits([leaders.count(node) for node in SEEDS]):
-            return
-        assert time.monotonic() < deadline, ("not in time: " + what, leaders)
-        time.sleep(0.1)
+    wait_for(lambda: fits(list(map(cluster.leaders("t").count, NODES))), what, seconds, 0.1,
+             seen=lambda: cluster.leaders("t"))
 
 
 def await_led(cluster, node, what, fits, seconds):
     """Until the broker itself counts so many leaders. Starting `varve` again and again for that would take a tenth of
     a small machine just while leaders move, and lengthen the waits that are measured."""
-    deadline = time.monotonic() + seconds
-    while True:
-        with urllib.request.urlopen("http://%s/metrics" % cluster.http[node], timeout=seconds) as answer:
-            led = float(LED.search(answer.read().decode()).group(1))
-        time.sleep(0.1)  # the next look, or the next step, comes when clients have followed
-        if fits(led):
-            return
-        assert time.monotonic() < deadline, "not in time: %s; broker %d leads %d" % (what, node, led)
+    wait_for(lambda: fits(cluster[node].metric("varve_raft_groups", role="leader")), what, seconds, 0.1)
+    time.sleep(0.1)  # The next step comes when clients have followed.
 
 
 def await_balance(cluster):
     """The next restart then has leaders to move."""
-    await_leaders(cluster, "a third for each", lambda led: led == [PARTITIONS / len(SEEDS)] * 3, MOST_RETURN)
+    await_leaders(cluster, "a third for each", lambda led: led == [PARTITIONS / len(NODES)] * 3, MOST_RETURN)
 
 
 def restart(cluster, node):
-    broker = cluster.brokers[node]
-    idle = IdleClient(cluster.clients[node])
-    broker.process.send_signal(signal.SIGTERM)
+    broker = cluster[node]
+    idle = IdleClient(cluster[node].grpc)
+    broker.send_signal(signal.SIGTERM)
     await_led(cluster, node, "its leaders move away", lambda led: led == 0, MOST_HAND_OVER)
     await_leaders(cluster, "leaders move before the door is closed",
                   lambda led: led[node - 1] == 0 and sum(led) == PARTITIONS, MOST_HAND_OVER)
-    assert broker.running(), "the idle client did not keep it"
+    assert broker.alive(), "the idle client did not keep it"
     idle.socket.close()
-    assert broker.process.wait(timeout=60) == 0
+    assert broker.await_exit() == 0
     broker.start()
-    broker.await_ready()
-    await_led(cluster, node, "its leaders return", lambda led: led >= PARTITIONS / len(SEEDS), MOST_RETURN)
+    await_led(cluster, node, "its leaders return", lambda led: led >= PARTITIONS / len(NODES), MOST_RETURN)
     await_balance(cluster)
 
 
@@ -117,37 +100,25 @@ def report_gaps(writes, times, stolen, syncs):
         "processor time withheld by the host %": stolen * 100}))
 
 
-def main():
-    cluster = LocalCluster(VARVED, VARVE, DIRECTORY)
-    load = None
-    try:
-        cluster.start()
-        cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS))
-        await_balance(cluster)
-        bare = BareSync(os.path.join(DIRECTORY, "bare_sync"))
-        load = RecordedLoad(RECORDER, cluster.servers.split(",")[0], os.path.join(DIRECTORY, "history.jsonl"),
-                            partitions=PARTITIONS,
-                            options=["--writers", "1", "--readers", "1", "--rate", str(RATE)])
-        load.await_progress()
-        ticks = processor_ticks()
-        times = [time.monotonic_ns()]
-        time.sleep(CALM)
-        for node in SEEDS * ROUNDS:
-            times.append(time.monotonic_ns())
-            restart(cluster, node)
+def test_no_client_sees_an_error(cluster):
+    cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS))
+    await_balance(cluster)
+    bare = BareSync(os.path.join(cluster.directory, "bare_sync"))
+    load = RecordedLoad(cluster, partitions=PARTITIONS, servers=cluster[1].grpc,
+                        options=["--writers", "1", "--readers", "1", "--rate", str(RATE)])
+    load.await_progress()
+    ticks = processor_ticks()
+    times = [time.monotonic_ns()]
+    time.sleep(CALM)
+    for node in NODES * ROUNDS:
         times.append(time.monotonic_ns())
-        stolen = stolen_since(ticks)
-        syncs = bare.finish()
-        load.await_progress()
-        load.finish()
-        told = load.told
-        assert told["failed"] == 0 and told["unknown"] == 0 and not told["problems"], told
-        judge(CHECKER, load.path)
-        report_gaps(acknowledged_writes(load.path, PARTITIONS), times, stolen, syncs)
-    finally:
-        if load is not None:
-            load.kill()
-        cluster.kill()
-
-
-main()
+        restart(cluster, node)
+    times.append(time.monotonic_ns())
+    stolen = stolen_since(ticks)
+    syncs = bare.finish()
+    load.await_progress()
+    load.finish()
+    told = load.told
+    assert told["failed"] == 0 and told["unknown"] == 0 and not told["problems"], told
+    judge(load.path)
+    report_gaps(acknowledged_writes(load.path, PARTITIONS), times, stolen, syncs)

@@ -7,22 +7,15 @@ writes waited. The history of a run that failed stays in its directory."""
 import bisect
 import itertools
 import json
-import os
 import random
-import signal
-import sys
 import time
 
 from bare_sync import BareSync
-from local_cluster import SEEDS, LocalCluster
+from observed_cluster import NODES, SEED, SLOW, ObservedCluster
 from overlapping_faults import OverlappingFaults
-from varve_harness.peer_relay import PeerRelay
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
 from replica_sequences import compare_replicas
 
-VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
-SEED = int(os.environ.get("VARVE_SEED", "1"))
-SLOW = bool(os.environ.get("VARVE_SLOW"))
 FAULTS = ({"kill": 200, "stop": 50, "cut": 50, "blip": 100} if SLOW else
           {"kill": 4, "stop": 3, "cut": 3, "blip": 2})
 OVERLAPS = 60 if SLOW else 2
@@ -33,8 +26,8 @@ LEAST_SILENCE = 0.5    # seconds; nobody gives up a silent leader that soon
 
 
 class Storm:
-    def __init__(self, cluster, relay, recorder):
-        self.cluster, self.relay, self.recorder = cluster, relay, recorder
+    def __init__(self, cluster, recorder):
+        self.cluster, self.recorder = cluster, recorder
         self.draw = random.Random(SEED)
         self.faults = []  # kind, when it began, was complete, partitions hit, healed, victim
 
@@ -46,7 +39,7 @@ class Storm:
 
     def overlap(self):
         """Behind the counted faults, some that meet."""
-        faults = OverlappingFaults(self.cluster, self.relay, self.draw)
+        faults = OverlappingFaults(self.cluster, self.draw)
         for _ in range(OVERLAPS):
             begin = time.monotonic()
             name = faults.strike()
@@ -69,41 +62,38 @@ class Storm:
         self.faults.append((kind, begin, done, hit, time.monotonic_ns(), victim))
 
     def kill(self, victim):
-        broker = self.cluster.brokers[victim]
+        broker = self.cluster[victim]
         broker.kill()
 
         def heal():
             time.sleep(self.draw.uniform(0, 0.3))
             broker.start()
-            self.relay.know(victim, broker.process.pid)
-            broker.await_ready()
         return heal
 
     def stop(self, victim):
-        process = self.cluster.brokers[victim].process
-        process.send_signal(signal.SIGSTOP)
+        self.cluster[victim].freeze()
 
         def heal():
             time.sleep(self.draw.uniform(0, 0.7))
-            process.send_signal(signal.SIGCONT)
+            self.cluster[victim].thaw()
         return heal
 
     def cut(self, victim):
-        others = [node for node in SEEDS if node != victim]
+        others = [node for node in NODES if node != victim]
         deaf = [(node, victim) for node in others]
         mute = [(victim, node) for node in others]
-        self.relay.cut(self.draw.choice([deaf, mute, deaf + mute]))
+        self.cluster.set_cuts(set(self.draw.choice([deaf, mute, deaf + mute])))
 
         def heal():
             time.sleep(self.draw.uniform(0, 0.7))
-            self.relay.heal()
+            self.cluster.heal()
         return heal
 
     def blip(self, victim):
         """Cut off for a moment: too short for some to notice."""
         self.cut(victim)
         time.sleep(self.draw.uniform(0.05, 0.3))
-        self.relay.heal()
+        self.cluster.heal()
         return lambda: None
 
 
@@ -163,52 +153,30 @@ def report_rate(faults, acknowledged, end):
     assert rate > 0, "nothing was written between the faults"
 
 
-def main():
+def test_nothing_acknowledged_is_lost(tmp_path, cleanup):
     print("VARVE_SEED", SEED, "faults", FAULTS)
-    cluster = LocalCluster(VARVED, VARVE, DIRECTORY)
-    bare = BareSync(os.path.join(DIRECTORY, "bare_sync"))
-    relay = PeerRelay(cluster.relay_ways())
-    recorder = transactions = None
-    try:
-        for node, broker in cluster.brokers.items():
-            broker.start()
-            relay.know(node, broker.process.pid)
-        for broker in cluster.brokers.values():
-            broker.await_ready()
-        cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS))
-        recorder = RecordedLoad(RECORDER, cluster.servers, os.path.join(DIRECTORY, "history.jsonl"),
-                                partitions=PARTITIONS,
-                                options=["--seed", str(SEED), "--rate", str(RATE)])
-        cluster.varve("topic", "create", "paid", "--partitions", "3")
-        transactions = RecordedLoad(RECORDER, cluster.servers, os.path.join(DIRECTORY, "transactions.jsonl"),
-                                    topic="paid", partitions=3,
-                                    options=["--seed", str(SEED), "--rate", "100", "--transactions", "3",
-                                             "--readers", "1"])
-        recorder.await_progress()
-        storm = Storm(cluster, relay, recorder)
-        storm.run()
-        recorder.await_progress()
-        end = time.monotonic_ns()
-        syncs = bare.finish()
-        storm.overlap()
-        cluster.await_healthy()
-        recorder.finish()
-        transactions.finish()
-        acknowledged = Acknowledgements(recorder.path)
-        gaps = report_gaps(storm.faults, acknowledged)
-        report_rate(storm.faults, acknowledged, end)
-        judge(CHECKER, recorder.path)
-        judge(CHECKER, transactions.path)
-        compare_replicas(cluster)
-        check_effect(gaps)
-        print_figures(gaps, syncs)
-    finally:
-        for load in (recorder, transactions):
-            if load is not None:
-                load.kill()
-        cluster.kill()
-        relay.close()
-
-
-if __name__ == "__main__":
-    main()
+    bare = BareSync(tmp_path / "bare_sync")  # It forks, and must not inherit the pipe to the cluster's relay.
+    cluster = cleanup.enter_context(ObservedCluster(cuttable=True))
+    cluster.varve("topic", "create", "t", "--partitions", PARTITIONS)
+    recorder = RecordedLoad(cluster, partitions=PARTITIONS, options=["--seed", SEED, "--rate", RATE])
+    cluster.varve("topic", "create", "paid", "--partitions", "3")
+    transactions = RecordedLoad(cluster, "transactions", "paid", 3,
+                                ["--seed", SEED, "--rate", "100", "--transactions", "3", "--readers", "1"])
+    recorder.await_progress()
+    storm = Storm(cluster, recorder)
+    storm.run()
+    recorder.await_progress()
+    end = time.monotonic_ns()
+    syncs = bare.finish()
+    storm.overlap()
+    cluster.await_healthy(30)
+    recorder.finish()
+    transactions.finish()
+    acknowledged = Acknowledgements(recorder.path)
+    gaps = report_gaps(storm.faults, acknowledged)
+    report_rate(storm.faults, acknowledged, end)
+    judge(recorder.path)
+    judge(transactions.path)
+    compare_replicas(cluster)
+    check_effect(gaps)
+    print_figures(gaps, syncs)

@@ -5,7 +5,7 @@ import confluent_kafka
 import confluent_kafka.admin as rd
 import kafka
 import kafka.admin as kp
-from kafka_cluster import Cluster, main, wait_for
+from varve_harness import Cluster, wait_for
 
 
 def eventually(check):
@@ -86,7 +86,3 @@ def test_admin_clients():
         assert json.loads(cluster.varve("cluster", "describe", "-o", "json"))["feature_level"] >= 2
         with_kafka_python(cluster, cluster.brokers[2].kafka)
         with_confluent_kafka(cluster, cluster.brokers[3].kafka)
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -2,7 +2,7 @@
 import os
 import sys
 
-from kafka_cluster import SOURCE, Cluster, Skip, main, run
+from varve_harness import SOURCE, Cluster, Skip, run
 
 # Debian's kafka-python has no transactions. This may name a Python that has a newer one.
 PYTHON = os.environ.get("KAFKA_EXAMPLES_PYTHON", sys.executable)
@@ -42,7 +42,3 @@ def test_transactional_producer_aborts():
         committed = "anna -100\nberta 100\n"
         assert cluster.kcat("-C", "-t", "transfers", "-e", "-f", "%k %s\n") == committed
         assert cluster.varve("consume", "transfers", "-e", "-f", "%k %v\n") == committed
-
-
-if __name__ == "__main__":
-    main(globals())

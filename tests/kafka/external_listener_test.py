@@ -2,31 +2,23 @@
 
 The main listeners are on 127.0.0.1 and the external ones on 127.0.0.2.
 """
-import contextlib
 import functools
 import json
 import re
 import struct
 import subprocess
-import sys
-import tempfile
 import urllib.request
 
 import grpc
-from kafka_cluster import SOURCE, Cluster, main, reserved_ports, run, wait_for
 from raw_protocol import receive
 from secure_cluster import SecureCluster, fetch_request, password_of, produce_request
+from varve_harness import Cluster, once_per_file, program, reserved_ports, rpc, run, until_file_ends, wait_for
 from wire_client import WireClient
 
-with tempfile.TemporaryDirectory() as generated:
-    subprocess.run(["protoc", f"-I{SOURCE / 'proto'}", f"--python_out={generated}",
-                    *(f"varve/v1/{name}.proto" for name in ("cluster", "error", "group", "log"))], check=True)
-    sys.path.insert(0, generated)
-    from varve.v1 import cluster_pb2, error_pb2, group_pb2, log_pb2
+cluster_pb2, error_pb2, group_pb2, log_pb2 = (rpc.MODULES[name] for name in ("cluster", "error", "group", "log"))
 
 EXTERNAL = {"external.grpc.address": "127.0.0.2:0", "external.kafka.address": "127.0.0.2:0"}
 INSIDE, OUTSIDE = "", "external_"  # the prefixes of the listeners' names
-RUNNING = contextlib.ExitStack()
 
 
 def addresses(cluster, listener):
@@ -52,7 +44,7 @@ def await_registration(cluster):
 
 
 def varve(address, *arguments, **options):
-    return run([sys.argv[2], *arguments, "--server", address], **options)
+    return run([program("VARVE"), *arguments, "--server", address], **options)
 
 
 def create_topic(cluster, name):
@@ -70,9 +62,9 @@ def create_topic(cluster, name):
     return wait_for(agreed, "three leaders")
 
 
-@functools.cache
+@once_per_file
 def shared():
-    cluster = RUNNING.enter_context(Cluster(3, EXTERNAL))
+    cluster = until_file_ends(Cluster(3, EXTERNAL))
     await_registration(cluster)
     cluster.leader = create_topic(cluster, "t")
     cluster.follower = cluster.leader % 3 + 1
@@ -136,8 +128,7 @@ def test_clients_stay_on_their_side():
         varve(native, "queue", "create", topic)
         varve(native, "queue", "send", topic, "task")
         assert varve(native, "queue", "receive", topic, "--wait", "30s") == "task\n"
-        wait_for(lambda native=native: subprocess.run([sys.argv[2], "doctor", "--server", native], capture_output=True,
-                                                      check=False).returncode == 0, "varve doctor")
+        wait_for(lambda native=native: cluster.cli.attempt("doctor", "--server", native).returncode == 0, "varve doctor")
         assert accepted(cluster, other) == before
 
 
@@ -218,7 +209,7 @@ def test_tls_and_logins_apply_outside():
         login = ("--user", "admin", "--password-file", cluster.directory / "password")
         varve(native, "topic", "create", "t", *tls, *login)
         for options, cause in (((), "TLS_REQUIRED"), (tls, "UNAUTHENTICATED")):
-            done = subprocess.run([sys.argv[2], "topic", "list", "-o", "json", "--server", native, *options],
+            done = subprocess.run([program("VARVE"), "topic", "list", "-o", "json", "--server", native, *options],
                                   capture_output=True, text=True, check=False)
             assert done.returncode != 0 and cause in done.stdout + done.stderr, done
         with WireClient(kafka, cluster.tls_context()) as client:
@@ -250,11 +241,6 @@ def test_unusable_settings_are_refused():
                              ([f"--{section}.address=0.0.0.0:1"], "authentication is not required"),
                              ([f"--{section}.address=[::]:1", "--security.allow_anonymous=true"],
                               f"{section}.advertise")]:
-            done = subprocess.run([sys.argv[1], "--check-config", "--data_dir=/data", *flags], capture_output=True,
-                                  text=True, check=False)
+            done = subprocess.run([program("VARVED"), "--check-config", "--data_dir=/data", *flags],
+                                  capture_output=True, text=True, check=False)
             assert done.returncode == 78 and cause in done.stderr, done
-
-
-if __name__ == "__main__":
-    with RUNNING:
-        main(globals())

@@ -7,14 +7,13 @@ import collections
 import concurrent.futures
 import itertools
 import json
-import sys
 import threading
 import time
 
 import confluent_kafka
 import kafka
-from kafka_cluster import Cluster, main, run, wait_for
 from raw_protocol import coordinator_of
+from varve_harness import Cluster, program, run, wait_for
 
 PARTITIONS = 3
 # Debian's kafka-python cannot hide aborted records, so transactions have a topic of their own.
@@ -153,7 +152,8 @@ class Load:
     def verdict(self):
         lines = [{"history": "varve", "version": 1, "contiguous": False, "seed": 0}, *self.operations,
                  {"end": True, "operations": len(self.operations), "final": [FINAL_READER]}]
-        return json.loads(run([sys.argv[3], "--json", "-"], "".join(json.dumps(line) + "\n" for line in lines)))
+        return json.loads(run([program("HISTORY_CHECK"), "--json", "-"],
+                              "".join(json.dumps(line) + "\n" for line in lines)))
 
 
 def await_progress(load, threads):
@@ -208,7 +208,3 @@ def test_no_client_sees_an_anomaly():
         figures = verdict["figures"]
         print(figures)
         assert verdict["clean"] and figures["final_read"] and figures["committed"] and figures["aborted"]
-
-
-if __name__ == "__main__":
-    main(globals())

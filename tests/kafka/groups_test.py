@@ -3,13 +3,12 @@
 The tests of the consumer protocol (KIP-848) need a newer confluent-kafka than Debian's, and are skipped without it."""
 import json
 import subprocess
-import sys
 import time
 import urllib.request
 
 import confluent_kafka
 import confluent_kafka.admin
-from kafka_cluster import Cluster, Skip, main
+from varve_harness import Cluster, Skip, program
 
 PARTITIONS = 4
 CONSUMER_PROTOCOL = {"group.protocol": "consumer"}
@@ -47,7 +46,7 @@ def describe(cluster):
 
 
 def is_healthy(cluster):
-    doctor = [sys.argv[2], "doctor", "--server", cluster.servers]
+    doctor = [program("VARVE"), "doctor", "--server", cluster.servers]
     return subprocess.run(doctor, capture_output=True, timeout=120, check=False).returncode == 0
 
 
@@ -233,6 +232,3 @@ def test_kip848_member_follows_a_pattern():
         assert len(group.members[0].assignment.topic_partitions) == PARTITIONS
         assert describe(cluster)["type"] == "consumer"
         member.consumer.close()
-
-
-main(globals())

@@ -9,7 +9,7 @@ import tarfile
 
 import confluent_kafka
 import confluent_kafka.admin as rd
-from kafka_cluster import Cluster, main
+from varve_harness import Cluster
 
 SAMPLE = pathlib.Path(__file__).parent / "golden/feature_level_2.tar.xz"
 SETTINGS = {"message.timestamp.type": "LogAppendTime", "min.insync.replicas": "1",
@@ -75,7 +75,3 @@ def test_the_sample_opens_whole():
         reader.close()
         assert [record.value() for record in records] == [b"first", b"second", b"third"]
         assert {record.timestamp()[0] for record in records} == {confluent_kafka.TIMESTAMP_LOG_APPEND_TIME}
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -5,10 +5,9 @@ import re
 import resource
 import socket
 import struct
-import urllib.request
 
-from kafka_cluster import SOURCE, Cluster, Skip, main, reserved_ports, wait_for
 from raw_protocol import connect, correlation_id, receive, request
+from varve_harness import SOURCE, Cluster, Skip, reserved_ports, wait_for
 
 
 def read_to_end(connection):
@@ -17,17 +16,6 @@ def read_to_end(connection):
         while part := connection.recv(65536):
             data += part
     return data
-
-
-def metric(broker, series):
-    with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as page:
-        lines = page.read().decode().splitlines()
-    return next((float(line.split()[-1]) for line in lines if line.startswith(series + " ")), 0)
-
-
-def resident_mib(broker):
-    with open(f"/proc/{broker.process.pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith("VmRSS")) / 1024
 
 
 @contextlib.contextmanager
@@ -76,7 +64,7 @@ def test_bad_input_closes_only_its_connection_and_is_named():
                 answer = read_to_end(connection)
             assert answer.startswith(b"HTTP/1.1 400") if data.startswith(b"GET") else not answer
             wait_for(lambda message=message: message in broker.log(), message)
-        assert metric(broker, 'varve_kafka_closed_connections_total{cause="error"}') == len(cases)
+        assert broker.metrics().get('varve_kafka_closed_connections_total{cause="error"}', 0) == len(cases)
         # One request arrives byte by byte, one is of the largest size, and then many at once.
         bystander.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for byte in request(18, 0, 2):
@@ -86,7 +74,7 @@ def test_bad_input_closes_only_its_connection_and_is_named():
         bystander.shutdown(socket.SHUT_WR)
         assert [correlation_id(bystander) for _ in range(2, 500)] == list(range(2, 500))
         assert read_to_end(bystander) == b""
-        wait_for(lambda: metric(broker, "varve_kafka_request_memory_bytes") == 0, "free memory")
+        wait_for(lambda: broker.metrics().get("varve_kafka_request_memory_bytes", 0) == 0, "free memory")
 
 
 def test_a_client_that_does_not_read_is_paused():
@@ -112,13 +100,13 @@ def test_idle_connections_are_cheap():
         raise Skip(f"the limit of open files is {most}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with Cluster() as cluster, contextlib.ExitStack() as stack:
-        before = resident_mib(cluster.brokers[1])
+        before = cluster[1].memory_mib()
         for i in range(2000):
             connection = stack.enter_context(connect(cluster.bootstrap))
             connection.sendall(request(18, 0, i))
             assert correlation_id(connection) == i
-        grown = resident_mib(cluster.brokers[1]) - before
-        print(f"2,000 idle connections take {grown:.1f} MiB")
+        grown = cluster[1].memory_mib() - before
+        print(f"2,000 idle connections take {grown} MiB")
         assert grown < 64
 
 
@@ -184,7 +172,3 @@ def test_doctor_reports_an_advertised_address_that_does_not_answer():
         assert broker.start()["kafka"] == broker.kafka
         report = cluster.varve("doctor", code=9)
         assert "kafka_unreachable" in report and f"advertises {nowhere}" in report, report
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -2,7 +2,7 @@
 import json
 import subprocess
 
-from kafka_cluster import wait_for
+from varve_harness import wait_for
 
 PROGRAM = """
 import json, logging, sys, kafka

@@ -1,12 +1,11 @@
 """Real brokers join and die; the command line and Kafka clients see the replicas follow."""
 import json
 import subprocess
-import sys
 import urllib.request
 
 import confluent_kafka
 import confluent_kafka.admin as rd
-from kafka_cluster import Cluster, main, wait_for
+from varve_harness import Cluster, program, wait_for
 from wire_client import WireClient, error_codes
 
 
@@ -42,7 +41,7 @@ def metric(cluster, name):
 
 
 def shared_racks(cluster):
-    done = subprocess.run([sys.argv[2], "doctor", "-o", "json", "--server", cluster.servers],
+    done = subprocess.run([program("VARVE"), "doctor", "-o", "json", "--server", cluster.servers],
                           capture_output=True, text=True, timeout=60, check=False)
     return [found for found in json.loads(done.stdout)["conditions"] if found["code"] == "shared_rack"]
 
@@ -132,7 +131,7 @@ def test_racks_pins_and_a_rebalance_by_hand():
         cluster.varve("cluster", "rebalance", "--wait")
         assert [(found["topic"], found["partition"]) for found in shared_racks(cluster)] == [("t", 1)]
         for wrong, cause in (["t", "4"], "has 4 partitions"), (["missing"], "does not exist"):
-            done = subprocess.run([sys.argv[2], "partition", "release", *wrong, "--server", cluster.servers],
+            done = subprocess.run([program("VARVE"), "partition", "release", *wrong, "--server", cluster.servers],
                                   capture_output=True, text=True, timeout=60, check=False)
             assert done.returncode != 0 and cause in done.stderr, done.stderr
 
@@ -143,6 +142,3 @@ def test_a_rack_name_that_is_too_long_is_refused():
         broker.launch()
         assert broker.process.wait(60) != 0
         assert "at most 255 characters" in broker.log()
-
-
-main(globals())

@@ -4,7 +4,7 @@ import urllib.request
 
 import confluent_kafka
 import kafka
-from kafka_cluster import Cluster, main, wait_for
+from varve_harness import Cluster, wait_for
 
 PATIENCE = 60
 
@@ -132,6 +132,3 @@ def test_metrics_tell_kafka_from_grpc():
                        'requests_total{api="varve",method="varve.v1.LogService/Fetch"} 0']:
             assert f"varve_{sample}" in lines, sample
         assert any('{api="kafka",method="varve.v1.LogService/Fetch"}' in line for line in lines)
-
-
-main(globals())

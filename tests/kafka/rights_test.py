@@ -1,8 +1,9 @@
 """Tries every row of the table of rights in server/listeners/kafka/api_rights.cc against a real broker."""
 import re
 
-from kafka_cluster import SOURCE, main, wait_for
+import pytest
 from secure_cluster import OPERATIONS, SecureCluster, acl, fetch_request, produce_request, upsertion
+from varve_harness import SOURCE, wait_for
 from wire_client import APIS, error_codes
 
 DENIALS = {"topic": 29, "group": 30, "cluster": 31, "transactional_id": 53}
@@ -101,6 +102,15 @@ HIDDEN = {("ListGroups", "group"): "modern", ("ListTransactions", "transactional
           ("ShareGroupDescribe", "topic"): "t"}
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with SecureCluster() as cluster:
+        SHARE_TOPIC["topic_id"] = cluster.create_topics("t")[0]["topic_id"]
+        with cluster.connect("admin") as connection:
+            prepare(connection)
+        yield cluster
+
+
 def prepare(admin):
     """Leaves a group that reads topic t, and a transaction that writes to it."""
     def succeeds(api, version, **fields):
@@ -122,7 +132,7 @@ def prepare(admin):
     succeeds("ListTransactions", 1)
 
 
-def ask_with(api, kind, rights, denied=None):
+def ask_with(cluster, api, kind, rights, denied=None):
     """Sends the sample as a user with just these rights, or with all but one on the kind `denied`."""
     user = "-".join(["user", *(f"{one}.{operation}" for one, operation in rights.items()), f"not.{denied}"])
     if user not in users:
@@ -136,7 +146,7 @@ def ask_with(api, kind, rights, denied=None):
         return client.ask(api, version, **request)
 
 
-def test_every_served_api_has_a_row_and_needs_a_login():
+def test_every_served_api_has_a_row_and_needs_a_login(cluster):
     names = {api.key: name for name, api in APIS.items()}
     with cluster.connect() as client:
         served = {names[row["api_key"]] for row in client.ask("ApiVersions", 0)["api_keys"]}
@@ -147,23 +157,23 @@ def test_every_served_api_has_a_row_and_needs_a_login():
             client.await_close()
 
 
-def test_each_right_of_each_row_is_needed_and_is_enough():
+def test_each_right_of_each_row_is_needed_and_is_enough(cluster):
     wrong = []
     for api, rights in TABLE.items():
         for kind in [] if api in BEFORE_LOGIN else rights or [None]:
             hidden = repr(HIDDEN[api, kind]) if (api, kind) in HIDDEN else None
-            response = ask_with(api, kind, rights)
+            response = ask_with(cluster, api, kind, rights)
             if error_codes(response) & set(DENIALS.values()) or (hidden and hidden not in repr(response)):
                 wrong.append(f"{api} with its rights: {response}")
             if kind is None:
                 continue
-            response = ask_with(api, kind, rights, denied=kind)
+            response = ask_with(cluster, api, kind, rights, denied=kind)
             if error_codes(response) != (set() if hidden else {DENIALS[kind]}) or (hidden and hidden in repr(response)):
                 wrong.append(f"{api} without its right on the {kind}: {response}")
     assert not wrong, "\n".join(wrong)
 
 
-def test_a_denied_topic_fails_alone_and_does_not_show_whether_it_exists():
+def test_a_denied_topic_fails_alone_and_does_not_show_whether_it_exists(cluster):
     _, secret = cluster.create_topics("mine", "secret")
     cluster.add_user("ann", ("Read", "topic", "mine"), ("Write", "topic", "mine"), ("Read", "group", "ann"))
     names = ["mine", "secret", "absent"]
@@ -195,7 +205,7 @@ def test_a_denied_topic_fails_alone_and_does_not_show_whether_it_exists():
         assert ann.ask("InitProducerId", 4)["error_code"] == 0  # Write on one topic is enough.
 
 
-def test_creation_on_first_use_needs_create():
+def test_creation_on_first_use_needs_create(cluster):
     cluster.add_user("ben", ("Write", "topic", "ben-", True, True), ("Create", "topic", "ben-own"))
     with cluster.connect("ben") as ben:
         def error_of(name):
@@ -206,7 +216,7 @@ def test_creation_on_first_use_needs_create():
         assert [topic["name"] for topic in ben.ask("Metadata", 12)["topics"]] == ["ben-own"]
 
 
-def test_describe_topic_partitions_pages_through_what_is_visible():
+def test_describe_topic_partitions_pages_through_what_is_visible(cluster):
     cluster.create_topics("page-a", "page-b", partitions=3)
     cluster.add_user("pat", ("Describe", "topic", "page-", True, True))
     for limit in (1, 2, 3, 6):
@@ -221,7 +231,7 @@ def test_describe_topic_partitions_pages_through_what_is_visible():
         assert pages == [everything[at:at + limit] for at in range(0, 6, limit)], pages
 
 
-def test_dead_letters_need_write_on_their_topic_and_read_on_what_they_copy():
+def test_dead_letters_need_write_on_their_topic_and_read_on_what_they_copy(cluster):
     def configure(name, value):
         configs = [{"name": "errors.deadletterqueue." + name, "value": value}]
         with cluster.connect("dora") as dora:
@@ -240,8 +250,3 @@ def test_dead_letters_need_write_on_their_topic_and_read_on_what_they_copy():
 
 
 users = set()
-with SecureCluster() as cluster:
-    SHARE_TOPIC["topic_id"] = cluster.create_topics("t")[0]["topic_id"]
-    with cluster.connect("admin") as connection:
-        prepare(connection)
-    main(globals())

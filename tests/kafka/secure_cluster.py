@@ -4,8 +4,7 @@ import os
 import ssl
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
-
-from kafka_cluster import Cluster, run
+from varve_harness import Cluster, run
 from wire_client import WireClient, error_codes
 
 # Kafka's numbers.
@@ -70,6 +69,11 @@ class SecureCluster(Cluster):
 
     def tls_context(self):
         return ssl.create_default_context(cafile=self.ca) if self.ca else None
+
+    def admin(self, *arguments, stdin=None):
+        """Runs the command line as the super user."""
+        return self.varve(*arguments, "--user", "admin", "--password-file", self.directory / "password",
+                          *(["--tls-ca", self.ca] if self.ca else []), stdin=stdin)
 
     def connect(self, user=None, node=1):
         client = WireClient(self.brokers[node].kafka, self.tls_context())

@@ -7,39 +7,38 @@ import sys
 import time
 
 import kafka
-from kafka.admin import (
-    ACL,
-    ACLFilter,
-    ACLOperation,
-    ACLPermissionType,
-    ACLResourcePatternType,
-    ResourcePattern,
-    ResourcePatternFilter,
-    ResourceType,
-)
-
-from kafka_cluster import main, run, wait_for
+import pytest
+from kafka.admin import (ACL, ACLFilter, ACLOperation, ACLPermissionType, ACLResourcePatternType, ResourcePattern,
+                         ResourcePatternFilter, ResourceType)
 from plaintext_clients import check_kafka_python_logs_the_cause
 from secure_cluster import MECHANISMS, SecureCluster, acl, fetch_request, password_of, produce_request, upsertion
+from varve_harness import program, run, wait_for
 from wire_client import WireClient, error_codes
 
 EVERYTHING = [("All", "topic"), ("All", "group")]
 
 
-def kcat_tls(protocol="SSL", ca=None):
+@pytest.fixture(scope="module")
+def cluster():
+    with SecureCluster(tls=True) as cluster, cluster.connect() as cluster.silent:
+        cluster.silent.ask("ApiVersions", 0)  # It waits for the broker's time limit while the other tests run.
+        yield cluster
+
+
+def kcat_tls(cluster, protocol="SSL", ca=None):
     return ["-X", f"security.protocol={protocol}", "-X", f"ssl.ca.location={ca or cluster.ca}"]
 
 
-def kcat_login(user, mechanism, password=None):
-    return [*kcat_tls("SASL_SSL"), "-X", f"sasl.mechanism={mechanism}", "-X", f"sasl.username={user}",
+def kcat_login(cluster, user, mechanism, password=None):
+    return [*kcat_tls(cluster, "SASL_SSL"), "-X", f"sasl.mechanism={mechanism}", "-X", f"sasl.username={user}",
             "-X", f"sasl.password={password or password_of(user)}"]
 
 
-def kcat_certificate(files):
-    return [*kcat_tls(), "-X", f"ssl.certificate.location={files[0]}", "-X", f"ssl.key.location={files[1]}"]
+def kcat_certificate(cluster, files):
+    return [*kcat_tls(cluster), "-X", f"ssl.certificate.location={files[0]}", "-X", f"ssl.key.location={files[1]}"]
 
 
-def kcat_complains(settings, complaint):
+def kcat_complains(cluster, settings, complaint):
     """kcat would retry for a while, so it is stopped once it has named the cause."""
     errors = cluster.directory / "kcat-errors"
     with errors.open("w") as output, subprocess.Popen(
@@ -50,40 +49,41 @@ def kcat_complains(settings, complaint):
             process.kill()
 
 
-def python_login(user, mechanism):
+def python_login(cluster, user, mechanism):
     return {"bootstrap_servers": cluster.bootstrap, "security_protocol": "SASL_SSL", "ssl_cafile": str(cluster.ca),
             "sasl_mechanism": mechanism, "sasl_plain_username": user, "sasl_plain_password": password_of(user),
             "api_version": (2, 5, 0)}
 
 
-def await_log(text):
+def await_log(cluster, text):
     wait_for(lambda: text in cluster.brokers[1].log(), f"'{text}' in the log")
 
 
-def set_quota(user, **rates):
+def set_quota(cluster, user, **rates):
     cluster.administer("AlterClientQuotas", 1, entries=[{
         "entity": [{"entity_type": "user", "entity_name": user}],
         "ops": [{"key": key, "value": rate or 0, "remove": rate is None} for key, rate in rates.items()]}])
 
 
-def test_kcat_and_kafka_python_log_in_with_each_mechanism():
+def test_kcat_and_kafka_python_log_in_with_each_mechanism(cluster):
     cluster.add_user("ann", *EVERYTHING)
     for mechanism in MECHANISMS:
         cluster.create_topics(mechanism)
         # The values span several TLS records, and several writes.
         values = [mechanism * 40_000, "small", "from python" * 5_000]
-        cluster.kcat(*kcat_login("ann", mechanism), "-P", "-t", mechanism, stdin="\n".join(values[:2]))
-        producer = kafka.KafkaProducer(**python_login("ann", mechanism))
+        cluster.kcat(*kcat_login(cluster, "ann", mechanism), "-P", "-t", mechanism, stdin="\n".join(values[:2]))
+        producer = kafka.KafkaProducer(**python_login(cluster, "ann", mechanism))
         producer.send(mechanism, values[2].encode()).get(60)
         producer.close()
-        assert cluster.kcat(*kcat_login("ann", mechanism), "-C", "-c", "3", "-t", mechanism).splitlines() == values
+        read = cluster.kcat(*kcat_login(cluster, "ann", mechanism), "-C", "-c", "3", "-t", mechanism)
+        assert read.splitlines() == values
         consumer = kafka.KafkaConsumer(mechanism, auto_offset_reset="earliest", consumer_timeout_ms=60_000,
-                                       **python_login("ann", mechanism))
+                                       **python_login(cluster, "ann", mechanism))
         assert [next(consumer).value.decode() for _ in values] == values
         consumer.close()
 
 
-def test_a_wrong_password_and_an_unknown_user_get_the_same_error():
+def test_a_wrong_password_and_an_unknown_user_get_the_same_error(cluster):
     messages = set()
     for user in ("admin", "nobody"):
         with cluster.connect() as client:
@@ -92,15 +92,15 @@ def test_a_wrong_password_and_an_unknown_user_get_the_same_error():
             messages.add(response["error_message"])
             client.await_close()
     (message,) = messages
-    kcat_complains(kcat_login("admin", "SCRAM-SHA-512", "wrong-password"), re.escape(message))
+    kcat_complains(cluster, kcat_login(cluster, "admin", "SCRAM-SHA-512", "wrong-password"), re.escape(message))
     log = cluster.brokers[1].log()
     assert "wrong-password" not in log and password_of("admin") not in log
 
 
-def test_a_plaintext_client_is_told_that_the_port_requires_tls():
-    for settings in ([], [*kcat_login("admin", "PLAIN"), *kcat_tls("SASL_PLAINTEXT")]):
-        kcat_complains(settings, "connecting to a SSL listener")
-    await_log("the client sent plaintext")
+def test_a_plaintext_client_is_told_that_the_port_requires_tls(cluster):
+    for settings in ([], [*kcat_login(cluster, "admin", "PLAIN"), *kcat_tls(cluster, "SASL_PLAINTEXT")]):
+        kcat_complains(cluster, settings, "connecting to a SSL listener")
+    await_log(cluster, "the client sent plaintext")
     java = {"client_software_name": "apache-kafka-java", "client_software_version": "4.0.0"}
     with WireClient(cluster.bootstrap) as client:
         assert not client.ask("ApiVersions", 3, **java)["error_code"]
@@ -120,15 +120,15 @@ def test_a_plaintext_client_is_told_that_the_port_requires_tls():
         client.await_close()
 
 
-def test_kafka_python_without_tls_logs_the_cause():
+def test_kafka_python_without_tls_logs_the_cause(cluster):
     check_kafka_python_logs_the_cause(cluster, sys.executable)
 
 
-def test_tls_mistakes_name_their_cause():
+def test_tls_mistakes_name_their_cause(cluster):
     foreign_ca, _ = cluster.certificate("foreign", issuer=None)
-    kcat_complains(kcat_tls(ca=foreign_ca), "certificate verify failed")
-    kcat_complains(kcat_certificate(cluster.certificate("stranger")), "Disconnected|Connection reset")
-    await_log("stranger")
+    kcat_complains(cluster, kcat_tls(cluster, ca=foreign_ca), "certificate verify failed")
+    kcat_complains(cluster, kcat_certificate(cluster, cluster.certificate("stranger")), "Disconnected|Connection reset")
+    await_log(cluster, "stranger")
     context = cluster.tls_context()
     context.load_cert_chain(*cluster.certificate("admin", issuer="foreign"))
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -139,14 +139,14 @@ def test_tls_mistakes_name_their_cause():
         assert error.reason == "TLSV1_ALERT_UNKNOWN_CA", error
 
 
-def test_a_certificate_names_a_user():
+def test_a_certificate_names_a_user(cluster):
     cluster.create_topics("carl", "not-carl")
     cluster.add_user("carl", ("All", "topic", "carl"))
-    listing = cluster.kcat(*kcat_certificate(cluster.certificate("carl")), "-L")
+    listing = cluster.kcat(*kcat_certificate(cluster, cluster.certificate("carl")), "-L")
     assert re.findall(r'topic "(.*?)"', listing) == ["carl"], listing
 
 
-def test_only_the_certificate_of_a_user_lifts_the_limit_before_a_login():
+def test_only_the_certificate_of_a_user_lifts_the_limit_before_a_login(cluster):
     cluster.create_topics("cora")
     cluster.add_user("cora", ("Write", "topic", "cora"))
     context = cluster.tls_context()
@@ -157,10 +157,10 @@ def test_only_the_certificate_of_a_user_lifts_the_limit_before_a_login():
     with WireClient(cluster.bootstrap, context) as client:
         client.socket.sendall(struct.pack(">i", 100_000))
         client.await_close()
-    await_log("a request of 100000 bytes")
+    await_log(cluster, "a request of 100000 bytes")
 
 
-def test_sasl_out_of_order_closes_the_connection():
+def test_sasl_out_of_order_closes_the_connection(cluster):
     with cluster.connect() as client:
         response = client.ask("SaslHandshake", 1, mechanism="GSSAPI")
         assert (response["error_code"], sorted(response["mechanisms"])) == (33, MECHANISMS)
@@ -175,7 +175,7 @@ def test_sasl_out_of_order_closes_the_connection():
     with cluster.connect() as client:
         client.socket.sendall(struct.pack(">i", 16 * 1024 + 1))
         client.await_close()
-    await_log("16384 before it has logged in")
+    await_log(cluster, "16384 before it has logged in")
 
 
 def test_reauthentication_keeps_the_user_and_renews_the_session():
@@ -196,8 +196,8 @@ def test_reauthentication_keeps_the_user_and_renews_the_session():
             assert renewing.ask("Metadata", 12)["brokers"]
 
 
-def test_kafka_python_administers_acls():
-    admin = kafka.KafkaAdminClient(**python_login("admin", "SCRAM-SHA-256"))
+def test_kafka_python_administers_acls(cluster):
+    admin = kafka.KafkaAdminClient(**python_login(cluster, "admin", "SCRAM-SHA-256"))
     rules = [ACL("User:dora", "*", ACLOperation.READ, permission, ResourcePattern(ResourceType.TOPIC, name, pattern))
              for permission, name, pattern in [(ACLPermissionType.ALLOW, "log-", ACLResourcePatternType.PREFIXED),
                                                (ACLPermissionType.DENY, "log-pay", ACLResourcePatternType.LITERAL)]]
@@ -217,7 +217,7 @@ def test_kafka_python_administers_acls():
     admin.close()
 
 
-def test_each_user_of_a_scram_request_has_its_own_result():
+def test_each_user_of_a_scram_request_has_its_own_result(cluster):
     with cluster.connect("admin") as admin:
         altered = admin.ask("AlterUserScramCredentials", 0, deletions=[{"name": "e", "mechanism": 1}], upsertions=[
             upsertion("a", 2), upsertion("b"), upsertion("b"), upsertion("c") | {"mechanism": 9},
@@ -245,20 +245,20 @@ def test_a_removed_user_loses_its_connections_on_every_broker():
             assert bystander.ask("Metadata", 12)["brokers"]
 
 
-def test_a_connection_that_has_used_thousands_of_rights_ends_when_the_first_is_removed():
+def test_a_connection_that_has_used_thousands_of_rights_ends_when_the_first_is_removed(cluster):
     cluster.add_user("many", ("Read", "topic"))
     with cluster.connect("many") as client:
         assert 29 not in error_codes(client.ask("Fetch", 12, **fetch_request(*(f"t{n}" for n in range(5000)))))
         cluster.administer("CreateAcls", 3, creations=[acl("many", "Read", "topic", "t0", allow=False)])
         client.await_close()
-    await_log("has used too many rights")
+    await_log(cluster, "has used too many rights")
 
 
-def test_a_user_over_its_quota_is_slowed_and_another_is_not():
+def test_a_user_over_its_quota_is_slowed_and_another_is_not(cluster):
     cluster.create_topics("bulk")
     for user in ("slow", "fast"):
         cluster.add_user(user, *EVERYTHING)
-    set_quota("slow", producer_byte_rate=300_000, consumer_byte_rate=300_000)
+    set_quota(cluster, "slow", producer_byte_rate=300_000, consumer_byte_rate=300_000)
     of_slow = [{"entity_type": "user", "match": "slow"}]
     (entry,) = cluster.administer("DescribeClientQuotas", 1, components=of_slow)["entries"]
     assert [value["value"] for value in entry["values"]] == [300_000, 300_000], entry
@@ -275,13 +275,13 @@ def test_a_user_over_its_quota_is_slowed_and_another_is_not():
             assert [fast.ask(api, version, **request)["throttle_time_ms"] for _ in range(5)] == [0] * 5
             slow.response("Metadata", 12)
             assert time.monotonic() - began >= (pause - 1) / 1000
-    set_quota("slow", producer_byte_rate=None, consumer_byte_rate=None)
+    set_quota(cluster, "slow", producer_byte_rate=None, consumer_byte_rate=None)
     assert cluster.administer("DescribeClientQuotas", 1)["entries"] == []
 
 
-def test_a_login_beyond_the_connection_quota_is_disconnected():
+def test_a_login_beyond_the_connection_quota_is_disconnected(cluster):
     cluster.add_user("few")
-    run(["env", "VARVE_USER=admin", f"VARVE_PASSWORD={password_of('admin')}", sys.argv[2], "quota", "set", "few",
+    run(["env", "VARVE_USER=admin", f"VARVE_PASSWORD={password_of('admin')}", program("VARVE"), "quota", "set", "few",
          "--connections", "1", "--server", cluster.servers, "--tls-ca", cluster.ca])
 
     def logs_in():
@@ -292,15 +292,10 @@ def test_a_login_beyond_the_connection_quota_is_disconnected():
 
     with cluster.connect("few"):
         assert not logs_in()
-        await_log("quota of 1 connections")
+        await_log(cluster, "quota of 1 connections")
     wait_for(logs_in, "the closed connection to be released")
 
 
-def test_a_connection_that_never_logs_in_is_closed():
-    silent.await_close()
-    await_log("did not log in within")
-
-
-with SecureCluster(tls=True) as cluster, cluster.connect() as silent:
-    silent.ask("ApiVersions", 0)
-    main(globals())
+def test_a_connection_that_never_logs_in_is_closed(cluster):
+    cluster.silent.await_close()
+    await_log(cluster, "did not log in within")

@@ -2,8 +2,7 @@
 import urllib.request
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-
-from kafka_cluster import Cluster, main, wait_for
+from varve_harness import Cluster, wait_for
 
 PATIENCE = 60
 
@@ -107,7 +106,3 @@ def test_offsets_count_when_the_transaction_commits():
             assert consumer.committed([TopicPartition("in", 0)], PATIENCE)[0].offset == expected
         consumer.close()
         wait_for(lambda: read(cluster, "out") == ["a", "c"], "the copies")
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -2,8 +2,8 @@
 import struct
 import sys
 
-from kafka_cluster import SOURCE
 from raw_protocol import connect, receive
+from varve_harness import SOURCE
 
 sys.path.insert(0, str(SOURCE / "server/listeners/kafka/protocol"))
 import generate  # noqa: E402

@@ -7,19 +7,16 @@ import pytest
 import registry_clients
 from store_programs import check_conformance, probe
 
-from varve_harness import Skip, reserved_address, wait_for
+from varve_harness import reserved_address, wait_for
 from varve_harness.s3_server import KEY_ID, KEY_VARIABLES, SECRET
 
 
 def install() -> pathlib.Path:
     packages = pathlib.Path(__file__).with_name("minio_packages.txt")
-    try:
-        registry_clients.need("micromamba")
-        return pathlib.Path(registry_clients.install("conda-forge", [packages], [
-            "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
-            "--channel", "conda-forge", "--file", packages.name]), "env/bin/minio")
-    except Skip as reason:
-        pytest.skip(str(reason))
+    registry_clients.need("micromamba")
+    return pathlib.Path(registry_clients.install("conda-forge", [packages], [
+        "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
+        "--channel", "conda-forge", "--file", packages.name]), "env/bin/minio")
 
 
 @pytest.fixture(scope="module")

@@ -24,6 +24,8 @@ def test_a_fan_out_is_stored_once_for_each_partition_and_outlives_a_broker(make_
         channel = connection.channel()
         channel.confirm_delivery()
         bind_readers(channel)
+        partitions = {queue.partition for queue in cluster.api.call("ListQueues").queues}
+        assert 1 < len(partitions) <= 16, "each partition must hold several readers"
         for body in bodies:
             channel.basic_publish("news", "", body)
         for queue in QUEUES[::2]:
@@ -31,7 +33,7 @@ def test_a_fan_out_is_stored_once_for_each_partition_and_outlives_a_broker(make_
     cluster[2].stop()
     # The journal and the segments may each have a copy.
     files = [path for path in cluster[2].data_dir.rglob("*") if path.is_file()]
-    assert 0 < sum(path.read_bytes().count(marker) for path in files) <= 2 * 16 * len(bodies)
+    assert 0 < sum(path.read_bytes().count(marker) for path in files) <= 2 * len(partitions) * len(bodies)
     with cluster.amqp() as connection:
         channel = connection.channel()
         for queue in QUEUES[1::2]:
@@ -41,11 +43,12 @@ def test_a_fan_out_is_stored_once_for_each_partition_and_outlives_a_broker(make_
 def test_a_transaction_counts_a_shared_message_once_and_a_full_queue_refuses_alone(cluster: Any) -> None:
     with cluster.amqp() as connection:
         channel = connection.channel()
-        # These queues are in one partition, where seven copies would exceed a transaction.
         names = ["q1", "q9", "q11", "q34", "q40", "q54", "q55"]
         for name in names[1:]:
             channel.queue_declare(name)
         channel.queue_declare(names[0], arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+        partitions = {queue.partition for queue in cluster.api.call("ListQueues").queues if queue.HasField("partition")}
+        assert len(partitions) == 1, "only in one partition would seven copies exceed a transaction"
         copies = pika.BasicProperties(headers={"CC": names[1:]})
         large, small = os.urandom(5 << 20), os.urandom(1000)
         channel.tx_select()

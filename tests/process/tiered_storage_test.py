@@ -298,7 +298,7 @@ def test_a_damaged_or_missing_object_is_an_error_and_no_gap(make_cluster, tmp_pa
         assert fetch_error(cluster, "t", offset) == CORRUPT_MESSAGE
         with pytest.raises(Refused) as refused:
             wait_for(lambda offset=offset: cluster.api.fetch("t", offset, _for=0).records, "an answer")
-        assert refused.value.reason == "DATA_LOSS" and "an object in the store" in str(refused.value)
+        assert refused.value.reason == "DATA_LOSS" and "object in the store" in str(refused.value)
         assert "archive/" not in str(refused.value) and path.name in cluster.cli.attempt("doctor").stdout
     done = cluster.cli.attempt("consume", "t", "-e")
     assert done.returncode != 0 and "varve doctor" in done.stderr and damaged.name not in done.stderr

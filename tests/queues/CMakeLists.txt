@@ -1,15 +1,8 @@
-# Queues on real brokers, through the command line, gRPC and the examples. queue_cluster.py reads the arguments.
-function(varve_queue_test name script)
-  cmake_parse_arguments(A "" "CASES" "LABELS" ${ARGN})
-  varve_script_test(queues.${name} LABELS process ${A_LABELS} TIMEOUT 600
-    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${script}.py
-      $<TARGET_FILE:varved> $<TARGET_FILE:varve> $<TARGET_FILE:varve_example_queue_worker> ${A_CASES})
-endfunction()
-
-varve_queue_test(cli_test cli_test)
-varve_queue_test(grpc_test grpc_test)
-varve_queue_test(examples_test examples_test)
+# Queues on real brokers, through the command line, gRPC and the examples.
+varve_pytest(queues.cli_test cli_test.py TIMEOUT 600)
+varve_pytest(queues.grpc_test grpc_test.py TIMEOUT 600)
+varve_pytest(queues.examples_test examples_test.py PROGRAMS varve_example_queue_worker TIMEOUT 600)
 set_tests_properties(queues.examples_test PROPERTIES RESOURCE_LOCK port_5672)
-varve_queue_test(failover_test failover_test CASES test_quick)
-varve_queue_test(long_failover_test failover_test CASES test_long LABELS slow)
-varve_queue_test(lease_test lease_test LABELS slow)
+varve_pytest(queues.failover_test failover_test.py CASES "not test_long" TIMEOUT 600)
+varve_pytest(queues.long_failover_test failover_test.py CASES test_long LABELS process slow TIMEOUT 600)
+varve_pytest(queues.lease_test lease_test.py LABELS process slow TIMEOUT 600)

@@ -4,10 +4,11 @@ import os
 import pty
 import re
 import subprocess
-import sys
 
 import pika
-from queue_cluster import await_counts, describe, json_lines, main, open_channel, running, shared, unique, wait_for
+from amqp_cluster import open_channel, shared, unique
+from queue_cluster import await_counts, describe, json_lines, running
+from varve_harness import program, wait_for
 
 
 def queue(*arguments, **options):
@@ -15,7 +16,7 @@ def queue(*arguments, **options):
 
 
 def command(*arguments):
-    return [sys.argv[2], "queue", *arguments, "--server", shared().servers]
+    return [program("VARVE"), "queue", *arguments, "--server", shared().servers]
 
 
 def create(*flags):
@@ -191,7 +192,7 @@ def test_follow_prints_what_a_slow_pipe_sends():
 
 def named():
     """What doctor says about queues."""
-    done = subprocess.run([sys.argv[2], "doctor", "--queue-wait", "200ms", "-o", "jsonl", "-s", shared().servers],
+    done = subprocess.run([program("VARVE"), "doctor", "--queue-wait", "200ms", "-o", "jsonl", "-s", shared().servers],
                           capture_output=True, text=True, timeout=60, check=False)
     return " ".join(found["cause"] for found in json_lines(done.stdout) if found["code"] == "queue_not_drained")
 
@@ -204,7 +205,7 @@ def test_a_dead_letter_that_its_topic_refuses_is_reported_and_kept():
     cause = wait_for(lambda: re.search(f'"{name}" has 1 dead letter that cannot be published: .*', named()), "doctor")
     assert f'value.format of topic "{topic}"' in cause[0] and topic in queue("describe", name)
     leader = describe(shared(), name)["leader_node"]
-    wait_for(lambda: f'varve_queue_refused_dead_letters{{queue="{name}"}} 1' in shared().metrics(leader), "the metric")
+    wait_for(lambda: shared()[leader].metric("varve_queue_refused_dead_letters", queue=name) == 1, "the metric")
     shared().varve("topic", "alter", topic, "--unset", "value.format")
     await_counts(shared(), name, refused_dead_letters=0, dead_letter_refusal="")
     assert name not in named()
@@ -220,7 +221,3 @@ def test_doctor_names_a_queue_that_nobody_drains():
     assert waits not in named() and temporary not in named()
     queue("receive", forgotten)
     assert forgotten not in named()
-
-
-if __name__ == "__main__":
-    main(globals())

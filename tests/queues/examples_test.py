@@ -2,31 +2,30 @@
 
 They run on the default port 5672 and without any configuration, unless another program has that port.
 """
-import atexit
 import contextlib
-import functools
 import os
 import subprocess
 import sys
 
-from queue_cluster import SOURCE, Cluster, Skip, await_counts, main, run, running, wait_for
+import amqp_cluster
+from queue_cluster import await_counts, running
+from varve_harness import SOURCE, Cluster, Skip, once_per_file, program, run, until_file_ends, wait_for
 
 EXAMPLES = SOURCE / "client/examples/amqp-python"
 
 
-@functools.cache
+@once_per_file
 def broker():
     """Returns the cluster, and the URL that examples need, which is none on the default port."""
-    cluster = Cluster(settings={"amqp.address": None}).__enter__()
-    atexit.register(cluster.__exit__, None, None, None)
+    cluster = until_file_ends(Cluster(settings={"amqp.address": None}))
     if cluster.brokers[1].await_ready().get("amqp") == "127.0.0.1:5672":
         os.environ.pop("CELERY_BROKER_URL", None)
         return cluster, []
     cluster.brokers[1].kill()
     cluster.brokers[1].settings["amqp.address"] = cluster.brokers[1].amqp
     cluster.brokers[1].start()
-    os.environ["CELERY_BROKER_URL"] = cluster.url()
-    return cluster, [cluster.url()]
+    os.environ["CELERY_BROKER_URL"] = amqp_cluster.url(cluster[1])
+    return cluster, [amqp_cluster.url(cluster[1])]
 
 
 def example(path, *arguments):
@@ -80,12 +79,8 @@ def test_only_committed_kafka_records_run_as_celery_tasks():
 
 def test_the_cpp_worker_retries_and_dead_letters():
     cluster, _ = broker()
-    assert run([sys.argv[3], cluster.servers, "numbers", "0"]) == "the sum is 0\n"
+    assert run([program("EXAMPLE_QUEUE_WORKER"), cluster.servers, "numbers", "0"]) == "the sum is 0\n"
     cluster.varve("queue", "send", "numbers", "1", "two", "39")
-    assert run([sys.argv[3], cluster.servers, "numbers", "2"]) == "the sum is 40\n"
+    assert run([program("EXAMPLE_QUEUE_WORKER"), cluster.servers, "numbers", "2"]) == "the sum is 40\n"
     await_counts(cluster, "numbers", acknowledged=2, redelivered=2, dead_lettered=1)
     assert cluster.varve("queue", "receive", "numbers.dead", "--wait", "30s") == "two\n"
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -4,13 +4,14 @@ import contextlib
 import itertools
 import signal
 import subprocess
-import sys
 import threading
 import time
 from dataclasses import dataclass, field
 
 import pika
-from queue_cluster import Cluster, await_counts, describe, main, open_channel, running, wait_for
+from amqp_cluster import open_channel
+from queue_cluster import await_counts, describe, running
+from varve_harness import Cluster, program, wait_for
 
 BROKEN = (pika.exceptions.AMQPConnectionError, pika.exceptions.ChannelWrongStateError, OSError)
 
@@ -177,7 +178,7 @@ def check_native_consumer_moves(strike):
     """The consumer is told only of broker 1."""
     with Cluster(3) as cluster:
         cluster.varve("queue", "create", "jobs")
-        command = [sys.argv[2], "queue", "receive", "jobs", "--follow", "--server", cluster.brokers[1].grpc]
+        command = [program("VARVE"), "queue", "receive", "jobs", "--follow", "--server", cluster.brokers[1].grpc]
         output = cluster.directory / "received"
         with output.open("w") as file, running(command, stdout=file, stderr=subprocess.DEVNULL):
             cluster.varve("queue", "send", "jobs", "before")
@@ -202,7 +203,3 @@ def test_long_brokers_stay_away_until_their_deliveries_are_released():
             victim = (leader(cluster, "load") + offset - 1) % 3 + 1
             with load.strike(victim, how):
                 await_counts(cluster, "load", consumers=2)
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -1,26 +1,20 @@
 """varve.v1.QueueService as a program in any language sees it."""
 import base64
 import contextlib
-import functools
 import queue as threads
-import subprocess
-import sys
-import tempfile
 
 import grpc
-from queue_cluster import SOURCE, Cluster, await_counts, main, shared, unique, wait_for
+from amqp_cluster import shared, unique
+from queue_cluster import await_counts
+from varve_harness import Cluster, once_per_file, rpc, wait_for
 
-with tempfile.TemporaryDirectory() as generated:
-    subprocess.run(["protoc", f"-I{SOURCE / 'proto'}", f"--python_out={generated}", "varve/v1/error.proto",
-                    "varve/v1/queue.proto"], check=True)
-    sys.path.insert(0, generated)
-    from varve.v1 import error_pb2, queue_pb2
+error_pb2, queue_pb2 = (rpc.MODULES[name] for name in ("error", "queue"))
 
 METHODS = queue_pb2.DESCRIPTOR.services_by_name["QueueService"].methods_by_name
 Value = queue_pb2.QueueValue
 
 
-@functools.cache
+@once_per_file
 def channel(node):
     return grpc.insecure_channel(shared().brokers[node].grpc, [("grpc.max_receive_message_length", -1)])
 
@@ -276,7 +270,3 @@ def test_calls_need_rights_and_quota_and_a_lease_belongs_to_its_user():
         assert reason_of(as_user("anna", "Send", **large).results[0].error) == "OK"
         with refused("QUOTA_EXCEEDED"):
             as_user("anna", "Send", **large)
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -7,9 +7,10 @@ import socket
 import threading
 
 import pika
-from queue_cluster import Cluster, await_counts, describe, main, open_channel, wait_for
-
-import raw_amqp  # isort: skip
+import raw_amqp
+from amqp_cluster import open_channel
+from queue_cluster import await_counts, describe
+from varve_harness import Cluster, wait_for
 
 LARGER_THAN_SOCKET_BUFFERS = 7 << 20
 
@@ -113,7 +114,3 @@ def test_cut_off_broker_closes_its_consumers_before_their_messages_move_on():
             wait_for(lambda: fresh.basic_get("jobs")[0], "the redelivery")
             assert is_readable(working) and working.expect(pika.spec.Connection.Close).reply_code == 320
             assert slow.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), "the slow client was not reset"
-
-
-if __name__ == "__main__":
-    main(globals())

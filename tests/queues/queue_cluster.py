@@ -1,15 +1,9 @@
-"""What the tests of queues add to the brokers of tests/amqp. Run a script with Debian's Python:
-
-    /usr/bin/python3 tests/queues/NAME_test.py VARVED VARVE QUEUE_WORKER [PART_OF_A_TEST_NAME]
-"""
+"""What the tests of queues add to amqp_cluster.py."""
 import contextlib
 import json
-import pathlib
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "amqp"))
-from amqp_cluster import SOURCE, Cluster, Skip, main, open_channel, run, shared, unique, wait_for  # noqa: E402, F401
+from varve_harness import wait_for
 
 
 def describe(cluster, queue):

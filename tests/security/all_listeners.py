@@ -1,25 +1,13 @@
 """Secured brokers with every listener on, and a client for each listener."""
 import base64
-import pathlib
 import queue
-import subprocess
-import sys
-import tempfile
 
 import grpc
 import pika
+from secure_cluster import SecureCluster, password_of
+from varve_harness import rpc
 
-SOURCE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCE / "tests/amqp"))
-import amqp_cluster  # noqa: E402
-from kafka_cluster import reserved_ports, run  # noqa: E402
-from secure_cluster import SecureCluster, password_of  # noqa: E402
-
-with tempfile.TemporaryDirectory() as generated:
-    subprocess.run(["protoc", f"-I{SOURCE / 'proto'}", f"--python_out={generated}",
-                    *(f"varve/v1/{name}.proto" for name in ("error", "log", "group", "queue"))], check=True)
-    sys.path.insert(0, generated)
-    from varve.v1 import error_pb2, group_pb2, log_pb2, queue_pb2  # noqa: F401
+error_pb2, group_pb2, log_pb2, queue_pb2 = (rpc.MODULES[name] for name in ("error", "group", "log", "queue"))
 
 SERVICES = {name: (module, service) for module in (group_pb2, log_pb2, queue_pb2)
             for name, service in module.DESCRIPTOR.services_by_name.items()}
@@ -54,17 +42,10 @@ class AllListeners(SecureCluster):
     def __init__(self, size=1, settings=None, tls=False):
         super().__init__(size, settings, tls)
         self.channels = {}
-        for broker, port in zip(self.brokers.values(), reserved_ports(size), strict=True):
-            broker.amqp = broker.settings["amqp.address"] = f"127.0.0.1:{port}"
-
-    def admin(self, *arguments, stdin=None):
-        """Runs the command line as the super user."""
-        return run([sys.argv[2], *arguments, "--server", self.servers, "--user", "admin", "--password-file",
-                    self.directory / "password", *(["--tls-ca", self.ca] if self.ca else [])], stdin)
 
     def amqp(self, user, node=1):
         tls = {"ssl_options": pika.SSLOptions(self.tls_context(), "127.0.0.1")} if self.ca else {}
-        return amqp_cluster.connect(self.brokers[node].amqp, user, password_of(user), **tls)
+        return super().amqp(node, credentials=pika.PlainCredentials(user, password_of(user)), **tls)
 
     def method(self, path, user, node, streams):
         """Returns the function that begins the call "Service/Method", and the class of its requests."""

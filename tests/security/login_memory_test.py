@@ -9,12 +9,10 @@ import resource
 import select
 import socket
 import struct
-import sys
 import time
-import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tls"))
-from tls_cluster import HOST, Cluster, main, reserved_ports  # noqa: E402
+from tls_cluster import connect, endpoint, secured_cluster
+from varve_harness import HOST
 
 CONNECTIONS = 200
 KIB = 1024
@@ -126,14 +124,10 @@ CASES = {
 class Probe:
     """A broker, and connections to one of its ports that each send `request` and then wait."""
 
-    def __init__(self, add_cleanup, port, transport, request):
-        self.add_cleanup, self.port, self.request = add_cleanup, port, request
-        cluster = Cluster(add_cleanup, size=1)
-        cluster.secure()
-        (self.broker,) = cluster.brokers
-        self.broker.ports |= dict(zip(("kafka", "amqp"), reserved_ports(2), strict=True))
-        self.broker.settings |= {f"{name}.address": self.broker.address(name) for name in ("kafka", "amqp")}
-        self.broker.settings |= {"shards": 1, "journal.file_bytes": "8MiB"}
+    def __init__(self, make_cluster, cleanup, port, transport, request):
+        self.cleanup, self.port, self.request = cleanup, port, request
+        cluster = secured_cluster(make_cluster, 1, {"shards": 1}, start=False)
+        self.broker = cluster[1]
         if transport == "plaintext":
             self.broker.settings["tls.mode"] = "allowed"
         self.limit = LIMIT + (TLS_BUFFERS if transport == "tls" else 0)
@@ -149,9 +143,9 @@ class Probe:
         return int(re.search(r"RssAnon:\s*(\d+) kB", status)[1]) * KIB
 
     def connect(self):
-        connection = (self.broker.connect(self.port, self.context) if self.context
-                      else socket.create_connection((HOST, self.broker.ports[self.port]), timeout=20))
-        self.add_cleanup(connection.close)
+        connection = (connect(self.broker, self.port, self.context) if self.context
+                      else socket.create_connection(endpoint(self.broker, self.port), timeout=20))
+        self.cleanup.enter_context(connection)
         connection.sendall(self.request)
         return connection
 
@@ -165,24 +159,18 @@ class Probe:
         assert not self.open or time.monotonic() < self.deadline, f"the {self.port} port keeps {len(self.open)} open"
 
 
-class BeforeLogin(unittest.TestCase):
-    def test_a_connection_holds_little_memory_for_a_short_time(self):
-        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-        probes = {}
-        for name, case in CASES.items():
-            probes[name] = Probe(self.addCleanup, *case)
-            for probe in probes.values():
-                probe.sample(0)
-        while waiting := [probe for probe in probes.values() if probe.open]:
-            for probe in waiting:
-                probe.sample(20)
-        for name, probe in probes.items():
-            each = (probe.peak - probe.before) // CONNECTIONS
-            print(f"{name}: {each / KIB:.0f} KiB for each connection", flush=True)
-            with self.subTest(name):
-                self.assertLessEqual(each, probe.limit)
-
-
-if __name__ == "__main__":
-    main()
+def test_a_connection_holds_little_memory_for_a_short_time(make_cluster, cleanup, capsys):
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    probes = {}
+    for name, case in CASES.items():
+        probes[name] = Probe(make_cluster, cleanup, *case)
+        for probe in probes.values():
+            probe.sample(0)
+    while waiting := [probe for probe in probes.values() if probe.open]:
+        for probe in waiting:
+            probe.sample(20)
+    each = {name: (probe.peak - probe.before) // CONNECTIONS for name, probe in probes.items()}
+    with capsys.disabled():
+        print("", *(f"{name}: {size / KIB:.0f} KiB for each connection" for name, size in each.items()), sep="\n")
+    assert [name for name, probe in probes.items() if each[name] > probe.limit] == []

@@ -2,25 +2,28 @@
 
 The test runs in a network namespace of its own, in which the address REMOTE is local.
 """
-import os
-import subprocess
-import sys
+import pika
+import pytest
+from all_listeners import AllListeners
+from secure_cluster import acl, password_of, produce_request, upsertion
+from varve_harness import HOST, isolate_network, run, wait_for
+from varve_harness.management import Management
+from wire_client import error_codes
 
 REMOTE = "192.0.2.1"
-ISOLATE = ["unshare", "--map-root-user", "--net", "sh", "-ec",
-           f'ip link set lo up; ip address add {REMOTE}/32 dev lo; exec "$@"', "-"]
-if "IN_TEST_NAMESPACE" not in os.environ:
-    if subprocess.run([*ISOLATE, "true"], check=False).returncode:
-        print("SKIP: needs a network namespace\n0 passed, 0 failed, 1 skipped")
-        sys.exit(0)
-    os.execvpe(ISOLATE[0], [*ISOLATE, sys.executable, "-B", *sys.argv], {**os.environ, "IN_TEST_NAMESPACE": "1"})
 
-import pika  # noqa: E402
-from all_listeners import AllListeners  # noqa: E402
-from kafka_cluster import main, wait_for  # noqa: E402
-from secure_cluster import acl, password_of, produce_request, upsertion  # noqa: E402
-from varve_harness.management import Management  # noqa: E402
-from wire_client import error_codes  # noqa: E402
+
+@pytest.fixture(scope="module")
+def cluster():
+    isolate_network()
+    run(["ip", "address", "add", f"{REMOTE}/32", "dev", "lo"])
+    cluster = AllListeners(settings={"security.authentication": "optional", "security.allow_anonymous": "true"})
+    for port in "kafka", "amqp", "http":
+        address = cluster[1].settings[f"{port}.address"] = getattr(cluster[1], port).replace(HOST, REMOTE)
+        setattr(cluster[1], port, address)
+    cluster.bootstrap = cluster[1].kafka
+    with cluster:
+        yield cluster
 
 
 def scram(user):
@@ -28,15 +31,15 @@ def scram(user):
             "-X", f"sasl.username={user}", "-X", f"sasl.password={password_of(user)}"]
 
 
-def test_plain_is_refused_before_the_password_is_sent():
+def test_plain_is_refused_before_the_password_is_sent(cluster):
     with cluster.connect() as client:
         response = client.ask("SaslHandshake", 1, mechanism="PLAIN")
         assert (response["error_code"], sorted(response["mechanisms"])) == (33, ["SCRAM-SHA-256", "SCRAM-SHA-512"])
         client.await_close()
-    wait_for(lambda: "SASL PLAIN requires TLS" in broker.log(), "the log to name the cause")
+    wait_for(lambda: "SASL PLAIN requires TLS" in cluster[1].log(), "the log to name the cause")
 
 
-def test_amqp_refuses_a_password():
+def test_amqp_refuses_a_password(cluster):
     try:
         cluster.amqp("admin")
         raise AssertionError("the broker accepted the password")
@@ -44,13 +47,13 @@ def test_amqp_refuses_a_password():
         assert "only over TLS or loopback" in str(error), error
 
 
-def test_a_new_password_is_refused():
+def test_a_new_password_is_refused(cluster):
     with cluster.connect() as client:
         (result,) = client.ask("AlterUserScramCredentials", 0, upsertions=[upsertion("new")])["results"]
     assert result["error_code"] and "only over TLS or loopback" in result["error_message"], result
 
 
-def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls():
+def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls(cluster):
     cluster.admin("topic", "create", "here", "elsewhere", "-p", "1")
     cluster.admin("user", "create", "ann", "--password-stdin", stdin=password_of("ann"))
     with cluster.connect() as anonymous:
@@ -63,23 +66,14 @@ def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls():
     assert cluster.kcat(*scram("ann"), "-C", "-t", "here", "-c", "1") == "v\n"
     assert "elsewhere" in cluster.kcat("-L") and "elsewhere" not in cluster.kcat(*scram("ann"), "-L")
     cluster.kcat(*scram("ann"), "-P", "-t", "here", stdin="denied\n", code=1)
-    assert f"denied user=ann address={REMOTE}" in broker.log()
+    assert f"denied user=ann address={REMOTE}" in cluster[1].log()
 
 
-def test_the_setting_allows_passwords_without_tls():
-    broker.settings["security.allow_plaintext_passwords"] = "true"
-    broker.restart()
+def test_the_setting_allows_passwords_without_tls(cluster):
+    cluster[1].settings["security.allow_plaintext_passwords"] = "true"
+    cluster[1].restart()
     cluster.amqp("admin").close()
     with cluster.connect() as client:
         assert client.try_login("admin", password_of("admin"))["error_code"] == 0
-    api = Management(broker.http, ("admin", password_of("admin")))
+    api = Management(cluster[1].http, ("admin", password_of("admin")))
     api.call("PUT", "users/remote", {"password": "secret", "tags": ""})
-
-
-cluster = AllListeners(settings={"security.authentication": "optional", "security.allow_anonymous": "true"})
-broker = cluster.brokers[1]
-cluster.bootstrap = broker.kafka = broker.settings["kafka.address"] = broker.kafka.replace("127.0.0.1", REMOTE)
-broker.amqp = broker.settings["amqp.address"] = broker.amqp.replace("127.0.0.1", REMOTE)
-broker.http = broker.settings["http.address"] = broker.http.replace("127.0.0.1", REMOTE)
-with cluster:
-    main(globals())

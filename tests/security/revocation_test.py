@@ -2,19 +2,25 @@
 import json
 import ssl
 import subprocess
-import sys
 import time
 
 import grpc
+import pytest
 from all_listeners import AllListeners, reason_of
 from amqp_cluster import Inbox, depth, get, publish, pump, refused
-from kafka_cluster import main, run, wait_for
 from raw_protocol import connect
 from secure_cluster import acl, fetch_request, password_of, produce_request
+from varve_harness import program, run, wait_for
 from wire_client import error_codes
 
 
-def await_everywhere():
+@pytest.fixture(scope="module")
+def cluster():
+    with AllListeners(3, tls=True) as cluster:
+        yield cluster
+
+
+def await_everywhere(cluster):
     """A broker answers a change only after it has applied that one and all earlier ones."""
     for node in cluster.brokers:
         with cluster.connect("admin", node) as admin:
@@ -22,19 +28,19 @@ def await_everywhere():
             assert not error_codes(admin.ask("CreateAcls", 3, creations=[marker]))
 
 
-def await_log(text):
+def await_log(cluster, text):
     wait_for(lambda: any(text in broker.log() for broker in cluster.brokers.values()), f"'{text}' in a log")
 
 
-def create_user(user, *rights):
+def create_user(cluster, user, *rights):
     """Each right is the further arguments of `varve acl allow`."""
     cluster.add_user(user, ("Describe", "transactional_id", "unused"))
     for right in rights:
         cluster.admin("acl", "allow", user, *right.split())
-    await_everywhere()
+    await_everywhere(cluster)
 
 
-def partitions_by_leader(topic):
+def partitions_by_leader(cluster, topic):
     """Creates a topic of which each broker leads one partition."""
     cluster.create_topics(topic, partitions=3)
 
@@ -46,7 +52,7 @@ def partitions_by_leader(topic):
     return wait_for(spread, "a leader on each broker")
 
 
-def coordinator_of(group):
+def coordinator_of(cluster, group):
     def find():
         with cluster.connect("admin") as admin:
             found = admin.ask("FindCoordinator", 3, key=group)
@@ -58,11 +64,12 @@ def coordinator_of(group):
     return wait_for(find, "a coordinator")
 
 
-def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker():
-    led = partitions_by_leader("lost")
+def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(cluster):
+    led = partitions_by_leader(cluster, "lost")
     cluster.create_topics("kept")
     cluster.admin("queue", "create", "lost", "kept")
-    create_user("ann", *(f"--topic {name} --queue {name} --group {name} --read --write" for name in ("lost", "kept")))
+    create_user(cluster, "ann", *(f"--topic {name} --queue {name} --group {name} --read --write"
+                                  for name in ("lost", "kept")))
     opened = {"lost": [], "kept": []}
     for name, clients in opened.items():
         for node in cluster.brokers:
@@ -82,7 +89,8 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker():
         for node, partition in led.items()]
     for reader in readers:
         reader.next_with("opened")
-    member = cluster.stream("GroupService/Session", "ann", coordinator_of("lost"), group="lost", member="m", session=1,
+    member = cluster.stream("GroupService/Session", "ann", coordinator_of(cluster, "lost"), group="lost",
+                            member="m", session=1,
                             subscription={"topics": ["kept"]})
     member.next_with("assignment")
 
@@ -113,9 +121,9 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker():
             connection.close()
 
 
-def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed():
-    node = next(node for node, partition in partitions_by_leader("news").items() if partition == 0)
-    create_user("eve", "--topic news --read")
+def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed(cluster):
+    node = next(node for node, partition in partitions_by_leader(cluster, "news").items() if partition == 0)
+    create_user(cluster, "eve", "--topic news --read")
     with cluster.connect("eve", node) as eve, cluster.connect("admin", node) as admin:
         eve.send("Fetch", 12, **fetch_request("news", min_bytes=1, max_wait_ms=50_000))
         wait_for(lambda: not error_codes(admin.ask("Fetch", 12, **fetch_request("news"))), "the leader")
@@ -128,25 +136,25 @@ def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed():
         eve.await_close()
 
 
-def test_a_producer_of_the_library_reports_the_lost_right():
+def test_a_producer_of_the_library_reports_the_lost_right(cluster):
     cluster.create_topics("diary")
-    create_user("pam", "--topic diary --write")
+    create_user(cluster, "pam", "--topic diary --write")
     login = {"VARVE_USER": "pam", "VARVE_PASSWORD": password_of("pam"), "VARVE_TLS_CA": str(cluster.ca),
              "AWS_EC2_METADATA_DISABLED": "true"}
-    with subprocess.Popen([sys.argv[2], "produce", "diary", "--server", cluster.servers], env=login, text=True,
+    with subprocess.Popen([program("VARVE"), "produce", "diary", "--server", cluster.servers], env=login, text=True,
                           stdin=subprocess.PIPE, stderr=subprocess.PIPE) as producer:
         print("before", file=producer.stdin, flush=True)
         wait_for(lambda: cluster.admin("consume", "diary", "-e") == "before\n", "the first record")
         cluster.admin("acl", "delete", "pam", "--topic", "diary")
-        await_log("denied user=pam")
+        await_log(cluster, "denied user=pam")
         errors = producer.communicate("after\n", timeout=60)[1]
     assert producer.returncode == 8 and "lacks the right" in errors, errors
     assert cluster.admin("consume", "diary", "-e") == "before\n"
 
 
-def test_a_queue_reads_a_topic_only_while_its_creator_may():
+def test_a_queue_reads_a_topic_only_while_its_creator_may(cluster):
     cluster.create_topics("feed")
-    create_user("fay", "--topic feed --read", "--queue fays --create --read")
+    create_user(cluster, "fay", "--topic feed --read", "--queue fays --create --read")
     with cluster.amqp("fay") as fay, cluster.amqp("admin", 2) as admin:
         fay.channel().queue_declare("fays", arguments={"x-varve-topic": "feed"})
         (witness := admin.channel()).queue_declare("admins", arguments={"x-varve-topic": "feed"})
@@ -155,18 +163,18 @@ def test_a_queue_reads_a_topic_only_while_its_creator_may():
         cluster.admin("produce", "feed", "first")
         assert get(reader, "fays")[2] == get(witness, "admins")[2] == b"first"
         cluster.admin("acl", "delete", "fay", "--topic", "feed")
-        await_everywhere()
+        await_everywhere(cluster)
         cluster.admin("produce", "feed", "second")
-        await_log("has stopped copying")
+        await_log(cluster, "has stopped copying")
         assert get(witness, "admins")[2] == b"second"
         assert depth(reader, "fays") == 0
         cluster.admin("acl", "allow", "fay", "--topic", "feed", "--read")
         assert get(reader, "fays")[2] == b"second"
 
 
-def test_bindings_and_dead_lettering_outlive_their_creator_and_cross_brokers_over_tls():
+def test_bindings_and_dead_lettering_outlive_their_creator_and_cross_brokers_over_tls(cluster):
     cluster.create_topics("archive")
-    create_user("bea", "--topic archive --write", "--exchange beas --queue short --create --read --write")
+    create_user(cluster, "bea", "--topic archive --write", "--exchange beas --queue short --create --read --write")
     with cluster.amqp("bea") as bea:
         channel = bea.channel()
         channel.exchange_declare("beas", "fanout")
@@ -182,11 +190,11 @@ def test_bindings_and_dead_lettering_outlive_their_creator_and_cross_brokers_ove
     assert not any("peer port refused" in broker.log() for broker in cluster.brokers.values())
 
 
-def test_peek_counts_against_the_byte_quota():
+def test_peek_counts_against_the_byte_quota(cluster):
     cluster.admin("queue", "create", "large")
     cluster.call("QueueService/Send", "admin", 1, queue="large", messages=[{"body": bytes(100_000)}])
     cluster.admin("quota", "set", "pia", "--consume-rate", "1KiB")
-    create_user("pia", "--queue large --read")
+    create_user(cluster, "pia", "--queue large --read")
     assert len(cluster.call("QueueService/Peek", "pia", 1, queue="large", max_messages=1).deliveries) == 1
     try:
         cluster.call("QueueService/Peek", "pia", 1, queue="large", max_messages=1)
@@ -196,15 +204,16 @@ def test_peek_counts_against_the_byte_quota():
 
 
 class NativeMember:
-    def __init__(self, user, group, pattern):
+    def __init__(self, cluster, user, group, pattern):
+        self.cluster = cluster
         self.user, self.group, self.epoch, self.topics = user, group, 0, []
         self.fields = {"member": user, "session": 1, "subscription": {"pattern": pattern}}
 
     def beat(self, node):
         """Returns the number of its partitions by topic."""
         held = [{"topic": topic.topic, "partitions": topic.partitions} for topic in self.topics]
-        reply = cluster.call("GroupService/Heartbeat", self.user, node, group=self.group, epoch=self.epoch,
-                             held={"topics": held}, **self.fields)
+        reply = self.cluster.call("GroupService/Heartbeat", self.user, node, group=self.group, epoch=self.epoch,
+                                  held={"topics": held}, **self.fields)
         self.epoch = reply.epoch
         if reply.HasField("assignment"):
             self.topics = reply.assignment.topics
@@ -212,12 +221,13 @@ class NativeMember:
 
 
 class KafkaMember:
-    def __init__(self, user, group, pattern):
+    def __init__(self, cluster, user, group, pattern):
+        self.cluster = cluster
         self.user, self.group, self.epoch, self.topics = user, group, 0, []
         self.fields = {"member_id": user, "rebalance_timeout_ms": 60_000, "subscribed_topic_regex": pattern}
 
     def beat(self, node):
-        with cluster.connect(self.user, node) as client:
+        with self.cluster.connect(self.user, node) as client:
             reply = client.ask("ConsumerGroupHeartbeat", 1, group_id=self.group, member_epoch=self.epoch,
                                topic_partitions=self.topics, **self.fields)
             names = {topic["topic_id"]: topic["name"] for topic in client.ask("Metadata", 12)["topics"]}
@@ -228,25 +238,25 @@ class KafkaMember:
         return {names[topic["topic_id"]]: len(topic["partitions"]) for topic in self.topics}
 
 
-def check_pattern_assignment(kind, group):
+def check_pattern_assignment(cluster, kind, group):
     shown, secret = f"{group}-open", f"{group}-secret"
     cluster.create_topics(shown, secret, partitions=2)
-    first, second = (kind(f"{group}{number}", group, f"{group}-.*") for number in (1, 2))
-    create_user(first.user, f"--group {group} --topic {shown} --read")
-    create_user(second.user, f"--group {group} --topic {secret} --read")
-    node = coordinator_of(group)
+    first, second = (kind(cluster, f"{group}{number}", group, f"{group}-.*") for number in (1, 2))
+    create_user(cluster, first.user, f"--group {group} --topic {shown} --read")
+    create_user(cluster, second.user, f"--group {group} --topic {secret} --read")
+    node = coordinator_of(cluster, group)
     wait_for(lambda: (first.beat(node), second.beat(node)) == ({shown: 2}, {secret: 2}), "each to get what it may see")
     cluster.create_topics(later := f"{group}-later")
     cluster.admin("acl", "allow", second.user, "--topic", later, "--read")
     wait_for(lambda: (first.beat(node), second.beat(node)) == ({shown: 2}, {secret: 2, later: 1}), "the allowed topic")
 
 
-def test_a_pattern_assigns_a_member_only_topics_that_it_may_see():
-    check_pattern_assignment(NativeMember, "native")
-    check_pattern_assignment(KafkaMember, "modern")
+def test_a_pattern_assigns_a_member_only_topics_that_it_may_see(cluster):
+    check_pattern_assignment(cluster, NativeMember, "native")
+    check_pattern_assignment(cluster, KafkaMember, "modern")
 
 
-def test_the_kafka_and_amqp_ports_speak_both_versions_and_reload_the_certificate():
+def test_the_kafka_and_amqp_ports_speak_both_versions_and_reload_the_certificate(cluster):
     broker = cluster.brokers[1]
 
     def handshakes():
@@ -262,19 +272,15 @@ def test_the_kafka_and_amqp_ports_speak_both_versions_and_reload_the_certificate
         assert kafka.ask("Metadata", 12)["brokers"] and amqp.channel().is_open
 
 
-def test_no_secret_appears_in_a_log_a_metric_or_the_configuration():
-    create_user("sam")
+def test_no_secret_appears_in_a_log_a_metric_or_the_configuration(cluster):
+    create_user(cluster, "sam")
     with cluster.connect() as client:
         texts = [client.try_login("sam", password_of("somebody"))["error_message"]]
     for broker in cluster.brokers.values():
         flags = [f"--{key}={value}" for key, value in broker.settings.items()]
-        texts += [broker.log(), run([sys.argv[1], *flags, "--print-config"]),
+        texts += [broker.log(), run([program("VARVED"), *flags, "--print-config"]),
                   run(["curl", "-fsS", "--noproxy", "*", "--cacert", cluster.ca, "-u", f"admin:{password_of('admin')}",
                        f"https://{broker.http}/metrics"])]
     assert "login failed user=sam" in texts[1] and "admin_password_file" in texts[2] and "varve_" in texts[3]
     key = cluster.brokers[1].settings["tls.key"].read_text().splitlines()[1]
     assert not [text for text in texts if password_of("") in text or key in text]
-
-
-with AllListeners(3, tls=True) as cluster:
-    main(globals())

@@ -38,7 +38,5 @@ if(VARVE_GRPC)
     FOLDERS listeners/grpc listeners/peer process
     DEPS varve_server_process varve_sim_cluster)
   varve_test(forward_test FOLDERS listeners/forward DEPS varve_server_forward varve_common_sim)
-  varve_script_test(varved_process_test LABELS process COMMAND python3
-    ${CMAKE_CURRENT_SOURCE_DIR}/process/varved_process_test.py $<TARGET_FILE:varved>
-    ${CMAKE_BINARY_DIR}/tmp/varved_process)
+  varve_pytest(varved_process_test process/varved_process_test.py)
 endif()

@@ -2,7 +2,6 @@ varve_test(storage_test
   FOLDERS disk state_store format journal segment log recovery directory tools golden
   DEPS varve_storage_test_support varve_inspect varve_state_store nlohmann_json::nlohmann_json
   DEFINES VARVE_GOLDEN_DIRECTORY="${CMAKE_CURRENT_SOURCE_DIR}/golden"
-    VARVE_RECOVERY_PAGE="${CMAKE_SOURCE_DIR}/docs/internals/recovery.md"
   ALONE state_store/state_store_rocksdb_test.cc)
 
 if(VARVE_PLANTED_DEFECTS AND NOT VARVE_SANITIZE)
@@ -12,7 +11,5 @@ if(VARVE_PLANTED_DEFECTS AND NOT VARVE_SANITIZE)
   add_executable(power_cut_writer power_cut/power_cut_writer.cc)
   varve_cold_target(power_cut_writer)
   target_link_libraries(power_cut_writer PRIVATE varve_storage_test_support)
-  varve_script_test(power_cut_test LABELS process TIMEOUT 900 COMMAND python3 -B
-    ${CMAKE_CURRENT_SOURCE_DIR}/power_cut/power_cut_test.py $<TARGET_FILE:power_cut_writer>
-    ${CMAKE_BINARY_DIR}/tmp/power_cut)
+  varve_pytest(power_cut_test power_cut/power_cut_test.py PROGRAMS power_cut_writer TIMEOUT 900)
 endif()

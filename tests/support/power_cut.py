@@ -1,4 +1,4 @@
-"""Power cuts for tests that are programs: an ext4 image on a loop device, cloned as the device has it.
+"""Power cuts: an ext4 image on a loop device, cloned as the device has it.
 
 What the kernel still held in memory is lost in the clone, as in a power cut. Needs root.
 """
@@ -9,9 +9,10 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from pathlib import Path
+
+from varve_harness import Skip, isolate_mounts
 
 
 def run(*command):
@@ -26,18 +27,10 @@ def must(*command):
 
 
 def prepare(directory):
-    """Empties `directory`. Ends the program as skipped when this machine lacks something; begins it again in a mount
-    namespace of its own, so that nothing is left mounted."""
-    within = os.environ.pop("VARVE_IN_NAMESPACE", None)
-    if os.geteuid() == 0 and not within and run("unshare", "--mount", "true").returncode == 0:
-        os.environ["VARVE_IN_NAMESPACE"] = "1"
-        os.execvp("unshare", ["unshare", "--mount", sys.executable, "-B", *sys.argv])
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir(parents=True)
-    lacks = missing(directory)
-    if lacks:
-        print(f"SKIP: {lacks}")
-        sys.exit(77)
+    """Skips the test if this machine lacks something."""
+    isolate_mounts()
+    if lacks := missing(directory):
+        raise Skip(lacks)
 
 
 def missing(directory):

@@ -1,10 +1,7 @@
 """A data directory of feature level 10 remembers which group offsets a mirror has copied.
 
 The sample has the directories of a mirror and of its source, as brokers of 0.4.0, before its release, left them.
-The mirror is paused until it has the source's new address. Never write the sample again with a newer broker. It was
-written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_10_mirror_test.py
+The mirror is paused until it has the source's new address. Never write the sample again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -57,7 +54,3 @@ def test_the_mirror_moves_back_only_the_offset_that_it_copied(make_cluster):
     wait_for(lambda: committed(copy)[0] == 1, "the copied offset to move back")
     wait_for(lambda: 'group "own"' in copy.cli.attempt("mirror", "describe", "old").stdout, "the problem", pause=0.3)
     assert committed(copy) == [1, 3]
-
-
-if __name__ == "__main__":
-    write_sample()

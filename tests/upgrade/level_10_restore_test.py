@@ -1,9 +1,7 @@
 """What restores and promotions store at feature level 10 stays readable, in a data directory and in a backup.
 
 The sample is what a broker of 0.4.0, before its release, left when it was killed after `write_sample`.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_10_restore_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -61,7 +59,3 @@ def test_gaps_and_the_earlier_generation_are_still_known(make_cluster, tmp_path,
         assert [each["lag_records"] for each in cluster.cli.json("group", "lag", topic)] == [1]
     others = cluster.cli.json("backup", "list")["other_generations"]
     assert [each["ancestor"] for each in others] == [True] * (2 if restored else 1)
-
-
-if __name__ == "__main__":
-    write_sample()

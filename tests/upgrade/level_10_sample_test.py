@@ -1,9 +1,7 @@
 """The fields of feature level 10 stay readable.
 
 The sample is what four brokers of 0.4.0, before its release, left when they were killed after `write_sample`.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_10_sample_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import shutil
@@ -65,7 +63,3 @@ def test_a_paused_move_maintenance_and_a_retired_directory_are_still_known(make_
     (cluster.directory / "retired3").rename(cluster[3].data_dir)
     cluster[3].launch()
     assert cluster[3].await_exit() == 11 and "retired this data directory" in cluster[3].log()
-
-
-if __name__ == "__main__":
-    write_sample()

@@ -1,9 +1,7 @@
 """Waiting dead letters and the group settings of feature level 10 stay readable, in a data directory and in a backup.
 
 The sample is what a broker of 0.4.0, before its release, left when it was killed after `write_sample`.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_10_share_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -70,7 +68,3 @@ def test_waiting_dead_letters_are_written(make_cluster, tmp_path, restored):
     assert [[each.value, *(header.value for header in each.headers[4:])] for each in letters] == [
         [b"rejected", b"1", b"Offset rejected by client."],
         [b"exhausted", b"2", b"Offset delivery count exceeded the threshold."]]
-
-
-if __name__ == "__main__":
-    write_sample()

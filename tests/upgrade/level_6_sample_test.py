@@ -1,9 +1,7 @@
 """The data directory of feature level 6 stays readable.
 
 The sample is what the only survivor of three brokers left when it was killed after `write_sample`.
-The broker was of commit 20a1ca2e. Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_6_sample_test.py
+The broker was of commit 20a1ca2e. Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -263,7 +261,3 @@ def test_the_letter_of_a_deleted_queue_is_delivered_or_counted(sample, channel):
     channel.queue_declare("missing", durable=True)
     wait_for(lambda: ready(channel, "missing") or dropped(), "the letter to be delivered or counted")
     assert (channel.basic_get("missing", auto_ack=True)[2], dropped()) in ((b"orphan", 0), (None, 1))
-
-
-if __name__ == "__main__":
-    write_sample()

@@ -1,9 +1,7 @@
 """The data directory of feature level 7 stays readable.
 
 The sample is what one broker left when it was killed after `write_sample`.
-The broker was of commit 202c88a2. Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_7_sample_test.py
+The broker was of commit 202c88a2. Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -133,7 +131,3 @@ def test_the_exchanges_keep_their_types(channel):
 
 def test_a_quorum_queue_keeps_its_priorities(channel):
     assert drain(channel, "ranked") == [b"high", b"normal"]
-
-
-if __name__ == "__main__":
-    write_sample()

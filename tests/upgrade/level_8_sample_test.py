@@ -1,9 +1,7 @@
 """The data directory and the object store of feature level 8 stay readable.
 
 The sample is what one broker left when it was killed after `write_sample`.
-The broker was of commit 7b321c38. Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_8_sample_test.py
+The broker was of commit 7b321c38. Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -85,7 +83,3 @@ def test_the_backup_continues_in_the_same_store_without_adopting_it(sample: Clus
     listing = sample.cli.json("backup", "list")
     assert not listing["failure"] and not listing["other_branches"]
     sample.varve("backup", "verify")
-
-
-if __name__ == "__main__":
-    write_sample()

@@ -1,9 +1,7 @@
 """The topic defaults of feature level 9 stay readable, in a data directory and in a backup.
 
 The sample is what a broker of 0.3.0, before its release, left when it was killed after `write_sample`.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_9_defaults_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -47,7 +45,3 @@ def test_a_topic_still_inherits_what_it_does_not_set(make_cluster, tmp_path, res
     described = cluster.varve("topic", "describe", "orders")
     assert "compact (cluster default)" in described and "zstd (cluster default)" in described
     assert "604800000" not in described
-
-
-if __name__ == "__main__":
-    write_sample()

@@ -2,9 +2,7 @@
 
 The sample is what a broker of 0.3.0, before its release, left when it was killed after `write_sample`.
 Its mirror is paused, and the test never resumes it, so the source's old address is not contacted.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_9_mirror_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -70,7 +68,3 @@ def test_a_mirror_keeps_its_topics_and_can_be_promoted(make_cluster, tmp_path, r
     cluster.varve("mirror", "promote", "old", "--force")
     offset = cluster.api.produce("orders", ["own"]).base_offset
     assert offset > 2**38 if restored else offset == 6, "a restored mirror leaves its gap after the promotion"
-
-
-if __name__ == "__main__":
-    write_sample()

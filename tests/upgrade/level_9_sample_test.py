@@ -1,9 +1,7 @@
 """The data directory and the object store of feature level 9 stay readable.
 
 The sample is what one broker left when it was killed after `write_sample`.
-The broker was of commit 78aa67a0. Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_9_sample_test.py
+The broker was of commit 78aa67a0. Never write it again with a newer broker.
 
 The sample of users and their rights comes from `write_access_sample`, with a broker of 0.3.0 before its release.
 """
@@ -133,7 +131,3 @@ def test_the_manifest_knows_the_offsets_of_a_lost_last_pack(sample, tmp_path):
     report = sample.cli.json("topic", "restore", "orders", "--as", "copy", "--accept-loss", code=8)
     assert any(loss.startswith("orders/0: offsets 2 to 2 are lost") for loss in report["losses"])
     assert values(sample, "copy") == ["shared", "original"]
-
-
-if __name__ == "__main__":
-    write_access_sample() if SAMPLE.exists() else write_sample()

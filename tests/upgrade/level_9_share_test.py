@@ -1,9 +1,7 @@
 """A share group and group settings of feature level 9 stay readable, in a data directory and in a backup.
 
 The sample is what a broker of 0.3.0, before its release, left when it was killed after `write_sample`.
-Never write it again with a newer broker. It was written with:
-
-    VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_9_share_test.py
+Never write it again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -127,7 +125,3 @@ def test_a_topic_restore_names_a_group_that_has_changed_its_type(make_cluster, t
     restored = cluster.cli.json("topic", "restore", "jobs")
     assert restored["groups"] == 1
     assert any('group "ahead" was a share group' in warning for warning in restored["warnings"])
-
-
-if __name__ == "__main__":
-    write_sample()

@@ -1,6 +1,6 @@
 """Three brokers of each release are upgraded one at a time under load. One is rolled back, and some are killed.
 
-The test builds each release from the git history, in VARVE_RELEASE_BUILDS. Variables such as
+The test builds each release from the git history, in build/ci/releases. Variables such as
 VARVE_OLD_BUILD_0_2_0 (for 0.0.1 also VARVE_OLD_BUILD) name existing build directories instead.
 """
 import contextlib
@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 from protocol_loads import AmqpLoad, KafkaLoad
 from recorded_load import RecordedLoad, figures, judge
-from varve_harness import SOURCE, CommandLine, Refused, program, rpc, run, wait_for
+from varve_harness import BUILD, SOURCE, CommandLine, Refused, program, rpc, run, wait_for
 
 
 class Release(NamedTuple):
@@ -36,7 +36,7 @@ def build_of(release):
     given = os.environ.get("VARVE_OLD_BUILD_" + release.version.replace(".", "_"))
     if given := given or (release == RELEASES[0] and os.environ.get("VARVE_OLD_BUILD")):
         return pathlib.Path(given)
-    source = pathlib.Path(os.environ["VARVE_RELEASE_BUILDS"], release.commit)
+    source = BUILD / "releases" / release.commit
     archive = subprocess.run(["git", "-C", SOURCE, "archive", release.commit], stdout=subprocess.PIPE, check=False)
     if archive.returncode:
         pytest.skip(f"needs commit {release.commit}; run git fetch --unshallow")
@@ -99,8 +99,7 @@ class Upgrade:
             old_cli.run("topic", "create", topic, "--partitions", PARTITIONS)
             self.await_leaders(topic)
             self.recorded.append(RecordedLoad(
-                program("VARVE_RECORDER"), cluster.servers, f"{cluster.directory}/{topic}.jsonl", topic, PARTITIONS,
-                [*options, "--readers", "1", "--rate", "50"]))
+                cluster, topic, topic, PARTITIONS, [*options, "--readers", "1", "--rate", "50"]))
             cleanup.callback(self.recorded[-1].kill)
         self.group = GroupLoad(old_cli.program, cluster, "plain")
         if release.has_kafka_and_amqp:
@@ -198,14 +197,13 @@ class Upgrade:
         self.resume(node, self.new)
 
     def check_clients(self):
-        checker = program("VARVE_CHECKER")
         for load in self.protocol_loads:
             load.finish()
         for load in self.recorded:
             load.finish()
             assert not load.told["problems"], load.told
-            judge(checker, load.path)
-        plain, payments = (figures(checker, load.path) for load in self.recorded)
+            judge(load.path)
+        plain, payments = (figures(load.path) for load in self.recorded)
         assert plain["final_read"] and plain["acknowledged"] and not plain["failed"], plain
         assert not self.recorded[0].told["unknown"], self.recorded[0].told
         # The load aborts one transaction in eight without waiting for its records, so those count as failed or

@@ -3,20 +3,19 @@
 Each file in golden/ is what a broker left when it was killed after `write_sample`. Commit 764c297a wrote level 4,
 and 63c73600 level 5. Never write one again with a newer broker. To add the sample of a new level:
 
-    samples_test.py VARVED VARVE --write LEVEL
+    write_sample.py samples_test write_sample LEVEL
 """
 import json
 import pathlib
-import sys
 import tarfile
 
+from all_listeners import AllListeners
+from amqp_cluster import drain, get, publish, refused
+from secure_cluster import password_of, produce_request
+from varve_harness import program, run, wait_for
+from wire_client import error_codes
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "security"))
-from all_listeners import AllListeners  # noqa: E402
-from amqp_cluster import drain, get, publish, refused  # noqa: E402
-from kafka_cluster import main, run, wait_for  # noqa: E402
-from secure_cluster import password_of, produce_request  # noqa: E402
-from wire_client import error_codes  # noqa: E402
 
 LARGE_RECORDS = [letter * 100_000 for letter in "abcdef"]
 
@@ -100,8 +99,8 @@ def check_security(cluster):
         assert cluster.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", f"sasl.mechanism={mechanism}", "-X",
                             "sasl.username=ann", "-X", f"sasl.password={password}",
                             "-C", "-t", "log-events", "-c", "1") == "before\n"
-    run(["env", f"VARVE_PASSWORD={password_of('ann')}", sys.argv[2], "consume", "log-secret", "-e", "--user", "ann",
-         "--server", cluster.servers], code=5)
+    run(["env", f"VARVE_PASSWORD={password_of('ann')}", program("VARVE"), "consume", "log-secret", "-e",
+         "--user", "ann", "--server", cluster.servers], code=5)
     with cluster.amqp("ann") as ann, refused(403):
         ann.channel().basic_get("dead")
 
@@ -162,9 +161,3 @@ def test_the_sample_of_level_5_opens_whole():
         check_security(cluster)
         check_queues(admin.channel())
         check_level_5(cluster)
-
-
-if sys.argv[3:4] == ["--write"]:
-    write_sample(int(sys.argv[4]))
-else:
-    main(globals())

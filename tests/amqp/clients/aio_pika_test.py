@@ -1,19 +1,19 @@
-"""The tutorials' patterns, confirms and returns with aio-pika. with_current_python.py runs it."""
+"""The tutorials' patterns, confirms and returns with aio-pika."""
 import asyncio
-import functools
 
 import aio_pika
 from aio_pika import ExchangeType, Message
 from aio_pika.patterns import RPC
-from amqp_cluster import main, shared, unique
+from amqp_cluster import shared, unique, url
 
 
 def with_channels(test):
     """Runs the coroutine with channels to two brokers."""
     async def run():
-        async with await aio_pika.connect(shared().url(1)) as first, await aio_pika.connect(shared().url(2)) as second:
+        async with await aio_pika.connect(url(shared()[1])) as first, \
+                await aio_pika.connect(url(shared()[2])) as second:
             await asyncio.wait_for(test(await first.channel(on_return_raises=True), await second.channel()), 60)
-    return functools.wraps(test)(lambda: asyncio.run(run()))
+    return lambda: asyncio.run(run())
 
 
 async def take(queue, count):
@@ -67,7 +67,3 @@ async def test_a_return_is_matched_to_its_publish(sender, _):
         *(sender.default_exchange.publish(Message(b"x"), key) for key in (queue.name, "nowhere", queue.name)),
         return_exceptions=True)
     assert [isinstance(outcome, aio_pika.exceptions.DeliveryError) for outcome in outcomes] == [False, True, False]
-
-
-if __name__ == "__main__":
-    main(globals())

@@ -9,30 +9,21 @@ import urllib.request
 import pytest
 import references
 import registry_clients
-from varve_harness import Skip, reserved_address, run, wait_for
+from varve_harness import reserved_address, run, wait_for
 from varve_harness.management import Management, unexpected_answers
 
 HERE = pathlib.Path(__file__).resolve().parent
 
 
-@contextlib.contextmanager
-def skipping():
-    try:
-        yield
-    except Skip as reason:
-        pytest.skip(str(reason))
-
-
 @pytest.fixture(scope="module")
 def rabbitmq(tmp_path_factory):
     address = reserved_address()
-    with skipping(), references.rabbitmq(tmp_path_factory.mktemp("rabbitmq"), management=address):
+    with references.rabbitmq(tmp_path_factory.mktemp("rabbitmq"), management=address):
         yield Management(address)
 
 
 def test_flower_shows_queue_lengths(cluster):
-    with skipping():
-        python = registry_clients.python(HERE / "flower/requirements.txt")
+    python = registry_clients.python(HERE / "flower/requirements.txt")
     cluster.varve("vhost", "create", "tasks")
     broker, address = f"amqp://guest:guest@{cluster[1].amqp}/tasks", reserved_address()
     run([python, "-c", f"import celery; app = celery.Celery(broker='{broker}', broker_transport_options="
@@ -55,8 +46,7 @@ def test_flower_shows_queue_lengths(cluster):
 
 
 def test_rabbitmqadmin_manages_a_broker(make_cluster, tmp_path):
-    with skipping():
-        [script] = references.rabbitmq_prefix().glob("lib/rabbitmq/plugins/rabbitmq_management-*/priv/www/cli/*admin")
+    [script] = references.rabbitmq_prefix().glob("lib/rabbitmq/plugins/rabbitmq_management-*/priv/www/cli/*admin")
     broker = make_cluster(1, login=True)[1]
     host, port = broker.http.rsplit(":", 1)
 

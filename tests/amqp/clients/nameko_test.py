@@ -1,26 +1,25 @@
-"""nameko services that call each other through different brokers. with_current_python.py runs it."""
-import atexit
+"""nameko services that call each other through different brokers."""
 import pathlib
 import subprocess
 import sys
 
-from amqp_cluster import main, shared, wait_for
+from amqp_cluster import shared, url
 from nameko.exceptions import UnknownService
 from nameko.standalone.rpc import ClusterRpcProxy
+from varve_harness import wait_for
 
 
 def start_service(name: str, node: int) -> None:
-    service = subprocess.Popen(
-        [sys.executable, "-B", "-Wignore", "-m", "nameko", "run", "--broker", shared().url(node),
+    shared().spawn(
+        [sys.executable, "-B", "-Wignore", "-m", "nameko", "run", "--broker", url(shared()[node]),
          f"nameko_services:{name}"], cwd=pathlib.Path(__file__).parent, stderr=subprocess.DEVNULL)
-    atexit.register(lambda: (service.kill(), service.wait()))
 
 
 def test_nested_calls_return_while_more_requests_wait_than_the_prefetch_allows() -> None:
     """A service reads its requests and its replies on one channel, with a prefetch of 10 for each."""
     for node, name in enumerate(("Orders", "Prices", "Taxes"), 1):
         start_service(name, node)
-    with ClusterRpcProxy({"AMQP_URI": shared().url(2)}, timeout=60) as services:
+    with ClusterRpcProxy({"AMQP_URI": url(shared()[2])}, timeout=60) as services:
         def serves(method, expected: int) -> bool:
             try:
                 return method(1) == expected
@@ -31,7 +30,3 @@ def test_nested_calls_return_while_more_requests_wait_than_the_prefetch_allows()
                  and serves(services.orders.total, 24), "the services to start", seconds=120)
         calls = [services.orders.total.call_async(count) for count in range(200)]
         assert [call.result() for call in calls] == [12 * (count + 1) for count in range(200)]
-
-
-if __name__ == "__main__":
-    main(globals())

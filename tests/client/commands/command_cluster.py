@@ -1,44 +1,30 @@
-"""One real broker, and ways to run the command line against it: with pipes, or on a terminal.
-
-    /usr/bin/python3 tests/client/commands/NAME_test.py VARVED VARVE - [PART_OF_A_TEST_NAME]
-"""
-import atexit
+"""One real broker, and ways to run the command line against it: with pipes, or on a terminal."""
 import contextlib
 import fcntl
-import functools
 import json
 import os
-import pathlib
 import select
 import struct
 import subprocess
-import sys
 import termios
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "amqp"))
-from amqp_cluster import Cluster, kafka_cluster, wait_for  # noqa: E402
-
-main = kafka_cluster.main
-VARVE = pathlib.Path(sys.argv[2]).absolute()
+from varve_harness import Cluster, once_per_file, program, until_file_ends, wait_for
 
 
-@functools.cache
+@once_per_file
 def cluster():
-    shared = Cluster().__enter__()
-    atexit.register(shared.__exit__, None, None, None)
-    return shared
+    return until_file_ends(Cluster())
 
 
 def environment():
-    return {"PATH": f"{VARVE.parent}:/usr/bin:/bin", "HOME": str(cluster().directory), "TERM": "xterm",
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "LANG": "C.UTF-8", "VARVE_SERVER": cluster().servers}
+    return {"PATH": f"{os.path.dirname(program('VARVE'))}:/usr/bin:/bin", "HOME": str(cluster().directory),
+            "TERM": "xterm", "AWS_EC2_METADATA_DISABLED": "true", "LANG": "C.UTF-8", "VARVE_SERVER": cluster().servers}
 
 
 def varve(*arguments, stdin=b"", code=0):
     """Returns the finished process, whose `out` and `err` are text."""
-    done = subprocess.run([VARVE, *arguments], input=stdin, capture_output=True, env=environment(), timeout=60,
-                          check=False)
+    done = subprocess.run([program("VARVE"), *arguments], input=stdin, capture_output=True, env=environment(),
+                          timeout=60, check=False)
     done.out, done.err = done.stdout.decode(errors="replace"), done.stderr.decode()
     assert done.returncode == code, (arguments, done.returncode, done.out[-1000:], done.err)
     return done
@@ -87,7 +73,7 @@ class Running:
 @contextlib.contextmanager
 def following(*arguments):
     """Runs varve with both output streams in one pipe."""
-    with subprocess.Popen([VARVE, *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+    with subprocess.Popen([program("VARVE"), *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                           env=environment()) as process:
         try:
             yield Running(process, process.stdout.fileno())

@@ -3,7 +3,8 @@ import datetime
 import json
 import time
 
-from command_cluster import following, main, varve, wait_for
+from command_cluster import following, varve
+from varve_harness import wait_for
 
 
 def fill(*topics, partitions=1, count=5):
@@ -105,6 +106,3 @@ def test_reset_of_all_topics():
     assert consumed("left", "right", "-g", "both", "-e") == ["left/0/4", "right/0/4"]
     assert "--all-topics" in varve("group", "reset", "both", "--to", "start", code=2).err
     varve("group", "reset", "nobody", "--all-topics", "--to", "start", code=3)
-
-
-main(globals())

@@ -1,15 +1,15 @@
 """What users see on a terminal: completion in real shells, progress, `varve top` and the manual page."""
-import functools
 import json
 import subprocess
 import termios
 
-from command_cluster import cluster, environment, following, main, on_terminal, varve, wait_for
+from command_cluster import cluster, environment, following, on_terminal, varve
+from varve_harness import once_per_file, wait_for
 
 ODD_GROUP = "odd $(touch pwned) 'a:b'"
 
 
-@functools.cache
+@once_per_file
 def create_names():
     varve("topic", "create", "orders", "refunds")
     varve("produce", "orders", "x")
@@ -111,6 +111,3 @@ def test_top_fits_the_screen_and_restores_the_terminal():
         top.type("q")
         assert top.finish().endswith("\x1b[?1049l")
         assert termios.tcgetattr(top.fd)[3] & termios.ECHO
-
-
-main(globals())

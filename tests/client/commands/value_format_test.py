@@ -2,14 +2,15 @@
 import itertools
 import json
 
-from command_cluster import cluster, main, on_terminal, produce_bytes, records, varve, wait_for
-
-# isort: split
 import confluent_kafka.admin
 import msgpack
 from amqp_cluster import refused
+from command_cluster import cluster, on_terminal, produce_bytes, records, varve
 from kafka.record.default_records import DefaultRecordBatchBuilder
+from varve_harness import wait_for
 from wire_client import WireClient
+
+# isort: split
 
 INVALID_RECORD = 87
 
@@ -89,7 +90,7 @@ def test_grpc_is_refused_by_the_broker():
 
 def test_amqp_closes_the_channel_with_the_cause():
     create("amqp", "json")
-    with cluster().connect() as connection, refused(406, "not valid JSON"):
+    with cluster().amqp() as connection, refused(406, "not valid JSON"):
         channel = connection.channel()
         channel.confirm_delivery()
         for body in (b"1", b"{"):
@@ -101,7 +102,7 @@ def test_malformed_dead_letters_wait_and_let_the_others_pass():
     create("dead", "json")
     # A partition forwards 256 dead letters at once.
     bodies = ["1", *["{"] * 300, "2"]
-    with cluster().connect() as connection:
+    with cluster().amqp() as connection:
         channel = connection.channel()
         channel.exchange_declare("letters", "fanout")
         channel.exchange_bind("varve.topic.dead", "letters")
@@ -164,6 +165,3 @@ def test_the_setting_survives_a_restart():
     cluster().brokers[1].start()
     wait_for(lambda: kafka_produce("kept", [b"1"])["error_code"] == 0, "a leader")
     assert kafka_produce("kept", [b"x"])["error_code"] == INVALID_RECORD
-
-
-main(globals())

@@ -1,26 +1,11 @@
 """Runs `varve` in a directory and an environment of the test's own."""
 import json
 import os
-import pathlib
 import shlex
 import subprocess
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tls"))
-from tls_cluster import (  # noqa: E402
-    VARVE,
-    Authority,
-    Broker,
-    Cluster,
-    main,
-    openssl,
-    reserved_ports,
-    scratch_directory,
-    wait_until,
-)
+from varve_harness import program
 
-__all__ = ["VARVE", "Authority", "Broker", "Cluster", "Shell", "main", "openssl", "reserved_ports",
-           "scratch_directory", "wait_until"]
 # Every password of these tests contains it, and no output or log may.
 CANARY = "c4nary"
 
@@ -33,15 +18,15 @@ class Shell:
     def having(self, **variables):
         return Shell(self.directory, **{**self.variables, **variables})
 
-    def start(self, line, program=VARVE, **streams):
+    def start(self, line, executable=None, **streams):
         environment = {"PATH": os.environ["PATH"], "HOME": self.directory, "AWS_EC2_METADATA_DISABLED": "true",
                        **self.variables}
         streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **streams}
-        return subprocess.Popen([os.path.abspath(program), *shlex.split(line)], cwd=self.directory, text=True,
+        return subprocess.Popen([executable or program("VARVE"), *shlex.split(line)], cwd=self.directory, text=True,
                                 env={name: str(value) for name, value in environment.items()}, **streams)
 
-    def attempt(self, line, stdin="", program=VARVE):
-        process = self.start(line, program)
+    def attempt(self, line, stdin="", executable=None):
+        process = self.start(line, executable)
         try:
             out, err = process.communicate(stdin, timeout=60)
         finally:

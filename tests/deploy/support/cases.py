@@ -1,25 +1,18 @@
-"""Running commands and counting cases. Every test's arguments are BUILD_DIR [CASE ...]."""
+"""Running the commands that build and install packages and images."""
 
-import contextlib
+import functools
 import os
 import shutil
 import subprocess
-import sys
-import tempfile
-import time
-import traceback
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().parents[3]
-BUILD = Path(sys.argv[1]).resolve()
+import varve_harness
+from varve_harness import BUILD, SOURCE, Skip
+from varve_harness.programs import NO_INSTANCE_ROLE
+
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "varve"
-# No test may ask the machine's instance metadata service for a role.
-NO_INSTANCE_ROLE = {"AWS_EC2_METADATA_DISABLED": "true"}
-os.environ.update(NO_INSTANCE_ROLE)
-
-
-class Skip(Exception):
-    """This machine lacks something that the test needs."""
+# Containers start slowly, and most conditions start a program.
+wait_for = functools.partial(varve_harness.wait_for, seconds=120, pause=0.5)
 
 
 def attempt(*command, timeout=600, **options):
@@ -37,15 +30,6 @@ def run(*command, **options):
     output = done.stdout[-4000:] + done.stderr[-4000:]
     assert done.returncode == 0, f"{done.args} ended with {done.returncode}:\n{output}"
     return done.stdout
-
-
-def wait_until(what, condition, seconds=120):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
-        time.sleep(0.5)
-    return result
 
 
 def require(*programs):
@@ -86,33 +70,3 @@ def commit_source(repository):
            "-c", "core.compression=0", "-c", "gc.auto=0", "-c", "commit.gpgsign=false")
     run(*git, "add", "--all")
     run(*git, "commit", "--quiet", "--message", "The tree under test")
-
-
-def run_cases(fixture, *cases):
-    """Calls each case, in order, with what the generator `fixture(work_directory)` yields. It ends the process."""
-    chosen = [case for case in cases if len(sys.argv) < 3 or case.__name__ in sys.argv[2:]]
-    counts = {"passed": 0, "failed": 0, "skipped": 0}
-    try:
-        with tempfile.TemporaryDirectory() as work, contextlib.contextmanager(fixture)(Path(work)) as subject:
-            for case in chosen:
-                counts[run_case(case, subject)] += 1
-    except Skip as reason:
-        print(f"SKIP: {Path(sys.argv[0]).stem}: {reason}")
-        sys.exit(77)
-    print(", ".join(f"{count} {outcome}" for outcome, count in counts.items()))
-    sys.exit(1 if counts["failed"] or not chosen else 0)
-
-
-def run_case(case, subject):
-    begin = time.monotonic()
-    try:
-        case(subject)
-    except Skip as reason:
-        print(f"SKIP: {case.__name__}: {reason}", flush=True)
-        return "skipped"
-    except Exception as error:
-        traceback.print_exc()
-        print(f"FAIL: {case.__name__}: {repr(error)[:200]}", flush=True)
-        return "failed"
-    print(f"ok: {case.__name__} ({time.monotonic() - begin:.0f} s)", flush=True)
-    return "passed"

@@ -4,7 +4,9 @@ import fcntl
 import shutil
 from pathlib import Path
 
-from .cases import CACHE, Skip, attempt, require, require_namespaces, run
+from varve_harness import Skip
+
+from .cases import CACHE, attempt, require, require_namespaces, run
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

@@ -8,7 +8,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from .cases import attempt, run, wait_until
+from .cases import attempt, run, wait_for
 from .image import DIES_WITH_TEST
 from .network import ADDRESS, make_bridge
 
@@ -63,7 +63,7 @@ class ControlPlane:
                                                       "certificate-authority": str(self.authority)}}],
             "users": [{"name": "test", "user": {"token": self.token}}],
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
-        wait_until("the API server", self.is_ready)
+        wait_for(self.is_ready, "the API server")
 
     def is_ready(self):
         assert self.processes[-1].poll() is None, (self.work / "kube-apiserver.log").read_text()[-2000:]

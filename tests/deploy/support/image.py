@@ -1,6 +1,5 @@
 """A stand-in for a container engine: it runs the Dockerfile's steps in clean roots, and containers in namespaces."""
 
-import ctypes
 import json
 import os
 import re
@@ -10,7 +9,9 @@ import signal
 import subprocess
 from pathlib import Path
 
-from .cases import SOURCE, attempt, commit_source, make_packages, run, wait_until
+from varve_harness import SOURCE
+
+from .cases import attempt, commit_source, make_packages, run, wait_for
 from .clean_root import PATH, CleanRoot
 
 DOCKERFILE = SOURCE / "deploy/docker/Dockerfile"
@@ -102,13 +103,6 @@ class Image:
         self.environment.update(pair.split("=", 1) for pair in shlex.split(argument))
 
 
-def isolate_network():
-    """Moves this process into a network namespace of its own, which ends with the test."""
-    clone_newnet = 0x40000000
-    assert ctypes.CDLL(None).unshare(clone_newnet) == 0
-    run("ip", "link", "set", "lo", "up")
-
-
 class Container:
     """A command as process 1, without privileges, on the image's read-only files.
 
@@ -142,7 +136,7 @@ class Container:
             assert self.process.poll() is None, self.log.read_text()[-3000:]
             children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
             return children and os.readlink(f"/proc/{children[0]}/root") != "/" and int(children[0])
-        return wait_until("the container to start", started)
+        return wait_for(started, "the container to start")
 
     def execute(self, *command, **options):
         return attempt("nsenter", f"--target={self.pid()}", "--mount", "--net", "--pid", "--root", "--wd",

@@ -13,7 +13,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from .cases import wait_until
+from .cases import wait_for
 from .image import Container
 from .network import ADDRESS, Network
 
@@ -136,7 +136,7 @@ class Kubelet:
 
     def wait_for(self, what, condition, seconds=180):
         try:
-            return wait_until(what, lambda: self.synchronise() or condition(), seconds)
+            return wait_for(lambda: self.synchronise() or condition(), what, seconds=seconds)
         except AssertionError:
             print(*(pod.log() for pod in self.pods.values() if pod.broker), sep="\n")
             print([event["message"] for event in self.api.call("GET", self.namespace + "/events")["items"]][-10:])

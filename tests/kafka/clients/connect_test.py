@@ -4,7 +4,7 @@ import socket
 import urllib.request
 
 from java_programs import java, service, tool, write_properties
-from kafka_cluster import Cluster, main, reserved_ports, run
+from varve_harness import Cluster, reserved_ports, run
 
 STRINGS = "org.apache.kafka.connect.storage.StringConverter"
 
@@ -120,6 +120,3 @@ def test_mirror_maker_copies_topics_and_group_offsets():
         assert "retention.ms=86400000" in tool(cluster.bootstrap, "configs", "--describe", "--topic", "orders")
         cluster.varve("produce", "orders", "new", "-p", "0")
         assert cluster.kcat("-X", "auto.offset.reset=earliest", "-e", "-G", "billing", "orders") == "new\n"
-
-
-main(globals())

@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 from registry_clients import connect_classpath, java_classpath
-from kafka_cluster import run, wait_for
+from varve_harness import run, wait_for
 
 # These programs are short-lived, so the optimising compiler would only cost time.
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC", "-Xmx512m",

@@ -2,7 +2,6 @@
 import subprocess
 
 from java_programs import TOOLS, Service, java, service, tool, write_properties
-from kafka_cluster import main
 from plaintext_clients import check_kafka_python_logs_the_cause
 from registry_clients import python
 from secure_cluster import MECHANISMS, SecureCluster, password_of
@@ -78,6 +77,3 @@ def test_an_admin_tool_without_tls_prints_the_cause():
 def test_the_current_kafka_python_without_tls_logs_the_cause():
     with SecureCluster(tls=True) as cluster:
         check_kafka_python_logs_the_cause(cluster, python())
-
-
-main(globals())

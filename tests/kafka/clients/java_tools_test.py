@@ -3,7 +3,7 @@ import functools
 import json
 
 from java_programs import tool
-from kafka_cluster import Cluster, main
+from varve_harness import Cluster
 
 
 def rows(table):
@@ -106,6 +106,3 @@ def test_transactions():
         transactions("forceTerminateTransaction", "--transactionalId", "till")
         (after,) = rows(transactions("describe", "--transactional-id", "till"))
         assert int(after["ProducerEpoch"]) > int(before["ProducerEpoch"]), (before, after)
-
-
-main(globals())

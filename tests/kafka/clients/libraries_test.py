@@ -10,7 +10,7 @@ import os
 import tempfile
 
 from registry_clients import HERE, go_program, node_modules, python
-from kafka_cluster import Cluster, main, run, wait_for
+from varve_harness import Cluster, run, wait_for
 
 
 def scenario(*program, transacts=True):
@@ -98,6 +98,3 @@ def test_sarama():
 
 def test_kafka_go():
     go_scenario("kafkago", transacts=False)
-
-
-main(globals())

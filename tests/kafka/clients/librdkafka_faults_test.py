@@ -1,20 +1,15 @@
 """The current librdkafka, which forgets brokers that Metadata omits, keeps working across faults."""
 import contextlib
-import sys
 import threading
 
 import confluent_kafka
-from registry_clients import HERE
-from kafka_cluster import main
+from varve_harness import Cluster, wait_for
 from wire_client import WireClient
-
-sys.path.insert(0, str(HERE.parents[1] / "support"))
-from varve_harness import Cluster, wait_for  # noqa: E402
 
 
 @contextlib.contextmanager
 def brokers(size):
-    with Cluster(size, cuttable=size > 1, varved=sys.argv[1], varve=sys.argv[2]) as cluster:
+    with Cluster(size, cuttable=size > 1) as cluster:
         cluster.await_healthy()
         cluster.varve("topic", "create", "work", "--partitions", "4")
         yield cluster, {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
@@ -107,6 +102,3 @@ def test_a_restarted_consumer_gets_its_partitions():
             wait_for(balanced, "every partition to have a consumer")
         for member in members:
             member.close()
-
-
-main(globals())

@@ -2,9 +2,8 @@
 import subprocess
 import time
 
-import pytest
 from java_programs import TOOLS, java, write_properties
-from registry_clients import HERE, Skip, install, need, python
+from registry_clients import HERE, install, need, python
 from varve_harness import SOURCE, program, reserved_address, wait_for
 
 TOKEN_SECONDS, SKEW_SECONDS = 30, 5
@@ -38,13 +37,10 @@ def test_clients_log_in_and_renew_their_tokens(make_cluster):
     address = reserved_address()
     cluster = make_cluster(1, {"security.oidc.issuer": f"http://{address}", "security.oidc.audience": "varve",
                                "security.oidc.clock_skew": f"{SKEW_SECONDS}s"}, start=False, login=True)
-    try:
-        need("node", "npm")
-        installed = install("npm", [HERE / "oidc/package.json", HERE / "oidc/provider.mjs"],
-                            ["npm", "install", "--ignore-scripts", "--no-audit", "--fetch-retries=1"])
-        commands = readers(cluster, f"http://{address}")
-    except Skip as reason:
-        pytest.skip(str(reason))
+    need("node", "npm")
+    installed = install("npm", [HERE / "oidc/package.json", HERE / "oidc/provider.mjs"],
+                        ["npm", "install", "--ignore-scripts", "--no-audit", "--fetch-retries=1"])
+    commands = readers(cluster, f"http://{address}")
 
     def start(name, command):
         with (cluster.directory / name).open("w") as output:

@@ -11,9 +11,9 @@ import shutil
 import subprocess
 import sys
 
+from varve_harness import Skip
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))  # Tests import this module first, and then find kafka_cluster too.
-from kafka_cluster import Skip  # noqa: E402
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "varve/clients"
 COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"

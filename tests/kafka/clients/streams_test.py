@@ -3,8 +3,8 @@ import json
 import tempfile
 
 from java_programs import service
-from kafka_cluster import Cluster, main
 from registry_clients import HERE, need
+from varve_harness import Cluster
 
 WORDS = [f"word-{number}" for number in range(10)]
 REPEATS = 20
@@ -80,6 +80,3 @@ def test_counts_continue_across_the_gap_of_a_restore():
                     assert counts() == list(range(1, count + 1))
                 if count == 1:
                     cluster.varve("backup", "now")
-
-
-main(globals())

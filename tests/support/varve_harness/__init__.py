@@ -16,7 +16,9 @@ A test is a pytest function in tests/process/AREA_test.py, and gets its brokers 
 
 A benchmark writes `with Cluster(3, varved=..., varve=..., small=False) as cluster:` instead.
 
-    plugin.py        the fixtures make_cluster, cluster, shared_cluster and name
+    plugin.py        the fixtures make_cluster, cluster, shared_cluster, name, cleanup and work
+    file_scope.py    once_per_file and until_file_ends
+    namespaces.py    isolate_network and isolate_mounts
     cluster.py       Cluster: addresses, the command line, AMQP connections, TLS and logins, link cuts
     broker.py        Broker: settings, program, environment, kill, freeze, restart, wipe, log, HTTP, metrics
     api.py           cluster.api and broker.call: any gRPC method by name, and short forms for records
@@ -33,9 +35,12 @@ from .broker import Broker
 from .certificates import Authority, Pair, openssl
 from .cluster import ADMIN_PASSWORD, Cluster
 from .errors import Refused, Skip
+from .file_scope import once_per_file, until_file_ends
+from .namespaces import isolate_mounts, isolate_network
 from .ports import HOST, reserved_address, reserved_ports
-from .programs import SOURCE, CommandLine, clean_environment, program, run
+from .programs import BUILD, SOURCE, CommandLine, clean_environment, program, run
 from .waiting import wait_for
 
-__all__ = ["ADMIN_PASSWORD", "HOST", "SOURCE", "Authority", "Broker", "Cluster", "CommandLine", "Pair", "Refused",
-           "Skip", "clean_environment", "openssl", "program", "reserved_address", "reserved_ports", "run", "wait_for"]
+__all__ = ["ADMIN_PASSWORD", "BUILD", "HOST", "SOURCE", "Authority", "Broker", "Cluster", "CommandLine", "Pair",
+           "Refused", "Skip", "clean_environment", "isolate_mounts", "isolate_network", "once_per_file", "openssl",
+           "program", "reserved_address", "reserved_ports", "run", "until_file_ends", "wait_for"]

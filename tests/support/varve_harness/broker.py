@@ -44,6 +44,7 @@ class Broker:
         self.frozen = False
         self._unexamined: list[subprocess.Popen[bytes]] = []
         self._channel: Any = None
+        self._forgotten = 0
 
     def __repr__(self) -> str:
         return f"broker {self.node}"
@@ -80,6 +81,12 @@ class Broker:
     def start(self) -> dict[str, str]:
         self.launch()
         return self.await_ready()
+
+    def try_start(self) -> int | None:
+        """Returns the exit code if the broker ends instead of getting ready."""
+        self.launch()
+        wait_for(lambda: self.ready_file.exists() or not self.alive(), f"{self} to be ready or to end")
+        return self.process and self.process.poll()
 
     def alive(self) -> bool:
         return self.process is not None and self.process.poll() is None
@@ -133,7 +140,7 @@ class Broker:
 
     def crash(self) -> str | None:
         """Describes a crash or a sanitizer's report in any run of this broker."""
-        if report := SANITIZER_REPORT.search(self.log()):
+        if report := SANITIZER_REPORT.search(self._log_from(0)):
             return f"{self}: {report.string[report.start():][:6000]}"
         for process in self._unexamined:
             if -(process.poll() or 0) in CRASH_SIGNALS:
@@ -141,7 +148,14 @@ class Broker:
         return None
 
     def log(self) -> str:
-        return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
+        return self._log_from(self._forgotten)
+
+    def forget_log(self) -> None:
+        """Makes `log` return only what the broker says from now on."""
+        self._forgotten = self.log_file.stat().st_size
+
+    def _log_from(self, begin: int) -> str:
+        return self.log_file.read_bytes()[begin:].decode(errors="replace") if self.log_file.exists() else ""
 
     def await_log(self, text: str, seconds: float = 60) -> None:
         try:

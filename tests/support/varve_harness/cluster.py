@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 ADMIN_PASSWORD = "the admin's password"
 SMALL = {"shards": 2, "journal.file_bytes": "8MiB", "storage.reserve_bytes": "1MiB"}
+OPEN_CLUSTERS: list["Cluster"] = []  # The plugin shows their logs when a test fails.
 
 
 class Cluster:
@@ -33,26 +34,24 @@ class Cluster:
     login     All ports require a login. The clients of this class log in as admin.
     cuttable  Brokers reach each other through a relay, which `cut` and `isolate` need.
     small     False keeps the broker's default sizes, as a benchmark should.
+    keep      If the test fails, the directory stays, with -failed added to its name.
     varved, varve  The programs, which otherwise come from the variables VARVED and VARVE.
     parent    The directory in which the cluster makes its temporary directory.
     """
 
     def __init__(self, size: int = 1, settings: Mapping[str, object] | None = None, start: bool = True, *,
                  tls: bool = False, login: bool = False, cuttable: bool = False, small: bool = True,
-                 varved: str | None = None, varve: str | None = None, parent: pathlib.Path | None = None) -> None:
+                 keep: bool = False, varved: str | None = None, varve: str | None = None,
+                 parent: pathlib.Path | None = None) -> None:
         self._varved, self._varve = varved or program("VARVED"), varve
-        self._start, self._tls = start, tls
-        self._login = ("admin", ADMIN_PASSWORD) if login else None
+        self._start, self._tls, self._keep = start, False, keep
+        self._login: tuple[str, str] | None = None
         self._cleanup = contextlib.ExitStack()
         self.directory = pathlib.Path(
             self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="varve-", dir=parent)))
         self._relay = self._cleanup.enter_context(contextlib.closing(PeerRelay({}))) if cuttable else None
         self._cuts: set[tuple[int, int]] = set()
         self._settings: dict[str, object] = dict(SMALL) if small else {}
-        if login:
-            password = self.directory / "admin-password"
-            password.write_text(ADMIN_PASSWORD + "\n")
-            self._settings |= {"security.authentication": "required", "security.admin_password_file": password}
         self.brokers: dict[int, Broker] = {}
         for _ in range(size):
             self.add_broker()
@@ -62,6 +61,10 @@ class Cluster:
         else:
             self.configure({"bootstrap.nodes": ",".join(
                 f"{each.node}@{each.settings.get('peer.advertise', each.peer)}" for each in self)})
+        if tls:
+            self.require_tls()
+        if login:
+            self.require_login()
         self.configure(settings or {})
 
     def __getitem__(self, node: int) -> Broker:
@@ -71,6 +74,8 @@ class Cluster:
         return iter(list(self.brokers.values()))
 
     def __enter__(self) -> Self:
+        OPEN_CLUSTERS.append(self)
+        self._cleanup.callback(OPEN_CLUSTERS.remove, self)
         try:
             if self._start:
                 self.start()
@@ -81,16 +86,23 @@ class Cluster:
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         if error and not isinstance(error, Skip) and not (isinstance(error, SystemExit) and not error.code):
-            print(self.logs(), file=sys.stderr)
+            print(self.note_failure(), file=sys.stderr)
         self.close()
 
     def close(self) -> None:
         """Ends all processes and deletes all files. Fails if a broker has crashed."""
         with self._cleanup:
-            for broker in self:
-                broker.kill()
+            self.kill()
             crashes = [f"{crash}\n{broker.log()[-3000:]}" for broker in self if (crash := broker.crash())]
         assert not crashes, "\n".join(crashes)
+
+    def note_failure(self) -> str:
+        """Returns what a failed test shows of the cluster."""
+        if not self._keep:
+            return self.logs()
+        self._keep, kept = False, f"{self.directory}-failed"
+        self._cleanup.callback(self.directory.rename, kept)
+        return f"{self.logs()}\n--- the files stay in {kept}"
 
     def logs(self) -> str:
         return "\n".join(f"--- log of {broker}\n{broker.log()[-4000:]}" for broker in self)
@@ -117,6 +129,20 @@ class Cluster:
         for broker in self:
             broker.settings.update(settings)
 
+    def require_tls(self) -> None:
+        """Gives every broker a certificate for its next launch."""
+        self._tls = True
+        for broker in self:
+            broker.use_tls(self.authority, self.authority.broker())
+
+    def require_login(self, password: str = ADMIN_PASSWORD) -> None:
+        """Makes every broker require a login from its next launch on."""
+        self._login, file = ("admin", password), self.directory / "admin-password"
+        file.write_text(password + "\n")
+        self.configure({"security.authentication": "required", "security.admin_password_file": file})
+        for broker in self:
+            broker.login = self._login
+
     def start(self) -> None:
         """Starts the brokers that are not running."""
         stopped = [broker for broker in self if not broker.alive()]
@@ -124,6 +150,10 @@ class Cluster:
             broker.launch()
         for broker in stopped:
             broker.await_ready()
+
+    def kill(self) -> None:
+        for broker in self:
+            broker.kill()
 
     def running(self) -> list[Broker]:
         return [broker for broker in self if broker.alive() and not broker.frozen]
@@ -141,20 +171,21 @@ class Cluster:
 
     def cut(self, node: int, other: int) -> None:
         """Holds back all traffic between two brokers until `heal`. Clients still reach both."""
-        self._set_cuts(self._cuts | {(node, other), (other, node)})
+        self.set_cuts(self._cuts | {(node, other), (other, node)})
 
     def cut_one_way(self, node: int, other: int) -> None:
         """Holds back only the connections that `node` opens to `other`."""
-        self._set_cuts(self._cuts | {(node, other)})
+        self.set_cuts(self._cuts | {(node, other)})
 
     def isolate(self, node: int) -> None:
         for other in self.brokers.keys() - {node}:
             self.cut(node, other)
 
     def heal(self) -> None:
-        self._set_cuts(set())
+        self.set_cuts(set())
 
-    def _set_cuts(self, cuts: set[tuple[int, int]]) -> None:
+    def set_cuts(self, cuts: set[tuple[int, int]]) -> None:
+        """Holds back the connections that the first node of each pair opens to the second, and no others."""
         assert self._relay, "link cuts need a cluster with cuttable=True"
         self._cuts = cuts
         self._relay.cut(sorted(cuts))

@@ -1,26 +1,23 @@
 """The pytest plugin: fixtures, the brokers' logs on a failure, and the summary that scripts/test reads."""
 import contextlib
 import itertools
+import pathlib
+import tempfile
 from collections.abc import Callable, Generator, Iterator
 from typing import Any
 
 import pytest
 
-from .cluster import Cluster
+from . import file_scope
+from .cluster import OPEN_CLUSTERS, Cluster
+from .errors import Skip
 
-_open_clusters: list[Cluster] = []
 _numbers = itertools.count(1)
 
 
 def _cluster_factory() -> Iterator[Callable[..., Cluster]]:
     with contextlib.ExitStack() as cleanup:
-        def make(*arguments: Any, **options: Any) -> Cluster:
-            made = cleanup.enter_context(Cluster(*arguments, **options))
-            _open_clusters.append(made)
-            cleanup.callback(_open_clusters.remove, made)
-            return made
-
-        yield make
+        yield lambda *arguments, **options: cleanup.enter_context(Cluster(*arguments, **options))
 
 
 @pytest.fixture
@@ -53,11 +50,34 @@ def name() -> str:
     return f"test-{next(_numbers):03}"
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport() -> Generator[None, Any, None]:
+@pytest.fixture
+def cleanup() -> Iterator[contextlib.ExitStack]:
+    """Is closed when the test ends."""
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture(scope="module")
+def work() -> Iterator[pathlib.Path]:
+    """A directory for the tests of a file. Unlike tmp_path it is deleted at once, so it may hold large files."""
+    with tempfile.TemporaryDirectory(prefix="varve-") as directory:
+        yield pathlib.Path(directory)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _end_of_file() -> Iterator[None]:
+    with file_scope.CLEANUP:
+        yield
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(call: Any) -> Generator[None, Any, None]:
+    """Helpers that benchmarks use as well raise Skip, because they cannot import pytest."""
+    if call.excinfo and call.excinfo.errisinstance(Skip):
+        call.excinfo = pytest.CallInfo.from_call(lambda: pytest.skip(str(call.excinfo.value)), call.when).excinfo
     report = (yield).get_result()
     if report.failed:
-        report.sections += [("Broker logs", each.logs()) for each in _open_clusters]
+        report.sections += [("Broker logs", each.note_failure()) for each in OPEN_CLUSTERS]
 
 
 def _reason(report: Any) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 from .waiting import wait_for
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
+BUILD = pathlib.Path(os.environ.get("TESTED_BUILD", SOURCE / "build/ci")).resolve()
 # No test or benchmark may ask the machine's instance metadata service for a role.
 NO_INSTANCE_ROLE = {"AWS_EC2_METADATA_DISABLED": "true"}
 os.environ.update(NO_INSTANCE_ROLE)

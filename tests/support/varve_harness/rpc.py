@@ -18,19 +18,20 @@ CHANNEL_OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_p
                    ("grpc.max_reconnect_backoff_ms", 300)]
 
 
-def _compile_protos() -> list[Any]:
+def _compile_protos() -> dict[str, Any]:
     protos = sorted(SOURCE.glob("proto/varve/v1/*.proto"))
     with tempfile.TemporaryDirectory() as generated:
         subprocess.run(["protoc", f"-I{SOURCE}/proto", f"--python_out={generated}", *protos], check=True)
         sys.path.insert(0, generated)
-        modules = [importlib.import_module(f"varve.v1.{proto.stem}_pb2") for proto in protos]
+        modules = {proto.stem: importlib.import_module(f"varve.v1.{proto.stem}_pb2") for proto in protos}
         sys.path.remove(generated)
     return modules
 
 
-_MODULES = _compile_protos()
-MESSAGES = {name: getattr(module, name) for module in _MODULES for name in module.DESCRIPTOR.message_types_by_name}
-METHODS = {method.name: method for module in _MODULES
+MODULES = _compile_protos()
+MESSAGES = {name: getattr(module, name) for module in MODULES.values()
+            for name in module.DESCRIPTOR.message_types_by_name}
+METHODS = {method.name: method for module in MODULES.values()
            for service in module.DESCRIPTOR.services_by_name.values() for method in service.methods}
 
 

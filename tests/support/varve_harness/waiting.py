@@ -6,11 +6,12 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def wait_for(condition: Callable[[], T | None], what: str, seconds: float = 60, pause: float = 0.05) -> T:
-    """Returns the first true result of `condition`, or fails with "timed out waiting for WHAT"."""
+def wait_for(condition: Callable[[], T | None], what: str, seconds: float = 60, pause: float = 0.05,
+             seen: Callable[[], object] | None = None) -> T:
+    """Returns the first true result of `condition`, or fails with "timed out waiting for WHAT" and what `seen` says."""
     deadline = time.monotonic() + seconds
     while not (result := condition()):
         if time.monotonic() >= deadline:
-            raise AssertionError(f"timed out waiting for {what}")
+            raise AssertionError(f"timed out waiting for {what}" + (f"; there is {seen()}" if seen else ""))
         time.sleep(pause)
     return result
