@@ -13,7 +13,7 @@ namespace varve::server {
 
 absl::Status ChunkFetch::Add(const std::string& key, const std::vector<queues::Row>& stored) {
   if (stored.empty()) {
-    missing_.push_back(key);
+    fetched_.missing.push_back(key);
     return absl::OkStatus();
   }
   VARVE_ASSIGN_OR_RETURN(const Offset offset, queues::ChunkOffsetIn(stored.front()));
@@ -31,23 +31,23 @@ void ChunkFetch::Start(Done done) {
 void ChunkFetch::ReadNext() {
   constexpr int64_t kNearOffsets = 256;
   constexpr size_t kRunBytes = 512 * limits::kKiB;
-  if (wanted_.empty()) return std::exchange(done_, nullptr)(absl::OkStatus());
+  if (wanted_.empty()) return std::exchange(done_, nullptr)(std::move(fetched_));
   const Offset from = wanted_.begin()->first;
   const bool near = !met_damage_ && wanted_.size() > 1 &&
                     std::next(wanted_.begin())->first - from <= kNearOffsets;
   partition_.Read(
       {from, Term{}}, near ? kRunBytes : 1, Isolation::kReadUncommitted,
-      [this, near, alive = std::weak_ptr(alive_)](const absl::StatusOr<ReadOutcome>& read) {
-        if (alive.expired()) return;
+      lifetime_.Guard([this, near](const absl::StatusOr<ReadOutcome>& read) {
         const absl::Status status = read.ok() ? Take(*read) : read.status();
         if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
           met_damage_ = true;
-          if (!near) unreadable_.push_back(std::move(wanted_.extract(wanted_.begin()).mapped()));
+          if (!near)
+            fetched_.unreadable.push_back(std::move(wanted_.extract(wanted_.begin()).mapped()));
         } else if (!status.ok()) {
           return std::exchange(done_, nullptr)(status);
         }
         ReadNext();
-      });
+      }));
 }
 
 absl::Status ChunkFetch::Take(const ReadOutcome& read) {
@@ -61,9 +61,9 @@ absl::Status ChunkFetch::Take(const ReadOutcome& read) {
       const auto found = wanted_.find(record->offset);
       if (found == wanted_.end() || record->key != found->second || !record->value) continue;
       if (storage::LacksMessages(*record)) {
-        lost_.push_back(std::move(found->second));
+        fetched_.lost.push_back(std::move(found->second));
       } else {
-        found_.push_back({std::move(found->second), std::string(*record->value)});
+        fetched_.found.push_back({std::move(found->second), std::string(*record->value)});
       }
       wanted_.erase(found);
     }
@@ -71,7 +71,7 @@ absl::Status ChunkFetch::Take(const ReadOutcome& read) {
   }
   // Compaction may have removed a chunk that was deleted meanwhile.
   if (auto lost = wanted_.extract(from); !lost.empty())
-    missing_.push_back(std::move(lost.mapped()));
+    fetched_.missing.push_back(std::move(lost.mapped()));
   return absl::OkStatus();
 }
 

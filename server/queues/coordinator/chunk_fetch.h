@@ -3,13 +3,13 @@
 #define VARVE_SERVER_QUEUES_COORDINATOR_CHUNK_FETCH_H_
 
 #include <map>
-#include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "common/env/lifetime.h"
 #include "server/partition/partition.h"
-#include "server/queues/core/step.h"
+#include "server/queues/core/chunk_cache.h"
 
 namespace varve::server {
 
@@ -18,7 +18,7 @@ namespace varve::server {
 class ChunkFetch {
  public:
   // `done` may destroy the fetch.
-  using Done = absl::AnyInvocable<void(absl::Status)>;
+  using Done = absl::AnyInvocable<void(absl::StatusOr<queues::FetchedChunks>)>;
 
   explicit ChunkFetch(Partition& partition) : partition_(partition) {}
 
@@ -27,26 +27,16 @@ class ChunkFetch {
   // Call it once, after every Add.
   void Start(Done done);
 
-  std::vector<queues::Row> TakeFound() { return std::move(found_); }
-  [[nodiscard]] const std::vector<std::string>& missing() const { return missing_; }
-  // The chunks whose batches are damaged.
-  [[nodiscard]] const std::vector<std::string>& unreadable() const { return unreadable_; }
-  // The chunks whose messages were damaged on every replica.
-  [[nodiscard]] const std::vector<std::string>& lost() const { return lost_; }
-
  private:
   void ReadNext();
   absl::Status Take(const ReadOutcome& read);
 
   Partition& partition_;
   std::map<Offset, std::string> wanted_;
-  std::vector<queues::Row> found_;
-  std::vector<std::string> missing_;
-  std::vector<std::string> unreadable_;
-  std::vector<std::string> lost_;
+  queues::FetchedChunks fetched_;
   bool met_damage_ = false;
   Done done_;
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

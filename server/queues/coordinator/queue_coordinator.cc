@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "server/api/feature_level.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/keyed_log.h"
@@ -105,7 +106,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   MonoTime cycle_begun_;
   MonoTime check_brokers_at_;
   bool busy_ = false;  // A cycle is posted or under way.
-  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+  Lifetime lifetime_;
 };
 
 void QueueLeader::Stop() {
@@ -142,10 +143,10 @@ void QueueLeader::RenewLease(const state::v1::QueueSessionRequest& request) {
     return;
   std::optional<queues::AddressedEvents> renewal = core_->RenewLease(request, now);
   if (!renewal) return;
-  partition_.ConfirmLeading([this, alive = std::weak_ptr(alive_),
-                             renewal = *std::move(renewal)](const absl::Status& leads) {
-    if (leads.ok() && !alive.expired()) Send({renewal});
-  });
+  partition_.ConfirmLeading(
+      lifetime_.Guard([this, renewal = *std::move(renewal)](const absl::Status& leads) {
+        if (leads.ok()) Send({renewal});
+      }));
 }
 
 size_t QueueLeader::VisitQueues(absl::FunctionRef<void(state::v1::QueueInfo)> visit) const {
@@ -162,21 +163,18 @@ absl::Status QueueLeader::CheckCore() const {
 
 template <class Result>
 absl::AnyInvocable<void(Result)> QueueLeader::InCycle(absl::AnyInvocable<void(Result)> next) {
-  return [this, alive = std::weak_ptr(alive_), discards = discards_,
-          next = std::move(next)](Result result) mutable {
-    if (alive.expired()) return;
-    if (discards == discards_) return next(std::move(result));
-    busy_ = false;
-    Schedule();
-  };
+  return lifetime_.Guard(
+      [this, discards = discards_, next = std::move(next)](Result result) mutable {
+        if (discards == discards_) return next(std::move(result));
+        busy_ = false;
+        Schedule();
+      });
 }
 
 void QueueLeader::Schedule() {
   if (std::exchange(busy_, true)) return;
   cycle_begun_ = parts_.clock.Now();
-  partition_.shard().Post([this, alive = std::weak_ptr(alive_)] {
-    if (!alive.expired()) BeginCycle();
-  });
+  partition_.shard().Post(lifetime_.Guard([this] { BeginCycle(); }));
 }
 
 void QueueLeader::ScheduleRequests(size_t first) {
@@ -247,15 +245,13 @@ void QueueLeader::PlanFetch(std::vector<queues::StoreRead>* reads) {
 // A damaged log is repaired from another replica, which leads meanwhile. Damage that is not
 // repaired holds back only its own messages.
 void QueueLeader::StartFetch() {
-  fetch_->Start([this](const absl::Status& status) {
-    if (status.ok()) {
-      core_->AddUnreadableChunks(fetch_->unreadable());
-      core_->AddLostChunks(fetch_->lost());
-      core_->AddChunks(fetch_->TakeFound(), fetch_->missing());
+  fetch_->Start([this](absl::StatusOr<queues::FetchedChunks> fetched) {
+    if (fetched.ok()) {
+      core_->AddChunks(*std::move(fetched));
       fetch_.reset();
     } else {
-      if (ReasonOf(status) == Reason::DATA_LOSS) log_.FailState(status);
-      Discard(status);
+      if (ReasonOf(fetched.status()) == Reason::DATA_LOSS) log_.FailState(fetched.status());
+      Discard(fetched.status());
     }
     Schedule();
   });

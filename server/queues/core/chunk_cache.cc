@@ -63,26 +63,20 @@ std::vector<std::string> ChunkCache::TakeWanted() {
   return keys;
 }
 
-void ChunkCache::AddFetched(std::vector<Row> found, const std::vector<std::string>& missing) {
-  for (Row& row : found) Add(std::move(row.key), std::move(row.value));
-  missing_ = {missing.begin(), missing.end()};
-}
-
-void ChunkCache::AddUnreadable(const std::vector<std::string>& keys, int64_t now_ms) {
+void ChunkCache::AddFetched(FetchedChunks fetched, int64_t now_ms) {
+  for (Row& row : fetched.found) Add(std::move(row.key), std::move(row.value));
+  missing_ = {fetched.missing.begin(), fetched.missing.end()};
   // The keys must be forgotten by the time that their messages are due again.
   if (unreadable_.empty()) forget_unreadable_ms_ = now_ms + kUnreadableRetryMs / 2;
-  unreadable_.insert(keys.begin(), keys.end());
+  unreadable_.insert(fetched.unreadable.begin(), fetched.unreadable.end());
+  unreadable_.insert(fetched.lost.begin(), fetched.lost.end());
+  lost_.insert(fetched.lost.begin(), fetched.lost.end());
 }
 
 void ChunkCache::ForgetUnreadable(int64_t now_ms) {
   if (now_ms < forget_unreadable_ms_) return;
   unreadable_.clear();
   lost_.clear();
-}
-
-void ChunkCache::AddLost(const std::vector<std::string>& keys, int64_t now_ms) {
-  AddUnreadable(keys, now_ms);
-  lost_.insert(keys.begin(), keys.end());
 }
 
 }  // namespace varve::server::queues

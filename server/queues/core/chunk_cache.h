@@ -16,6 +16,14 @@
 
 namespace varve::server::queues {
 
+// The result of a fetch from the log.
+struct FetchedChunks {
+  std::vector<Row> found;
+  std::vector<std::string> missing;     // deleted after they were wanted
+  std::vector<std::string> unreadable;  // damaged in this replica's log
+  std::vector<std::string> lost;        // damaged on every replica, so their messages are dropped
+};
+
 // Keyed like the chunks' records. It also lists the chunks that have to be fetched from the log.
 class ChunkCache {
  public:
@@ -38,13 +46,9 @@ class ChunkCache {
 
   // The keys for one fetch, which has about kBytes at most.
   std::vector<std::string> TakeWanted();
-  // The result of a fetch. A chunk is missing if it was deleted after it was wanted.
-  void AddFetched(std::vector<Row> found, const std::vector<std::string>& missing);
-  // These chunks are damaged in the log. Want ignores them until ForgetUnreadable finds them due.
-  void AddUnreadable(const std::vector<std::string>& keys, int64_t now_ms);
+  // Lost chunks count as unreadable too. Want ignores both until ForgetUnreadable finds them due.
+  void AddFetched(FetchedChunks fetched, int64_t now_ms);
   void ForgetUnreadable(int64_t now_ms);
-  // No replica has these chunks any more. They count as unreadable too.
-  void AddLost(const std::vector<std::string>& keys, int64_t now_ms);
   [[nodiscard]] bool IsLost(const std::string& key) const { return lost_.contains(key); }
   [[nodiscard]] bool has_unreadable() const { return !unreadable_.empty(); }
   [[nodiscard]] bool IsUnreadable(const std::string& key) const {

@@ -77,6 +77,7 @@ class Dispatcher {
   // Whether `messages` more with `bytes` more would be over a length limit.
   [[nodiscard]] bool Exceeds(uint64_t messages, uint64_t bytes) const;
 
+  void CountDrop(DropReason reason, std::string_view cause = {});
   [[nodiscard]] const RefusedLetters& refused() const { return refused_; }
   [[nodiscard]] int64_t active_ms() const { return active_ms_; }
   void set_active_ms(int64_t time) { active_ms_ = time; }
@@ -91,7 +92,6 @@ class Dispatcher {
   [[nodiscard]] int64_t BackoffMs(uint32_t deliveries) const;
   // Dead-letters or drops the message. Returns false if the limit on taken messages prevents it.
   bool Kill(Taken taken, DeathReason reason);
-  void CountDrop(DropReason reason, std::string_view cause = {});
   [[nodiscard]] bool deleted() const { return parts_.stored.has_deleted_ms(); }
   void EraseAllButDeadLetters();
 

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {
@@ -120,6 +121,10 @@ absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
   out.set_priority(message.priority());
   message.SerializeToString(out.mutable_message());
   return out;
+}
+
+absl::Status UnknownQueue(std::string_view stored) {
+  return MakeError(Reason::UNKNOWN_QUEUE, "no queue ", NameInMessage(stored));
 }
 
 pb::QueueError ToQueueError(const absl::Status& status) {

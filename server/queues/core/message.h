@@ -31,6 +31,8 @@ enum class PublishOrigin {
 absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
                                              PublishOrigin origin = PublishOrigin::kClient);
 
+// UNKNOWN_QUEUE, in the words that RabbitMQ's clients expect.
+absl::Status UnknownQueue(std::string_view stored);
 pb::QueueError ToQueueError(const absl::Status& status);
 // OK for an error that is not set.
 absl::Status FromQueueError(const pb::QueueError& error);

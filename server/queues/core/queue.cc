@@ -297,10 +297,7 @@ QueueWaits Queue::Advance() {
   if (consumed) kept_until_ms_ = 0;
   const bool released =
       delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); },
-                       [this] {
-                         counters_.set_dropped(counters_.dropped() + 1);
-                         context_.drops.Add(DropReason::kDamaged, name());
-                       });
+                       [this] { dispatcher_.CountDrop(DropReason::kDamaged); });
   backlog_.Seal();
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();

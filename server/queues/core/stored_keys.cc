@@ -5,9 +5,7 @@
 namespace varve::server::queues {
 
 std::string WithNumber(std::string key, uint64_t number) {
-  const size_t at = key.size();
-  key.resize(at + kKeyNumberBytes);
-  StoreBig(key.data() + at, number);
+  AppendBig(&key, number);
   return key;
 }
 

@@ -1,12 +1,12 @@
 #include "server/queues/routes/consistent_hash.h"
 
-#include <charconv>
 #include <cmath>
 #include <cstdint>
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "common/env/xoshiro.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/message.h"
@@ -20,10 +20,8 @@ constexpr std::string_view kHashProperty = "hash-property";
 // 0 if the key is no weight.
 uint32_t WeightIn(std::string_view key) {
   if (key.starts_with('+')) key.remove_prefix(1);
-  uint32_t weight = 0;
-  const char* const end = key.data() + key.size();
-  const auto [stop, error] = std::from_chars(key.data(), end, weight);
-  return error == std::errc() && stop == end ? weight : 0;
+  const uint64_t weight = units::ParseCount(key).value_or(0);
+  return weight <= UINT32_MAX ? static_cast<uint32_t>(weight) : 0;
 }
 
 // Integers are equal whatever their width on the wire.

@@ -97,7 +97,7 @@ absl::Status RouteCore::Execute(const pb::RouteRequest& request) {
     case pb::RouteRequest::kDeletePolicy:
       return DeletePolicy(request.delete_policy(), request.replaced_policy());
     case pb::RouteRequest::kDropQueue:
-      RemoveBindings(table_.BindingsToQueue(request.drop_queue()));
+      RemoveBindings(table_.BindingsTo(request.drop_queue()));
       return absl::OkStatus();
     case pb::RouteRequest::kDropVirtualHost:
       return DropVirtualHost(queues::VirtualHost::Of(request.drop_virtual_host()));
@@ -146,7 +146,7 @@ absl::Status RouteCore::Delete(const std::string& name, bool if_unused) {
     return MakeError(Reason::EXCHANGE_IN_USE, "exchange ", queues::QuoteName(name),
                      " has bindings");
   RemoveBindings(table_.BindingsFrom(name));
-  RemoveBindings(table_.BindingsToExchange(name));
+  RemoveBindings(table_.BindingsTo(0, name));
   if (table_.Find(name) != nullptr) RemoveExchange(name);
   return absl::OkStatus();
 }
@@ -209,7 +209,7 @@ void RouteCore::RemoveBindings(std::vector<pb::RouteBinding> bindings) {
     Record(std::move(change));
     if (!auto_delete || !source.by_routing_key.empty()) continue;
     unused.insert(source.definition.name());
-    for (pb::RouteBinding& incoming : table_.BindingsToExchange(source.definition.name()))
+    for (pb::RouteBinding& incoming : table_.BindingsTo(0, source.definition.name()))
       bindings.push_back(std::move(incoming));
   }
   for (const std::string& name : unused) RemoveExchange(name);

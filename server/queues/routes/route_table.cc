@@ -193,19 +193,12 @@ bool RouteTable::Contains(const pb::RouteBinding& binding) const {
   return bindings_.contains(BindingKey(binding));
 }
 
-std::vector<pb::RouteBinding> RouteTable::BindingsTo(const Destination& destination) const {
+std::vector<pb::RouteBinding> RouteTable::BindingsTo(uint64_t queue_id,
+                                                     std::string_view exchange) const {
   std::vector<pb::RouteBinding> found;
-  if (const auto known = by_destination_.find(destination); known != by_destination_.end())
-    for (const auto& [key, binding] : known->second) found.push_back(*binding);
+  if (const Bindings* const known = FindBindingsTo(queue_id, exchange))
+    for (const auto& [key, binding] : *known) found.push_back(*binding);
   return found;
-}
-
-std::vector<pb::RouteBinding> RouteTable::BindingsToQueue(uint64_t queue_id) const {
-  return BindingsTo({queue_id, std::string()});
-}
-
-std::vector<pb::RouteBinding> RouteTable::BindingsToExchange(std::string_view name) const {
-  return BindingsTo({0, std::string(name)});
 }
 
 std::vector<pb::RouteBinding> RouteTable::BindingsFrom(std::string_view source) const {

@@ -67,8 +67,9 @@ class RouteTable {
   // Also finds an amq.* exchange that the table does not keep, whose definition has the plain name.
   [[nodiscard]] const Exchange* Find(std::string_view name) const;
   [[nodiscard]] bool Contains(const pb::RouteBinding& binding) const;
-  [[nodiscard]] std::vector<pb::RouteBinding> BindingsToQueue(uint64_t queue_id) const;
-  [[nodiscard]] std::vector<pb::RouteBinding> BindingsToExchange(std::string_view name) const;
+  // The bindings to a queue, or with id 0 to an exchange.
+  [[nodiscard]] std::vector<pb::RouteBinding> BindingsTo(uint64_t queue_id,
+                                                         std::string_view exchange = {}) const;
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsFrom(std::string_view source) const;
   // The virtual hosts other than "/" that have something in the table, and the exchanges of one.
   [[nodiscard]] std::vector<queues::VirtualHost> VirtualHosts() const;
@@ -85,7 +86,7 @@ class RouteTable {
   [[nodiscard]] const std::map<std::string, pb::RouteBinding>& bindings() const {
     return bindings_;
   }
-  // The bindings to a queue, or with id 0 to an exchange; null if there is none.
+  // As BindingsTo, without a copy; null if there is none.
   [[nodiscard]] const Bindings* FindBindingsTo(uint64_t queue_id, std::string_view exchange) const {
     const auto found = by_destination_.find({queue_id, std::string(exchange)});
     return found == by_destination_.end() ? nullptr : &found->second;
@@ -104,7 +105,6 @@ class RouteTable {
   void ApplyPolicy(const pb::RouteChange& change);
   void AddBinding(const std::string& key, const pb::RouteBinding& binding);
   void RemoveBinding(const std::string& key);
-  [[nodiscard]] std::vector<pb::RouteBinding> BindingsTo(const Destination& destination) const;
 
   std::map<std::string, Exchange, std::less<>> exchanges_;
   std::map<std::string, pb::RouteBinding> bindings_;  // by KeyOf; the indexes point here

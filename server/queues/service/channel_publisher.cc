@@ -187,8 +187,7 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
     return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange ",
                      queues::NameInMessage(host.Qualify(exchange)));
   } else {
-    return CheckNamedTargets(scope_->backend.parts(), scope_->connection->identity(),
-                             scope_->connection->origin(), targets);
+    return CheckNamedTargets(scope_->backend.parts(), scope_->connection->context(), targets);
   }
   return absl::OkStatus();
 }
@@ -197,10 +196,9 @@ absl::StatusOr<routes::Targets> ChannelPublisher::FindTargets(
     const pb::QueueMessage& message) const {
   // AuthorizeTargets relies on finding the exchange that the message was routed with.
   const RouteView table = scope_->backend.routes().Read();
-  VARVE_ASSIGN_OR_RETURN(
-      routes::Targets targets,
-      RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
-                   scope_->connection->origin(), *table, scope_->virtual_host(), message));
+  VARVE_ASSIGN_OR_RETURN(routes::Targets targets,
+                         RoutePublish(scope_->backend.parts(), scope_->connection->context(),
+                                      *table, scope_->virtual_host(), message));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, targets));
   return targets;
 }
@@ -247,8 +245,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
                                           routed.publish, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
   if (!routed.targets.queues.empty())
-    RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),
-                    scope_->connection->origin(), &routed.publish);
+    RecordPublisher(scope_->backend.parts(), scope_->connection->context(), &routed.publish);
   CountInExchange(*scope_, *table, message.exchange(), routed.targets);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), message);
   pb::QueueMessage taken = std::move(message);
@@ -273,7 +270,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
                          queues::MakePublish(request.message, queues::PublishOrigin::kBroker));
   routed.publish.set_moved(parts.catalogue.feature_level() >= kFeatureLevel10);
   VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(routed.publish, parts.catalogue.feature_level()));
-  RecordPublisher(parts, connection.identity(), connection.origin(), &routed.publish);
+  RecordPublisher(parts, connection.context(), &routed.publish);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), address);
   return prepared;
 }
@@ -335,8 +332,7 @@ void ChannelPublisher::Report() {
   }
   if (QueueChannelEvents* listener = scope_->listener(); listener != nullptr && !outcomes.empty())
     listener->OnPublished(std::move(outcomes));
-  scope_->connection->ReleaseMemory(cost);
-  scope_->connection->ReleaseWindow(cost);
+  scope_->connection->Release(cost);
   if (slots_.empty() && when_reported_) std::exchange(when_reported_, nullptr)();
   Continue();
 }

@@ -51,8 +51,7 @@ void ChannelTransaction::Add(PublishBatch batch) {
     failure_ = memory.status();
     memory.ok() ? memory_.push_back(*std::move(memory)) : CheckLimits();
   }
-  scope_->connection->ReleaseMemory(cost);
-  scope_->connection->ReleaseWindow(cost);
+  scope_->connection->Release(cost);
 }
 
 void ChannelTransaction::Add(std::vector<SettledDelivery> settled) {

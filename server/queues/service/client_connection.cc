@@ -78,9 +78,11 @@ void ClientConnection::NoteBatch(const PublishBatch& batch) {
   ResumeIfDue();
 }
 
-void ClientConnection::ReleaseMemory(size_t cost) {
+void ClientConnection::Release(size_t cost) {
   parts_.gate.memory().publishes -= cost;
   if (context_.client) context_.client->publishes -= cost;
+  window_bytes_ -= cost;
+  ResumeIfDue();
 }
 
 // Batches that wait must not take the memory of other users. While it is short, they go ahead
@@ -104,11 +106,6 @@ void ClientConnection::PayForBatch(size_t quota_bytes, size_t cost, Task start) 
     return memory.publishes.load() >= memory.plan.publishes &&
            publish_throttle_.Pause() < kMaxThrottle;
   });
-}
-
-void ClientConnection::ReleaseWindow(size_t cost) {
-  window_bytes_ -= cost;
-  ResumeIfDue();
 }
 
 // While the broker is at its limit, each connection has one call of Publish in flight.
@@ -206,10 +203,6 @@ absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view e
   return MakeError(Reason::UNKNOWN_TOPIC,
                    MessageOf(routes::UnknownExchange(host.Qualify(exchange))),
                    ": the topic does not exist");
-}
-
-absl::Status UnknownQueue(std::string_view stored) {
-  return MakeError(Reason::UNKNOWN_QUEUE, "no queue ", queues::NameInMessage(stored));
 }
 
 absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery) {

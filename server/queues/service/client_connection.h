@@ -55,8 +55,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   PublishBatch Admit(std::vector<PublishRequest> messages);
   void NoteBatch(const PublishBatch& batch);
   // Ends the count of a message.
-  void ReleaseWindow(size_t cost);
-  void ReleaseMemory(size_t cost);
+  void Release(size_t cost);
   // As Gate::Reserve, for this connection.
   [[nodiscard]] absl::StatusOr<MemoryPermit> Reserve(MemoryUse use, size_t bytes) const {
     return parts_.gate.Reserve(context_.client, use, bytes);
@@ -145,7 +144,7 @@ using ScopeRef = std::shared_ptr<ChannelScope>;
 // UNKNOWN_TOPIC if the exchange is varve.topic.NAME and there is no such topic.
 absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange,
                                   const queues::VirtualHost& host);
-absl::Status UnknownQueue(std::string_view stored);
+using queues::UnknownQueue;
 // INVALID_MESSAGE if the stored message does not parse.
 absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery);
 

@@ -51,9 +51,7 @@ void ClientRegistry::DeleteExclusiveQueues(uint64_t connection) {
     pb::QueueCommand command;
     command.set_connection(connection);
     command.mutable_close_connection();
-    backend_.session(partition).Submit(
-        std::move(command),
-        [done = join.Add()](const absl::Status& status, pb::QueueReply&) mutable { done(status); });
+    backend_.session(partition).Submit(std::move(command), IgnoringReply(join.Add()));
   }
   join.Seal();
 }

@@ -21,9 +21,8 @@ class ConsumerListing : public std::enable_shared_from_this<ConsumerListing> {
       : scope_(std::move(scope)), query_(std::move(query)), reply_(std::move(reply)) {}
 
   void FindQueue(const std::string& queue) {
-    pb::QueueCommand command = DescribeCommand(scope_->virtual_host().Qualify(queue));
-    scope_->SessionOf(queue).Submit(
-        std::move(command),
+    scope_->backend.Submit(
+        DescribeCommand(scope_->virtual_host().Qualify(queue)),
         [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {
           if (!status.ok()) return self->reply_(status);
           self->query_.set_queue_id(got.queue_id());
@@ -36,7 +35,7 @@ class ConsumerListing : public std::enable_shared_from_this<ConsumerListing> {
     for (const BrokerInfo& broker : scope_->backend.parts().view.brokers()) {
       pb::LinkCall call;
       *call.mutable_list_consumers() = query_;
-      scope_->backend.calls().CallBroker(
+      scope_->backend.calls().Call(
           broker.node, std::move(call), kConsumerListingPatience,
           [this, node = broker.node, done = join.Add()](const absl::Status& status,
                                                         pb::LinkResult& result) mutable {

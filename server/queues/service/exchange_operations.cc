@@ -63,7 +63,7 @@ void ChangeAllowedBinding(const ScopeRef& scope, BindingSpec spec, bool binds, Q
   pb::RouteRequest request;
   pb::RouteBinding& binding = binds ? *request.mutable_bind() : *request.mutable_unbind();
   if (binds)
-    binding.set_creator(CreatorOfRoute(scope->backend.parts(), scope->connection->identity()));
+    binding.set_creator(CreatorOfRoute(scope->backend.parts(), scope->connection->context()));
   const queues::VirtualHost& host = scope->virtual_host();
   binding.set_source(host.QualifyExchange(spec.source));
   binding.set_destination(spec.to_exchange ? host.QualifyExchange(spec.destination)
@@ -75,10 +75,9 @@ void ChangeAllowedBinding(const ScopeRef& scope, BindingSpec spec, bool binds, Q
   pb::QueueCommand command = scope->CommandFor(spec.destination);
   command.mutable_declare()->set_passive(true);
   command.mutable_declare()->mutable_definition()->set_name(command.queue());
-  scope->SessionOf(spec.destination)
-      .Submit(std::move(command), [scope, binds, request = std::move(request),
-                                   done = std::move(done)](const absl::Status& status,
-                                                           pb::QueueReply& got) mutable {
+  scope->backend.Submit(
+      std::move(command), [scope, binds, request = std::move(request), done = std::move(done)](
+                              const absl::Status& status, pb::QueueReply& got) mutable {
         if (!binds && ReasonOf(status) == Reason::UNKNOWN_QUEUE) return done(absl::OkStatus());
         if (!status.ok()) return done(status);
         (binds ? request.mutable_bind() : request.mutable_unbind())->set_queue_id(got.queue_id());
@@ -122,7 +121,7 @@ absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
   if (change.declare().has_alternate())
     change.mutable_declare()->set_creator(
-        CreatorOfRoute(scope.backend.parts(), scope.connection->identity()));
+        CreatorOfRoute(scope.backend.parts(), scope.connection->context()));
   return change;
 }
 

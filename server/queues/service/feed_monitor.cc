@@ -29,12 +29,10 @@ Nanos FeedMonitor::NoteObstacle(int64_t partition, std::string cause, Nanos grac
 void FeedMonitor::MeasureLag(const std::vector<LookUpItem>& cursors) {
   if (cursors.empty()) return OnMeasured({}, {});
   measure_at_ = kAfterTheReply;
-  auto take = [home = parts_.home, weak = weak_from_this(),
-               cursors](std::vector<LookUpResult> results) {
-    home.Post([weak, cursors, results = std::move(results)] {
-      if (const auto self = weak.lock()) self->OnMeasured(cursors, results);
-    });
-  };
+  auto take = parts_.home.Posting(
+      [weak = weak_from_this(), cursors](const std::vector<LookUpResult>& results) {
+        if (const auto self = weak.lock()) self->OnMeasured(cursors, results);
+      });
   parts_.lookup.Find(cursors, kFeedLagPatience, std::move(take));
 }
 

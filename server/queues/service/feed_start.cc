@@ -74,10 +74,8 @@ class DeclareAtTopicEnd : public std::enable_shared_from_this<DeclareAtTopicEnd>
                     QuoteText(topic_->name), " is not known: ", MessageOf(status)),
           none);
     }
-    pb::QueueDefinition& definition = *command_.mutable_declare()->mutable_definition();
-    definition.set_topic_end_recorded(true);
-    PartitionSession& session = backend_.session(PartitionOfQueue(definition.name()));
-    session.Submit(std::move(command_), std::move(done_));
+    command_.mutable_declare()->mutable_definition()->set_topic_end_recorded(true);
+    backend_.Submit(std::move(command_), std::move(done_));
   }
 
   void FindEnds(StatusDone then) {
@@ -140,23 +138,22 @@ class DeclareAtTopicEnd : public std::enable_shared_from_this<DeclareAtTopicEnd>
 
 void SubmitDeclare(QueueBackend& backend, pb::QueueCommand command, CommandDone done) {
   const pb::QueueDefinition& definition = command.declare().definition();
-  PartitionSession& session = backend.session(PartitionOfQueue(definition.name()));
   const auto settings = queues::ParseQueueSettings(definition);
   if (command.declare().passive() || !settings.ok() || !settings->topic_from_latest ||
       backend.parts().catalogue.feature_level() < kFeatureLevel6)
-    return session.Submit(std::move(command), std::move(done));
+    return backend.Submit(std::move(command), std::move(done));
   // Declaring a queue that exists must not depend on the leaders of its topic.
   pb::QueueCommand describe = DescribeCommand(definition.name());
-  auto proceed = [&backend, &session, topic = settings->topic, command = std::move(command),
+  auto proceed = [&backend, topic = settings->topic, command = std::move(command),
                   done = std::move(done)](const absl::Status& status,
                                           pb::QueueReply& reply) mutable {
-    if (status.ok()) return session.Submit(std::move(command), std::move(done));
+    if (status.ok()) return backend.Submit(std::move(command), std::move(done));
     if (ReasonOf(status) != Reason::UNKNOWN_QUEUE) return done(status, reply);
     std::make_shared<DeclareAtTopicEnd>(backend, backend.parts().catalogue.Find(topic),
                                         std::move(command), std::move(done))
         ->Start();
   };
-  session.Submit(std::move(describe), std::move(proceed));
+  backend.Submit(std::move(describe), std::move(proceed));
 }
 
 }  // namespace varve::server::queueing

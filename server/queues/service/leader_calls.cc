@@ -25,26 +25,20 @@ LeaderCalls::LeaderCalls(const ServiceParts& parts)
     : parts_(parts),
       last_id_((static_cast<uint64_t>(parts.clock.Wall().value()) << 16) + parts.index) {}
 
-void LeaderCalls::Call(GroupId group, pb::LinkCall call, Nanos patience, Done done) {
+void LeaderCalls::Call(Callee callee, pb::LinkCall call, Nanos patience, Done done) {
   call.set_id(TakeId());
-  Pending pending{group, std::move(call), parts_.clock.Now() + patience, std::move(done)};
-  SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
-}
-
-void LeaderCalls::CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done) {
-  call.set_id(TakeId());
-  Pending pending{{}, std::move(call), parts_.clock.Now() + patience, std::move(done), {}, node};
+  Pending pending{callee, std::move(call), parts_.clock.Now() + patience, std::move(done)};
   SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
 }
 
 void LeaderCalls::SendIfDue(Pending& pending) {
   const MonoTime now = parts_.clock.Now();
-  if (pending.broker) {
+  if (const NodeId* const broker = std::get_if<NodeId>(&pending.callee)) {
     if (now < pending.repeat_at) return;
     pending.repeat_at = now + kBrokerAttemptTimeout;
-    return Send(*pending.broker, pending.call);
+    return Send(*broker, pending.call);
   }
-  const auto leader = parts_.view.LeaderOf(pending.group);
+  const auto leader = parts_.view.LeaderOf(std::get<GroupId>(pending.callee));
   if (!leader) return;
   if (leader->term.value() == pending.call.leader_term() && now < pending.repeat_at) return;
   pending.repeat_at = now + kCallAttemptTimeout;

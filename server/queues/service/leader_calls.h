@@ -4,7 +4,7 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
+#include <variant>
 
 #include "server/queues/service/service_parts.h"
 
@@ -14,15 +14,15 @@ namespace varve::server::queueing {
 // the moment or does not answer, so it must be idempotent.
 class LeaderCalls {
  public:
+  // The leader of a Raft group, or a broker that answers the call for itself.
+  using Callee = std::variant<GroupId, NodeId>;
   // Never runs within Call. The result is empty after an error.
   using Done = absl::AnyInvocable<void(const absl::Status&, pb::LinkResult&)>;
 
   explicit LeaderCalls(const ServiceParts& parts);
 
   // Fails with DEADLINE_EXCEEDED after `patience`.
-  void Call(GroupId group, pb::LinkCall call, Nanos patience, Done done);
-  // The same for a call that any broker answers for itself.
-  void CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done);
+  void Call(Callee callee, pb::LinkCall call, Nanos patience, Done done);
   // Returns a number that this broker has not used before.
   uint64_t TakeId() { return last_id_ += kIdStride; }
   void OnResult(pb::LinkResult& result);
@@ -31,12 +31,11 @@ class LeaderCalls {
 
  private:
   struct Pending {
-    GroupId group;
+    Callee callee;
     pb::LinkCall call;
     MonoTime deadline;
     Done done;
     MonoTime repeat_at = {};
-    std::optional<NodeId> broker = std::nullopt;  // instead of the group's leader
   };
   void SendIfDue(Pending& pending);
   void Send(NodeId to, const pb::LinkCall& call) const;

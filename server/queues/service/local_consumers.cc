@@ -141,8 +141,7 @@ void LocalConsumers::Collect(size_t shard, NodeId from, uint64_t call,
 }
 
 void LocalConsumers::Answer(NodeId from, uint64_t call, ConsumerCollector& collector) {
-  pb::LinkPacket packet;
-  packet.mutable_result()->set_id(call);
+  pb::LinkPacket packet = ResultPacket(call, absl::OkStatus());
   std::vector<ClientRef> clients;
   *packet.mutable_result()->mutable_consumers() = collector.Take(&clients);
   Security* const security = parts_.gate.security();

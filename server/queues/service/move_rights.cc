@@ -30,11 +30,10 @@ bool RecordsUsers(const ServiceParts& parts) {
   return SecurityInForce(parts) != nullptr && parts.catalogue.feature_level() >= kFeatureLevel6;
 }
 
-pb::QueueUser QueueUserOf(const ServiceParts& parts, const Identity& identity,
-                          const ClientOrigin& origin) {
+pb::QueueUser QueueUserOf(const ServiceParts& parts, const RequestContext& caller) {
   pb::QueueUser user;
-  user.set_name(DelegatingUser(parts.catalogue, identity));
-  if (!user.name().empty()) user.set_address(origin.address);
+  user.set_name(DelegatingUser(parts.catalogue, caller.identity));
+  if (!user.name().empty()) user.set_address(caller.origin.address);
   return user;
 }
 
@@ -91,11 +90,11 @@ void KeepAllowedTargets(const std::vector<Target>& allowed, std::vector<Target>*
 
 }  // namespace
 
-void RecordPublisher(const ServiceParts& parts, const Identity& identity,
-                     const ClientOrigin& origin, pb::QueuePublish* publish) {
+void RecordPublisher(const ServiceParts& parts, const RequestContext& caller,
+                     pb::QueuePublish* publish) {
   if (!RecordsUsers(parts)) return;
   pb::QueueMessage addition;
-  pb::QueueUser& user = *addition.mutable_publisher() = QueueUserOf(parts, identity, origin);
+  pb::QueueUser& user = *addition.mutable_publisher() = QueueUserOf(parts, caller);
   if (user.name().size() > kMaxWholePublisherBytes)
     user.set_name(parts.gate.security()->WithoutUnusedGroups(user.name()));
   // Appending merges the field, which thus does not count against the client's size limits. Growing
@@ -137,19 +136,19 @@ pb::QueueUser CreatorOf(const pb::QueueDefinition& queue) {
   return creator;
 }
 
-std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity) {
-  return RecordsUsers(parts) ? NameWithoutGroups(QueueUserOf(parts, identity, {})) : "";
+std::string CreatorOfRoute(const ServiceParts& parts, const RequestContext& caller) {
+  return RecordsUsers(parts) ? NameWithoutGroups(QueueUserOf(parts, caller)) : "";
 }
 
-absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
-                                             const ClientOrigin& origin,
+absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts,
+                                             const RequestContext& caller,
                                              const routes::RouteTable& table,
                                              const queues::VirtualHost& host,
                                              const pb::QueueMessage& message) {
   const Security* security = SecurityInForce(parts);
   if (security == nullptr || !routes::NeedsTable(message.exchange()))
     return routes::Route(table, message, {}, host);
-  const pb::QueueUser user = QueueUserOf(parts, identity, origin);
+  const pb::QueueUser user = QueueUserOf(parts, caller);
   DeniedMove denied;
   auto targets = routes::Route(
       table, message,
@@ -159,14 +158,13 @@ absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Id
   return denied.error;
 }
 
-absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
-                               const ClientOrigin& origin, const routes::Targets& targets) {
+absl::Status CheckNamedTargets(const ServiceParts& parts, const RequestContext& caller,
+                               const routes::Targets& targets) {
   const Security* security = SecurityInForce(parts);
   for (const routes::QueueTarget& queue : targets.queues) {
     if (security == nullptr || queue.id != 0) continue;
     DeniedMove denied;
-    if (!IsWriteDenied(*security, QueueUserOf(parts, identity, origin), QueueResource(queue.name),
-                       &denied))
+    if (!IsWriteDenied(*security, QueueUserOf(parts, caller), QueueResource(queue.name), &denied))
       continue;
     AuditDeniedMove(parts, denied);
     return denied.error;

@@ -11,8 +11,8 @@
 namespace varve::server::queueing {
 
 // Stores the publisher in the message, from feature level 6 and if clients can log in.
-void RecordPublisher(const ServiceParts& parts, const Identity& identity,
-                     const ClientOrigin& origin, pb::QueuePublish* publish);
+void RecordPublisher(const ServiceParts& parts, const RequestContext& caller,
+                     pb::QueuePublish* publish);
 // Stores in a dead letter who has chosen its routing keys.
 void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter);
 // For a message whose address a redrive has restored. If nothing says who has chosen that address,
@@ -21,19 +21,19 @@ void RecordRestoredAddress(const ServiceParts& parts, bool was_readdressed,
                            const std::string& named_target, pb::QueueMessage* message);
 pb::QueueUser CreatorOf(const pb::QueueDefinition& queue);
 // The name to store in a binding or with an alternate exchange. It may be empty.
-std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity);
+std::string CreatorOfRoute(const ServiceParts& parts, const RequestContext& caller);
 
 // The following return PERMISSION_DENIED, which names the user and the target.
 
 // Routes a publish, unless a route that its publisher has made leads to a target that is denied.
-absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
-                                             const ClientOrigin& origin,
+absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts,
+                                             const RequestContext& caller,
                                              const routes::RouteTable& table,
                                              const queues::VirtualHost& host,
                                              const pb::QueueMessage& message);
 // For a publish to an exchange whose alternate is the default exchange, where a key names a queue.
-absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
-                               const ClientOrigin& origin, const routes::Targets& targets);
+absl::Status CheckNamedTargets(const ServiceParts& parts, const RequestContext& caller,
+                               const routes::Targets& targets);
 
 // A move that an ACL denies.
 struct DeniedMove {

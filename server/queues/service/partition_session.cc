@@ -45,8 +45,7 @@ void PartitionSession::Settle(std::span<const HeldMessage> messages, pb::QueueSe
     return;
   }
   if (!done) return Submit(std::move(command), nullptr);
-  Submit(std::move(command), [done = std::move(done)](const absl::Status& status,
-                                                      pb::QueueReply&) mutable { done(status); });
+  Submit(std::move(command), IgnoringReply(std::move(done)));
 }
 
 HeldMessage PartitionSession::Hold(uint64_t queue_id, uint64_t id) {

@@ -31,9 +31,7 @@ void PolicyDistributor::Tick() {
   const Join join([this, sent = wanted_](const absl::Status& status) mutable {
     EndRound(std::move(sent), status);
   });
-  for (PartitionSession& session : sessions_)
-    session.Submit(command, [done = join.Add()](const absl::Status& status,
-                                                pb::QueueReply&) mutable { done(status); });
+  for (PartitionSession& session : sessions_) session.Submit(command, IgnoringReply(join.Add()));
   join.Seal();
 }
 

@@ -69,9 +69,8 @@ void QueueBackend::CreateNextTopic() {
   request.name = parts_.catalogue.Find(kRoutesTopic) ? kQueuesTopic : kRoutesTopic;
   parts_.broker.EnsureTopic(
       InternalContext(parts_.clock.Now() + 10 * kSecond), std::move(request),
-      [home = parts_.home, proceed](const absl::StatusOr<EnsureTopicReply>& reply) {
-        home.Post([proceed, status = reply.status()] { proceed(status); });
-      });
+      parts_.home.Posting(
+          [proceed](const absl::StatusOr<EnsureTopicReply>& reply) { proceed(reply.status()); }));
 }
 
 void QueueBackend::Receive(pb::LinkPacket& packet) {

@@ -45,6 +45,11 @@ class QueueBackend final : private SessionObserver {
 
   [[nodiscard]] const ServiceParts& parts() const { return parts_; }
   PartitionSession& session(uint32_t partition) { return sessions_[partition]; }
+  // Submits a command that names its queue to the session of that queue's partition.
+  void Submit(pb::QueueCommand command, CommandDone done) {
+    PartitionSession& target = session(PartitionOfQueue(command.queue()));
+    target.Submit(std::move(command), std::move(done));
+  }
   LeaderCalls& calls() { return calls_; }
   RouteCache& routes() { return routes_; }
   PolicyDistributor& policies() { return policies_; }

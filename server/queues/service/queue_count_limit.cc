@@ -73,13 +73,13 @@ void SubmitWithinQueueLimit(const ScopeRef& scope, pb::QueueCommand declaration,
   };
   pb::QueueCommand look_up = scope->CommandFor(queue);
   look_up.mutable_describe();
-  scope->SessionOf(queue).Submit(
-      std::move(look_up), [count = std::make_shared<QueueCount>(QueueCount{scope, *limit}), queue,
-                           declare = std::move(declare)](const absl::Status& status,
-                                                         pb::QueueReply& /*queue*/) mutable {
-        if (ReasonOf(status) != Reason::UNKNOWN_QUEUE) return declare(status);
-        CheckQueueCount(count, queue, std::move(declare));
-      });
+  scope->backend.Submit(std::move(look_up),
+                        [count = std::make_shared<QueueCount>(QueueCount{scope, *limit}), queue,
+                         declare = std::move(declare)](const absl::Status& status,
+                                                       pb::QueueReply& /*queue*/) mutable {
+                          if (ReasonOf(status) != Reason::UNKNOWN_QUEUE) return declare(status);
+                          CheckQueueCount(count, queue, std::move(declare));
+                        });
 }
 
 }  // namespace varve::server::queueing

@@ -15,6 +15,7 @@
 #include "server/partition/partition_host.h"
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_coordinator.h"
+#include "server/queues/core/commands/session_table.h"
 #include "server/queues/core/drop_summary.h"
 #include "server/queues/service/client_connection.h"
 #include "server/queues/service/client_handles.h"
@@ -349,19 +350,15 @@ void LocalQueueHost::ReceiveAnswer(pb::LinkPacket packet) {
 void LocalQueueHost::ReceiveRequest(NodeId from, pb::QueueSessionRequest request) {
   if (request.partition() >= kQueuesPartitions || request.node() != from.value()) return;
   const GroupId group = kFirstQueuesPartition + request.partition();
-  host_.partitions.ShardOf(group).Post(
-      [this, home = parts_.home, from, group, request = std::move(request)]() mutable {
-        if (!home.running()) return;
-        if (Coordinator* coordinator = host_.partitions.FindCoordinator(group))
-          return static_cast<QueueCoordinator*>(coordinator)->Receive(std::move(request));
-        pb::LinkPacket packet;
-        pb::QueueSessionEvents& events = *packet.mutable_events();
-        events.set_session(request.session());
-        events.set_partition(request.partition());
-        events.set_link(request.link());
-        *events.mutable_error() = queues::ToQueueError(host_.view.NotLeader(group));
-        Send(from, std::move(packet));
-      });
+  host_.partitions.ShardOf(group).Post([this, home = parts_.home, from, group,
+                                        request = std::move(request)]() mutable {
+    if (!home.running()) return;
+    if (Coordinator* coordinator = host_.partitions.FindCoordinator(group))
+      return static_cast<QueueCoordinator*>(coordinator)->Receive(std::move(request));
+    pb::LinkPacket packet;
+    *packet.mutable_events() = queues::RefuseRequest(request, host_.view.NotLeader(group)).events;
+    Send(from, std::move(packet));
+  });
 }
 
 void LocalQueueHost::ReceiveRouteCall(NodeId from, pb::LinkCall call) {
@@ -370,11 +367,7 @@ void LocalQueueHost::ReceiveRouteCall(NodeId from, pb::LinkCall call) {
         if (!home.running()) return;
         if (Coordinator* coordinator = host_.partitions.FindCoordinator(kRoutesPartition))
           return static_cast<RouteCoordinator*>(coordinator)->Receive(from, std::move(call));
-        pb::LinkPacket packet;
-        packet.mutable_result()->set_id(call.id());
-        *packet.mutable_result()->mutable_error() =
-            queues::ToQueueError(host_.view.NotLeader(kRoutesPartition));
-        Send(from, std::move(packet));
+        Send(from, ResultPacket(call.id(), host_.view.NotLeader(kRoutesPartition)));
       });
 }
 
@@ -418,9 +411,7 @@ void LocalQueueHost::OnEveryShard(std::function<void(ServiceShard&, Task)> step,
   parts_.home.Post([this, step = std::move(step), then = std::move(then)]() mutable {
     const Join join([then = std::move(then)](const absl::Status&) mutable { then(); });
     for (const auto& shard : shards_) {
-      Task end = [home = parts_.home, part = join.Add()]() mutable {
-        home.Post([part = std::move(part)]() mutable { part(absl::OkStatus()); });
-      };
+      Task end = parts_.home.Posting([part = join.Add()]() mutable { part(absl::OkStatus()); });
       shard->parts().home.Post(
           [&one = *shard, step, end = std::move(end)]() mutable { step(one, std::move(end)); });
     }

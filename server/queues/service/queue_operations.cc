@@ -66,10 +66,10 @@ pb::QueueType DefaultTypeOf(const ChannelScope& scope, const pb::QueueDefinition
 void FollowController(const ServiceParts& parts, MonoTime deadline, StatusDone done) {
   parts.broker.EnsureTopic(
       InternalContext(deadline), {std::string(kQueuesTopic)},
-      [home = parts.home, waiting = std::make_shared<StatusDone>(std::move(done))](
-          const absl::StatusOr<EnsureTopicReply>& reply) {
-        home.Post([waiting, status = reply.status()] { (*waiting)(status); });
-      });
+      parts.home.Posting(
+          [done = std::move(done)](const absl::StatusOr<EnsureTopicReply>& reply) mutable {
+            done(reply.status());
+          }));
 }
 
 // Concurrent requests share a call, so the first one may get an answer that is older than itself.
@@ -99,9 +99,9 @@ void SubmitWithType(const ScopeRef& scope, pb::QueueCommand command, bool classi
   if (!needs_host) return submit(absl::OkStatus());
   pb::QueueCommand look_up = scope->CommandFor(name);
   look_up.mutable_describe();
-  scope->SessionOf(name).Submit(std::move(look_up), [scope, submit = std::move(submit)](
-                                                        const absl::Status& found,
-                                                        pb::QueueReply& /*queue*/) mutable {
+  scope->backend.Submit(std::move(look_up), [scope, submit = std::move(submit)](
+                                                const absl::Status& found,
+                                                pb::QueueReply& /*queue*/) mutable {
     if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return submit(found);
     AwaitCurrentMetadata(
         scope->backend.parts(), [submit = std::move(submit)](const absl::Status& status) mutable {
@@ -188,9 +188,9 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
   pb::QueueCommand command = scope->CommandFor(request.queue);
   command.mutable_remove()->set_if_unused(request.if_unused);
   command.mutable_remove()->set_if_empty(request.if_empty);
-  scope->SessionOf(request.queue)
-      .Submit(std::move(command), [scope, request, reply = std::move(reply)](
-                                      const absl::Status& status, pb::QueueReply& got) mutable {
+  scope->backend.Submit(
+      std::move(command), [scope, request, reply = std::move(reply)](const absl::Status& status,
+                                                                     pb::QueueReply& got) mutable {
         if (ReasonOf(status) == Reason::UNKNOWN_QUEUE && !request.must_exist)
           return reply(uint64_t{0});
         scope->connection->Audit(
@@ -209,7 +209,7 @@ void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> r
     return reply(right);
   pb::QueueCommand command = scope->CommandFor(queue);
   command.mutable_purge();
-  scope->SessionOf(queue).Submit(
+  scope->backend.Submit(
       std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
                                                                    pb::QueueReply& got) mutable {
         scope->connection->Audit("PurgeQueue", AuditedQueue(scope->virtual_host().Qualify(queue)),
@@ -230,9 +230,9 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
   command.mutable_peek()->set_skip(request.skip);
   command.mutable_peek()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxPeekMessages));
-  scope->SessionOf(request.queue)
-      .Submit(std::move(command), [scope, reply = std::move(reply)](const absl::Status& status,
-                                                                    pb::QueueReply& got) mutable {
+  scope->backend.Submit(
+      std::move(command),
+      [scope, reply = std::move(reply)](const absl::Status& status, pb::QueueReply& got) mutable {
         if (!status.ok()) return reply(status);
         // The listener applies the pause to the user's next request.
         scope->connection->delivery_throttle().Charge(got.ByteSizeLong());
@@ -247,10 +247,8 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
 void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<DescribeQueueReply> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kDescribe, queue); !right.ok())
     return reply(right);
-  pb::QueueCommand command;
-  command.set_queue(scope->virtual_host().Qualify(queue));
+  pb::QueueCommand command = DescribeCommand(scope->virtual_host().Qualify(queue));
   if (!scope->backend.is_open()) return reply(UnknownQueue(command.queue()));
-  command.mutable_describe();
   PartitionSession& session = scope->SessionOf(queue);
   session.Submit(std::move(command), [scope, &session, reply = std::move(reply)](
                                          const absl::Status& status, pb::QueueReply& got) mutable {
@@ -260,7 +258,7 @@ void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<Describe
     scope->backend.routes().WhenCurrent([scope, out = std::move(out), reply = std::move(reply)](
                                             const absl::Status& current) mutable {
       if (!current.ok()) return reply(current);
-      const auto bindings = scope->backend.routes().Read()->BindingsToQueue(out.info.id());
+      const auto bindings = scope->backend.routes().Read()->BindingsTo(out.info.id());
       for (const auto& binding : bindings)
         if (scope->connection->MayDescribeStored(Resource::Kind::kExchange, binding.source()))
           out.bindings.push_back({std::string(queues::PlainName(binding.source())),

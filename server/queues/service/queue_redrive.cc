@@ -50,12 +50,12 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
       return Finish(absl::OkStatus());
     pb::QueueCommand command = scope_->CommandFor(request_.queue);
     command.mutable_get()->set_max_messages(static_cast<uint32_t>(std::min(left_, kRedriveStep)));
-    scope_->SessionOf(request_.queue)
-        .Submit(std::move(command),
-                [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {
-                  if (!status.ok() || got.deliveries().empty()) return self->Finish(status);
-                  self->LookUpOrigins(std::make_shared<pb::QueueReply>(std::move(got)));
-                });
+    scope_->backend.Submit(
+        std::move(command),
+        [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {
+          if (!status.ok() || got.deliveries().empty()) return self->Finish(status);
+          self->LookUpOrigins(std::make_shared<pb::QueueReply>(std::move(got)));
+        });
   }
 
  private:
@@ -77,10 +77,10 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
           security->DeniesUser("*", "", Operation::kWrite,
                                {Resource::Kind::kQueue, *name, scope_->virtual_host().name()}))
         continue;
-      pb::QueueCommand command = DescribeCommand(scope_->virtual_host().Qualify(*name));
-      scope_->SessionOf(*name).Submit(
-          std::move(command), [this, name, done = join.Add()](const absl::Status& status,
-                                                              pb::QueueReply& found) mutable {
+      scope_->backend.Submit(
+          DescribeCommand(scope_->virtual_host().Qualify(*name)),
+          [this, name, done = join.Add()](const absl::Status& status,
+                                          pb::QueueReply& found) mutable {
             for (const pb::QueueInfo& queue : found.queues())
               origins_[*name] =
                   queues::ParseQueueSettings(queue.definition()).value_or(queues::QueueSettings());
@@ -205,13 +205,12 @@ void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<Redr
   if (request.target.empty())
     return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
   pb::QueueCommand command = DescribeCommand(scope->virtual_host().Qualify(request.target));
-  PartitionSession& session = scope->SessionOf(request.target);
-  session.Submit(std::move(command),
-                 [scope, request = std::move(request), reply = std::move(reply)](
-                     const absl::Status& found, pb::QueueReply&) mutable {
-                   if (!found.ok()) return reply(found);
-                   std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
-                 });
+  scope->backend.Submit(
+      std::move(command), [scope, request = std::move(request), reply = std::move(reply)](
+                              const absl::Status& found, pb::QueueReply&) mutable {
+        if (!found.ok()) return reply(found);
+        std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
+      });
 }
 
 }  // namespace varve::server::queueing

@@ -1,7 +1,6 @@
 #include "server/queues/service/record_mapping.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <string>
 #include <utility>
@@ -9,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "server/queues/core/field_codec.h"
 #include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
@@ -49,11 +49,8 @@ bool NamesProperty(std::string_view header) {
 }
 
 std::optional<uint64_t> NumberUpTo(const std::string& text, uint64_t most) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size() || number > most)
-    return std::nullopt;
-  return number;
+  const std::optional<uint64_t> number = units::ParseCount(text);
+  return number && *number <= most ? number : std::nullopt;
 }
 
 bool SetNumericProperty(std::string_view header, const std::string& text, QueueMessage* message) {

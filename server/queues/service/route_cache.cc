@@ -11,10 +11,10 @@ void RouteCache::WhenCurrent(StatusDone done) {
 
 void RouteCache::Ask() {
   if (waiting_.empty() || std::exchange(asking_, true)) return;
-  shared_.WhenCurrent(waiting_.back().first, [this, home = parts_.home, covered = waiting_.size()](
-                                                 const absl::Status& status) {
-    home.Post([this, covered, status] { OnAnswer(covered, status); });
-  });
+  auto answer = [this, covered = waiting_.size()](const absl::Status& status) {
+    OnAnswer(covered, status);
+  };
+  shared_.WhenCurrent(waiting_.back().first, parts_.home.Posting(answer));
 }
 
 // The answer is for the first `covered` callers. Later ones usually fall within the new lease.
@@ -37,10 +37,7 @@ void RouteCache::FailAll(const absl::Status& why) {
 void RouteCache::Change(pb::RouteRequest request, StatusDone done) {
   pb::LinkCall call;
   *call.mutable_change_routes() = std::move(request);
-  calls_.Call(kRoutesPartition, std::move(call), kLeaderPatience,
-              [done = std::move(done)](const absl::Status& status, pb::LinkResult&) mutable {
-                done(status);
-              });
+  calls_.Call(kRoutesPartition, std::move(call), kLeaderPatience, IgnoringReply(std::move(done)));
 }
 
 void RouteCache::DropQueue(uint64_t queue_id, StatusDone done) {

@@ -168,15 +168,9 @@ void RouteCoordinator::AnswerWaiting() {
 
 void RouteCoordinator::Answer(NodeId to, uint64_t call, const absl::Status& status,
                               pb::RouteUpdate update) {
-  pb::LinkPacket packet;
-  pb::LinkResult& result = *packet.mutable_result();
-  result.set_id(call);
-  if (status.ok()) {
-    *result.mutable_routes() = std::move(update);
-  } else {
-    *result.mutable_error() = queues::ToQueueError(status);
-  }
-  parts_.send(to, std::move(packet));
+  pb::LinkResult result;
+  if (status.ok()) *result.mutable_routes() = std::move(update);
+  parts_.send(to, ResultPacket(call, status, std::move(result)));
 }
 
 }  // namespace varve::server::queueing

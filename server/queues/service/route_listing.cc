@@ -198,13 +198,13 @@ void ListBindings(const ScopeRef& scope, ListBindingsRequest request,
       request.page.all_virtual_hosts || !scope->backend.is_open())
     return ReadBindings(scope, std::move(request), 0, std::move(reply));
   // The table knows a queue's bindings by its id.
-  pb::QueueCommand command = DescribeCommand(scope->virtual_host().Qualify(queue));
-  scope->SessionOf(queue).Submit(
-      std::move(command), [scope, request = std::move(request), reply = std::move(reply)](
-                              const absl::Status& status, pb::QueueReply& got) mutable {
-        if (!status.ok() && ReasonOf(status) != Reason::UNKNOWN_QUEUE) return reply(status);
-        ReadBindings(scope, std::move(request), got.queue_id(), std::move(reply));
-      });
+  scope->backend.Submit(DescribeCommand(scope->virtual_host().Qualify(queue)),
+                        [scope, request = std::move(request), reply = std::move(reply)](
+                            const absl::Status& status, pb::QueueReply& got) mutable {
+                          if (!status.ok() && ReasonOf(status) != Reason::UNKNOWN_QUEUE)
+                            return reply(status);
+                          ReadBindings(scope, std::move(request), got.queue_id(), std::move(reply));
+                        });
 }
 
 }  // namespace varve::server::queueing

@@ -20,6 +20,7 @@
 #include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
+#include "server/queues/core/message.h"
 #include "server/queues/service/connection_lease.h"
 #include "server/queues/service/delivery_windows.h"
 #include "server/queues/service/exchange_counts.h"
@@ -55,6 +56,15 @@ class Home {
   explicit Home(Executor& executor) : executor_(&executor) {}
   void Post(Task task) const { executor_->Post(Guarded(std::move(task))); }
   void RunAt(MonoTime when, Task task) const { executor_->RunAt(when, Guarded(std::move(task))); }
+  // Wraps a callback that is called once, on any thread, so that it runs on this one.
+  template <class Callback>
+  [[nodiscard]] auto Posting(Callback callback) const {
+    return [home = *this, callback = std::move(callback)](auto... args) mutable {
+      home.Post([run = std::move(callback), ... values = std::move(args)]() mutable {
+        run(std::move(values)...);
+      });
+    };
+  }
   void Stop() const { running_->store(false); }
   [[nodiscard]] bool running() const { return running_->load(); }
   [[nodiscard]] Executor& executor() const { return *executor_; }
@@ -126,7 +136,23 @@ inline pb::QueueCommand DescribeCommand(const std::string& stored_name) {
   return command;
 }
 
+inline pb::LinkPacket ResultPacket(uint64_t call, const absl::Status& status,
+                                   pb::LinkResult result = {}) {
+  result.set_id(call);
+  if (!status.ok()) *result.mutable_error() = queues::ToQueueError(status);
+  pb::LinkPacket packet;
+  *packet.mutable_result() = std::move(result);
+  return packet;
+}
+
 inline std::string BytesOf(const TopicId& id) { return {id.bytes.begin(), id.bytes.end()}; }
+
+// Makes `done` the callback of a command or a call whose reply says nothing of interest.
+inline auto IgnoringReply(StatusDone done) {
+  return [done = std::move(done)](const absl::Status& status, auto& /*reply*/) mutable {
+    done(status);
+  };
+}
 
 // Waits for several operations. `done` gets the first error, after Seal and after every callback
 // from Add has run. Not thread-safe.

@@ -61,9 +61,7 @@ void TopicAppender::TakeId(Producer& producer) {
     parts_.home.RunAt(now + 100 * kMillisecond, [this, &producer] { Continue(producer); });
   };
   parts_.broker.InitProducer(InternalContext(parts_.clock.Now() + 5 * kSecond), {},
-                             [home = parts_.home, use](absl::StatusOr<InitProducerReply> reply) {
-                               home.Post([use, reply = std::move(reply)] { use(reply); });
-                             });
+                             parts_.home.Posting(use));
 }
 
 void TopicAppender::SendBatch(Producer& producer) {

@@ -174,11 +174,7 @@ void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& wo
                     pb::LinkCall call) {
   ResultSender send = [&parts, home = parts.home, from, id = call.id()](const absl::Status& status,
                                                                         pb::LinkResult result) {
-    result.set_id(id);
-    if (!status.ok()) *result.mutable_error() = queues::ToQueueError(status);
-    pb::LinkPacket packet;
-    *packet.mutable_result() = std::move(result);
-    home.Post([&parts, from, packet = std::move(packet)]() mutable {
+    home.Post([&parts, from, packet = ResultPacket(id, status, std::move(result))]() mutable {
       parts.send(from, std::move(packet));
     });
   };

@@ -12,6 +12,7 @@
 #include "server/cluster/topic_lineage.h"
 #include "server/queues/core/policy_keys.h"
 #include "server/queues/service/feed_monitor.h"
+#include "server/queues/service/move_rights.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server::queueing {
@@ -72,15 +73,13 @@ bool TopicFeed::MayRead() {
   const bool allowed =
       security->AllowsUser(definition.creator(), definition.creator_address(), Operation::kRead,
                            {Resource::Kind::kTopic, settings_.topic});
-  if (std::exchange(may_read_, allowed) && !allowed) {
-    RequestContext creator;
-    creator.identity.user = definition.creator().substr(0, definition.creator().find('\n'));
-    creator.origin.address = definition.creator_address();
-    creator.listener = "queues";
-    security->Audit(AuditKind::kDenied, creator, NameOf(Operation::kRead),
-                    StrCat("topic ", QuoteText(settings_.topic), ", so queue ",
-                           queues::QuoteName(definition.name()), " has stopped copying it"));
-  }
+  if (std::exchange(may_read_, allowed) && !allowed)
+    AuditDeniedMove(
+        parts_,
+        {CreatorOf(definition),
+         MakeError(Reason::PERMISSION_DENIED, "topic ", QuoteText(settings_.topic), ", so queue ",
+                   queues::QuoteName(definition.name()), " has stopped copying it"),
+         Operation::kRead});
   return allowed;
 }
 
@@ -217,14 +216,11 @@ Position TopicFeed::PositionIn(const TopicEntry& topic, uint32_t partition) cons
 
 void TopicFeed::Locate(const TopicRef& topic, uint32_t partition) {
   const Position position = PositionIn(*topic, partition);
+  auto take = [weak = weak_from_this(), topic, partition](const std::vector<LookUpResult>& found) {
+    if (const auto self = weak.lock()) self->OnLocated(topic, partition, found.front());
+  };
   parts_.lookup.Find({{topic->partitions[partition].group, position}}, kFeedCallPatience,
-                     [home = parts_.home, weak = weak_from_this(), topic,
-                      partition](std::vector<LookUpResult> results) {
-                       home.Post([weak, topic, partition, found = std::move(results.front())] {
-                         if (const auto self = weak.lock())
-                           self->OnLocated(topic, partition, found);
-                       });
-                     });
+                     parts_.home.Posting(take));
 }
 
 void TopicFeed::OnLocated(const TopicRef& topic, uint32_t partition, const LookUpResult& found) {

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {
@@ -199,7 +200,7 @@ void CommandRunner::Commit(Session& session, const pb::QueueCommand& command,
 absl::StatusOr<Queue*> CommandRunner::Open(const Session& session,
                                            const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
-  if (queue == nullptr) return NoSuchQueue(QueueNameIn(command));
+  if (queue == nullptr) return UnknownQueue(QueueNameIn(command));
   if (LocksOut(*queue, session.id, command.connection())) return Locked(*queue);
   queues_.Use(*queue);
   queue->Advance();
@@ -210,7 +211,7 @@ absl::StatusOr<Queue*> CommandRunner::Open(const Session& session,
 
 void CommandRunner::Publish(Session& session, const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
-  if (queue == nullptr) return Commit(session, command, NoSuchQueue(command.queue()));
+  if (queue == nullptr) return Commit(session, command, UnknownQueue(command.queue()));
   queue->Publish(session.commands.ArrivalAt(0));
   NoteApplied(session, command);
 }
@@ -238,7 +239,7 @@ void CommandRunner::Get(Session& session, const pb::QueueCommand& command) {
 
 absl::StatusOr<pb::QueueReply> CommandRunner::Feed(const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
-  if (queue == nullptr) return NoSuchQueue(command.queue());
+  if (queue == nullptr) return UnknownQueue(command.queue());
   queues_.Use(*queue);
   VARVE_RETURN_IF_ERROR(queue->Feed(command.feed()));
   return CountsOf(*queue);
@@ -381,7 +382,7 @@ absl::StatusOr<pb::QueueReply> CommandRunner::SetPolicies(const pb::QueueSetPoli
 
 absl::StatusOr<pb::QueueReply> CommandRunner::Describe(const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
-  if (queue == nullptr) return NoSuchQueue(command.queue());
+  if (queue == nullptr) return UnknownQueue(command.queue());
   if (command.describe().has_feed_status()) {
     queue->SetFeedStatus(command.describe().feed_status());
     return pb::QueueReply();

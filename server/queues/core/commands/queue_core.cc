@@ -122,8 +122,8 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
   return decision;
 }
 
-void QueueCore::AddChunks(std::vector<Row> found, const std::vector<std::string>& missing) {
-  context_.chunks.AddFetched(std::move(found), missing);
+void QueueCore::AddChunks(FetchedChunks fetched) {
+  context_.chunks.AddFetched(std::move(fetched), context_.step.clock_ms());
   queues_.OnChunksFetched();
   context_.eraser.OnChunksFetched();
 }

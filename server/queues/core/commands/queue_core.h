@@ -76,15 +76,7 @@ class QueueCore {
     return queues_.awaits_chunks() || context_.eraser.awaits_chunks();
   }
   std::vector<std::string> TakeWantedChunks() { return context_.chunks.TakeWanted(); }
-  void AddChunks(std::vector<Row> found, const std::vector<std::string>& missing);
-  // Reports the wanted chunks that are damaged in the log. Call it before AddChunks.
-  void AddUnreadableChunks(const std::vector<std::string>& keys) {
-    context_.chunks.AddUnreadable(keys, context_.step.clock_ms());
-  }
-  // The same for chunks that no replica has any more. Their messages are dropped.
-  void AddLostChunks(const std::vector<std::string>& keys) {
-    context_.chunks.AddLost(keys, context_.step.clock_ms());
-  }
+  void AddChunks(FetchedChunks fetched);
 
   // Whether another cycle has work at once, and when it has at the latest.
   [[nodiscard]] bool has_work() const;

@@ -6,14 +6,11 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/stored_keys.h"
 
 namespace varve::server::queues {
-
-absl::Status NoSuchQueue(std::string_view name) {
-  return MakeError(Reason::UNKNOWN_QUEUE, "no queue ", NameInMessage(name));
-}
 
 absl::Status QueueLifecycle::Restore(const Row& row) {
   if (static_cast<KeyKind>(row.key[0]) == KeyKind::kDeleted) {
@@ -144,7 +141,7 @@ void QueueLifecycle::DeleteQueue(Queue& queue) {
     queues_.Use(queue);
     queue.Advance();
   }
-  queue.dispatcher().AnnounceDeletion(NoSuchQueue(queue.name()));
+  queue.dispatcher().AnnounceDeletion(UnknownQueue(queue.name()));
   for (const ConsumerId id : queue.consumers().List()) orphaned_consumers_.insert(id);
   deleted_[queue.id()].name = queue.name();
   unreported_.insert(queue.id());

@@ -68,9 +68,6 @@ class QueueLifecycle {
   std::set<uint64_t> unreported_;
 };
 
-// UNKNOWN_QUEUE, in the words that RabbitMQ's clients expect.
-absl::Status NoSuchQueue(std::string_view name);
-
 }  // namespace varve::server::queues
 
 #endif  // VARVE_SERVER_QUEUES_CORE_COMMANDS_QUEUE_LIFECYCLE_H_

@@ -52,20 +52,19 @@ void QueueHost::Apply(const std::string& key, const std::optional<std::string>& 
 
 void QueueHost::Cycle(bool commit) {
   if (core_->wants_chunks()) {
-    std::vector<Row> found;
-    std::vector<std::string> missing;
+    FetchedChunks fetched;
     for (const std::string& key : core_->TakeWantedChunks()) {
       if (lost.contains(key)) {
-        core_->AddLostChunks({key});
-        continue;
+        fetched.lost.push_back(key);
+      } else if (damaged.contains(key)) {
+        fetched.unreadable.push_back(key);
+      } else if (records.contains(key)) {
+        fetched.found.push_back({key, records[key]});
+      } else {
+        fetched.missing.push_back(key);
       }
-      if (damaged.contains(key)) {
-        core_->AddUnreadableChunks({key});
-        continue;
-      }
-      records.contains(key) ? found.push_back({key, records[key]}) : missing.push_back(key);
     }
-    core_->AddChunks(std::move(found), missing);
+    core_->AddChunks(std::move(fetched));
   }
   for (StoreRead& read : core_->PlanReads(times)) Read(std::move(read));
   absl::StatusOr<QueueCore::Decision> decision = core_->Decide(times, room);
