@@ -133,6 +133,16 @@ void LogAlways(LogLevel level, std::string_view module, std::string_view message
   state.written[static_cast<size_t>(level)].Add();
 }
 
+std::optional<uint64_t> LineBudget::Take(MonoTime now) {
+  const std::lock_guard lock(mutex_);
+  if (rate_.Exhausted(full_at_, now)) {
+    ++omitted_;
+    return std::nullopt;
+  }
+  rate_.Take(&full_at_, now);
+  return std::exchange(omitted_, 0);
+}
+
 std::vector<std::pair<std::string_view, uint64_t>> CountMessages() {
   std::vector<std::pair<std::string_view, uint64_t>> out;
   out.reserve(kLevels.size());

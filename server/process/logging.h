@@ -7,12 +7,15 @@
 
 #include <cstdint>
 #include <initializer_list>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "common/base/strings.h"
+#include "server/security/rate_limit.h"
 
 namespace varve::server {
 
@@ -40,6 +43,20 @@ void LogAlways(LogLevel level, std::string_view module, std::string_view message
 
 // How many messages were written, by the name of their level. Thread-safe.
 std::vector<std::pair<std::string_view, uint64_t>> CountMessages();
+
+// Limits the rate of one kind of message. Thread-safe.
+class LineBudget {
+ public:
+  explicit LineBudget(RateLimit rate) : rate_(rate) {}
+  // If a line may be written now, returns how many were omitted before it.
+  std::optional<uint64_t> Take(MonoTime now);
+
+ private:
+  const RateLimit rate_;
+  std::mutex mutex_;
+  MonoTime full_at_;
+  uint64_t omitted_ = 0;
+};
 
 // The line without its time stamp, for tests: `info varved started port=9640`. Control characters
 // and, in JSON, what is not UTF-8 are escaped: a message never breaks out of its line.

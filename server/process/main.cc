@@ -58,8 +58,8 @@ int Fail(const absl::Status& status) {
 // What a start refuses because of damage, and what to do next about it, to the letter.
 int FailDamaged(const absl::Status& status, const std::string& directory, bool has_peers) {
   // Damage in the object store has its own advice, because the data directory is sound.
-  if (const std::string advice = ErrorDetail("advice", status); !advice.empty()) {
-    std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". " << advice << std::endl;
+  if (!ErrorDetail("advice", status).empty()) {
+    Fail(status);
     return kExitDamaged;
   }
   const bool suspect = ReasonOf(status) == Reason::REPLICA_SUSPECT;

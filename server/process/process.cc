@@ -178,7 +178,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
                            }};
   storage::DataDirectoryOptions& directory = options.directory;
   directory.path = config_.Text("data_dir");
-  directory.node = NodeId(static_cast<decltype(NodeId().value())>(config_.Number("node_id")));
+  directory.node = node_;
   directory.journal.file_bytes = static_cast<uint64_t>(config_.Number("journal.file_bytes"));
   directory.journal.max_live_files =
       static_cast<uint32_t>(config_.Number("journal.max_live_files"));
@@ -425,8 +425,10 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenAmqp());
   view_.ports.Set(amqp_address_, http_->port(), grpc_->port(), kafka_.address);
   broker_->SetListenerAddresses(kafka_.advertised, external_grpc_->advertised());
-  SetAddresses();
-  if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
+  if (peer_door_ != nullptr) {
+    broker_->SetAddresses(ClientAddress(), PeerAddress());
+    peer_door_->SetService(broker_->peers());
+  }
   return StartBroker();
 }
 

@@ -82,7 +82,7 @@ class BrokerProcess {
   static absl::Status AsOperatorsError(const absl::Status& status);
   // process_cluster.cc. Prepares the ways to other brokers; for a new directory finds out its
   // cluster, blocking until that is known (true).
-  absl::Status CheckCluster(ClusterId ours);
+  absl::Status CheckCluster(const std::vector<SeedNode>& seeds, ClusterId ours);
   // Makes Run return `why`, while the broker starts or serves. Thread-safe.
   void GiveUp(absl::Status why);
   // Whether a peer's connection comes from a data directory that the cluster has replaced.
@@ -95,7 +95,6 @@ class BrokerProcess {
   absl::Status GoOnEntering();
   absl::StatusOr<Formed> FormCluster(const storage::DirectoryGlance& glance, DirectoryId directory,
                                      ClusterId wanted);
-  void SetAddresses();
   [[nodiscard]] std::unique_ptr<raft::Transport> MakeTransport(
       const storage::DataDirectory& directory);
   [[nodiscard]] std::string PeerAddress() const;
@@ -114,6 +113,7 @@ class BrokerProcess {
   Executor* AddExecutor(std::string name);
 
   const Config config_;
+  const NodeId node_ = NodeId(static_cast<uint32_t>(config_.Number("node_id")));
   const std::string ready_file_;
   const std::function<void()> on_ready_;
   AnswerFaults* const faults_;

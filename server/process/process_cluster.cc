@@ -51,27 +51,24 @@ std::string BrokerProcess::ClientAddress() const {
   return FormatHostPort(config_.Address("grpc.address").host, grpc_->port());
 }
 
-void BrokerProcess::SetAddresses() {
-  if (peer_door_ != nullptr) broker_->SetAddresses(ClientAddress(), PeerAddress());
-}
-
 std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
     const storage::DataDirectory& directory) {
+  const storage::DirectoryIdentity& self = directory.identity();
+  const IsRetiredDirectory is_retired = std::bind_front(&BrokerProcess::IsRetiredPeer, this);
   PeerTransportOptions options;
-  options.cluster = directory.identity().cluster;
-  options.node = directory.identity().node;
+  options.cluster = self.cluster;
+  options.node = self.node;
   options.process_epoch = directory.process_epoch();
   options.tls = tls_.get();
   options.threads = peer_door_->threads();
   options.report = LogPeer;
-  options.directory = directory.identity().directory;
-  const IsRetiredDirectory is_retired = std::bind_front(&BrokerProcess::IsRetiredPeer, this);
+  options.directory = self.directory;
   options.is_retired = is_retired;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
-  peer_client_->SetCluster(directory.identity().cluster);
-  queue_link_->Start(directory.identity().cluster, directory.identity().node,
-                     directory.process_epoch(), peer_door_->threads());
-  queue_link_->CheckDirectories(directory.identity().directory, is_retired);
+  peer_client_->SetCluster(self.cluster);
+  queue_link_->Start(
+      {self.cluster, self.node, NodeId(), directory.process_epoch(), {}, self.directory},
+      is_retired, peer_door_->threads());
   peer_door_->SetInbound(transport->inbound());
   return transport;
 }
@@ -82,12 +79,9 @@ bool BrokerProcess::IsRetiredPeer(NodeId node, const DirectoryId& directory) con
 }
 
 // Before the directory is opened: in another cluster nothing of it is to be served.
-absl::Status BrokerProcess::CheckCluster(ClusterId ours) {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<SeedNode> seeds,
-                         ParseSeeds(config_.Text("bootstrap.nodes")));
+absl::Status BrokerProcess::CheckCluster(const std::vector<SeedNode>& seeds, ClusterId ours) {
   std::promise<absl::Status> promise;
-  CheckSeeds(seeds, NodeId(static_cast<uint32_t>(config_.Number("node_id"))), ours, *peer_client_,
-             *executors_.peers, kSeedPatience,
+  CheckSeeds(seeds, node_, ours, *peer_client_, *executors_.peers, kSeedPatience,
              [&promise](absl::Status status) { promise.set_value(std::move(status)); });
   return promise.get_future().get();
 }
@@ -114,8 +108,7 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
         "a data directory is older than other brokers remember: its replicas neither vote nor "
         "acknowledge",
         {{"node", node.value()}, {"because", why}});
-    if (NodeId(static_cast<uint32_t>(config_.Number("node_id"))) == node)
-      GiveUp(MakeErrorText(Reason::REPLICA_SUSPECT, why));
+    if (node_ == node) GiveUp(MakeErrorText(Reason::REPLICA_SUSPECT, why));
   };
   options->report_stall = [this](const raft::ExecutorStall& stall) { stall_log_.OnThread(stall); };
   options->report_retired = [this](const absl::Status& why) { GiveUp(why); };
@@ -134,7 +127,7 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
   // A directory without identity that is not empty is damaged: opening it says so.
   if (glance->identity) {
     options->entry.known = BrokersOf(seeds);
-    VARVE_RETURN_IF_ERROR(CheckCluster(glance->identity->cluster));
+    VARVE_RETURN_IF_ERROR(CheckCluster(seeds, glance->identity->cluster));
     return false;
   }
   if (!glance->empty) return false;
@@ -155,7 +148,7 @@ absl::Status BrokerProcess::GiveUpDirectory(const absl::Status& damage) {
       "in it",
       {{"because", MessageOf(damage)}});
   DamagedDirectoryOptions options;
-  options.node = NodeId(static_cast<uint32_t>(config_.Number("node_id")));
+  options.node = node_;
   options.path = view_.data_dir;
   VARVE_ASSIGN_OR_RETURN(options.seeds, ParseSeeds(config_.Text("bootstrap.nodes")));
   DamagedDirectory directory(std::move(options), *files_, *peer_client_, *executors_.peers,
@@ -193,7 +186,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
                                                   DirectoryId directory, ClusterId wanted) {
   FormationOptions options;
   VARVE_ASSIGN_OR_RETURN(options.seeds, ParseSeeds(config_.Text("bootstrap.nodes")));
-  options.self.node = NodeId(static_cast<uint32_t>(config_.Number("node_id")));
+  options.self.node = node_;
   options.self.directory = directory;
   options.self.client_address = config_.Text("advertise");
   options.self.peer_address = PeerAddress();

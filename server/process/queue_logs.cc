@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <memory>
-#include <mutex>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -13,34 +11,8 @@
 #include "server/api/queue_types/virtual_host.h"
 #include "server/api/share_delivery_service.h"
 #include "server/process/logging.h"
-#include "server/security/rate_limit.h"
 
 namespace varve::server {
-namespace {
-
-// Thread-safe.
-class LineBudget {
- public:
-  // If a line may be written now, returns how many were omitted before it.
-  std::optional<uint64_t> Take() {
-    constexpr RateLimit kRate = {.burst = 20, .interval = kSecond};
-    const MonoTime now = RealClock().Now();
-    std::lock_guard lock(mutex_);
-    if (kRate.Exhausted(full_at_, now)) {
-      ++omitted_;
-      return std::nullopt;
-    }
-    kRate.Take(&full_at_, now);
-    return std::exchange(omitted_, 0);
-  }
-
- private:
-  std::mutex mutex_;
-  MonoTime full_at_;
-  uint64_t omitted_ = 0;
-};
-
-}  // namespace
 
 void LogQueueDrop(const queues::Drop& drop) {
   const queues::DropReasonInfo& reason = queues::DescribeDrop(drop.reason);
@@ -74,9 +46,10 @@ void LogShareDrop(const ShareDrop& drop) {
 }
 
 amqp::ChannelErrorReporter MakeChannelErrorLog() {
-  const auto budgets = std::make_shared<std::array<LineBudget, 2>>();
-  return [budgets](const amqp::ChannelError& error) {
-    const std::optional<uint64_t> omitted = (*budgets)[error.drops_messages ? 1 : 0].Take();
+  constexpr RateLimit kRate = {.burst = 20, .interval = kSecond};
+  return [dropping = std::make_shared<LineBudget>(kRate),
+          others = std::make_shared<LineBudget>(kRate)](const amqp::ChannelError& error) {
+    const auto omitted = (error.drops_messages ? dropping : others)->Take(RealClock().Now());
     if (!omitted) return;
     Log(LogLevel::kWarn, "amqp", StrCat("closed a channel: ", error.text),
         {{"client", error.client},

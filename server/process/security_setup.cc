@@ -42,10 +42,8 @@ absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSyste
 }  // namespace
 
 absl::Status CheckSecuritySettings(const Config& config, FileSystem& files) {
-  if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {
-    if (const auto password = ReadAdminPassword(path, files); !password.ok())
-      return password.status();
-  }
+  if (const std::string& path = config.Text("security.admin_password_file"); !path.empty())
+    VARVE_RETURN_IF_ERROR(ReadAdminPassword(path, files).status());
   return CheckTokenSettings(config, files);
 }
 

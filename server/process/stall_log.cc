@@ -1,8 +1,6 @@
 #include "server/process/stall_log.h"
 
-#include <algorithm>
 #include <string>
-#include <utility>
 
 namespace varve::server {
 
@@ -36,23 +34,11 @@ void StallLog::OnThread(const raft::ExecutorStall& stall) {
 
 void StallLog::LogShort(std::string_view module, std::string_view message, const LogField& where,
                         Nanos length) {
-  const std::optional<uint64_t> left_out = Admit();
+  const std::optional<uint64_t> left_out = budget_.Take(clock_.Now());
   if (!left_out) return;
   const LogField stalled{"stalled_ms", length / kMillisecond};
   if (*left_out == 0) return Log(LogLevel::kWarn, module, message, {where, stalled});
   Log(LogLevel::kWarn, module, message, {where, stalled, {"left_out", *left_out}});
-}
-
-std::optional<uint64_t> StallLog::Admit() {
-  const std::lock_guard lock(mutex_);
-  const MonoTime now = clock_.Now();
-  paid_until_ = std::max(paid_until_, now);
-  if (paid_until_ - now > (kBurst - 1) * kInterval) {
-    ++left_out_;
-    return std::nullopt;
-  }
-  paid_until_ = paid_until_ + kInterval;
-  return std::exchange(left_out_, 0);
 }
 
 }  // namespace varve::server

@@ -3,8 +3,6 @@
 #define VARVE_SERVER_PROCESS_STALL_LOG_H_
 
 #include <cstdint>
-#include <mutex>
-#include <optional>
 #include <string_view>
 
 #include "common/env/clock.h"
@@ -30,13 +28,9 @@ class StallLog {
  private:
   void LogShort(std::string_view module, std::string_view message, const LogField& where,
                 Nanos length);
-  // How many were left out before this line; none: it is left out, too.
-  std::optional<uint64_t> Admit();
 
   const Clock& clock_;
-  std::mutex mutex_;       // guards all below
-  MonoTime paid_until_;    // each line pays for an interval
-  uint64_t left_out_ = 0;  // since the last line
+  LineBudget budget_{RateLimit{kBurst, kInterval}};
 };
 
 }  // namespace varve::server

@@ -112,7 +112,8 @@ DirectCaller::DirectCaller(std::shared_ptr<LinkThreads> threads, const Certifica
     : threads_(std::move(threads)), tls_(tls) {}
 
 DirectCaller::~DirectCaller() {
-  open_.CloseAll(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
+  const absl::Status why = MakeError(Reason::SHUTTING_DOWN, "this broker is stopping");
+  open_.CloseAll([&why](LinkConnection& link) { link.Close(why); });
 }
 
 bool DirectCaller::TryCall(const std::string& address, DirectCall call, Nanos timeout,

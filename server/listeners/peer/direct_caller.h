@@ -47,7 +47,7 @@ class DirectCaller {
 
   const std::shared_ptr<LinkThreads> threads_;
   const CertificateStore* const tls_;
-  OpenLinks open_;
+  OpenLinks<std::shared_ptr<LinkConnection>> open_;
   std::mutex mutex_;  // Guards the maps, and the state of every Connection.
   std::map<std::string, std::shared_ptr<Connection>> current_;
   std::map<std::string, MonoTime> next_dial_;  // After a failed attempt.

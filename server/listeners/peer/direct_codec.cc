@@ -11,25 +11,21 @@ namespace {
 constexpr size_t kMaxDirectErrorTextBytes = 1024;
 constexpr size_t kMaxUnsentCallBytes = limits::kMiB;
 
-void PutCluster(ClusterId cluster, ByteWriter& out) {
-  for (const uint8_t byte : cluster.bytes) out.Put(byte);
-}
-
-ClusterId GetCluster(ByteReader& in) {
-  ClusterId cluster;
-  for (uint8_t& byte : cluster.bytes) byte = in.Get<uint8_t>();
-  return cluster;
+// Past the end of the input, the id stays empty.
+template <class Tag>
+void GetId(ByteReader& in, Id128<Tag>& id) {
+  id.Read(in.GetBytes(id.bytes.size()));
 }
 
 std::vector<SharedBytes> EncodeOpening(LinkFrameType type, const PeerHandshake& handshake) {
   std::string payload;
   ByteWriter out(&payload);
   out.Put(kPeerProtocolVersion);
-  PutCluster(handshake.cluster, out);
+  out.PutBytes(handshake.cluster.view());
   out.Put(handshake.from.value());
   out.Put(handshake.to.value());
   out.Put(handshake.process_epoch);
-  for (const uint8_t byte : handshake.directory.bytes) out.Put(byte);
+  out.PutBytes(handshake.directory.view());
   return EncodeLinkFrame(type, payload);
 }
 
@@ -41,9 +37,7 @@ absl::Status MalformedFrame(std::string_view what) {
 absl::Status GetProtocolVersion(ByteReader& in) {
   const auto version = in.Get<uint32_t>();
   if (!in.ok()) return MalformedFrame("opening");
-  if (version == kPeerProtocolVersion) return absl::OkStatus();
-  return MakeError(Reason::UNSUPPORTED_FEATURE, "version ", version,
-                   " of the protocol between brokers; this one has ", kPeerProtocolVersion);
+  return CheckProtocolVersion(version);
 }
 
 }  // namespace
@@ -75,12 +69,11 @@ absl::StatusOr<PeerHandshake> DecodePacketOpening(const LinkFrame& frame) {
   ByteReader in(frame.payload.view());
   VARVE_RETURN_IF_ERROR(GetProtocolVersion(in));
   PeerHandshake out;
-  out.cluster = GetCluster(in);
+  GetId(in, out.cluster);
   out.from = NodeId(in.Get<uint32_t>());
   out.to = NodeId(in.Get<uint32_t>());
   out.process_epoch = in.Get<uint64_t>();
-  if (in.remaining() >= out.directory.bytes.size())
-    for (uint8_t& byte : out.directory.bytes) byte = in.Get<uint8_t>();
+  if (in.remaining() >= out.directory.bytes.size()) GetId(in, out.directory);
   out.lane = frame.type == LinkFrameType::kOpenControl ? raft::Lane::kControl : raft::Lane::kBulk;
   if (!in.ok() || out.cluster.empty() || out.from == NodeId() || out.to == NodeId())
     return MalformedFrame("opening");
@@ -132,7 +125,7 @@ std::vector<SharedBytes> EncodeDirectCall(const DirectCall& call) {
   ByteWriter out(&payload);
   out.Put(call.id);
   out.Put(static_cast<uint8_t>(call.method));
-  PutCluster(call.cluster, out);
+  out.PutBytes(call.cluster.view());
   out.PutBytes(call.request);
   return EncodeLinkFrame(LinkFrameType::kCall, payload);
 }
@@ -142,7 +135,7 @@ absl::StatusOr<DirectCall> DecodeDirectCall(std::string_view payload) {
   DirectCall call;
   call.id = in.Get<uint64_t>();
   call.method = static_cast<DirectMethod>(in.Get<uint8_t>());
-  call.cluster = GetCluster(in);
+  GetId(in, call.cluster);
   if (!in.ok()) return MalformedFrame("call");
   call.request = in.GetBytes(in.remaining());
   return call;

@@ -148,7 +148,8 @@ std::shared_ptr<InboundStreams> DirectListener::inbound() {
 }
 
 void DirectListener::Shutdown() {
-  open_.CloseAll(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
+  const absl::Status why = MakeError(Reason::SHUTTING_DOWN, "this broker is stopping");
+  open_.CloseAll([&why](LinkConnection& link) { link.Close(why); });
 }
 
 template <class ProtoRequest, class ProtoReply, class Request, class Result>

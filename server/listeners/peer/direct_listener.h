@@ -52,7 +52,7 @@ class DirectListener {
   // Each call in flight holds a copy, so the use count says how many there are.
   std::shared_ptr<char> call_permit_ = std::make_shared<char>();
   std::shared_ptr<char> group_permit_ = std::make_shared<char>();  // The same for kGroup.
-  OpenLinks open_;
+  OpenLinks<std::shared_ptr<LinkConnection>> open_;
   std::shared_mutex mutex_;  // Guards the rest; shared while a call is made.
   PeerService* service_ = nullptr;
   std::shared_ptr<InboundStreams> inbound_;

@@ -21,13 +21,12 @@ class GrpcQueueStream final : public QueueStream,
                               public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
                               public std::enable_shared_from_this<GrpcQueueStream> {
  public:
-  GrpcQueueStream(Executor& loop, std::shared_ptr<LiveCalls> live, std::string address)
-      : loop_(loop), live_(std::move(live)), address_(std::move(address)) {}
+  explicit GrpcQueueStream(QueueStreamParts parts) : parts_(std::move(parts)) {}
 
-  void Open(const PeerHandshake& handshake, const CertificateStore* tls) {
-    live_->Add();
+  void Open() {
+    parts_.live->Add();
     self_ = shared_from_this();
-    loop_.Post([this, handshake, tls] { Connect(handshake, tls); });
+    parts_.loop.Post([this] { Connect(); });
   }
 
   void Send(const SharedBytes& packet) override {
@@ -52,18 +51,18 @@ class GrpcQueueStream final : public QueueStream,
   }
 
  private:
-  void Connect(const PeerHandshake& handshake, const CertificateStore* tls) {
-    to_ = handshake.to;
-    stub_ = std::make_unique<grpc::GenericStub>(OpenPeerChannel(address_, "queues", {}, tls));
+  void Connect() {
+    stub_ = std::make_unique<grpc::GenericStub>(
+        OpenPeerChannel(parts_.address, "queues", {}, parts_.tls));
     auto context = std::make_unique<grpc::ClientContext>();
-    WriteHandshake(handshake, context.get());
+    WriteHandshake(parts_.handshake, context.get());
     stub_->PrepareBidiStreamingCall(context.get(), kQueueStreamMethod, {}, this);
     {
       std::lock_guard lock(mutex_);
       context_ = std::move(context);
       if (broken_) context_->TryCancel();
     }
-    timeout_ = loop_.RunAt(RealClock().Now() + kAttemptTimeout, [this] {
+    timeout_ = parts_.loop.RunAt(RealClock().Now() + kAttemptTimeout, [this] {
       std::lock_guard lock(mutex_);
       if (!accepted_) Break();
     });
@@ -74,7 +73,7 @@ class GrpcQueueStream final : public QueueStream,
 
   void OnReadInitialMetadataDone(bool ok) override {
     std::lock_guard lock(mutex_);
-    accepted_ = ok && ReadAccepted(to_, context_->GetServerInitialMetadata());
+    accepted_ = ok && ReadAccepted(parts_.handshake.to, context_->GetServerInitialMetadata());
     WriteNext();
   }
 
@@ -92,11 +91,11 @@ class GrpcQueueStream final : public QueueStream,
   }
 
   void OnDone(const grpc::Status& /*status*/) override {
-    loop_.Post([self = std::move(self_)] { self->Disconnect(); });
+    parts_.loop.Post([self = std::move(self_)] { self->Disconnect(); });
   }
 
   void Disconnect() {
-    loop_.Cancel(timeout_);
+    parts_.loop.Cancel(timeout_);
     std::unique_ptr<grpc::ClientContext> context;
     {
       std::lock_guard lock(mutex_);
@@ -104,7 +103,7 @@ class GrpcQueueStream final : public QueueStream,
     }
     context.reset();
     stub_.reset();
-    live_->Remove();
+    parts_.live->Remove();
   }
 
   // These two require the mutex.
@@ -126,11 +125,8 @@ class GrpcQueueStream final : public QueueStream,
     if (context_ != nullptr) context_->TryCancel();
   }
 
-  Executor& loop_;
-  const std::shared_ptr<LiveCalls> live_;
-  const std::string address_;
+  const QueueStreamParts parts_;
   std::shared_ptr<GrpcQueueStream> self_;
-  NodeId to_;
   TimerId timeout_;
   std::unique_ptr<grpc::GenericStub> stub_;
   grpc::ByteBuffer unexpected_;
@@ -148,8 +144,8 @@ class GrpcQueueStream final : public QueueStream,
 }  // namespace
 
 std::shared_ptr<QueueStream> OpenGrpcQueueStream(const QueueStreamParts& parts) {
-  auto stream = std::make_shared<GrpcQueueStream>(parts.loop, parts.live, parts.address);
-  stream->Open(parts.handshake, parts.tls);
+  auto stream = std::make_shared<GrpcQueueStream>(parts);
+  stream->Open();
   return stream;
 }
 

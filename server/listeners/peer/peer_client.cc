@@ -4,16 +4,15 @@
 #include <grpcpp/impl/codegen/proto_utils.h>
 
 #include <chrono>
-#include <condition_variable>
 #include <map>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/listeners/peer/direct_caller.h"
+#include "server/listeners/peer/open_links.h"
 #include "server/listeners/peer/peer_channel.h"
 #include "server/listeners/peer/peer_handshake.h"
 #include "server/listeners/peer/peer_methods.h"
@@ -68,32 +67,7 @@ class ClientCallChannels {
   std::map<NodeId, Connection> connections_;
 };
 
-// The calls under way. Thread-safe.
-class OpenCalls {
- public:
-  // False once CancelAll has begun.
-  bool Insert(grpc::ClientContext* call) {
-    std::lock_guard lock(mutex_);
-    return !closed_ && calls_.insert(call).second;
-  }
-  void Erase(grpc::ClientContext* call) {
-    std::lock_guard lock(mutex_);
-    calls_.erase(call);
-    if (calls_.empty()) none_.notify_all();
-  }
-  void CancelAll() {
-    std::unique_lock lock(mutex_);
-    closed_ = true;
-    for (grpc::ClientContext* call : calls_) call->TryCancel();
-    none_.wait(lock, [this] { return calls_.empty(); });
-  }
-
- private:
-  std::mutex mutex_;
-  std::condition_variable none_;
-  bool closed_ = false;
-  std::set<grpc::ClientContext*> calls_;  // walked to cancel; the order does not matter
-};
+using OpenCalls = OpenLinks<grpc::ClientContext*>;
 
 // gRPC uses all of these until it has answered. A channel must not end on a thread of gRPC.
 template <class Request>
@@ -152,7 +126,9 @@ class GrpcPeerClient final : public RemotePeerClient {
       : loop_(loop), tls_(tls) {
     if (threads != nullptr) direct_.emplace(std::move(threads), tls);
   }
-  ~GrpcPeerClient() override { calls_->CancelAll(); }
+  ~GrpcPeerClient() override {
+    calls_->CloseAll([](grpc::ClientContext& call) { call.TryCancel(); });
+  }
 
   void SetCluster(ClusterId cluster) override {
     std::lock_guard lock(mutex_);

@@ -1,7 +1,6 @@
 #include "server/listeners/peer/peer_codec.h"
 
 #include <algorithm>
-#include <cstring>
 #include <string>
 #include <utility>
 
@@ -22,18 +21,14 @@ constexpr char kErrorInfoUrl[] = "type.googleapis.com/google.rpc.ErrorInfo";
 
 template <class Tag>
 std::string BytesOf(const Id128<Tag>& id) {
-  if (id.empty()) return {};
-  return {reinterpret_cast<const char*>(id.bytes.data()), id.bytes.size()};
+  return id.empty() ? std::string() : std::string(id.view());
 }
 
 // Empty stays empty.
 template <class Tag>
 absl::Status ReadId(const std::string& bytes, std::string_view field, Id128<Tag>* out) {
-  if (bytes.empty()) return absl::OkStatus();
-  if (bytes.size() != out->bytes.size())
-    return MakeError(Reason::INVALID_REQUEST, field, " has ", bytes.size(), " bytes, not 16");
-  std::memcpy(out->bytes.data(), bytes.data(), bytes.size());
-  return absl::OkStatus();
+  if (bytes.empty() || out->Read(bytes)) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, field, " has ", bytes.size(), " bytes, not 16");
 }
 
 absl::Status ReadAddress(const std::string& text, std::string_view field, std::string* out) {
@@ -42,6 +37,11 @@ absl::Status ReadAddress(const std::string& text, std::string_view field, std::s
                      " bytes");
   *out = text;
   return absl::OkStatus();
+}
+
+void WriteReplica(const ReplicaId& in, pb::Replica* out) {
+  out->set_node(in.node.value());
+  out->set_epoch(in.epoch.value());
 }
 
 void WriteLoadReport(const LoadReport& in, pb::LoadReport* out) {
@@ -219,11 +219,7 @@ void ToProto(const ReportRequest& in, pb::ReportRequest* out) {
     pb::ReplicaReport* to = out->add_reports();
     to->set_kind(static_cast<pb::ReplicaReport::Kind>(report.kind));
     to->set_group_id(report.group.value());
-    for (const ReplicaId& replica : report.replicas) {
-      pb::Replica* written = to->add_replicas();
-      written->set_node(replica.node.value());
-      written->set_epoch(replica.epoch.value());
-    }
+    for (const ReplicaId& replica : report.replicas) WriteReplica(replica, to->add_replicas());
   }
   if (in.load) WriteLoadReport(*in.load, out->mutable_load());
 }
@@ -321,11 +317,7 @@ void ToProto(const CheckLossReply& in, pb::CheckLossReply* out) {
     to->set_term(copies.term.value());
     to->set_whole(copies.whole);
     to->set_majority(copies.majority);
-    for (const ReplicaId& holder : copies.holders) {
-      pb::Replica* replica = to->add_holders();
-      replica->set_node(holder.node.value());
-      replica->set_epoch(holder.epoch.value());
-    }
+    for (const ReplicaId& holder : copies.holders) WriteReplica(holder, to->add_holders());
   }
   for (const BrokerInfo& broker : in.brokers) ToProto(broker, out->add_brokers());
 }

@@ -1,5 +1,4 @@
 // The messages of PeerService::Forward. The controller validates their content.
-#include <algorithm>
 #include <optional>
 #include <string>
 #include <variant>
@@ -44,15 +43,10 @@ std::vector<std::vector<NodeId>> ReadAssignments(const ForwardMessage& in) {
   return out;
 }
 
-std::string ForwardedTopicId(const TopicId& id) { return {id.bytes.begin(), id.bytes.end()}; }
-
 absl::StatusOr<std::optional<TopicId>> ReadForwardedTopicId(const std::string& bytes) {
   if (bytes.empty()) return std::nullopt;
-  TopicId id;
-  if (bytes.size() != id.bytes.size())
-    return MakeError(Reason::INVALID_REQUEST, "topic_id has ", bytes.size(), " bytes, not 16");
-  std::copy(bytes.begin(), bytes.end(), id.bytes.begin());
-  return id;
+  if (TopicId id; id.Read(bytes)) return id;
+  return MakeError(Reason::INVALID_REQUEST, "topic_id has ", bytes.size(), " bytes, not 16");
 }
 
 void WriteOperation(const CreateTopicRequest& in, ForwardMessage* out) {
@@ -76,7 +70,7 @@ void WriteOperation(const CreateTopicRequest& in, ForwardMessage* out) {
 void WriteOperation(const AlterTopicRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_ALTER_TOPIC);
   out->set_name(in.name);
-  if (in.id) out->set_topic_id(ForwardedTopicId(*in.id));
+  if (in.id) out->set_topic_id(std::string(in.id->view()));
   out->set_replication_factor(in.replication_factor);
   out->set_validate_only(in.validate_only);
   out->set_kafka_ranges(in.kafka_ranges);
@@ -90,7 +84,7 @@ void WriteOperation(const AlterTopicRequest& in, ForwardMessage* out) {
 void WriteOperation(const AddPartitionsRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_ADD_PARTITIONS);
   out->set_name(in.name);
-  if (in.id) out->set_topic_id(ForwardedTopicId(*in.id));
+  if (in.id) out->set_topic_id(std::string(in.id->view()));
   out->set_partitions(in.partitions);
   out->set_validate_only(in.validate_only);
   WriteAssignments(in.assignments, out);
@@ -99,7 +93,7 @@ void WriteOperation(const AddPartitionsRequest& in, ForwardMessage* out) {
 void WriteOperation(const DeleteTopicRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_DELETE_TOPIC);
   out->set_name(in.name);
-  if (in.id) out->set_topic_id(ForwardedTopicId(*in.id));
+  if (in.id) out->set_topic_id(std::string(in.id->view()));
 }
 
 void WriteOperation(const MovePartitionRequest& in, ForwardMessage* out) {
@@ -231,7 +225,7 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
 
 void ToProto(const ForwardReply& in, internal::v1::ForwardReply* out) {
   out->set_metadata_index(in.metadata.value());
-  if (!in.topic.empty()) out->set_topic_id(ForwardedTopicId(in.topic));
+  if (!in.topic.empty()) out->set_topic_id(std::string(in.topic.view()));
   out->set_topic_value(in.topic_value);
   out->set_result(in.encoded_result);
 }

@@ -46,6 +46,12 @@ std::string_view NameOf(raft::Lane lane) {
   return lane == raft::Lane::kControl ? "control" : "bulk";
 }
 
+absl::Status CheckProtocolVersion(uint32_t version) {
+  if (version == kPeerProtocolVersion) return absl::OkStatus();
+  return MakeError(Reason::UNSUPPORTED_FEATURE, "version ", version,
+                   " of the protocol between brokers; this one has ", kPeerProtocolVersion);
+}
+
 void WriteHandshake(const PeerHandshake& handshake, grpc::ClientContext* context) {
   context->AddMetadata(kVersionKey, std::to_string(kPeerProtocolVersion));
   context->AddMetadata(kClusterKey, handshake.cluster.ToString());
@@ -61,9 +67,7 @@ absl::StatusOr<PeerHandshake> ReadHandshake(const Metadata& metadata) {
   // First: another version may mean something else by the other keys.
   uint32_t version = 0;
   if (!FindNumber(metadata, kVersionKey, &version)) return Missing(kVersionKey);
-  if (version != kPeerProtocolVersion)
-    return MakeError(Reason::UNSUPPORTED_FEATURE, "version ", version,
-                     " of the protocol between brokers; this one has ", kPeerProtocolVersion);
+  VARVE_RETURN_IF_ERROR(CheckProtocolVersion(version));
   PeerHandshake out;
   const auto cluster = Find(metadata, kClusterKey);
   if (!cluster || !ClusterId::Parse(*cluster, &out.cluster) || out.cluster.empty())
@@ -99,8 +103,7 @@ absl::Status CheckCallerCluster(const Metadata& metadata, ClusterId ours) {
   if (ours.empty() || metadata.count(kClusterKey) == 0) return absl::OkStatus();
   const auto named = Find(metadata, kClusterKey);
   ClusterId theirs;
-  if (!named || !ClusterId::Parse(*named, &theirs)) return Missing(kClusterKey);
-  if (theirs.empty()) return Missing(kClusterKey);
+  if (!named || !ClusterId::Parse(*named, &theirs) || theirs.empty()) return Missing(kClusterKey);
   return CheckCallerCluster(theirs, ours);
 }
 

@@ -17,6 +17,7 @@ namespace varve::server {
 
 // docs/internals/peer_protocol.md, "Connections". Another one is refused.
 inline constexpr uint32_t kPeerProtocolVersion = 1;
+absl::Status CheckProtocolVersion(uint32_t version);
 // The stream of packets: a method without protobuf messages.
 inline constexpr char kPacketsMethod[] = "/varve.internal.v1.PeerLink/Packets";
 

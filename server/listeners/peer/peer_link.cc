@@ -19,7 +19,6 @@ constexpr size_t kMostNestedSends = 16;
 
 PeerLink::PeerLink(LinkParts parts, PeerHandshake handshake, std::string address)
     : parts_(std::move(parts)), handshake_(handshake), address_(std::move(address)) {}
-PeerLink::~PeerLink() = default;
 
 void PeerLink::Start() {
   parts_.loop.Post([self = shared_from_this()] { self->Attempt(Step::kDirect); });

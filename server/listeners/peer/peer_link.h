@@ -68,7 +68,6 @@ struct LinkParts {
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   PeerLink(LinkParts parts, PeerHandshake handshake, std::string address);
-  ~PeerLink();
 
   [[nodiscard]] const std::string& address() const { return address_; }
   [[nodiscard]] const PeerHandshake& handshake() const { return handshake_; }

@@ -22,17 +22,13 @@ class StreamQueueLink final : public PeerQueueLink {
     live_->WaitForNone();
   }
 
-  void Start(ClusterId cluster, NodeId node, uint64_t process_epoch,
+  void Start(const PeerHandshake& self, IsRetiredDirectory is_retired,
              std::shared_ptr<LinkThreads> threads) override {
-    inbox_->SetIdentity(cluster, node);
+    inbox_->SetIdentity(self.cluster, self.from, std::move(is_retired));
     std::lock_guard lock(mutex_);
-    handshake_ = {cluster, node, NodeId(), process_epoch, raft::Lane::kBulk};
+    handshake_ = self;
+    handshake_.lane = raft::Lane::kBulk;
     threads_ = std::move(threads);
-  }
-  void CheckDirectories(DirectoryId own, IsRetiredDirectory is_retired) override {
-    inbox_->RefuseRetired(std::move(is_retired));
-    std::lock_guard lock(mutex_);
-    handshake_.directory = own;
   }
   [[nodiscard]] std::shared_ptr<QueueInbox> inbox() const override { return inbox_; }
   void SetReceiver(Receiver receiver) override { inbox_->SetReceiver(std::move(receiver)); }

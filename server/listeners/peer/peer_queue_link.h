@@ -3,11 +3,11 @@
 #define VARVE_SERVER_LISTENERS_PEER_PEER_QUEUE_LINK_H_
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 
 #include "common/env/executor.h"
 #include "server/api/queue_link.h"
+#include "server/listeners/peer/peer_handshake.h"
 
 namespace varve::server {
 
@@ -17,12 +17,10 @@ class QueueInbox;
 
 class PeerQueueLink : public QueueLink {
  public:
-  // Must be called before the first Send.
-  virtual void Start(ClusterId cluster, NodeId node, uint64_t process_epoch,
+  // Must be called before the first Send. `self` is how this broker introduces itself, apart from
+  // `to` and `lane`. `is_retired` may be empty.
+  virtual void Start(const PeerHandshake& self, IsRetiredDirectory is_retired,
                      std::shared_ptr<LinkThreads> threads) = 0;
-  // Names this broker's directory to the others, and refuses their retired ones. After Start.
-  virtual void CheckDirectories(DirectoryId own,
-                                std::function<bool(NodeId, const DirectoryId&)> is_retired) = 0;
   // For the peer port.
   [[nodiscard]] virtual std::shared_ptr<QueueInbox> inbox() const = 0;
 };

@@ -1,6 +1,4 @@
 // The messages of PeerService::Enlist and Mark.
-#include <algorithm>
-
 #include "common/base/error.h"
 #include "server/listeners/grpc/convert/convert_transactions.h"
 #include "server/listeners/peer/peer_codec.h"
@@ -13,8 +11,7 @@ void ToProto(const EnlistRequest& in, pb::EnlistRequest* out) {
   out->set_transactional_id(in.id);
   out->set_producer_id(in.pair.producer);
   out->set_producer_epoch(static_cast<uint32_t>(in.pair.epoch));
-  const auto& topic = in.partition.topic.bytes;
-  out->set_topic_id(std::string(topic.begin(), topic.end()));
+  out->set_topic_id(std::string(in.partition.topic.view()));
   out->set_partition(in.partition.partition.value());
   out->set_metadata_index(in.metadata.value());
   out->set_verify_only(in.verify_only);
@@ -24,11 +21,9 @@ absl::StatusOr<EnlistRequest> FromProto(const pb::EnlistRequest& in) {
   EnlistRequest out;
   out.id = in.transactional_id();
   VARVE_ASSIGN_OR_RETURN(out.pair, ReadProducerPair(in.producer_id(), in.producer_epoch()));
-  auto& topic = out.partition.topic.bytes;
-  if (in.topic_id().size() != topic.size())
+  if (!out.partition.topic.Read(in.topic_id()))
     return MakeError(Reason::INVALID_REQUEST, "topic_id has ", in.topic_id().size(),
                      " bytes, not 16");
-  std::copy(in.topic_id().begin(), in.topic_id().end(), topic.begin());
   out.partition.partition = PartitionId(in.partition());
   out.metadata = Index(in.metadata_index());
   out.verify_only = in.verify_only();

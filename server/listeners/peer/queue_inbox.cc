@@ -63,14 +63,10 @@ grpc::ServerGenericBidiReactor* QueueInbox::Open(std::shared_ptr<QueueInbox> inb
   return new Stream(std::move(inbox), context);
 }
 
-void QueueInbox::SetIdentity(ClusterId cluster, NodeId node) {
+void QueueInbox::SetIdentity(ClusterId cluster, NodeId node, IsRetiredDirectory is_retired) {
   std::lock_guard lock(mutex_);
   cluster_ = cluster;
   node_ = node;
-}
-
-void QueueInbox::RefuseRetired(IsRetiredDirectory is_retired) {
-  std::lock_guard lock(mutex_);
   is_retired_ = std::move(is_retired);
 }
 

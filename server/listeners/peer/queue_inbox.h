@@ -45,8 +45,7 @@ class QueueInbox {
   static grpc::ServerGenericBidiReactor* Open(std::shared_ptr<QueueInbox> inbox,
                                               grpc::CallbackServerContext* context);
 
-  void SetIdentity(ClusterId cluster, NodeId node);
-  void RefuseRetired(IsRetiredDirectory is_retired);
+  void SetIdentity(ClusterId cluster, NodeId node, IsRetiredDirectory is_retired);
   void SetReceiver(QueueLink::Receiver receiver);
 
  private:

@@ -31,14 +31,14 @@ TEST_P(PeerQueueLinkTest, PacketsOfAnySizeArriveInOrderFromTheFirstOn) {
   options.queue_inbox = receiver->inbox();
   options.direct = GetParam();
   const auto door = PeerDoor::Start(options).value();
-  receiver->Start(cluster, NodeId(2), 1, door->threads());
+  receiver->Start({cluster, NodeId(2), NodeId(), 1}, nullptr, door->threads());
   receiver->SetReceiver([&](NodeId from, state::v1::LinkPacket& packet) {
     EXPECT_EQ(from, NodeId(1));
     arrived.push_back(packet.call().fetch().queue().size());
     if (arrived.size() == sizes.size()) complete.set_value();
   });
   const auto sender = NewPeerQueueLink(*loop, nullptr);
-  sender->Start(cluster, NodeId(1), 1, door->threads());
+  sender->Start({cluster, NodeId(1), NodeId(), 1}, nullptr, door->threads());
   for (const size_t size : sizes) {
     state::v1::LinkPacket packet;
     packet.mutable_call()->mutable_fetch()->set_queue(std::string(size, 'x'));
