@@ -212,7 +212,7 @@ Acls AclScope::Narrow(const Acls& acls, const Names& groups, Problems* problems)
   for (const Acl& acl : created_)
     if (AclTarget::Of(acl).prefix && IsSettled(acl) && !wanted.contains(acl))
       warnings.insert(AclWarning(acl, kSettledAcl));
-  for (const std::string& warning : warnings) problems->push_back({kNotCopied, warning, {}, false});
+  for (const std::string& warning : warnings) problems->push_back(Warning(kNotCopied, warning));
   return wanted;
 }
 

@@ -244,12 +244,11 @@ Async<std::optional<std::vector<Acl>>> ReadSourceAcls(MirrorScope& scope,
 
 Job SyncAcls(MirrorScope& scope, const SourceMetadata& metadata, Problems* problems) {
   const std::optional<AclPlan> plan = co_await PlanAcls(scope, metadata, problems);
-  if (!plan) co_return Finished();
+  if (!plan) co_return;
   const absl::Status status = co_await ApplyAcls(scope, *plan);
   if (!status.ok())
     problems->push_back(
         {kAclRefused, StrCat("the ACLs here cannot be changed: ", MessageOf(status))});
-  co_return Finished();
 }
 
 Async<std::vector<std::string>> DescribeWriters(MirrorScope& scope, std::vector<TopicRef> topics) {
@@ -282,12 +281,9 @@ Job NoteMissingUsers(MirrorScope& scope, const std::vector<Acl>& acls, Problems*
   if (listed.ok())
     for (const UserInfo& user : listed->users) users.erase(user.name);
   for (const std::string& user : users)
-    problems->push_back({kUserMissing,
-                         StrCat("ACLs name the user ", QuoteText(user),
-                                "; create it here unless it logs in with a token"),
-                         {},
-                         false});
-  co_return Finished();
+    problems->push_back(
+        Warning(kUserMissing, StrCat("ACLs name the user ", QuoteText(user),
+                                     "; create it here unless it logs in with a token")));
 }
 
 }  // namespace varve::server::mirror

@@ -23,6 +23,19 @@ struct Runtime {
   const Clock& clock;
 };
 
+// The part of a promise that keeps the coroutine's result.
+template <class T>
+struct AsyncResult {
+  void return_value(T result) { value.emplace(std::move(result)); }
+  T Take() { return *std::move(value); }
+  std::optional<T> value;
+};
+template <>
+struct AsyncResult<void> {
+  void return_void() const {}
+  void Take() const {}
+};
+
 // A coroutine that starts at once and is awaited at most once. Destroying it cancels it, together
 // with everything that it awaits; a coroutine must not destroy itself or one that awaits it.
 template <class T>
@@ -41,20 +54,18 @@ class [[nodiscard]] Async {
     Handle handle;
     bool await_ready() const { return handle.done(); }
     void await_suspend(std::coroutine_handle<> waiter) const { handle.promise().waiter_ = waiter; }
-    T await_resume() const { return *std::move(handle.promise().value_); }
+    T await_resume() const { return handle.promise().Take(); }
   };
-  class promise_type {
+  class promise_type : public AsyncResult<T> {
    public:
     Async get_return_object() { return Async(Handle::from_promise(*this)); }
     std::suspend_never initial_suspend() const { return {}; }
     ResumeWaiter final_suspend() const noexcept { return {}; }
-    void return_value(T value) { value_.emplace(std::move(value)); }
     void unhandled_exception() const { std::terminate(); }
 
    private:
     friend ResumeWaiter;
     friend Awaiter;
-    std::optional<T> value_;
     std::coroutine_handle<> waiter_ = std::noop_coroutine();
   };
 
@@ -78,9 +89,7 @@ class [[nodiscard]] Async {
 
 template <class T>
 using AsyncOr = Async<absl::StatusOr<T>>;
-// The result of a coroutine that has none.
-struct Finished {};
-using Job = Async<Finished>;
+using Job = Async<void>;
 
 // The result of a call that answers through a callback; T is a Status or a StatusOr. Without an
 // answer in time, it is DEADLINE_EXCEEDED.
@@ -134,7 +143,6 @@ class Future {
 inline Job Sleep(const Runtime& runtime, Nanos duration) {
   const Future<absl::Status> never(runtime, duration);
   const absl::Status elapsed = co_await never;
-  co_return Finished();
 }
 
 // VARVE_RETURN_IF_ERROR and VARVE_ASSIGN_OR_RETURN for coroutines.

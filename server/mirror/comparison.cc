@@ -42,8 +42,8 @@ Problems FindUnfinishedCopies(const Comparison::Result& result, bool allows_open
                     copy->lag_ms() == 0 ? ", where a transaction is open" : "");
     }
     if (!what.empty())
-      problems.push_back({kNotCopiedYet, StrCat("partition ", route.name.second, " ", what),
-                          route.name.first, false});
+      problems.push_back(Warning(kNotCopiedYet, StrCat("partition ", route.name.second, " ", what),
+                                 route.name.first));
   }
   return problems;
 }
@@ -121,7 +121,7 @@ AsyncOr<pb::CheckMirrorReply> Comparison::Preview() {
   Problems problems = hidden.problems;
   if (names.empty())
     problems.push_back(
-        {kNoTopics, "no topic that the source shows matches the pattern yet", {}, false});
+        Warning(kNoTopics, "no topic that the source shows matches the pattern yet"));
   if (local_.catalogue().partition_count() + routes.size() > limits::kMaxPartitionsPerBroker)
     problems.push_back({kTopicRefused, StrCat("this cluster would have more than ",
                                               limits::kMaxPartitionsPerBroker, " partitions")});
@@ -253,7 +253,6 @@ Job Comparison::CompareRecords(bool for_promotion, Result* result, Problems* pro
            !FindUnfinishedCopies(*result, /*allows_open=*/false).empty());
   const Problems unfinished = FindUnfinishedCopies(*result, /*allows_open=*/!for_promotion);
   problems->insert(problems->end(), unfinished.begin(), unfinished.end());
-  co_return Finished();
 }
 
 // A source that shows no sign of groups is not asked for coordinators, since it would create them.
@@ -270,14 +269,12 @@ Async<SourceGroups> Comparison::ReadAllGroups(const SourceMetadata& metadata,
   const absl::StatusOr<SourceCoordinators> after =
       co_await FindSourceCoordinators(scope_, metadata);
   if (!after.ok()) {
-    problems->push_back(
-        {kOffsetsNotCopied,
-         StrCat("some groups have no coordinator at the source: ", MessageOf(after.status())),
-         {},
-         false});
+    problems->push_back(Warning(
+        kOffsetsNotCopied,
+        StrCat("some groups have no coordinator at the source: ", MessageOf(after.status()))));
   } else if (before && *before != after) {
     problems->push_back(
-        {kOffsetsNotCopied, "the group coordinators are moving at the source", {}, false});
+        Warning(kOffsetsNotCopied, "the group coordinators are moving at the source"));
   }
   co_return groups;
 }

@@ -64,7 +64,7 @@ Job Copier::ConfirmCopies() {
   std::map<GroupId, Term> waiting;
   for (const auto& [group, copy] : copies_)
     if (!copy->confirmed()) waiting[group] = copy->term();
-  if (waiting.empty()) co_return Finished();
+  if (waiting.empty()) co_return;
   const stored::MirrorCall barrier = CallOf(stored::MirrorCall::KIND_BARRIER);
   const absl::Status status = co_await local_.CallAndCatchUp(barrier);
   for (const auto& [group, copy] : copies_) {
@@ -77,7 +77,6 @@ Job Copier::ConfirmCopies() {
       copy->Confirm();
     }
   }
-  co_return Finished();
 }
 
 Job Copier::RouteCopies() {
@@ -107,7 +106,6 @@ Job Copier::Route(Copies copies) {
                     : Problem{kSourceUnavailable, std::string(MessageOf(metadata.status()))};
   for (const auto& copy : copies) problem ? copy->Interrupt(problem) : copy->Route(*metadata);
   source_.DistrustMetadata();
-  co_return Finished();
 }
 
 size_t Copier::FetchBytes() const {
@@ -126,7 +124,7 @@ Job Copier::FetchLoop(std::string address, bool starved) {
       if (const SourceRoute* route = copy->route();
           route != nullptr && route->address == address && copy->starved() == starved)
         copies.push_back(copy);
-    if (copies.empty()) co_return Finished();
+    if (copies.empty()) co_return;
     // The source fills its response in order, so the partitions take turns at the front.
     constexpr size_t kStride = 1'000'003;
     std::rotate(copies.begin(),
@@ -204,7 +202,6 @@ Job Copier::ResolveOutOfRange(Copies copies, std::vector<FetchFrom> asked) {
       copies[i]->Interrupt(Problem{kSourceUnavailable, std::string(MessageOf(starts.status))});
     }
   }
-  co_return Finished();
 }
 
 void Copier::Describe(pb::Mirror* out) const {

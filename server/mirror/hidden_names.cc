@@ -92,7 +92,7 @@ AsyncOr<std::vector<std::string>> FindRefusedNames(SourceClient& source, bool to
 
 void AddHidden(std::string message, HiddenNames* out) {
   if (out->problems.size() < kMaxHiddenProblems)
-    out->problems.push_back({kSourceHides, std::move(message), {}, false});
+    out->problems.push_back(Warning(kSourceHides, std::move(message)));
 }
 
 Job AskForNames(SourceClient& source, const NameProbes& probes, HiddenNames* out) {
@@ -113,7 +113,6 @@ Job AskForNames(SourceClient& source, const NameProbes& probes, HiddenNames* out
                          ", and what the source hides is not copied"),
                   out);
   }
-  co_return Finished();
 }
 
 }  // namespace

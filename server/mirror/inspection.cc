@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/api/security.h"
+#include "server/mirror/acl_scope.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -37,7 +38,6 @@ Job ProbePartitions(MirrorScope& scope, std::vector<FetchFrom>* left, Problems* 
       add(kNotChecked, DescribeSourceError(partition.error), false);
     }
   }
-  co_return Finished();
 }
 
 }  // namespace
@@ -67,17 +67,15 @@ Async<int64_t> CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>&
   for (Job& probe : probes) probe = ProbePartitions(scope, &left, problems);
   for (const Job& probe : probes) co_await probe;
   if (!left.empty())
-    problems->push_back({kNotChecked,
-                         StrCat("whether ", left.size(), " further partitions can be read"),
-                         {},
-                         false});
+    problems->push_back(
+        Warning(kNotChecked, StrCat("whether ", left.size(), " further partitions can be read")));
   co_return starts.status.ok() ? offsets : -1;
 }
 
 // Kafka may open such a topic to everybody, with allow.everyone.if.no.acl.found.
 Job NoteTopicsWithoutAcls(LocalCluster& local, const std::set<std::string>& topics,
                           std::vector<Acl> copied, Problems* problems) {
-  if (local.services().security->mode() == AuthenticationMode::kOff) co_return Finished();
+  if (local.services().security->mode() == AuthenticationMode::kOff) co_return;
   const ListAclsRequest all;
   const auto here =
       co_await local.Ask(*local.services().security_service, &SecurityService::ListAcls, all);
@@ -85,16 +83,13 @@ Job NoteTopicsWithoutAcls(LocalCluster& local, const std::set<std::string>& topi
   std::set<std::string> closed = topics;
   for (const Acl& acl : copied) {
     if (!acl.allow || acl.kind != Resource::Kind::kTopic) continue;
-    if (acl.pattern == PatternType::kLiteral && acl.name == kWildcard) closed.clear();
-    closed.erase(acl.name);
-    if (acl.pattern == PatternType::kLiteral) continue;
-    for (auto at = closed.lower_bound(acl.name); at != closed.end() && at->starts_with(acl.name);)
+    const AclTarget target = AclTarget::Of(acl);
+    for (auto at = closed.lower_bound(target.name); at != closed.end() && target.Covers({*at});)
       at = closed.erase(at);
   }
   for (const std::string& topic : closed)
     problems->push_back(
-        {kAclMissing, "no ACL will let a user read or write the topic here", topic, false});
-  co_return Finished();
+        Warning(kAclMissing, "no ACL will let a user read or write the topic here", topic));
 }
 
 }  // namespace varve::server::mirror

@@ -19,12 +19,6 @@ constexpr Nanos kStatusTimeout = 3 * kSecond;
 // With the ends of their partitions, so many fit one batch of the metadata log.
 constexpr size_t kPartitionsPerChange = 500;
 
-Job PassOn(AsyncOr<std::string> call, Reply<std::string> reply) {
-  absl::StatusOr<std::string> answer = co_await call;
-  reply(std::move(answer));
-  co_return Finished();
-}
-
 // On the partition's shard. `done` runs when every batch is answered.
 void AppendCopies(Partition& partition, Term term, std::vector<CopiedBatch> batches,
                   absl::AnyInvocable<void(absl::Status)> done) {
@@ -45,6 +39,11 @@ void AppendCopies(Partition& partition, Term term, std::vector<CopiedBatch> batc
 }
 
 }  // namespace
+
+Job PassOn(AsyncOr<std::string> call, Reply<std::string> reply) {
+  absl::StatusOr<std::string> answer = co_await call;
+  reply(std::move(answer));
+}
 
 absl::Status UnknownMirror(std::string_view name) {
   return MakeError(Reason::UNKNOWN_MIRROR, "mirror ", QuoteText(name), " does not exist");
@@ -309,7 +308,6 @@ Job LocalCluster::AwaitBrokers() {
       co_await Sleep(runtime_, 10 * kMillisecond);
     }
   }
-  co_return Finished();
 }
 
 Async<pb::Mirror> LocalCluster::GatherStatus(std::string mirror) {

@@ -127,6 +127,7 @@ class LocalCluster {
 inline int64_t AddCounts(int64_t sum, int64_t more) {
   return sum + std::clamp<int64_t>(more, 0, INT64_MAX - sum);
 }
+Job PassOn(AsyncOr<std::string> call, Reply<std::string> reply);
 absl::Status UnknownMirror(std::string_view name);
 pb::MirrorSpec SpecOf(const stored::MirrorValue& mirror);
 stored::MirrorCall CallOf(stored::MirrorCall::Kind kind, const std::string& mirror = {});

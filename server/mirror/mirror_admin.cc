@@ -17,9 +17,19 @@ constexpr Nanos kComparisonPatience = 40 * kSecond;
 constexpr Nanos kLastLookPatience = 20 * kSecond;
 constexpr std::string_view kPausedText = "the mirror is paused";
 
+template <class Request, class Answer>
+AdmittedMirrorRequest AdmittedAs(Answer (MirrorAdmin::* /*method*/)(const Request&),
+                                 const std::string& bytes) {
+  Request request;
+  if (bytes.size() > kMaxMirrorRequestBytes || !request.ParseFromString(bytes)) return {};
+  return {bytes.size(),
+          {request.required_features().begin(), request.required_features().end()},
+          ", " + EscapeText(request.ShortDebugString(), 1'000)};
+}
+
 pb::MirrorProblem NotCompared(std::string_view why) {
   return ToMessage(
-      {kNotChecked, StrCat("whether the source has more than this cluster: ", why), {}, false});
+      Warning(kNotChecked, StrCat("whether the source has more than this cluster: ", why)));
 }
 
 // The new history outlasts the mirror, so a topic keeps a value that names no mirror.
@@ -102,29 +112,38 @@ AsyncOr<std::string> MirrorAdmin::Invoke(AsyncOr<Answer> (MirrorAdmin::*method)(
   co_return answer.SerializeAsString();
 }
 
-AsyncOr<std::string> MirrorAdmin::Run(Rpc rpc, std::string request) {
+template <class Use>
+auto MirrorAdmin::WithMethod(Rpc rpc, Use use) {
   switch (rpc) {
     case Rpc::kCheckMirror:
-      return Invoke(&MirrorAdmin::Check, std::move(request));
+      return use(&MirrorAdmin::Check);
     case Rpc::kCreateMirror:
-      return Invoke(&MirrorAdmin::Create, std::move(request));
+      return use(&MirrorAdmin::Create);
     case Rpc::kAlterMirror:
-      return Invoke(&MirrorAdmin::Alter, std::move(request));
+      return use(&MirrorAdmin::Alter);
     case Rpc::kDescribeMirror:
-      return Invoke(&MirrorAdmin::Describe, std::move(request));
+      return use(&MirrorAdmin::Describe);
     case Rpc::kVerifyMirror:
-      return Invoke(&MirrorAdmin::Verify, std::move(request));
+      return use(&MirrorAdmin::Verify);
     case Rpc::kPauseMirror:
-      return Invoke(&MirrorAdmin::Pause, std::move(request));
+      return use(&MirrorAdmin::Pause);
     case Rpc::kResumeMirror:
-      return Invoke(&MirrorAdmin::Resume, std::move(request));
+      return use(&MirrorAdmin::Resume);
     case Rpc::kPromoteMirror:
-      return Invoke(&MirrorAdmin::Promote, std::move(request));
+      return use(&MirrorAdmin::Promote);
     case Rpc::kDeleteMirror:
-      return Invoke(&MirrorAdmin::Delete, std::move(request));
+      return use(&MirrorAdmin::Delete);
     default:
-      return Invoke(&MirrorAdmin::List, std::move(request));
+      return use(&MirrorAdmin::List);
   }
+}
+
+AdmittedMirrorRequest MirrorAdmin::Admitted(Rpc rpc, const std::string& bytes) {
+  return WithMethod(rpc, [&bytes](auto method) { return AdmittedAs(method, bytes); });
+}
+
+AsyncOr<std::string> MirrorAdmin::Run(Rpc rpc, std::string request) {
+  return WithMethod(rpc, [&](auto method) { return Invoke(method, std::move(request)); });
 }
 
 // --- Calls that change nothing
@@ -144,9 +163,7 @@ AsyncOr<pb::CheckMirrorReply> MirrorAdmin::Check(const pb::CheckMirrorRequest& r
 AsyncOr<ProblemList> MirrorAdmin::CompareNow(std::string name, Nanos patience) {
   const MirrorRef mirror = local_.catalogue().FindMirror(name);
   if (mirror == nullptr) co_return UnknownMirror(name);
-  Supervisor* supervisor = find_supervisor_(name);
-  if (supervisor == nullptr)
-    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  VARVE_CO_ASSIGN_OR_RETURN(Supervisor* const supervisor, find_supervisor_(name));
   if (!mirror->paused()) {
     // A source that was switched off may not even refuse the connection.
     const Future<absl::StatusOr<ProblemList>> list(local_.runtime(), patience);
@@ -281,9 +298,7 @@ AsyncOr<pb::PromoteMirrorReply> MirrorAdmin::Promote(const pb::PromoteMirrorRequ
   VARVE_CO_RETURN_IF_ERROR(deciding.status());
   if (local_.catalogue().FindMirror(request.name()) == nullptr)
     co_return UnknownMirror(request.name());
-  Supervisor* supervisor = find_supervisor_(request.name());
-  if (supervisor == nullptr)
-    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  VARVE_CO_ASSIGN_OR_RETURN(Supervisor* const supervisor, find_supervisor_(request.name()));
   const std::shared_ptr<const Supervisor::Promotion> promotion = supervisor->Promote(request);
   const bool same = SelectSame(promotion->request, request);
   const MonoTime patience_ends = local_.Now() + kPromotePatience;
@@ -328,9 +343,7 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
 
 Async<absl::Status> MirrorAdmin::Detach(std::string name, std::vector<TopicRef> topics) {
   const pb::Mirror status = co_await local_.GatherStatus(name);
-  const Supervisor* supervisor = find_supervisor_(name);
-  if (supervisor == nullptr)
-    co_return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
+  VARVE_CO_ASSIGN_OR_RETURN(const Supervisor* supervisor, find_supervisor_(name));
   const LocalCluster::TopicEdit detach =
       DetachmentAfter(supervisor->promoter().PromotionAt(status, 0));
   co_return co_await local_.EditTopics(topics, detach);

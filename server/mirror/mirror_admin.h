@@ -10,15 +10,26 @@
 
 namespace varve::server::mirror {
 
+inline constexpr size_t kMaxMirrorRequestBytes = 64 * limits::kKiB;
+
+// What admission control and the audit log need of a request.
+struct AdmittedMirrorRequest {
+  size_t bytes = 0;
+  std::vector<std::string> required_features;
+  std::string details;
+};
+
 // Changes and comparisons run on the controller, a verification on the partition's leader, and the
 // rest on the broker that was asked. Every change can be repeated after a crash. Confined to the
 // runtime's executor.
 class MirrorAdmin {
  public:
-  // Null unless this broker is the controller. The pointer is valid until the next co_await.
-  using FindSupervisor = std::function<Supervisor*(const std::string& mirror)>;
+  // Fails unless this broker is the controller. The pointer is valid until the next co_await.
+  using FindSupervisor = std::function<absl::StatusOr<Supervisor*>(const std::string& mirror)>;
   MirrorAdmin(LocalCluster& local, const SourceParts& source, FindSupervisor find_supervisor);
 
+  // Thread-safe. The result is empty for a request that is too large or does not parse.
+  static AdmittedMirrorRequest Admitted(Rpc rpc, const std::string& bytes);
   // Takes an admitted request to the broker that can answer it, and returns the serialized reply.
   AsyncOr<std::string> Route(Rpc rpc, std::string request);
   // On that broker.
@@ -27,6 +38,9 @@ class MirrorAdmin {
   Async<absl::Status> StoreFault(const stored::MirrorCall& call);
 
  private:
+  // Calls `use` with the member function that carries out the method.
+  template <class Use>
+  static auto WithMethod(Rpc rpc, Use use);
   template <class Request, class Answer>
   AsyncOr<std::string> Invoke(AsyncOr<Answer> (MirrorAdmin::*method)(const Request&),
                               std::string bytes);

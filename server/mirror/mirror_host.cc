@@ -14,12 +14,6 @@
 #include "server/service/admission.h"
 
 namespace varve::server::mirror {
-// What admission control and the audit log need of a request.
-struct AdmittedMirrorRequest {
-  size_t bytes = 0;
-  std::vector<std::string> required_features;
-  std::string details;
-};
 RequestScope ScopeOf(const AdmittedMirrorRequest& request) { return {.bytes = request.bytes}; }
 std::string ChangeDetails(const AdmittedMirrorRequest& request) { return request.details; }
 
@@ -30,42 +24,7 @@ constexpr Nanos kIdleHostTick = 500 * kMillisecond;
 constexpr Nanos kHealthInterval = kSecond;
 constexpr Nanos kPeerCallLifetime = 60 * kSecond;
 constexpr size_t kMaxMirrorCalls = 256;
-constexpr size_t kMaxMirrorRequestBytes = 64 * limits::kKiB;
 constexpr int64_t kBehindMs = 60'000;
-
-template <class Request>
-AdmittedMirrorRequest AdmittedAs(const std::string& bytes) {
-  Request request;
-  if (bytes.size() > kMaxMirrorRequestBytes || !request.ParseFromString(bytes)) return {};
-  return {bytes.size(),
-          {request.required_features().begin(), request.required_features().end()},
-          ", " + EscapeText(request.ShortDebugString(), 1'000)};
-}
-
-AdmittedMirrorRequest Admitted(Rpc rpc, const std::string& bytes) {
-  switch (rpc) {
-    case Rpc::kCheckMirror:
-      return AdmittedAs<pb::CheckMirrorRequest>(bytes);
-    case Rpc::kCreateMirror:
-      return AdmittedAs<pb::CreateMirrorRequest>(bytes);
-    case Rpc::kDescribeMirror:
-      return AdmittedAs<pb::DescribeMirrorRequest>(bytes);
-    case Rpc::kVerifyMirror:
-      return AdmittedAs<pb::VerifyMirrorRequest>(bytes);
-    case Rpc::kPauseMirror:
-      return AdmittedAs<pb::PauseMirrorRequest>(bytes);
-    case Rpc::kResumeMirror:
-      return AdmittedAs<pb::ResumeMirrorRequest>(bytes);
-    case Rpc::kPromoteMirror:
-      return AdmittedAs<pb::PromoteMirrorRequest>(bytes);
-    case Rpc::kDeleteMirror:
-      return AdmittedAs<pb::DeleteMirrorRequest>(bytes);
-    case Rpc::kAlterMirror:
-      return AdmittedAs<pb::AlterMirrorRequest>(bytes);
-    default:
-      return AdmittedAs<pb::ListMirrorsRequest>(bytes);
-  }
-}
 
 void AddHealth(const std::string& name, const stored::MirrorValue& mirror, pb::Mirror status,
                uint64_t copied_bytes, MirrorHealth* health) {
@@ -124,7 +83,8 @@ class LocalMirrorHost final : public MirrorHost {
 
   void Call(RequestContext context, Rpc rpc, std::string request,
             Reply<std::string> reply) override {
-    const auto pending = admission_.Admit(context, rpc, Admitted(rpc, request), std::move(reply));
+    const auto pending =
+        admission_.Admit(context, rpc, MirrorAdmin::Admitted(rpc, request), std::move(reply));
     if (pending == nullptr) return;
     home_.Post(lifetime_.Guard([this, rpc, pending, bytes = std::move(request)] {
       if (bytes.size() > kMaxMirrorRequestBytes)
@@ -176,13 +136,7 @@ class LocalMirrorHost final : public MirrorHost {
       return reply(
           MakeError(Reason::OVERLOADED, kMaxMirrorCalls, " calls about mirrors are running"));
     OpenCall& call = calls_.emplace_back(OpenCall{std::move(reply), std::move(abandoned)});
-    call.job = Answer(start(), &call.reply);
-  }
-
-  static Job Answer(AsyncOr<std::string> work, Reply<std::string>* reply) {
-    absl::StatusOr<std::string> answer = co_await work;
-    (*reply)(std::move(answer));
-    co_return Finished();
+    call.job = PassOn(start(), std::ref(call.reply));
   }
 
   // A change may have been carried out in part, and can be repeated.
@@ -277,10 +231,11 @@ class LocalMirrorHost final : public MirrorHost {
     }
   }
 
-  Supervisor* FindSupervisor(const std::string& name) {
+  absl::StatusOr<Supervisor*> FindSupervisor(const std::string& name) {
     ReconcileSupervisors();
     const auto at = mirrors_.find(name);
-    return at == mirrors_.end() ? nullptr : at->second.supervisor.get();
+    if (at != mirrors_.end() && at->second.supervisor) return at->second.supervisor.get();
+    return MakeError(Reason::LEADER_UNKNOWN, "the controller is changing");
   }
 
   pb::Mirror Status(const std::string& name) const {

@@ -80,7 +80,6 @@ Job CheckGroupSettings(MirrorScope& scope, const SourceGroups& groups, Problems*
         !fits.ok())
       problems->push_back(
           OffsetProblem(entry.first, StrCat("cannot be stored here: ", MessageOf(fits)), false));
-  co_return Finished();
 }
 
 Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Problems* problems) {
@@ -98,7 +97,6 @@ Job OffsetSender::Send(const SourceGroups& groups, const pb::Mirror& status, Pro
         !sent.ok())
       problems->push_back(OffsetProblem(group, StrCat("cannot be stored here: ", MessageOf(sent))));
   }
-  co_return Finished();
 }
 
 Async<absl::Status> OffsetSender::SendGroup(const std::string& name, const SourceGroup& group,

@@ -80,7 +80,7 @@ Job PartitionCopy::ReadPosition() {
   for (;;) {
     if (local_trouble_) co_await Sleep(local_.runtime(), kCopyRetry);
     const absl::Status status = co_await TryReadPosition();
-    if (position_) co_return Finished();
+    if (position_) co_return;
     if (!status.ok())
       NoteTrouble(&local_trouble_,
                   {kCopyFailed, StrCat("the log here cannot be read: ", MessageOf(status))});
@@ -224,34 +224,33 @@ bool PartitionCopy::IsCurrent(const FetchFrom& asked) const {
 }
 
 Job PartitionCopy::Take(FetchFrom asked, FetchedPartition fetched, bool alone) {
-  if (!IsCurrent(asked)) co_return Finished();
+  if (!IsCurrent(asked)) co_return;
   const Offset end = position_->end;
   // An emptied copy has no record to compare. Its start once was the source's.
   if (log_->start == end && fetched.log_start >= Offset{0} && fetched.log_start < end) {
     Stop({kSourceTruncated, StrCat("the source's log start has gone back from offset ", end, " to ",
                                    fetched.log_start, ", so it may have replaced its log")});
-    co_return Finished();
+    co_return;
   }
   position_->compacted = IsCompacted(topic_->config);
   if (ShowsFinalGap(fetched, alone)) {
     if (!ApplyUnlessInDoubt(CopyFinalGap(*position_, fetched.last_stable), fetched.last_stable))
-      co_return Finished();
+      co_return;
   } else if (!fetched.records.bytes.empty()) {
     const std::function<absl::StatusOr<CopyStep>()> copy =
         [records = fetched.records, from = *position_] { return CopyBatches(records, from); };
     absl::StatusOr<CopyStep> step = co_await local_.OnWorker(copy);
-    if (!IsCurrent(asked) || position_->end != end || !step.ok()) co_return Finished();
+    if (!IsCurrent(asked) || position_->end != end || !step.ok()) co_return;
     const bool useless = step->next.fetch == asked.offset;
     useless_responses_ = useless ? useless_responses_ + (alone ? 1 : 0) : 0;
     if (!step->problem && useless_responses_ > kMaxUselessResponses)
       step->problem = {kSourceInvalid,
                        StrCat("the source keeps sending no whole batch for offset ", asked.offset)};
     AdaptFetchBytes(fetched.records.bytes.size(), *step);
-    if (!ApplyUnlessInDoubt(*std::move(step), fetched.last_stable)) co_return Finished();
+    if (!ApplyUnlessInDoubt(*std::move(step), fetched.last_stable)) co_return;
   }
   begun_ = true;
   NoteSourceBounds(fetched);
-  co_return Finished();
 }
 
 bool PartitionCopy::starved() const {
@@ -375,14 +374,12 @@ Job PartitionCopy::Append(std::vector<CopiedBatch> batches, Offset end) {
                 {kCopyFailed, StrCat("the log here refuses records: ", MessageOf(status))});
     Restart();
   }
-  co_return Finished();
 }
 
 // The next response repeats a trim that fails.
 Job PartitionCopy::Trim(Offset before) {
   const absl::StatusOr<Offset> start = co_await local_.Trim(group_, before);
   if (start.ok()) log_->start = std::max(*start, before);
-  co_return Finished();
 }
 
 // --- Problems
@@ -397,21 +394,17 @@ std::optional<Problem> PartitionCopy::FindNewDoubt(const CopyStep& step) const {
       topic_->mirror->faults_size() >= kMaxTopicFaults)
     return std::nullopt;
   if (step.unconfirmed && !HasFault(kSourceUnconfirmed, step.next.end))
-    return Problem{kSourceUnconfirmed,
+    return Warning(kSourceUnconfirmed,
                    "compaction has removed the record that would show whether the source has "
-                   "replaced its log; 'varve mirror verify' decides it",
-                   {},
-                   false};
+                   "replaced its log; 'varve mirror verify' decides it");
   // The source has removed records that the copy never saw. If the copy has lagged for long enough,
   // one of them may have been the tombstone of a key that the copy has.
   if (step.has_holes && !HasFault(kTombstonesMissed, step.next.end) &&
       (local_.Now() - *complete_at_) / kMillisecond >
           EffectiveSetting("delete.retention.ms", topic_->config))
-    return Problem{kTombstonesMissed,
+    return Warning(kTombstonesMissed,
                    "the copy lagged by more than delete.retention.ms, so it may keep deleted keys; "
-                   "'varve mirror verify' decides it",
-                   {},
-                   false};
+                   "'varve mirror verify' decides it");
   return std::nullopt;
 }
 
@@ -439,7 +432,6 @@ Job PartitionCopy::StoreFault(Problem problem, Offset end) {
     co_await Sleep(local_.runtime(), kSlowCopyRetry);
   }
   if (problem.blocking) unstored_fault_.reset();
-  co_return Finished();
 }
 
 void PartitionCopy::Describe(pb::Mirror* out) const {
@@ -474,11 +466,10 @@ void PartitionCopy::Describe(pb::Mirror* out) const {
   // Other producers' acknowledged records wait behind the transaction.
   if (held_ && log_->committed >= held_->first && now - held_->second > kTransactionPatience) {
     lag = std::max(lag, now - held_->second);
-    add_problem({kTransactionOpen,
-                 StrCat("a transaction at offset ", held_->first,
-                        " has been open at the source for over a minute, and holds up the copy"),
-                 {},
-                 false});
+    add_problem(
+        Warning(kTransactionOpen,
+                StrCat("a transaction at offset ", held_->first,
+                       " has been open at the source for over a minute, and holds up the copy")));
   }
   partition.set_lag_ms(lag / kMillisecond);
 }

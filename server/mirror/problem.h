@@ -4,6 +4,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace varve::server::mirror {
 
@@ -51,6 +52,11 @@ struct Problem {
   std::string topic = {};
   bool blocking = true;
 };
+
+// A problem that stops nothing.
+inline Problem Warning(std::string_view code, std::string message, std::string topic = {}) {
+  return {code, std::move(message), std::move(topic), false};
+}
 
 }  // namespace varve::server::mirror
 

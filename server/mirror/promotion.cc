@@ -137,7 +137,7 @@ Job Promoter::CheckStandstill(MirrorRef mirror, NamePattern selected,
   const absl::StatusOr<SourceMetadata> later = co_await comparison_.ReadMetadata(mirror);
   after.status.Update(later.status());
   if (!after.status.ok()) WaitFor(DescribeProblem(ToMessage(SourceProblem(after.status))), reply);
-  if (!later.ok()) co_return Finished();
+  if (!later.ok()) co_return;
   for (const auto& [name, topic] : later->topics) {
     const auto known = seen.metadata->topics.find(name);
     if (scope_.Selects(name) && selected.Matches(name) &&
@@ -145,7 +145,6 @@ Job Promoter::CheckStandstill(MirrorRef mirror, NamePattern selected,
          known->second.partitions.size() != topic.partitions.size()))
       WaitFor(StrCat(name, " has new partitions at the source"), reply);
   }
-  co_return Finished();
 }
 
 // Without the source, the last list must do.

@@ -193,8 +193,8 @@ Problem OffsetProblem(const std::string& group, std::string_view what, bool bloc
 }
 
 Problem ShareAdvice(const std::string& group, std::string_view what, std::string topic) {
-  return {kShareGroupDiffers, StrCat("share group ", QuoteText(group), " ", what), std::move(topic),
-          false};
+  return Warning(kShareGroupDiffers, StrCat("share group ", QuoteText(group), " ", what),
+                 std::move(topic));
 }
 
 Async<ListedGroups> ListSourceGroups(MirrorScope& scope, const SourceMetadata& metadata,

@@ -23,21 +23,21 @@ std::optional<Problem> CompareWithPromotion(const TopicEntry& topic, uint32_t pa
                                             bool recreated) {
   const int64_t copied = PromotedEndOf(topic, partition);
   if (copied < 0)
-    return Problem{kNotChecked,
+    return Warning(kNotChecked,
                    StrCat("whether the source has later records: partition ", partition,
                           " had no leader here at the promotion"),
-                   topic.name, false};
+                   topic.name);
   // A forgotten producer may have created the topic again, after it was deleted at the source.
   if (end > Offset{0} && (recreated || end < Offset(copied)))
-    return Problem{kSourceWritten,
+    return Warning(kSourceWritten,
                    StrCat("the source has replaced the log of partition ", partition,
                           ", and the new one reaches offset ", end),
-                   topic.name, false};
+                   topic.name);
   if (end <= Offset(copied)) return std::nullopt;
-  return Problem{kSourceWritten,
+  return Warning(kSourceWritten,
                  StrCat("partition ", partition, " was promoted at offset ", copied,
                         ", and reaches ", end, " at the source"),
-                 topic.name, false};
+                 topic.name);
 }
 
 // Clients write only in the terms of the new history, so a copy ends where these begin. Returns
@@ -82,7 +82,7 @@ std::vector<SourceRoute> RoutesOf(const std::vector<TopicRef>& topics,
 }
 
 Problem Unwatched(const absl::Status& why) {
-  return {kNotChecked, StrCat("whether the source has later records: ", MessageOf(why)), {}, false};
+  return Warning(kNotChecked, StrCat("whether the source has later records: ", MessageOf(why)));
 }
 
 Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
@@ -112,8 +112,8 @@ Async<SourceOffsets> WatchSource(MirrorScope& scope, MirrorRef mirror,
                                      other && other->code == kSourceRecreated);
       if (problem && named.insert(name).second) passed.push_back(topic);
     } else if (end->second > Offset{0} && named.insert(name).second) {
-      problem = {
-          kSourceWritten, "the topic was written at the source, and has no copy here", {}, false};
+      problem =
+          Warning(kSourceWritten, "the topic was written at the source, and has no copy here");
     }
     if (problem) problems->emplace_back(*std::move(problem)).topic = name;
   }
@@ -145,7 +145,6 @@ Job CorrectPromotedEnds(LocalCluster& local, std::vector<TopicRef> topics, Nanos
   // The next look at the source repeats an edit that fails.
   const absl::Status edited = co_await local.EditTopics(topics, edit);
   edited.IgnoreError();
-  co_return Finished();
 }
 
 }  // namespace varve::server::mirror

@@ -44,7 +44,7 @@ Job Supervisor::Supervise(std::shared_ptr<Promotion> promotion) {
   const NamePattern all = *NamePattern::Compile("topics", "", true);
   for (MonoTime topics_due = local_.Now();;) {
     const MirrorRef mirror = local_.catalogue().FindMirror(scope_->spec.name());
-    if (mirror == nullptr || mirror->paused()) co_return Finished();
+    if (mirror == nullptr || mirror->paused()) co_return;
     if (const size_t asked = waiting_.size(); asked > 0) {
       const Comparison::Result result =
           co_await comparison_.Compare(mirror, all, /*for_promotion=*/false);

@@ -48,7 +48,7 @@ std::string LocalValue(const std::string& name, const std::string& value, bool k
 }
 
 Problem TopicWarning(const std::string& topic, std::string message) {
-  return {kTopicRefused, std::move(message), topic, false};
+  return Warning(kTopicRefused, std::move(message), topic);
 }
 
 class TopicFollower {
@@ -211,11 +211,10 @@ Async<absl::Status> SyncTopics(MirrorScope& scope, MirrorRef mirror, const Sourc
   const bool has_settings =
       scope.source.NewestVersion(kafka::wire::DescribeConfigsRequest::kApi) >= 0;
   if (!has_settings && !names.empty())
-    problems->push_back({kNotCopied,
-                         "the source does not describe topic settings, so the topics keep all "
-                         "records; set their retention after the promotion",
-                         {},
-                         false});
+    problems->push_back(
+        Warning(kNotCopied,
+                "the source does not describe topic settings, so the topics keep all "
+                "records; set their retention after the promotion"));
   for (size_t first = 0; first < names.size(); first += kTopicsPerConfigRequest) {
     kafka::wire::DescribeConfigsRequest request;
     for (size_t i = first; i < std::min(names.size(), first + kTopicsPerConfigRequest); ++i)

@@ -105,7 +105,6 @@ Job AskOnce(SourceClient& client, int16_t min_version) {
   const auto response =
       co_await client.Ask(address, request, min_version, Request::kApi.max_version);
   VARVE_CHECK(IsUtf8(MessageOf(response.status())));
-  co_return Finished();
 }
 
 Job Converse(SourceClient& client, uint8_t call) {
@@ -123,7 +122,6 @@ Job Converse(SourceClient& client, uint8_t call) {
     const SourceOffsets offsets = co_await client.ListOffsets(routes, SourceClient::Bound::kStart);
     VARVE_CHECK(!offsets.status.ok() || offsets.offsets.contains(routes.front().name));
   }
-  co_return Finished();
 }
 
 Job Begin(SourceClient& client, uint8_t call) {
