@@ -45,8 +45,7 @@ absl::Status AddTotals(Backend& cluster, Json& overview) {
 }
 
 HttpResult GetOverview(ApiCall& call) {
-  VARVE_ASSIGN_OR_RETURN(const auto cluster,
-                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto cluster, GetCluster(*call.cluster));
   VARVE_ASSIGN_OR_RETURN(const auto features,
                          call.cluster->Call<v1::GetFeaturesReply>(v1::GetFeaturesRequest()));
   // Tools choose their requests by RabbitMQ's version.
@@ -71,8 +70,7 @@ HttpResult GetOverview(ApiCall& call) {
 }
 
 HttpResult GetClusterName(ApiCall& call) {
-  VARVE_ASSIGN_OR_RETURN(const auto cluster,
-                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto cluster, GetCluster(*call.cluster));
   return JsonAnswer({{"name", ClusterName(cluster)}});
 }
 

@@ -148,8 +148,7 @@ absl::StatusOr<bool> IsCriticalFor(Backend& cluster, const std::vector<uint32_t>
 }
 
 HttpResult CheckQuorum(ApiCall& call) {
-  VARVE_ASSIGN_OR_RETURN(const auto cluster,
-                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto cluster, GetCluster(*call.cluster));
   if (cluster.brokers_size() <= 1)
     return JsonAnswer({{"status", "ok"}, {"reason", "single node cluster"}});
   std::vector<uint32_t> nodes;

@@ -134,19 +134,15 @@ using Deliveries = google::protobuf::RepeatedPtrField<v1::QueueDelivery>;
 // Looks at the messages that follow the `fetched` ones, or takes them.
 absl::StatusOr<Deliveries> FetchMessages(ApiCall& call, const GetOptions& options,
                                          uint32_t fetched) {
-  const auto fill = [&](auto request) {
-    request.set_virtual_host(call.names[0]);
-    request.set_queue(call.names[1]);
-    request.set_max_messages(options.count - fetched);
-    return request;
-  };
   if (options.keeps) {
-    v1::PeekQueueRequest peek = fill(v1::PeekQueueRequest());
+    auto peek = RequestForQueue<v1::PeekQueueRequest>(call);
+    peek.set_max_messages(options.count - fetched);
     peek.set_skip(fetched);
     VARVE_ASSIGN_OR_RETURN(auto seen, call.cluster->Call<v1::PeekQueueReply>(peek));
     return std::move(*seen.mutable_deliveries());
   }
-  v1::ReceiveMessagesRequest request = fill(v1::ReceiveMessagesRequest());
+  auto request = RequestForQueue<v1::ReceiveMessagesRequest>(call);
+  request.set_max_messages(options.count - fetched);
   request.set_auto_acknowledge(!options.rejects);
   VARVE_ASSIGN_OR_RETURN(auto taken, call.cluster->Call<v1::ReceiveMessagesReply>(request));
   if (options.rejects && !taken.deliveries().empty()) {
@@ -166,9 +162,7 @@ absl::StatusOr<Deliveries> FetchMessages(ApiCall& call, const GetOptions& option
 HttpResult GetMessages(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const Json body, call.TakeJson());
   VARVE_ASSIGN_OR_RETURN(const GetOptions options, ReadGetOptions(body));
-  v1::DescribeQueueRequest describe;
-  describe.set_virtual_host(call.names[0]);
-  describe.set_queue(call.names[1]);
+  const auto describe = RequestForQueue<v1::DescribeQueueRequest>(call);
   VARVE_ASSIGN_OR_RETURN(const auto queue, call.cluster->Call<v1::DescribeQueueReply>(describe));
   const v1::QueueStatistics& statistics = queue.queue().statistics();
   // A refusal must come before messages are taken, so the charge is an estimate.

@@ -29,9 +29,12 @@ void AddExchangeRow(const Json& row, ExchangeStats& stats) {
 
 }  // namespace
 
+absl::StatusOr<v1::GetClusterReply> GetCluster(Backend& cluster) {
+  return cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest());
+}
+
 absl::StatusOr<std::vector<uint32_t>> BrokerIds(Backend& cluster) {
-  VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto listed, GetCluster(cluster));
   std::vector<uint32_t> nodes;
   for (const v1::Broker& broker : listed.brokers()) nodes.push_back(broker.node());
   return nodes;
@@ -44,8 +47,7 @@ bool MeansSilentBroker(const absl::Status& status) {
 }
 
 absl::StatusOr<std::vector<Json>> DescribeNodes(Backend& cluster, bool only_this) {
-  VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto listed, GetCluster(cluster));
   std::vector<uint32_t> ids;
   for (const v1::Broker& broker : listed.brokers())
     if (!only_this || broker.node() == listed.answering_node()) ids.push_back(broker.node());

@@ -9,9 +9,11 @@
 #include <vector>
 
 #include "server/listeners/management/route.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server::management {
 
+absl::StatusOr<v1::GetClusterReply> GetCluster(Backend& cluster);
 absl::StatusOr<std::vector<uint32_t>> BrokerIds(Backend& cluster);
 // Whether an error says that a broker is down, starting or stopping.
 bool MeansSilentBroker(const absl::Status& status);

@@ -8,6 +8,7 @@
 #include "common/definitions/permissions.h"
 #include "common/definitions/users.h"
 #include "server/listeners/management/listing.h"
+#include "server/listeners/management/nodes.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server::management {
@@ -19,9 +20,7 @@ using OptionalName = std::optional<std::string>;
 absl::StatusOr<bool> OwnersExist(Backend& cluster, const OptionalName& user,
                                  const OptionalName& host) {
   if (user) {
-    v1::ListUsersRequest request;
-    request.add_users(*user);
-    VARVE_ASSIGN_OR_RETURN(const auto listed, cluster.Call<v1::ListUsersReply>(request));
+    VARVE_ASSIGN_OR_RETURN(const auto listed, FindUsers(cluster, user));
     if (listed.users().empty()) return false;
   }
   if (!host) return true;
@@ -101,9 +100,7 @@ absl::StatusOr<std::vector<std::string>> RightsBeyondPermission(Backend& cluster
                                                                 const std::string& user,
                                                                 const std::string& host) {
   using Warnings = std::vector<std::string>;
-  v1::ListUsersRequest named;
-  named.add_users(user);
-  VARVE_ASSIGN_OR_RETURN(const auto users, cluster.Call<v1::ListUsersReply>(named));
+  VARVE_ASSIGN_OR_RETURN(const auto users, FindUsers(cluster, user));
   if (!users.users().empty() && users.users(0).super_user())
     return Warnings{"The user is a super user, so it has every right whatever its permissions."};
   for (const std::string& whose : {user, std::string("*")}) {
@@ -190,8 +187,7 @@ HttpResult PutLimit(ApiCall& call) {
   v1::AlterLimitRequest request = LimitInPath(call, kOfUser);
   request.mutable_limit()->set_value(fields.Number("value", Range::min(), Range::max()));
   VARVE_RETURN_IF_ERROR(fields.status());
-  VARVE_ASSIGN_OR_RETURN(const auto cluster,
-                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto cluster, GetCluster(*call.cluster));
   VARVE_RETURN_IF_ERROR(call.cluster->Perform(request));
   if (cluster.brokers_size() <= 1 || request.limit().value() <= 0 || call.names[1] == "max-queues")
     return DoneAnswer();

@@ -46,14 +46,6 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
 
 bool WantsStatistics(const ApiCall& call) { return call.Parameter("disable_stats") != "true"; }
 
-template <class Request>
-Request RequestForQueue(const ApiCall& call) {
-  Request request;
-  request.set_virtual_host(call.names[0]);
-  request.set_queue(call.names[1]);
-  return request;
-}
-
 HttpResult GetQueues(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const QueuePlacements placements, CollectQueuePlacements(*call.cluster));
   const auto visit_page = [statistics = WantsStatistics(call), placements](

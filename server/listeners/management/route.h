@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -13,6 +14,7 @@
 #include "common/base/limits.h"
 #include "common/definitions/entities.h"
 #include "server/listeners/management/management_api.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server::management {
 
@@ -61,6 +63,10 @@ std::span<const Route> QueueRoutes();
 std::span<const Route> UnavailableRoutes();
 std::span<const Route> UserRoutes();
 
+// All users, or `only` this one. It is in user_routes.cc.
+absl::StatusOr<v1::ListUsersReply> FindUsers(Backend& cluster,
+                                             const std::optional<std::string>& only);
+
 HttpResponse JsonAnswer(const Json& json, int status = 200);
 // The JSON of one object, limited to the columns that the query names.
 HttpResponse ObjectAnswer(const ApiCall& call, Json json);
@@ -83,6 +89,15 @@ HttpResponse WithWarnings(HttpResponse response, const std::vector<std::string>&
 using TextSource = std::function<absl::StatusOr<bool>(std::string& out)>;
 // A long text is made in parts, each when the client has taken the one before.
 HttpResult TextAnswer(TextSource source);
+
+// For a route that begins with a virtual host and a queue.
+template <class Request>
+Request RequestForQueue(const ApiCall& call) {
+  Request request;
+  request.set_virtual_host(call.names[0]);
+  request.set_queue(call.names[1]);
+  return request;
+}
 
 // A path calls the default exchange "amq.default".
 inline std::string ExchangeInPath(const std::string& name) {

@@ -7,17 +7,11 @@
 #include "common/definitions/users.h"
 #include "server/api/feature_level.h"
 #include "server/listeners/management/listing.h"
+#include "server/listeners/management/nodes.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server::management {
 namespace {
-
-absl::StatusOr<v1::ListUsersReply> FindUsers(Backend& cluster,
-                                             const std::optional<std::string>& only) {
-  v1::ListUsersRequest request;
-  if (only) request.add_users(*only);
-  return cluster.Call<v1::ListUsersReply>(request);
-}
 
 // Unlike RabbitMQ, it never shows a password hash.
 absl::StatusOr<std::vector<Json>> DescribeUsers(Backend& cluster,
@@ -82,8 +76,7 @@ absl::Status FitTagsToLevel(Backend& cluster, v1::CreateUserRequest& wanted) {
   };
   if (wanted.tags().empty() || !std::ranges::all_of(wanted.tags(), is_known))
     return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto listed, GetCluster(cluster));
   if (listed.feature_level() < kFeatureLevel9) wanted.clear_tags();
   return absl::OkStatus();
 }
@@ -157,6 +150,13 @@ constexpr Route kUserRoutes[] = {{"GET", "whoami", GetWhoAmI},
                                  {"DELETE", "users/*", RemoveUser}};
 
 }  // namespace
+
+absl::StatusOr<v1::ListUsersReply> FindUsers(Backend& cluster,
+                                             const std::optional<std::string>& only) {
+  v1::ListUsersRequest request;
+  if (only) request.add_users(*only);
+  return cluster.Call<v1::ListUsersReply>(request);
+}
 
 std::span<const Route> UserRoutes() { return kUserRoutes; }
 
