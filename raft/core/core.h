@@ -29,8 +29,6 @@
 
 namespace varve::raft {
 
-class FingerprintHasher;
-
 struct CoreOptions {
   GroupId group;
   ReplicaId self;
@@ -134,11 +132,10 @@ class Core {
   [[nodiscard]] bool settled() const;
   // Whether a Tick would change anything; else the owner needs no timer.
   [[nodiscard]] bool needs_tick() const;
-  // Hash of all state, of the generator of timeouts what it drew; equal cores have equal
-  // fingerprints in every build.
-  [[nodiscard]] uint64_t fingerprint() const;
 
  private:
+  friend class CoreFingerprint;  // of the tests, which hashes all state: add new members there
+
   // A proposal in the log that is not answered. An entry of the same index and term may be
   // truncated here and still be committed by others, so only a commit at its index decides.
   struct Pending {
@@ -341,11 +338,6 @@ class Core {
   [[nodiscard]] Index HeldBy(ReplicaId voter) const;
   void AdvanceCommit();
   void CommitThrough(Index index);
-
-  // fingerprint.cc
-  void AddLog(FingerprintHasher* hasher) const;
-  void AddElection(FingerprintHasher* hasher) const;
-  void AddLeadership(FingerprintHasher* hasher) const;
 
   const CoreOptions options_;
   const std::unique_ptr<Random> random_;

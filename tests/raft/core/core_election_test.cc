@@ -59,9 +59,9 @@ TEST(CoreElectionTest, AConfirmedLeaderNeedsNoTicks) {
   EXPECT_TRUE(h.core.needs_tick());
   h.Lead();
   EXPECT_FALSE(h.core.needs_tick());
-  const uint64_t before = h.core.fingerprint();
+  const uint64_t before = Fingerprint(h.core);
   EXPECT_TRUE(h.Step(Tick{1'000}).empty());
-  EXPECT_EQ(h.core.fingerprint(), before);
+  EXPECT_EQ(Fingerprint(h.core), before);
 }
 
 TEST(CoreElectionTest, WhoMayNotCampaignStaysFollower) {

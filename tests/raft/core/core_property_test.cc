@@ -46,7 +46,7 @@ class RandomRun {
     for (int i = 0; i < steps && !::testing::Test::HasFatalFailure(); ++i) Act();
     if (::testing::Test::HasFatalFailure()) ADD_FAILURE() << "seed " << seed_;
   }
-  [[nodiscard]] uint64_t fingerprint() const { return core_->fingerprint(); }
+  [[nodiscard]] uint64_t fingerprint() const { return Fingerprint(*core_); }
   [[nodiscard]] size_t committed() const { return committed_.size(); }
   [[nodiscard]] int crashes() const { return crashes_; }
 
@@ -84,7 +84,7 @@ class RandomRun {
     Input copy = Copy(input);
     core_->Step(std::move(input));
     twin_->Step(std::move(copy));
-    ASSERT_EQ(core_->fingerprint(), twin_->fingerprint());
+    ASSERT_EQ(Fingerprint(*core_), Fingerprint(*twin_));
     CheckState();
   }
 
@@ -247,8 +247,8 @@ TEST(CorePropertyTest, EqualInputsGiveEqualFingerprintsAndOthersDiffer) {
 
 TEST(FingerprintTest, EachInputLeavesItsMark) {
   CoreHarness h;
-  std::set<uint64_t> seen = {h.core.fingerprint()};
-  const auto differs = [&] { return seen.insert(h.core.fingerprint()).second; };
+  std::set<uint64_t> seen = {Fingerprint(h.core)};
+  const auto differs = [&] { return seen.insert(Fingerprint(h.core)).second; };
   h.core.Step(Tick{});
   EXPECT_TRUE(differs());
   h.Take();

@@ -296,7 +296,7 @@ uint64_t RandomScenario(uint64_t seed) {
   group.Start();
   EXPECT_TRUE(scheduler.RunUntilIdle());
   listener.react = [&](const std::string& what) {
-    scheduler.Trace(what, group.core().fingerprint());
+    scheduler.Trace(what, Fingerprint(group.core()));
   };
   std::vector<ProposalId> ids;
   std::vector<ProposalId> committed;

@@ -29,6 +29,9 @@ void AppendTo(const EntryHeader& entry, CoreState* state);
 CoreState StateWithEnd(const LogEnd& end, uint64_t uncommitted = 0);
 // "accepted 2", "committed 2", "unknown", "refused OVERLOADED"
 std::string Describe(const ProposalResult& result);
+// A hash of all state, and of the timeouts that were drawn. Equal cores have equal fingerprints in
+// every build.
+uint64_t Fingerprint(const Core& core);
 
 class CoreHarness {
  public:

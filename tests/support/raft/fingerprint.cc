@@ -1,8 +1,55 @@
-#include "raft/core/fingerprint.h"
+// The fingerprint of a core, by which tests compare runs step by step.
+#include <cstdint>
+#include <optional>
+#include <type_traits>
+#include <vector>
 
-#include "raft/core/core.h"
+#include "common/log/meta_entry.h"
+#include "tests/support/raft/core_harness.h"
 
 namespace varve::raft {
+
+// Hashes integers in the order in which they are added, equally in every build. Abseil's hash is
+// salted per process and the standard one is unspecified, so neither can serve to compare runs.
+class FingerprintHasher {
+ public:
+  template <class Int>
+  requires std::is_integral_v<Int> || std::is_enum_v<Int>
+  void Add(Int value) {
+    state_ = (state_ ^ static_cast<uint64_t>(value)) * 0x9e3779b97f4a7c15;
+    state_ ^= state_ >> 29;
+  }
+  template <class Tag, class Rep>
+  void Add(StrongInt<Tag, Rep> value) {
+    Add(value.value());
+  }
+  // Presence or count first, so that neighbours cannot run into each other.
+  template <class T>
+  void Add(const std::optional<T>& value) {
+    Add(value.has_value());
+    if (value) Add(*value);
+  }
+  template <class T>
+  void Add(const std::vector<T>& values) {
+    Add(values.size());
+    for (const T& value : values) Add(value);
+  }
+  void Add(const ReplicaId& replica);
+  void Add(const HardState& state);
+  void Add(const LogEnd& end);
+  void Add(const Configuration& configuration);
+  void Add(const ConfigurationAt& at);
+  void Add(const Configurations& configurations);
+  void Add(const LogStart& start);
+  void Add(const EpochStart& epoch);
+  // Header and checksum, not the payload.
+  void Add(const Entry& entry);
+  [[nodiscard]] uint64_t hash() const { return state_ ^ (state_ >> 32); }
+
+ private:
+  uint64_t state_ = 0xcbf29ce484222325;
+};
+
 namespace {
 
 // Position of the checksum in an entry frame; docs/internals/formats.md, "Entry frame".
@@ -215,93 +262,104 @@ void FingerprintHasher::Add(const EpochStart& epoch) {
   Add(epoch.offset);
 }
 
-void Core::AddLog(FingerprintHasher* hasher) const {
-  hasher->Add(log_.start());
-  hasher->Add(log_.end());
-  hasher->Add(log_.commit_index());
-  hasher->Add(log_.high_watermark());
-  hasher->Add(log_.epochs());
-  hasher->Add(log_.configurations());
-  hasher->Add(hard_state_);
-  hasher->Add(durable_index_);
-  hasher->Add(folded_);
-  hasher->Add(floor_);
-  hasher->Add(configurations_changed_);
+// The friend of Core.
+class CoreFingerprint {
+ public:
+  static uint64_t Of(const Core& core);
+
+ private:
+  static void AddLog(const Core& core, FingerprintHasher* hasher);
+  static void AddElection(const Core& core, FingerprintHasher* hasher);
+  static void AddLeadership(const Core& core, FingerprintHasher* hasher);
+};
+
+void CoreFingerprint::AddLog(const Core& core, FingerprintHasher* hasher) {
+  hasher->Add(core.log_.start());
+  hasher->Add(core.log_.end());
+  hasher->Add(core.log_.commit_index());
+  hasher->Add(core.log_.high_watermark());
+  hasher->Add(core.log_.epochs());
+  hasher->Add(core.log_.configurations());
+  hasher->Add(core.hard_state_);
+  hasher->Add(core.durable_index_);
+  hasher->Add(core.folded_);
+  hasher->Add(core.floor_);
+  hasher->Add(core.configurations_changed_);
 }
 
-void Core::AddElection(FingerprintHasher* hasher) const {
-  hasher->Add(role_);
-  hasher->Add(leader_);
-  hasher->Add(halted_);
-  hasher->Add(disk_slow_);
-  hasher->Add(room_);
-  hasher->Add(election_elapsed_);
-  hasher->Add(made_way_);
-  hasher->Add(deaf_ticks_);
-  hasher->Add(election_timeout_);
-  hasher->Add(timeout_of_start_);
-  hasher->Add(ticks_without_leader_);
-  hasher->Add(votes_.size());
-  for (const ReplicaId& vote : votes_) hasher->Add(vote);
-  hasher->Add(rejections_.size());
-  for (const ReplicaId& rejection : rejections_) hasher->Add(rejection);
-  hasher->Add(late_votes_.size());
-  for (const ReplicaId& vote : late_votes_) hasher->Add(vote);
-  hasher->Add(forced_);
-  hasher->Add(proven_);
-  hasher->Add(acknowledged_);
-  hasher->Add(acknowledgement_due_);
-  hasher->Add(fixed_timeout_);
-  hasher->Add(staging_.has_value());
-  if (staging_) AddPoint(*staging_, hasher);
+void CoreFingerprint::AddElection(const Core& core, FingerprintHasher* hasher) {
+  hasher->Add(core.role_);
+  hasher->Add(core.leader_);
+  hasher->Add(core.halted_);
+  hasher->Add(core.disk_slow_);
+  hasher->Add(core.room_);
+  hasher->Add(core.election_elapsed_);
+  hasher->Add(core.made_way_);
+  hasher->Add(core.deaf_ticks_);
+  hasher->Add(core.election_timeout_);
+  hasher->Add(core.timeout_of_start_);
+  hasher->Add(core.ticks_without_leader_);
+  hasher->Add(core.votes_.size());
+  for (const ReplicaId& vote : core.votes_) hasher->Add(vote);
+  hasher->Add(core.rejections_.size());
+  for (const ReplicaId& rejection : core.rejections_) hasher->Add(rejection);
+  hasher->Add(core.late_votes_.size());
+  for (const ReplicaId& vote : core.late_votes_) hasher->Add(vote);
+  hasher->Add(core.forced_);
+  hasher->Add(core.proven_);
+  hasher->Add(core.acknowledged_);
+  hasher->Add(core.acknowledgement_due_);
+  hasher->Add(core.fixed_timeout_);
+  hasher->Add(core.staging_.has_value());
+  if (core.staging_) AddPoint(*core.staging_, hasher);
 }
 
-void Core::AddLeadership(FingerprintHasher* hasher) const {
-  hasher->Add(leadership_.has_value());
-  if (!leadership_) return;
-  hasher->Add(leadership_->barrier);
-  hasher->Add(leadership_->confirmed);
-  hasher->Add(leadership_->followers.size());
-  for (const auto& [id, follower] : leadership_->followers) {
+void CoreFingerprint::AddLeadership(const Core& core, FingerprintHasher* hasher) {
+  hasher->Add(core.leadership_.has_value());
+  if (!core.leadership_) return;
+  hasher->Add(core.leadership_->barrier);
+  hasher->Add(core.leadership_->confirmed);
+  hasher->Add(core.leadership_->followers.size());
+  for (const auto& [id, follower] : core.leadership_->followers) {
     hasher->Add(id);
     AddProgress(follower, hasher);
   }
-  hasher->Add(leadership_->heartbeat_elapsed);
-  hasher->Add(leadership_->quorum_elapsed);
-  hasher->Add(leadership_->ticks_no_commit);
-  hasher->Add(leadership_->transfer_to);
-  hasher->Add(leadership_->transfer_elapsed);
-  hasher->Add(leadership_->timeout_sent);
-  hasher->Add(leadership_->last_read_context);
-  hasher->Add(leadership_->context_of_round);
-  hasher->Add(leadership_->probes_due);
-  hasher->Add(leadership_->commits_due && !options_.prompt_commits);
-  if (leadership_->announces_commits) hasher->Add(true);
-  hasher->Add(leadership_->reads.size());
-  hasher->Add(leadership_->early_reads.size());
-  hasher->Add(recent_.size());
-  hasher->Add(recent_.bytes());
+  hasher->Add(core.leadership_->heartbeat_elapsed);
+  hasher->Add(core.leadership_->quorum_elapsed);
+  hasher->Add(core.leadership_->ticks_no_commit);
+  hasher->Add(core.leadership_->transfer_to);
+  hasher->Add(core.leadership_->transfer_elapsed);
+  hasher->Add(core.leadership_->timeout_sent);
+  hasher->Add(core.leadership_->last_read_context);
+  hasher->Add(core.leadership_->context_of_round);
+  hasher->Add(core.leadership_->probes_due);
+  hasher->Add(core.leadership_->commits_due && !core.options_.prompt_commits);
+  if (core.leadership_->announces_commits) hasher->Add(true);
+  hasher->Add(core.leadership_->reads.size());
+  hasher->Add(core.leadership_->early_reads.size());
+  hasher->Add(core.recent_.size());
+  hasher->Add(core.recent_.bytes());
 }
 
-uint64_t Core::fingerprint() const {
+uint64_t CoreFingerprint::Of(const Core& core) {
   FingerprintHasher hasher;
-  hasher.Add(options_.group);
-  hasher.Add(options_.self);
-  AddLog(&hasher);
-  AddElection(&hasher);
-  AddLeadership(&hasher);
-  hasher.Add(pending_.size());
-  for (const auto& [at, pending] : pending_) {
+  hasher.Add(core.options_.group);
+  hasher.Add(core.options_.self);
+  AddLog(core, &hasher);
+  AddElection(core, &hasher);
+  AddLeadership(core, &hasher);
+  hasher.Add(core.pending_.size());
+  for (const auto& [at, pending] : core.pending_) {
     hasher.Add(at.first);
     hasher.Add(at.second);
     hasher.Add(pending.id);
     hasher.Add(pending.frame_bytes);
   }
-  hasher.Add(uncommitted_bytes_);
-  hasher.Add(pending_aside_);
-  hasher.Add(ticks_pending_);
-  hasher.Add(outstanding_.size());
-  for (const OutstandingWrite& write : outstanding_) {
+  hasher.Add(core.uncommitted_bytes_);
+  hasher.Add(core.pending_aside_);
+  hasher.Add(core.ticks_pending_);
+  hasher.Add(core.outstanding_.size());
+  for (const Core::OutstandingWrite& write : core.outstanding_) {
     hasher.Add(write.sequence);
     hasher.Add(write.term);
     hasher.Add(write.last_index);
@@ -309,11 +367,13 @@ uint64_t Core::fingerprint() const {
     hasher.Add(write.install);
     hasher.Add(write.done);
   }
-  hasher.Add(waiting_.size());
-  for (const Waiting& waiting : waiting_) AddMessage(waiting.message, &hasher);
-  hasher.Add(last_sequence_);
-  AddEffects(effects_, &hasher);
+  hasher.Add(core.waiting_.size());
+  for (const Core::Waiting& waiting : core.waiting_) AddMessage(waiting.message, &hasher);
+  hasher.Add(core.last_sequence_);
+  AddEffects(core.effects_, &hasher);
   return hasher.hash();
 }
+
+uint64_t Fingerprint(const Core& core) { return CoreFingerprint::Of(core); }
 
 }  // namespace varve::raft
