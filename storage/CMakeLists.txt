@@ -18,6 +18,6 @@ varve_library(varve_storage HOT
 varve_library(varve_inspect COLD
   FOLDERS tools
   DEPS varve_storage
-  PRIVATE_DEPS nlohmann_json::nlohmann_json absl::str_format
+  PRIVATE_DEPS nlohmann_json::nlohmann_json
   ALONE tools/inspect_files.cc tools/inspect_json.cc tools/inspect_segment.cc tools/inspect_state.cc
     tools/recover_command.cc)

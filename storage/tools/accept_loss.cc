@@ -385,7 +385,6 @@ absl::StatusOr<LossReport> ExamineLoss(FileSystem& files, const std::string& pat
   VARVE_ASSIGN_OR_RETURN(const Recovered recovered, Recover(context, directory.paths));
   LossReport report;
   report.replicas = recovered.replicas.size();
-  report.notes = recovered.report.notes;
   report.node = directory.identity.node;
   report.kind = KindFor(scope, recovered, report.node);
   for (const auto& [group, replica] : recovered.replicas) {

@@ -54,7 +54,6 @@ struct ReplicaLoss {
 struct LossReport {
   size_t replicas = 0;
   std::vector<ReplicaLoss> losses;  // by group
-  std::vector<std::string> notes;   // what a start would do besides
   NodeId node;
   RecoveryKind kind = RecoveryKind::kExclusive;  // if a replica is forced
   // The metadata log, in every scope but kSoleVoters.

@@ -235,7 +235,7 @@ void Inspection::WalkGroups() {
   if (directories_.contains("groups")) {
     const auto entries = files_.List(Full("groups"));
     for (const DirectoryEntry& entry : entries.value_or(std::vector<DirectoryEntry>())) {
-      const std::optional<GroupId> group = ParseInspectedGroupName(entry.name);
+      const std::optional<GroupId> group = ParseGroupDirectoryName(entry.name);
       if (!entry.is_directory || !group) {
         report_.others.push_back(UnknownFile(StrCat("groups/", entry.name), entry.size));
         continue;
@@ -246,14 +246,10 @@ void Inspection::WalkGroups() {
   }
   for (const auto& [group, record] : replicas_.records()) {
     if (seen.contains(group)) continue;
-    InspectedGroup missing{.group = group,
-                           .record = record,
-                           .segments = {},
-                           .indexes = {},
-                           .states = {},
-                           .others = {}};
+    InspectedGroup& missing = report_.groups.emplace_back();
+    missing.group = group;
+    missing.record = record;
     FindMissing(missing);
-    report_.groups.push_back(std::move(missing));
   }
   std::sort(report_.groups.begin(), report_.groups.end(),
             [](const auto& a, const auto& b) { return a.group < b.group; });
@@ -315,7 +311,7 @@ void Inspection::WalkSegmentPair(InspectedGroup& group, const DirectoryEntry& lo
   InspectedSegment segment;
   segment.finding = FindingOf(log.name, log.size);
   InspectedIndex index;
-  std::vector<InspectedIndexRow> rows;
+  std::vector<IndexRow> rows;
   if (index_entry != nullptr) {
     index.finding = FindingOf(index_entry->name, index_entry->size);
     rows = InspectIndex(files_, report_.path, identity(), group.group, &index);
@@ -336,7 +332,7 @@ void Inspection::WalkSegmentPair(InspectedGroup& group, const DirectoryEntry& lo
 // Files of the segment set that are not there, and gaps between those that are.
 void Inspection::FindMissing(InspectedGroup& group) {
   if (!group.record) return;
-  const std::string directory = StrCat("groups/", InspectedGroupName(group.group));
+  const std::string directory = StrCat("groups/", GroupDirectoryName(group.group));
   const InspectedSegment* before = nullptr;
   for (const SegmentRef& ref : group.record->segments) {
     const auto found =
@@ -344,7 +340,7 @@ void Inspection::FindMissing(InspectedGroup& group) {
                      [&](const InspectedSegment& s) { return s.number == ref.file; });
     if (found == group.segments.end()) {
       FileFinding finding =
-          FindingOf(StrCat(directory, "/", InspectedSegmentName(ref.base_offset, ref.file)), 0);
+          FindingOf(StrCat(directory, "/", SegmentFileName(ref.base_offset, ref.file)), 0);
       const bool redone = redo_.CoveredFrom(ref.file, limits::kBlockBytes) > limits::kBlockBytes;
       Blame(&finding, redone ? Verdict::kTorn : Verdict::kMissing, 0,
             "in the segment set and not in the directory");

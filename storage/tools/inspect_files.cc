@@ -1,9 +1,7 @@
 #include "storage/tools/inspect_files.h"
 
 #include <algorithm>
-#include <charconv>
 
-#include "absl/strings/str_format.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
 
@@ -89,19 +87,6 @@ std::optional<FileHeader> CheckHeader(FileWindow& file, FileKind kind,
   const bool newer = ReasonOf(status) == Reason::NEWER_FORMAT;
   Blame(finding, newer ? Verdict::kUnknown : Verdict::kCorrupt, 0, MessageOf(status));
   return std::nullopt;
-}
-
-std::string InspectedSegmentName(Offset base_offset, FileNumber number) {
-  return absl::StrFormat("%020d-%020d.log", base_offset.value(), number.value());
-}
-std::string InspectedGroupName(GroupId group) { return absl::StrFormat("%016x", group.value()); }
-
-std::optional<GroupId> ParseInspectedGroupName(std::string_view name) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number, 16);
-  // Written back, so that only the one spelling counts.
-  if (error != std::errc() || InspectedGroupName(GroupId(number)) != name) return std::nullopt;
-  return GroupId(number);
 }
 
 std::string_view NameOf(Verdict verdict) {

@@ -1,5 +1,5 @@
 // Parts of the inspection: sequential reading of files that may be hostile, and the walks over each
-// kind of file. Internal to storage/inspect*.cc.
+// kind of file. Internal to storage/tools/inspect*.cc.
 #ifndef VARVE_STORAGE_TOOLS_INSPECT_FILES_H_
 #define VARVE_STORAGE_TOOLS_INSPECT_FILES_H_
 
@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/file_system.h"
 #include "storage/format/file_header.h"
+#include "storage/format/index_row.h"
 #include "storage/tools/inspect.h"
 #include "storage/tools/overlay_file_system.h"
 
@@ -49,26 +50,6 @@ class RedoCoverage {
  private:
   std::map<FileNumber, std::map<uint64_t, uint64_t>> ranges_;
 };
-
-// A row of an index that validates on its own.
-struct InspectedIndexRow {
-  Index first_index;
-  Offset base_offset;
-  uint64_t position = 0;
-  WallTime max_append_time;
-  WallTime max_timestamp;
-};
-
-// Valid rows of the index of file `number`, up to the first that does not validate; the finding
-// then says why. The file's header has been checked.
-std::vector<InspectedIndexRow> WalkIndex(FileWindow& file, FileNumber number, InspectedIndex* out);
-
-// Walks the frames of a segment whose header has been checked, to the first that does not verify or
-// contradicts the one before it; the finding then says torn, until JudgeSegment knows better.
-// Meanwhile compares `rows` of its index with what it meets; disagreement goes to `index`.
-void WalkSegment(FileWindow& file, GroupId group, const InspectOptions& options,
-                 const std::vector<InspectedIndexRow>& rows, InspectedSegment* out,
-                 InspectedIndex* index);
 
 // Judges a walked segment against what the journal vouches for.
 void JudgeSegment(const ReplicaRecord* record, const RedoCoverage& redo, InspectedSegment* segment);
@@ -113,11 +94,11 @@ std::optional<FileHeader> CheckHeader(FileWindow& file, FileKind kind,
 // Header and walk of one segment or index below `directory`, whose path is in the finding.
 void InspectSegment(FileSystem& files, const std::string& directory,
                     const DirectoryIdentity* identity, GroupId group, const InspectOptions& options,
-                    const std::vector<InspectedIndexRow>& rows, InspectedSegment* out,
+                    const std::vector<IndexRow>& rows, InspectedSegment* out,
                     InspectedIndex* index);
-std::vector<InspectedIndexRow> InspectIndex(FileSystem& files, const std::string& directory,
-                                            const DirectoryIdentity* identity, GroupId group,
-                                            InspectedIndex* out);
+std::vector<IndexRow> InspectIndex(FileSystem& files, const std::string& directory,
+                                   const DirectoryIdentity* identity, GroupId group,
+                                   InspectedIndex* out);
 // A saved state; `record` is that of its group, null when there is none.
 void InspectState(FileSystem& files, const std::string& directory,
                   const DirectoryIdentity* identity, GroupId group, const ReplicaRecord* record,
@@ -127,11 +108,9 @@ void InspectState(FileSystem& files, const std::string& directory,
 void InspectFolds(const InspectOptions& options, const std::string& path, bool in_use,
                   const ReplicaTable& replicas, InspectedFolds* out);
 
-// Names of the formats page.
-std::string InspectedSegmentName(Offset base_offset,
-                                 FileNumber number);  // "<base offset>-<number>.log"
-std::string InspectedGroupName(GroupId group);        // 16 hexadecimal digits
-std::optional<GroupId> ParseInspectedGroupName(std::string_view name);
+// The same in tables and in JSON.
+std::string DescribeReplica(const ReplicaId& id);  // "node.epoch", "-" for none
+std::string DescribeReplicas(const std::vector<ReplicaId>& ids);
 
 }  // namespace varve::storage
 

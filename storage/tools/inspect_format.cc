@@ -6,8 +6,7 @@
 
 #include "common/base/strings.h"
 #include "common/base/table.h"
-#include "storage/tools/inspect.h"
-#include "storage/tools/inspect_text.h"
+#include "storage/tools/inspect_files.h"
 
 namespace varve::storage {
 namespace {
@@ -16,12 +15,6 @@ Table TableOf(std::initializer_list<const char*> headings) {
   std::vector<Table::Column> columns;
   for (const char* heading : headings) columns.push_back({heading});
   return Table(std::move(columns));
-}
-
-std::string Number(uint64_t v) { return std::to_string(v); }
-template <class Tag, class Rep>
-std::string Number(StrongInt<Tag, Rep> v) {
-  return std::to_string(v.value());
 }
 
 std::string State(const FileFinding& finding) {
@@ -37,7 +30,7 @@ void PrintFindings(std::string_view title, const std::vector<FileFinding>& findi
   if (findings.empty()) return;
   out << '\n' << title << '\n';
   Table table = TableOf({"file", "bytes", "state"});
-  for (const FileFinding& f : findings) table.AddRow({f.path, Number(f.bytes), State(f)});
+  for (const FileFinding& f : findings) table.AddRow({f.path, StrCat(f.bytes), State(f)});
   out << table.Render(/*bold=*/false, "  ");
 }
 
@@ -53,6 +46,15 @@ void PrintIdentity(const InspectReport& report, std::ostream& out) {
   out << "  identity: " << State(report.identity_file) << '\n';
 }
 
+std::string DescribeFrame(const InspectedFrame& frame) {
+  std::string text =
+      StrCat("group ", frame.group, " frame ", frame.sequence, ", epoch ", frame.replica_epoch,
+             ", term ", frame.term, ", commit ", frame.commit_index, ", end ", frame.end.last_index,
+             "/", frame.end.next_offset);
+  for (const std::string& step : frame.steps) text += "; " + step;
+  return text;
+}
+
 void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) {
   out << "\njournal\n";
   Table table = TableOf({"file", "bytes", "generation", "checkpoint", "commits", "frames",
@@ -64,13 +66,13 @@ void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) 
       frames += commit.frames.size();
       durable = std::max(durable, commit.durable_through);
     }
-    table.AddRow({file.finding.path, Number(file.finding.bytes), Number(file.generation),
+    table.AddRow({file.finding.path, StrCat(file.finding.bytes), StrCat(file.generation),
                   file.checkpoint ? (file.newest_checkpoint ? "newest" : "valid") : "none",
-                  Number(file.commits.size()), Number(frames),
+                  StrCat(file.commits.size()), StrCat(frames),
                   file.commits.empty()
                       ? "-"
                       : StrCat(file.commits.front().sequence, "-", file.commits.back().sequence),
-                  Number(durable), State(file.finding)});
+                  StrCat(durable), State(file.finding)});
   }
   out << table.Render(/*bold=*/false, "  ");
   if (!commits) return;
@@ -93,12 +95,12 @@ void PrintRecords(std::string_view title, const std::vector<const ReplicaRecord*
                          "next offset", "last frame", "synced", "voters", "segments", ""});
   for (const ReplicaRecord* r : records) {
     const ReplicaScalars& s = r->scalars;
-    table.AddRow({Number(r->group), Number(r->replica_epoch), Number(s.hard_state.term),
-                  DescribeReplica(s.hard_state.vote), Number(s.commit_index), Number(s.start.index),
-                  Number(s.end.last_index), Number(s.end.next_offset), Number(r->last_frame),
-                  Number(r->sync_point.index),
+    table.AddRow({StrCat(r->group), StrCat(r->replica_epoch), StrCat(s.hard_state.term),
+                  DescribeReplica(s.hard_state.vote), StrCat(s.commit_index), StrCat(s.start.index),
+                  StrCat(s.end.last_index), StrCat(s.end.next_offset), StrCat(r->last_frame),
+                  StrCat(r->sync_point.index),
                   DescribeReplicas(r->configurations.committed.configuration.voters),
-                  Number(r->segments.size()),
+                  StrCat(r->segments.size()),
                   !r->suspect              ? ""
                   : r->suspect_why.empty() ? "suspect"
                                            : "suspect: " + r->suspect_why});
@@ -111,8 +113,8 @@ void PrintMarks(const PeerMarks& peers, std::ostream& out) {
   out << "\ndurable positions of peers\n";
   Table table = TableOf({"node", "directory", "process epoch", "incarnation", "durable commit"});
   for (const PeerMark& mark : peers.marks()) {
-    table.AddRow({Number(mark.node), mark.directory.ToString(), Number(mark.process_epoch),
-                  Number(mark.incarnation), Number(mark.durable)});
+    table.AddRow({StrCat(mark.node), mark.directory.ToString(), StrCat(mark.process_epoch),
+                  StrCat(mark.incarnation), StrCat(mark.durable)});
   }
   out << table.Render(/*bold=*/false, "  ");
 }
@@ -125,22 +127,22 @@ void PrintSegments(const InspectReport& report, std::ostream& out) {
     any |= !group.segments.empty() || !group.indexes.empty() || !group.states.empty() ||
            !group.others.empty();
     for (const InspectedSegment& s : group.segments) {
-      table.AddRow({s.finding.path, Number(s.finding.bytes), Number(s.frames),
+      table.AddRow({s.finding.path, StrCat(s.finding.bytes), StrCat(s.frames),
                     s.first ? StrCat(s.first->first_index, "-", s.last->last_index) : "-",
                     s.first ? StrCat(s.first->base_offset, "-", s.last->last_offset) : "-",
-                    Number(s.end_position), Number(s.synced_position), State(s.finding)});
+                    StrCat(s.end_position), StrCat(s.synced_position), State(s.finding)});
     }
     for (const InspectedIndex& i : group.indexes) {
-      table.AddRow({i.finding.path, Number(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "",
+      table.AddRow({i.finding.path, StrCat(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "",
                     "", State(i.finding)});
     }
     for (const InspectedState& s : group.states) {
-      table.AddRow({s.finding.path, Number(s.finding.bytes),
+      table.AddRow({s.finding.path, StrCat(s.finding.bytes),
                     StrCat(s.summary.digest.items, " items"), StrCat("-", s.name.index), "", "", "",
                     State(s.finding)});
     }
     for (const FileFinding& f : group.others)
-      table.AddRow({f.path, Number(f.bytes), "", "", "", "", "", State(f)});
+      table.AddRow({f.path, StrCat(f.bytes), "", "", "", "", "", State(f)});
   }
   if (!any) return;
   out << "\nsegments\n";
@@ -153,8 +155,8 @@ void PrintFolds(const InspectReport& report, std::ostream& out) {
   if (report.fold->folds.empty()) return;
   Table table = TableOf({"group", "generation", "applied", "term", "keys", "bytes", "hash"});
   for (const InspectedFold& f : report.fold->folds) {
-    table.AddRow({Number(f.group), Number(f.fold.generation), Number(f.fold.position.applied),
-                  Number(f.fold.position.term), Number(f.keys), Number(f.bytes), Number(f.hash)});
+    table.AddRow({StrCat(f.group), StrCat(f.fold.generation), StrCat(f.fold.position.applied),
+                  StrCat(f.fold.position.term), StrCat(f.keys), StrCat(f.bytes), StrCat(f.hash)});
   }
   out << table.Render(/*bold=*/false, "  ");
 }
@@ -189,15 +191,6 @@ std::string DescribeReplicas(const std::vector<ReplicaId>& ids) {
     text += DescribeReplica(id);
   }
   return text.empty() ? "-" : text;
-}
-
-std::string DescribeFrame(const InspectedFrame& frame) {
-  std::string text =
-      StrCat("group ", frame.group, " frame ", frame.sequence, ", epoch ", frame.replica_epoch,
-             ", term ", frame.term, ", commit ", frame.commit_index, ", end ", frame.end.last_index,
-             "/", frame.end.next_offset);
-  for (const std::string& step : frame.steps) text += "; " + step;
-  return text;
 }
 
 uint64_t InspectReport::CountDamage() const {

@@ -8,7 +8,6 @@
 #include "storage/format/journal_commit.h"
 #include "storage/journal/journal_files.h"
 #include "storage/tools/inspect_files.h"
-#include "storage/tools/inspect_text.h"
 
 namespace varve::storage {
 namespace {
@@ -31,6 +30,34 @@ void ReadCheckpoint(FileWindow& file, InspectedJournalFile* out) {
   } else {
     out->checkpoint_error = std::string(MessageOf(checkpoint.status()));
   }
+}
+
+std::string DescribeStep(const JournalStep& step) {
+  if (std::holds_alternative<CreateReplicaStep>(step)) return "create replica";
+  if (std::holds_alternative<RemoveReplicaStep>(step)) return "remove replica";
+  if (const auto* truncate = std::get_if<TruncateStep>(&step))
+    return StrCat("truncate from index ", truncate->from, ", to file ", truncate->file, " at ",
+                  truncate->position);
+  if (const auto* append = std::get_if<AppendStep>(&step))
+    return StrCat("append ", append->entries.size(), " entries to file ", append->file, " at ",
+                  append->position);
+  if (const auto* reference = std::get_if<ReferenceStep>(&step))
+    return StrCat("reference to entries ", reference->first_index, " to ",
+                  reference->end.last_index, ", ", reference->bytes, " bytes in file ",
+                  reference->file, " at ", reference->position);
+  if (const auto* set = std::get_if<SegmentSetStep>(&step)) {
+    std::string text = "segment set";
+    for (const FileNumber number : set->removed) text += StrCat(" -", number);
+    for (const SegmentRef& ref : set->put) text += StrCat(" +", ref.file);
+    return text;
+  }
+  if (const auto* marks = std::get_if<PeerMarksStep>(&step)) {
+    std::string text = "peer marks";
+    for (const PeerMark& mark : marks->marks)
+      text += StrCat(" node ", mark.node, " epoch ", mark.process_epoch, " commit ", mark.durable);
+    return text;
+  }
+  return "configurations";
 }
 
 InspectedFrame Summarize(const JournalFrame& frame) {
@@ -218,34 +245,6 @@ const Checkpoint* JudgeJournalFiles(std::vector<InspectedJournalFile>& journal,
   newest->newest_checkpoint = true;
   JudgeEnds(MarkLive(journal, *newest->checkpoint, missing), *newest->checkpoint);
   return &*newest->checkpoint;
-}
-
-std::string DescribeStep(const JournalStep& step) {
-  if (std::holds_alternative<CreateReplicaStep>(step)) return "create replica";
-  if (std::holds_alternative<RemoveReplicaStep>(step)) return "remove replica";
-  if (const auto* truncate = std::get_if<TruncateStep>(&step))
-    return StrCat("truncate from index ", truncate->from, ", to file ", truncate->file, " at ",
-                  truncate->position);
-  if (const auto* append = std::get_if<AppendStep>(&step))
-    return StrCat("append ", append->entries.size(), " entries to file ", append->file, " at ",
-                  append->position);
-  if (const auto* reference = std::get_if<ReferenceStep>(&step))
-    return StrCat("reference to entries ", reference->first_index, " to ",
-                  reference->end.last_index, ", ", reference->bytes, " bytes in file ",
-                  reference->file, " at ", reference->position);
-  if (const auto* set = std::get_if<SegmentSetStep>(&step)) {
-    std::string text = "segment set";
-    for (const FileNumber number : set->removed) text += StrCat(" -", number);
-    for (const SegmentRef& ref : set->put) text += StrCat(" +", ref.file);
-    return text;
-  }
-  if (const auto* marks = std::get_if<PeerMarksStep>(&step)) {
-    std::string text = "peer marks";
-    for (const PeerMark& mark : marks->marks)
-      text += StrCat(" node ", mark.node, " epoch ", mark.process_epoch, " commit ", mark.durable);
-    return text;
-  }
-  return "configurations";
 }
 
 }  // namespace varve::storage

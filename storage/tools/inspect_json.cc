@@ -2,8 +2,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 
-#include "storage/tools/inspect.h"
-#include "storage/tools/inspect_text.h"
+#include "storage/tools/inspect_files.h"
 
 namespace varve::storage {
 namespace {

@@ -7,12 +7,12 @@
 #include "common/log/meta_entry.h"
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
+#include "storage/format/segment_names.h"
 #include "storage/tools/inspect_files.h"
 
 namespace varve::storage {
 namespace {
 
-constexpr size_t kIndexRowBytes = 48;
 constexpr uint64_t kFirstFrame = kFileHeaderBytes;
 
 // What the frames so far imply for the next one, and for index rows.
@@ -54,11 +54,13 @@ std::optional<TransactionOutcome> MarkerIn(const EntryHeader& header, std::strin
   return marker.ok() ? std::optional(marker->outcome) : std::nullopt;
 }
 
+// Walks the frames of a segment whose header has been checked, to the first that does not verify or
+// contradicts the one before it; the finding then says torn, until JudgeSegment knows better.
+// Meanwhile compares `rows` of its index with what it meets; disagreement goes to `index`.
 class SegmentWalk {
  public:
   SegmentWalk(FileWindow& file, GroupId group, const InspectOptions& options,
-              const std::vector<InspectedIndexRow>& rows, InspectedSegment* out,
-              InspectedIndex* index)
+              const std::vector<IndexRow>& rows, InspectedSegment* out, InspectedIndex* index)
       : file_(file), group_(group), options_(options), rows_(rows), out_(out), index_(index) {}
 
   void Run() {
@@ -119,7 +121,7 @@ class SegmentWalk {
 
   void CompareRow(uint64_t at, const EntryHeader& header) {
     if (next_row_ >= rows_.size() || rows_[next_row_].position > at) return;
-    const InspectedIndexRow& row = rows_[next_row_];
+    const IndexRow& row = rows_[next_row_];
     if (row.position < at) {
       BlameRow(Verdict::kCorrupt,
                StrCat("row for position ", row.position, ", where no frame begins"));
@@ -128,7 +130,7 @@ class SegmentWalk {
                                          row.base_offset, " at position ", at, ", the frame there ",
                                          header.first_index, " and ", header.base_offset));
     } else if (row.max_append_time < log_.max_append_time ||
-               row.max_timestamp < log_.max_timestamp) {
+               row.max_record_timestamp < log_.max_timestamp) {
       BlameRow(Verdict::kCorrupt, StrCat("the row for position ", at,
                                          " has earlier times than the entries before it"));
     }
@@ -143,26 +145,42 @@ class SegmentWalk {
   FileWindow& file_;
   const GroupId group_;
   const InspectOptions& options_;
-  const std::vector<InspectedIndexRow>& rows_;
+  const std::vector<IndexRow>& rows_;
   InspectedSegment* const out_;
   InspectedIndex* const index_;
   LogSoFar log_;
   size_t next_row_ = 0;
 };
 
-std::optional<InspectedIndexRow> DecodeIndexRow(FileNumber number, std::string_view bytes) {
-  std::string salt(8, '\0');
-  StoreLittle<uint64_t>(salt.data(), number.value());
-  ByteReader reader(bytes);
-  InspectedIndexRow row;
-  row.first_index = Index(reader.Get<uint64_t>());
-  row.base_offset = Offset(reader.Get<int64_t>());
-  row.position = reader.Get<uint64_t>();
-  row.max_append_time = WallTime(reader.Get<int64_t>());
-  row.max_timestamp = WallTime(reader.Get<int64_t>());
-  const uint32_t crc = reader.Get<uint32_t>();
-  if (!reader.ok() || crc != ExtendCrc32c(Crc32c(salt), bytes.substr(0, 40))) return std::nullopt;
-  return row;
+// Valid rows of the index of file `number`, up to the first that does not validate; the finding
+// then says why. The file's header has been checked.
+std::vector<IndexRow> WalkIndex(FileWindow& file, FileNumber number, InspectedIndex* out) {
+  std::vector<IndexRow> rows;
+  for (uint64_t at = kFirstFrame; at < file.size(); at += kIndexRowBytes) {
+    const absl::StatusOr<std::string_view> bytes = file.Read(at, kIndexRowBytes);
+    if (!bytes.ok()) {
+      Blame(&out->finding, Verdict::kCorrupt, at, MessageOf(bytes.status()));
+      break;
+    }
+    const std::optional<IndexRow> row = DecodeIndexRow(*bytes, number);
+    if (!row) {
+      const bool unwritten = bytes->find_first_not_of('\0') == std::string_view::npos;
+      if (bytes->size() < kIndexRowBytes || unwritten) {
+        Blame(&out->finding, Verdict::kTorn, at, "ends in an unwritten row");
+      } else {
+        Blame(&out->finding, Verdict::kCorrupt, at, "checksum of a row does not match");
+      }
+    } else if (!rows.empty() && row->position <= rows.back().position) {
+      Blame(&out->finding, Verdict::kCorrupt, at, "rows are out of order");
+    } else {
+      rows.push_back(*row);
+      continue;
+    }
+    out->finding.recovery = "drops the rows from there on; they are hints";
+    break;
+  }
+  out->rows = rows.size();
+  return rows;
 }
 
 // How far the journal vouches for the file being durable.
@@ -236,44 +254,9 @@ void JudgeSegment(const ReplicaRecord* record, const RedoCoverage& redo,
   }
 }
 
-std::vector<InspectedIndexRow> WalkIndex(FileWindow& file, FileNumber number, InspectedIndex* out) {
-  std::vector<InspectedIndexRow> rows;
-  for (uint64_t at = kFirstFrame; at < file.size(); at += kIndexRowBytes) {
-    const absl::StatusOr<std::string_view> bytes = file.Read(at, kIndexRowBytes);
-    if (!bytes.ok()) {
-      Blame(&out->finding, Verdict::kCorrupt, at, MessageOf(bytes.status()));
-      break;
-    }
-    const std::optional<InspectedIndexRow> row = DecodeIndexRow(number, *bytes);
-    if (!row) {
-      const bool unwritten = bytes->find_first_not_of('\0') == std::string_view::npos;
-      if (bytes->size() < kIndexRowBytes || unwritten) {
-        Blame(&out->finding, Verdict::kTorn, at, "ends in an unwritten row");
-      } else {
-        Blame(&out->finding, Verdict::kCorrupt, at, "checksum of a row does not match");
-      }
-    } else if (!rows.empty() && row->position <= rows.back().position) {
-      Blame(&out->finding, Verdict::kCorrupt, at, "rows are out of order");
-    } else {
-      rows.push_back(*row);
-      continue;
-    }
-    out->finding.recovery = "drops the rows from there on; they are hints";
-    break;
-  }
-  out->rows = rows.size();
-  return rows;
-}
-
-void WalkSegment(FileWindow& file, GroupId group, const InspectOptions& options,
-                 const std::vector<InspectedIndexRow>& rows, InspectedSegment* out,
-                 InspectedIndex* index) {
-  SegmentWalk(file, group, options, rows, out, index).Run();
-}
-
-std::vector<InspectedIndexRow> InspectIndex(FileSystem& files, const std::string& directory,
-                                            const DirectoryIdentity* identity, GroupId group,
-                                            InspectedIndex* out) {
+std::vector<IndexRow> InspectIndex(FileSystem& files, const std::string& directory,
+                                   const DirectoryIdentity* identity, GroupId group,
+                                   InspectedIndex* out) {
   absl::StatusOr<FileWindow> file = FileWindow::Open(files, JoinPath(directory, out->finding.path));
   if (!file.ok()) {
     Blame(&out->finding, Verdict::kCorrupt, 0, MessageOf(file.status()));
@@ -292,7 +275,7 @@ std::vector<InspectedIndexRow> InspectIndex(FileSystem& files, const std::string
 
 void InspectSegment(FileSystem& files, const std::string& directory,
                     const DirectoryIdentity* identity, GroupId group, const InspectOptions& options,
-                    const std::vector<InspectedIndexRow>& rows, InspectedSegment* out,
+                    const std::vector<IndexRow>& rows, InspectedSegment* out,
                     InspectedIndex* index) {
   absl::StatusOr<FileWindow> file = FileWindow::Open(files, JoinPath(directory, out->finding.path));
   if (!file.ok()) return Blame(&out->finding, Verdict::kCorrupt, 0, MessageOf(file.status()));
@@ -303,9 +286,9 @@ void InspectSegment(FileSystem& files, const std::string& directory,
   if (header->group != group)
     return Blame(&out->finding, Verdict::kCorrupt, 0, StrCat("header of group ", header->group));
   if (header->file != out->number ||
-      !out->finding.path.ends_with(InspectedSegmentName(header->base_offset, header->file)))
+      !out->finding.path.ends_with(SegmentFileName(header->base_offset, header->file)))
     return Blame(&out->finding, Verdict::kCorrupt, 0, "the name does not agree with the header");
-  WalkSegment(*file, group, options, rows, out, index);
+  SegmentWalk(*file, group, options, rows, out, index).Run();
 }
 
 }  // namespace varve::storage
