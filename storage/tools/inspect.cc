@@ -84,12 +84,14 @@ FileNumber ParseFileNumber(std::string_view path) {
   return FileNumber(number);
 }
 
+// docs/internals/formats.md has the list. Some of these are written by the server.
 bool BelongsAtTop(const DirectoryEntry& entry) {
-  const std::string_view name = entry.name;
-  if (!entry.is_directory)
-    return name == "LOCK" || name == "identity" || name == "reserve" || name == "scrub";
-  return name == "fold" || name == "groups" || name == "journal" || name == "trash" ||
-         name == kAsideName || name == kLostName;
+  constexpr std::string_view kFiles[] = {"LOCK",  "identity", "reserve",      "scrub",
+                                         "clock", "restore",  "restore-plan", "restore-settings"};
+  constexpr std::string_view kFolders[] = {"fold",   "groups",   "journal", "trash",
+                                           "losses", kAsideName, kLostName};
+  return entry.is_directory ? std::ranges::count(kFolders, entry.name) > 0
+                            : std::ranges::count(kFiles, entry.name) > 0;
 }
 
 absl::StatusOr<InspectReport> Inspection::Run() {

@@ -137,6 +137,9 @@ TEST_F(InspectTest, FilesThatNobodyNamesAreToldApartFromUnknownOnes) {
   const MadeSegment stray = MakeSegment(identity_, FileNumber(6), active_.end, 1);
   WriteSegment(stray);
   Write("notes.txt", "hello");
+  for (const char* own : {"clock", "restore", "restore-plan", "restore-settings"}) Write(own, "x");
+  std::filesystem::create_directory(path_ + "/losses");
+  EXPECT_EQ(Inspect().others.size(), 1u) << "only notes.txt is not the broker's";
   const auto all = ByPath(Inspect());
   EXPECT_EQ(all.at(PathOf(stray, ".log")).verdict, Verdict::kUnreferenced);
   EXPECT_EQ(all.at("notes.txt").verdict, Verdict::kUnknown);
