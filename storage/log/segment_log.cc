@@ -105,9 +105,7 @@ void SegmentLog::Write(LogWrite write, Done done) {
     for (const Entry& entry : write.entries)
       if (!entry.header.zero_width()) reserved += entry.frame.size();
     if (reserved > 0) parts_.budget->Release(reserved);
-    return shard_.Post([self = self_, done = std::move(done), health]() mutable {
-      if (*self != nullptr) done(health);
-    });
+    return Refuse(std::move(done), std::move(health));
   }
   Draft draft = NewDraft();
   const bool urgent = write.hard_state.has_value() || files_->group < kFirstTopicGroup;

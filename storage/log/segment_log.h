@@ -4,6 +4,7 @@
 
 #include <limits>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "storage/disk/dirty_budget.h"
@@ -103,6 +104,16 @@ class SegmentLog final : public PartitionLog {
     FileWork work;
     std::vector<std::pair<Index, size_t>> cached;
   };
+  // Wraps a callback for one call on any thread. It then runs on the shard, unless the log is gone.
+  template <class Callback>
+  [[nodiscard]] auto OnShard(Callback done) const {
+    return [&shard = shard_, self = self_, done = std::move(done)](auto result) mutable {
+      shard.Post(
+          [self = std::move(self), done = std::move(done), result = std::move(result)]() mutable {
+            if (*self != nullptr) done(std::move(result));
+          });
+    };
+  }
   Draft NewDraft();
   // Where the log ends once everything from `from` on is gone.
   [[nodiscard]] EntryEnd FindCut(Index from) const;

@@ -39,12 +39,8 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
     copies = files_->copies;
   }
   const bool due = !sources.empty() && (options.again || sources.back().last > nothing.through);
-  if (!why.ok() || !due) {
-    return shard_.Post([self = self_, done = std::move(done), why, nothing]() mutable {
-      if (*self == nullptr) return;
-      why.ok() ? done(nothing) : done(why);
-    });
-  }
+  if (!why.ok()) return OnShard(std::move(done))(why);
+  if (!due) return OnShard(std::move(done))(nothing);
   LogCompaction::Host host;
   host.stage = [this] {
     std::unique_ptr<StagedLog> staged = Stage();

@@ -34,21 +34,12 @@ std::unique_ptr<StagedLog> SegmentLog::Stage() {
 
 void SegmentLog::FindLastPlaceholder(absl::AnyInvocable<void(Index)> found) {
   parts_.reader.Post([placeholders = PlaceholderFilesOf(parts_, *files_), group = group(),
-                      start = start().index, &shard = shard_, self = self_,
-                      found = std::move(found)]() mutable {
-    const std::optional<Index> last = placeholders.FindLast(group, start);
-    if (!last) return;
-    shard.Post([self, found = std::move(found), index = *last]() mutable {
-      if (*self != nullptr) found(index);
-    });
+                      start = start().index, answer = OnShard(std::move(found))]() mutable {
+    if (const std::optional<Index> last = placeholders.FindLast(group, start)) answer(*last);
   });
 }
 
-void SegmentLog::Refuse(Done done, absl::Status why) {
-  shard_.Post([self = self_, done = std::move(done), why = std::move(why)]() mutable {
-    if (*self != nullptr) done(std::move(why));
-  });
-}
+void SegmentLog::Refuse(Done done, absl::Status why) { OnShard(std::move(done))(std::move(why)); }
 
 absl::Status SegmentLog::WhyNotInstall(const StagedLog& staged, const InstalledLog& as) const {
   const ReplicaScalars& now = files_->scalars;

@@ -374,11 +374,7 @@ std::vector<Entry> SegmentLog::ReadCached(Index from, Index through, size_t max_
 }
 
 void SegmentLog::Read(Index from, Index through, size_t max_bytes, ReadDone done) {
-  const auto answer = [&](absl::StatusOr<ReadResult> result) {
-    shard_.Post([self = self_, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
-  };
+  auto answer = OnShard(std::move(done));
   const bool beyond = from > files_->scalars.end.last_index;
   if (from < files_->scalars.start.index || (beyond && (suspicion().ok() || from > through)))
     return answer(MakeError(Reason::OFFSET_OUT_OF_RANGE, "index ", from, " is outside the log, ",
@@ -388,21 +384,14 @@ void SegmentLog::Read(Index from, Index through, size_t max_bytes, ReadDone done
     if (!beyond && !files_->cache.empty() && from >= files_->cache.front().header.first_index)
       return answer(ReadResult{TakeCached(files_->cache, from, through, std::nullopt, max_bytes)});
   }
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
-                      from, through, max_bytes, done = std::move(done)]() mutable {
-    auto result = ReadBlocking(files, *scrubber, from, std::nullopt, through, max_bytes);
-    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, from, through, max_bytes,
+                      answer = std::move(answer)]() mutable {
+    answer(ReadBlocking(files, *scrubber, from, std::nullopt, through, max_bytes));
   });
 }
 
 void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) {
-  const auto answer = [&](absl::StatusOr<ReadResult> result) {
-    shard_.Post([self = self_, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
-  };
+  const auto answer = [&](auto result) { OnShard(std::move(done))(std::move(result)); };
   if (offset < files_->scalars.start.offset || offset > files_->scalars.end.next_offset)
     return answer(MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", offset, " is outside the log, ",
                             files_->scalars.start.offset, " to ", files_->scalars.end.next_offset));
@@ -449,26 +438,20 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
 }
 
 void SegmentLog::FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) {
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
-                      time, end, done = std::move(done)]() mutable {
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, time, end,
+                      answer = OnShard(std::move(done))]() mutable {
     const auto read = [&](Offset from, size_t max_bytes) {
       return ReadBlocking(files, *scrubber, Index{}, from,
                           Index{std::numeric_limits<uint64_t>::max()}, max_bytes);
     };
-    auto result = SearchRecordTime(*files, read, time, end);
-    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
+    answer(SearchRecordTime(*files, read, time, end));
   });
 }
 
 void SegmentLog::FindAppendTime(WallTime time, Index through, TimeDone done) {
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
-                      time, through, done = std::move(done)]() mutable {
-    auto result = FindTimeBlocking(files, *scrubber, time, through);
-    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, time, through,
+                      answer = OnShard(std::move(done))]() mutable {
+    answer(FindTimeBlocking(files, *scrubber, time, through));
   });
 }
 

@@ -87,25 +87,20 @@ void SegmentLog::SaveState(const StatePosition& at, std::string state, Done done
   if (!why.ok()) return Refuse(std::move(done), std::move(why));
   parts_.writer->RunOnSyncer([context = parts_.context, writer = parts_.writer,
                               reserve = parts_.reserve, budget = parts_.budget, files = files_,
-                              &shard = shard_, self = self_, name = SavedState{at.index, at.term},
-                              state = std::move(state), done = std::move(done)]() mutable {
+                              name = SavedState{at.index, at.term}, state = std::move(state),
+                              answer = OnShard(std::move(done))]() mutable {
     absl::Status status = SaveBlocking(context, *writer, *files, name, state);
     while (ReasonOf(status) == Reason::NO_SPACE && DrawForState(*reserve, *budget, state.size()))
       status = SaveBlocking(context, *writer, *files, name, state);
-    shard.Post([self, done = std::move(done), status = std::move(status)]() mutable {
-      if (*self != nullptr) done(std::move(status));
-    });
+    answer(std::move(status));
   });
 }
 
 void SegmentLog::LoadState(Index at_most, LoadDone done) {
   VARVE_CHECK(shard_.InExecutor());
-  parts_.reader.Post([context = parts_.context, files = files_, &shard = shard_, self = self_,
-                      at_most, done = std::move(done)]() mutable {
-    auto loaded = LoadBlocking(context, *files, at_most);
-    shard.Post([self, done = std::move(done), loaded = std::move(loaded)]() mutable {
-      if (*self != nullptr) done(std::move(loaded));
-    });
+  parts_.reader.Post([context = parts_.context, files = files_, at_most,
+                      answer = OnShard(std::move(done))]() mutable {
+    answer(LoadBlocking(context, *files, at_most));
   });
 }
 

@@ -74,12 +74,8 @@ struct UnlistedRead {
 
 void SegmentLog::ReadUnlisted(Index from, Index through, size_t max_bytes, ReadDone done) {
   parts_.reader.Post([read = UnlistedRead{parts_.context, files_, from, through, max_bytes},
-                      suspect = !suspicion().ok(), &shard = shard_, self = self_,
-                      done = std::move(done)]() mutable {
-    absl::StatusOr<ReadResult> result = suspect ? read.Run() : ReadResult{};
-    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
-    });
+                      suspect = !suspicion().ok(), answer = OnShard(std::move(done))]() mutable {
+    answer(suspect ? read.Run() : ReadResult{});
   });
 }
 

@@ -61,10 +61,7 @@ absl::Status Segment::WalkFromHint(WalkStart start, uint64_t end, bool verify,
 }
 
 WalkStart Segment::BeforeTermBeyond(Term term, uint64_t end, TermsRead* read) {
-  const std::vector<IndexRow> rows = [&] {
-    std::lock_guard lock(mutex_);
-    return rows_;
-  }();
+  const std::vector<IndexRow> rows = Rows();
   const auto term_at = [&](const IndexRow& row) {
     const auto known = read->try_emplace(row.position);
     std::optional<Term>& found = known.first->second;
