@@ -11,7 +11,6 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "common/base/bytes.h"
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/record/compression_xerial.h"
 #include "common/record/record_batch_layout.h"
@@ -153,10 +152,7 @@ absl::StatusOr<std::string> RecompressRecordBatch(const RecordBatchView& batch,
       Recompressor(*records, max_batch_bytes, out).Run(codec, level, summary.decompressed_bytes));
   const int attributes = (batch.attributes() & ~batch_layout::kCodecBits) | static_cast<int>(codec);
   StoreBig(out.data() + batch_layout::kAttributesAt, static_cast<uint16_t>(attributes));
-  StoreBig(out.data() + batch_layout::kLengthAt,
-           static_cast<int32_t>(out.size() - kBatchPrefixBytes));
-  StoreBig(out.data() + batch_layout::kCrcAt,
-           Crc32c(std::string_view(out).substr(kBatchCrcCoversFrom)));
+  SealBatch(&out);
   return out;
 }
 

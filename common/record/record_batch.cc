@@ -83,6 +83,11 @@ int32_t RecordBatchView::record_count() const {
   return LoadBig<int32_t>(bytes_.data() + kRecordCountAt);
 }
 
+void SealBatch(std::string* batch) {
+  StoreBig(batch->data() + kLengthAt, static_cast<int32_t>(batch->size() - kBatchPrefixBytes));
+  StoreBig(batch->data() + kCrcAt, Crc32c(std::string_view(*batch).substr(kBatchCrcCoversFrom)));
+}
+
 void StampBatch(char* batch, Offset base_offset, int32_t leader_epoch) {
   StoreBig(batch + kBaseOffsetAt, base_offset.value());
   StoreBig(batch + kLeaderEpochAt, leader_epoch);

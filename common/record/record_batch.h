@@ -78,6 +78,8 @@ class RecordBatchView {
   std::string_view bytes_;
 };
 
+// Writes the length and the CRC of a batch whose other bytes are final.
+void SealBatch(std::string* batch);
 // Writes the two fields that the batch's CRC leaves out. `batch` has at least kBatchHeaderBytes.
 void StampBatch(char* batch, Offset base_offset, int32_t leader_epoch);
 // Gives a finished batch other producer fields, and with them another CRC.

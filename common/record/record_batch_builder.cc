@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "common/base/bytes.h"
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_encoder.h"
@@ -78,13 +77,12 @@ void RecordBatchBuilder::SetProducer(int64_t producer_id, int16_t producer_epoch
   options_.base_sequence = base_sequence;
 }
 
-void RecordBatchBuilder::WriteHeader(char* batch, size_t batch_bytes) const {
+void RecordBatchBuilder::WriteHeader(char* batch) const {
   using namespace batch_layout;  // NOLINT: positions and bits
   auto attributes = static_cast<uint16_t>(options_.codec);
   if (options_.transactional) attributes |= kTransactionalBit;
   if (options_.control) attributes |= kControlBit;
   StampBatch(batch, Offset{0}, kNoLeaderEpoch);
-  StoreBig(batch + kLengthAt, static_cast<int32_t>(batch_bytes - kBatchPrefixBytes));
   StoreBig(batch + kMagicAt, kBatchMagic);
   StoreBig(batch + kAttributesAt, attributes);
   StoreBig(batch + kLastOffsetDeltaAt, record_count_ - 1);
@@ -94,8 +92,6 @@ void RecordBatchBuilder::WriteHeader(char* batch, size_t batch_bytes) const {
   StoreBig(batch + kProducerEpochAt, options_.producer_epoch);
   StoreBig(batch + kBaseSequenceAt, options_.base_sequence);
   StoreBig(batch + kRecordCountAt, record_count_);
-  const std::string_view covered(batch + kBatchCrcCoversFrom, batch_bytes - kBatchCrcCoversFrom);
-  StoreBig(batch + kCrcAt, Crc32c(covered));
 }
 
 absl::StatusOr<std::string> RecordBatchBuilder::Build() {
@@ -115,7 +111,8 @@ absl::StatusOr<std::string> RecordBatchBuilder::Build() {
     out.resize(kBatchHeaderBytes);
     out += records;
   }
-  WriteHeader(out.data(), out.size());
+  WriteHeader(out.data());
+  SealBatch(&out);
   Reset();
   return out;
 }

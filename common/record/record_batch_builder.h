@@ -63,7 +63,7 @@ class RecordBatchBuilder {
   absl::StatusOr<std::string> Build();
 
  private:
-  void WriteHeader(char* batch, size_t batch_bytes) const;
+  void WriteHeader(char* batch) const;  // all but the length and the CRC
   void Reset();
 
   BatchOptions options_;

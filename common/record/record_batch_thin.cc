@@ -6,7 +6,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/check.h"
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/base/varint.h"
@@ -17,11 +16,6 @@ namespace varve {
 namespace {
 
 using namespace batch_layout;  // NOLINT: positions and bits
-
-void SealBatch(std::string* batch) {
-  StoreBig(batch->data() + kLengthAt, static_cast<int32_t>(batch->size() - kBatchPrefixBytes));
-  StoreBig(batch->data() + kCrcAt, Crc32c(std::string_view(*batch).substr(kBatchCrcCoversFrom)));
-}
 
 // The records that `kept` marks, with timestamps that count from `base`.
 absl::StatusOr<std::string> Rebuild(const RecordBatchView& batch, const std::vector<bool>& kept,
