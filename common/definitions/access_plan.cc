@@ -37,11 +37,6 @@ std::string IdentityOf(v1::Limit limit) {
   return limit.SerializeAsString();
 }
 
-absl::Status NeitherDefinedNorPresent(std::string_view what) {
-  return MakeError(Reason::INVALID_REQUEST, what,
-                   " is neither in the definitions nor in the cluster");
-}
-
 // Returns the names of all users after the import.
 absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Definitions& wanted,
                                                         ImportPlan& plan) {

@@ -105,7 +105,7 @@ class ImportPlanner {
   ClusterCalls& calls_;
   Definitions wanted_;
   ImportPlan plan_;
-  std::set<std::string> old_hosts_, new_hosts_;
+  std::set<std::string> old_hosts_;
   std::set<std::string> defined_hosts_;  // which the definitions list, or give policies
   std::set<HostedName> old_exchanges_;
   // Whether each known exchange or queue will exist after the import.
@@ -113,10 +113,9 @@ class ImportPlanner {
 };
 
 absl::Status ImportPlanner::CheckHost(const std::string& virtual_host) const {
-  if (old_hosts_.contains(virtual_host) || new_hosts_.contains(virtual_host))
+  if (old_hosts_.contains(virtual_host) || plan_.new_hosts.contains(virtual_host))
     return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, "virtual host ", QuoteText(virtual_host),
-                   " is neither in the definitions nor in the cluster");
+  return NeitherDefinedNorPresent("virtual host " + QuoteText(virtual_host));
 }
 
 template <class Reply, class Request, class Use>
@@ -129,13 +128,13 @@ absl::Status ImportPlanner::Validate(std::span<Request> requests, const Use& use
       VARVE_RETURN_IF_ERROR(AddContext(CheckHost(NameOf(trial).first), Describe(trial)));
       trial.set_validate_only(true);
       // Only the definition itself can be wrong in a new virtual host, and "/" can check that.
-      if (new_hosts_.contains(NameOf(trial).first)) MoveToDefaultHost(trial);
+      if (plan_.new_hosts.contains(NameOf(trial).first)) MoveToDefaultHost(trial);
       trials.push_back(trial.SerializeAsString());
     }
     const std::vector<ClusterCalls::Answer> answers = calls_.CallAll(MethodOf(batch[0]), trials);
     for (size_t i = 0; i < batch.size(); ++i) {
       const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
-      const bool valid_there = new_hosts_.contains(NameOf(batch[i]).first) &&
+      const bool valid_there = plan_.new_hosts.contains(NameOf(batch[i]).first) &&
                                IsValidElsewhere(NameOf(batch[i]).second, reply.status());
       const bool creates = valid_there || (reply.ok() && reply->created());
       const absl::Status used =
@@ -166,7 +165,7 @@ absl::Status ImportPlanner::PlanVirtualHosts() {
     trial.set_validate_only(true);
     const auto reply = calls_.Call<v1::CreateVirtualHostReply>(trial);
     if (!reply.ok()) return AddContext(reply.status(), Describe(request));
-    (reply->created() ? new_hosts_ : old_hosts_).insert(request.virtual_host());
+    (reply->created() ? plan_.new_hosts : old_hosts_).insert(request.virtual_host());
     if (reply->created() || found != current.end())
       plan_.missing.virtual_hosts.push_back(std::move(request));
   }
@@ -253,8 +252,7 @@ absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
       exchanges_.try_emplace({host, name},
                              !name.starts_with("amq.") || IsPredeclaredExchange(name));
     if (exchanges_.contains({host, name})) return absl::OkStatus();
-    return MakeError(Reason::INVALID_REQUEST, "exchange ", QuoteText(name),
-                     " is neither in the definitions nor in the cluster");
+    return NeitherDefinedNorPresent("exchange " + QuoteText(name));
   };
   VARVE_RETURN_IF_ERROR(check_exchange(binding.source()));
   const std::string& name = binding.destination();
@@ -264,8 +262,8 @@ absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
   v1::DescribeQueueRequest request;
   request.set_virtual_host(host);
   request.set_queue(name);
-  absl::Status found =
-      new_hosts_.contains(host) ? MakeError(Reason::UNKNOWN_QUEUE, "") : calls_.Perform(request);
+  absl::Status found = plan_.new_hosts.contains(host) ? MakeError(Reason::UNKNOWN_QUEUE, "")
+                                                      : calls_.Perform(request);
   queues_[{host, name}] = found.ok();
   return ReasonOf(found) == Reason::UNKNOWN_QUEUE ? absl::OkStatus() : found;
 }
@@ -353,8 +351,7 @@ absl::Status ImportPlanner::PlanPolicies() {
 
 absl::Status ImportPlanner::PlanUsers() {
   std::set<std::string> hosts = old_hosts_;
-  hosts.insert(new_hosts_.begin(), new_hosts_.end());
-  plan_.new_hosts = new_hosts_;
+  hosts.insert(plan_.new_hosts.begin(), plan_.new_hosts.end());
   return PlanAccess(calls_, hosts, wanted_, plan_);
 }
 
@@ -369,6 +366,11 @@ absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitio
   VARVE_RETURN_IF_ERROR(planner.PlanPolicies());
   VARVE_RETURN_IF_ERROR(planner.PlanUsers());
   return planner.Take();
+}
+
+absl::Status NeitherDefinedNorPresent(std::string_view what) {
+  return MakeError(Reason::INVALID_REQUEST, what,
+                   " is neither in the definitions nor in the cluster");
 }
 
 std::string Describe(const v1::CreateVirtualHostRequest& request) {

@@ -36,6 +36,8 @@ struct ImportPlan {
 // entity. As in RabbitMQ, a queue or an exchange that exists keeps its settings.
 absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitions);
 
+absl::Status NeitherDefinedNorPresent(std::string_view what);
+
 // The entity that a request creates, in words.
 std::string Describe(const v1::CreateVirtualHostRequest& request);
 std::string Describe(const v1::CreateExchangeRequest& request);

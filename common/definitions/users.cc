@@ -60,8 +60,7 @@ UserDefinition ReadUser(const std::string& name, Fields& fields) {
     user.hash_problem = ReadPasswordHash(hash, algorithm, *request.mutable_password_hash());
     if (!user.hash_problem.empty()) request.clear_password_hash();
   }
-  for (const std::string& tag : fields.Words("tags"))
-    if (!tag.empty()) request.add_tags(tag);
+  for (const std::string& tag : fields.Words("tags")) request.add_tags(tag);
   if (request.has_password_hash() || !request.tags().empty())
     request.add_required_features(kPermissionsFeature);
   return user;
