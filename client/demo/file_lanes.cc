@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/base/bytes.h"
+
 namespace varve::demo {
 
 LaneOf PlaceChunk(uint64_t chunk) {
@@ -10,17 +12,14 @@ LaneOf PlaceChunk(uint64_t chunk) {
 }
 
 std::string ChunkKey(uint64_t chunk) {
-  std::string key(8, '\0');
-  for (int i = 0; i < 8; ++i)
-    key[static_cast<size_t>(i)] = static_cast<char>(chunk >> (56 - 8 * i));
+  std::string key;
+  AppendBig(&key, chunk);
   return key;
 }
 
 std::optional<uint64_t> ParseChunkKey(std::string_view key) {
   if (key.size() != 8) return std::nullopt;
-  uint64_t chunk = 0;
-  for (const char c : key) chunk = chunk << 8 | static_cast<unsigned char>(c);
-  return chunk;
+  return LoadBig<uint64_t>(key.data());
 }
 
 std::string LaneLedger::Read(uint64_t chunk, uint32_t partition) {

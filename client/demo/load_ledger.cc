@@ -1,7 +1,6 @@
 #include "client/demo/load_ledger.h"
 
 #include <algorithm>
-#include <charconv>
 
 namespace varve::demo {
 namespace {
@@ -75,15 +74,6 @@ milliseconds LoadLedger::LongestGapSince(Time time) const {
          ++gap)
       longest = std::max(longest, gap->length);
   return longest;
-}
-
-std::string LoadLedger::ValueOf(uint64_t number) { return std::to_string(number); }
-
-std::optional<uint64_t> LoadLedger::ParseValue(std::string_view value) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number);
-  if (error != std::errc() || end != value.data() + value.size()) return std::nullopt;
-  return number;
 }
 
 }  // namespace varve::demo

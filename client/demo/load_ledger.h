@@ -7,8 +7,6 @@
 #include <cstdint>
 #include <mutex>
 #include <optional>
-#include <string>
-#include <string_view>
 #include <vector>
 
 namespace varve::demo {
@@ -43,10 +41,6 @@ class LoadLedger {
   [[nodiscard]] bool AllAcknowledgedSince(Time time) const;
   // The longest time without an acknowledgement that any partition had, ended after `time`.
   [[nodiscard]] std::chrono::milliseconds LongestGapSince(Time time) const;
-
-  // A record's value, and back; none for anything else.
-  static std::string ValueOf(uint64_t number);
-  static std::optional<uint64_t> ParseValue(std::string_view value);
 
  private:
   struct Gap {

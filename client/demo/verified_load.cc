@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/base/units.h"
 #include "varve/reader.h"
 
 namespace varve::demo {
@@ -55,7 +56,7 @@ void VerifiedLoad::Run() {
     for (; sent < due && !stop_.load(); ++sent) {
       const auto partition = static_cast<uint32_t>(sent % partitions_);
       const uint64_t number = ledger_->Send(partition);
-      const std::string value = LoadLedger::ValueOf(number);
+      const std::string value = std::to_string(number);
       ProducerRecord record;
       record.topic = topic_;
       record.partition = partition;
@@ -90,7 +91,7 @@ Status VerifiedLoad::Verify(milliseconds timeout) {
       return records.status();
     if (!records.ok()) continue;
     for (const ReadRecord& record : *records) {
-      const auto number = LoadLedger::ParseValue(record.value.value_or(""));
+      const auto number = units::ParseCount(record.value.value_or(""));
       if (!number || !ledger_->Read(record.partition, *number))
         return Wrong("offset " + std::to_string(record.offset) + " of partition " +
                      std::to_string(record.partition) + " holds a record that was never sent");

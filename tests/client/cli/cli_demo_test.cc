@@ -77,12 +77,6 @@ TEST(LoadLedgerTest, GapsAreThoseOfTheWorstPartition) {
   EXPECT_TRUE(ledger.AllAcknowledgedSince(kBegin + milliseconds(40)));
 }
 
-TEST(LoadLedgerTest, ValuesComeBack) {
-  EXPECT_EQ(LoadLedger::ParseValue(LoadLedger::ValueOf(12'345)), 12'345u);
-  for (const char* other : {"", "x", "1x", "-1", "99999999999999999999999"})
-    EXPECT_EQ(LoadLedger::ParseValue(other), std::nullopt) << other;
-}
-
 TEST(DemoSummaryTest, IsATableOrAnObject) {
   const demo::LoadSummary summary{.sent = 10,
                                   .acknowledged = 9,

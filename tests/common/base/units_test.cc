@@ -29,7 +29,7 @@ TEST(Units, DurationsNeedAUnit) {
   EXPECT_EQ(units::ParseDuration("0"), 0);
   for (const char* bad : {"", "5", "5 sec", "s", "-5s", "1s2", "300000d", "100000d100000d"})
     EXPECT_EQ(units::ParseDuration(bad), std::nullopt) << bad;
-  for (const char* bad : {"", "5s", "5 ", "+5", "1.0"})
+  for (const char* bad : {"", "5s", "5 ", "+5", "1.0", "x", "-1", "99999999999999999999999"})
     EXPECT_EQ(units::ParseCount(bad), std::nullopt) << bad;
 }
 
