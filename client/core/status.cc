@@ -19,6 +19,10 @@ std::string_view Status::Detail(std::string_view name) const {
   return {};
 }
 
+StatusParts Status::parts() const {
+  return ok() ? StatusParts{.outcome = RequestOutcome::kApplied} : *parts_;
+}
+
 std::string Status::ToString() const {
   if (ok()) return "OK";
   std::string out = parts_->reason + ": " + parts_->message;

@@ -31,24 +31,6 @@ StatusParts PartsOf(Reason reason, std::string text) {
   return parts;
 }
 
-StatusParts Copy(const Status& status) {
-  StatusParts parts;
-  parts.reason = status.reason();
-  parts.message = status.message();
-  parts.advice = status.advice();
-  parts.retryable = status.retryable();
-  parts.outcome = status.outcome();
-  for (const char* name :
-       {"topic", "partition", "leader_node", "leader_address", "log_start", "log_end",
-        "retry_after_ms", "divergent_offset", "producer_id", "producer_epoch", "first_sequence",
-        "last_sequence", "failed_records", "quota"}) {
-    if (const std::string_view value = status.Detail(name); !value.empty()) {
-      parts.details.emplace_back(name, value);
-    }
-  }
-  return parts;
-}
-
 // For errors of gRPC itself and of proxies, which carry no reason.
 Reason ReasonOfCode(int code) {
   switch (static_cast<absl::StatusCode>(code)) {
@@ -97,13 +79,15 @@ Status ErrorText(Reason reason, std::string text) {
 }
 
 Status WithOutcome(const Status& status, RequestOutcome outcome) {
-  StatusParts parts = Copy(status);
+  StatusParts parts = status.parts();
   parts.outcome = outcome;
+  // It describes one attempt, and the outcome the whole request.
+  std::erase_if(parts.details, [](const auto& detail) { return detail.first == kUnsent; });
   return Status(std::move(parts));
 }
 
 Status WithDetails(const Status& status, std::vector<std::pair<std::string, std::string>> more) {
-  StatusParts parts = Copy(status);
+  StatusParts parts = status.parts();
   for (auto& detail : more) {
     std::erase_if(parts.details, [&](const auto& old) { return old.first == detail.first; });
     parts.details.push_back(std::move(detail));
@@ -112,13 +96,13 @@ Status WithDetails(const Status& status, std::vector<std::pair<std::string, std:
 }
 
 Status WithAdvice(const Status& status, std::string advice) {
-  StatusParts parts = Copy(status);
+  StatusParts parts = status.parts();
   parts.advice = std::move(advice);
   return Status(std::move(parts));
 }
 
 Status NotRetryable(const Status& status) {
-  StatusParts parts = Copy(status);
+  StatusParts parts = status.parts();
   parts.retryable = false;
   return Status(std::move(parts));
 }

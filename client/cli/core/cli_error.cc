@@ -10,7 +10,7 @@
 namespace varve::cli {
 namespace {
 
-// The details that brokers attach; docs/reference/errors.md says which reason carries which.
+// The details that the JSON of an error shows. Once released, a key must stay.
 constexpr const char* kDetailNames[] = {"topic",          "partition", "leader_address",
                                         "leader_node",    "log_start", "log_end",
                                         "high_watermark", "limit",     "record"};
@@ -107,15 +107,8 @@ std::string EscapeJson(std::string_view json) {
 }
 
 Status InContext(const std::string& context, const Status& status) {
-  StatusParts parts{.reason = std::string(status.reason()),
-                    .message = context + ": " + std::string(status.message()),
-                    .advice = std::string(status.advice()),
-                    .retryable = status.retryable(),
-                    .outcome = status.outcome()};
-  for (const char* name : kDetailNames) {
-    if (const std::string_view value = status.Detail(name); !value.empty())
-      parts.details.emplace_back(name, value);
-  }
+  StatusParts parts = status.parts();
+  parts.message = context + ": " + parts.message;
   return Status(std::move(parts));
 }
 

@@ -53,6 +53,8 @@ class [[gnu::visibility("default"), VARVE_NODISCARD]] Status {
   [[nodiscard]] RequestOutcome outcome() const;
   // The detail of that name; empty when there is none.
   [[nodiscard]] std::string_view Detail(std::string_view name) const;
+  // A copy of all of the above, from which to make a changed error.
+  [[nodiscard]] StatusParts parts() const;
   // "OK", or "REASON: message (advice)".
   [[nodiscard]] std::string ToString() const;
 

@@ -191,13 +191,14 @@ TEST(CliErrorTest, SaysWhatAndWhatToDo) {
                        .advice = "Create it.",
                        .retryable = false,
                        .outcome = RequestOutcome::kNotApplied,
-                       .details = {{"topic", "x"}}});
+                       .details = {{"topic", "x"}, {"quota", "bytes"}}});
   EXPECT_EQ(ErrorText(status), "error: topic \"x\" does not exist. Create it.");
   const json error = json::parse(ErrorJson(status))["error"];
   EXPECT_EQ(error["reason"], "UNKNOWN_TOPIC");
   EXPECT_EQ(error["outcome"], "not_applied");
   EXPECT_EQ(error["retryable"], false);
-  EXPECT_EQ(error["details"]["topic"], "x");
+  EXPECT_EQ(error["details"].dump(), R"({"topic":"x"})");
+  EXPECT_EQ(InContext("line 1", status).Detail("quota"), "bytes");
 }
 
 TEST(CliErrorTest, ExitCodesFollowTheErrorTable) {

@@ -71,9 +71,13 @@ TEST(StatusMappingTest, NoWordingMakesACallCountAsUnsent) {
 }
 
 TEST(StatusMappingTest, DetailsSurviveAChangeOfOutcome) {
-  const Status status = WithOutcome(
-      WithDetails(Error(Reason::OVERLOADED, "full"), {{"topic", "t"}}), RequestOutcome::kUnknown);
+  const Status status =
+      WithOutcome(WithDetails(Error(Reason::OVERLOADED, "full"),
+                              {{"topic", "t"}, {"limit", "5"}, {kUnsent, "true"}}),
+                  RequestOutcome::kUnknown);
   EXPECT_EQ(status.Detail("topic"), "t");
+  EXPECT_EQ(status.Detail("limit"), "5");
+  EXPECT_EQ(status.Detail(kUnsent), "");
   EXPECT_EQ(status.outcome(), RequestOutcome::kUnknown);
   EXPECT_EQ(status.ToString().find("OVERLOADED: full ("), 0u);
 }
