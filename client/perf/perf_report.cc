@@ -64,7 +64,7 @@ std::string RenderJson(const PerfReport& report) {
   json["cpu"]["broker_seconds"] = OrNull(report.broker_cpu_seconds);
   json["settings"] = report.settings;
   json["hardware"] = ContextJson(report.context);
-  return json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
+  return DumpJson(json, 2);
 }
 
 // A name of the JSON as the tables show it.

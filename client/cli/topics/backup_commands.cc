@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <functional>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/store_commands.h"
 #include "common/base/table.h"
@@ -39,11 +39,7 @@ Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::stri
   return call(admin, *time);
 }
 
-std::string DumpBackupJson(const nlohmann::ordered_json& json) {
-  return json.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
-}
-
-nlohmann::ordered_json RestorePointJson(const RestorePoint& point) {
+Json RestorePointJson(const RestorePoint& point) {
   return {{"point", FormatTime(point.time_ms)},
           {"time_ms", point.time_ms},
           {"complete", point.complete}};
@@ -51,7 +47,7 @@ nlohmann::ordered_json RestorePointJson(const RestorePoint& point) {
 
 CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point) {
   if (!point.ok()) return point.status();
-  nlohmann::ordered_json json = RestorePointJson(*point);
+  Json json = RestorePointJson(*point);
   json["partitions"] = point->partitions;
   json["bytes"] = point->bytes;
   json["stale_partitions"] = point->stale_partitions;
@@ -61,7 +57,7 @@ CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoi
                 std::to_string(point->partitions), HumanSize(point->bytes)});
   const Status written =
       WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                     : DumpBackupJson(json));
+                                                     : DumpJson(json, 2));
   if (!written.ok() || complete) return written;
   for (const std::string& stale : point->stale_partitions)
     WriteErr("lacks records: " + EscapeText(stale) + "\n");
@@ -88,9 +84,8 @@ std::vector<std::string> AddPointRows(const std::vector<int64_t>& times, const s
 }
 
 // The cluster's own points are worth showing even if the others cannot be listed.
-nlohmann::ordered_json ListOtherGenerations(const GlobalOptions& global, const Client& client,
-                                            Table* table) {
-  nlohmann::ordered_json json = nlohmann::ordered_json::array();
+Json ListOtherGenerations(const GlobalOptions& global, const Client& client, Table* table) {
+  Json json = Json::array();
   const Result<std::vector<BackupGeneration>> others = BackupAdmin(client).ListOtherGenerations();
   if (!others.ok()) {
     Note(global, "other generations are not shown: " + EscapeText(others.status().message()));
@@ -116,7 +111,7 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
   const std::set<int64_t> damaged(report->damaged_times_ms.begin(), report->damaged_times_ms.end());
   const std::set<int64_t> unchecked(report->unchecked_times_ms.begin(),
                                     report->unchecked_times_ms.end());
-  nlohmann::ordered_json points = nlohmann::ordered_json::array();
+  Json points = Json::array();
   Table table({{"POINT"}, {"STATE"}});
   for (const RestorePoint& point : backup->points) {
     points.push_back(RestorePointJson(point));
@@ -127,20 +122,21 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
     points.back()["state"] = state;
     table.AddRow({FormatTime(point.time_ms), state});
   }
-  nlohmann::ordered_json branches = nlohmann::ordered_json::array();
+  Json branches = Json::array();
   for (const BackupBranch& branch : report->other_branches)
     branches.push_back(
         {{"id", branch.id},
          {"points", AddPointRows(branch.times_ms, "in branch " + EscapeText(branch.id), &table)}});
-  const nlohmann::ordered_json generations = ListOtherGenerations(global, *client, &table);
+  const Json generations = ListOtherGenerations(global, *client, &table);
   if (global.output != OutputFormat::kTable)
-    return WriteOut(DumpBackupJson({{"store_url", backup->store_url},
-                                    {"generation", backup->generation},
-                                    {"failure", backup->failure},
-                                    {"points", points},
-                                    {"other_branches", branches},
-                                    {"lost_records", report->lost_records},
-                                    {"other_generations", generations}}));
+    return WriteOut(DumpJson({{"store_url", backup->store_url},
+                              {"generation", backup->generation},
+                              {"failure", backup->failure},
+                              {"points", points},
+                              {"other_branches", branches},
+                              {"lost_records", report->lost_records},
+                              {"other_generations", generations}},
+                             2));
   if (backup->store_url.empty()) {
     Note(global, "there is no backup, because object_store.url is not set");
     return Status();
@@ -162,7 +158,7 @@ CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& kind, con
     table.AddRow({EscapeText(id), times.emplace_back(FormatTime(time))});
   return WriteOut(global.output == OutputFormat::kTable
                       ? table.Render(UseColour(STDOUT_FILENO))
-                      : DumpBackupJson({{"id", id}, {"points", times}}));
+                      : DumpJson({{"id", id}, {"points", times}}, 2));
 }
 
 // `kind` is "branch" or "generation".

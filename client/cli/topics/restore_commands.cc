@@ -2,12 +2,12 @@
 #include <unistd.h>
 
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/backup_commands.h"
 #include "common/base/table.h"
@@ -43,7 +43,7 @@ CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
                         const std::vector<std::string>& losses,
                         const std::vector<std::string>& warnings) {
   const bool complete = point.complete && losses.empty();
-  nlohmann::ordered_json json = {
+  Json json = {
       {"point", FormatTime(point.time_ms)}, {"time_ms", point.time_ms}, {"complete", complete}};
   for (const RestoreFigure& figure : figures) json[figure.key] = figure.value;
   json["bytes"] = point.bytes;
@@ -58,10 +58,9 @@ CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
   table.AddRow({FormatTime(point.time_ms), complete ? "complete" : "partial",
                 std::to_string(figures[0].value), HumanSize(point.bytes),
                 std::to_string(figures[1].value)});
-  const Status written = WriteOut(
-      global.output == OutputFormat::kTable
-          ? table.Render(UseColour(STDOUT_FILENO))
-          : json.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n");
+  const Status written =
+      WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
+                                                     : DumpJson(json, 2));
   for (const std::string& warning : warnings) WriteErr("warning: " + EscapeText(warning) + "\n");
   if (!written.ok() || complete) return written;
   for (const std::string& loss : losses) WriteErr(EscapeText(loss) + "\n");

@@ -266,6 +266,8 @@ TEST(PerfReportTest, JsonHasFiguresAndContext) {
   EXPECT_TRUE(object["cpu"]["broker_seconds"].is_null());
   EXPECT_EQ(object["settings"]["batch_bytes"], 131072);
   EXPECT_EQ(object["hardware"]["cpu"], "CPU");
+  report.settings["topic"] = "a\x7f";
+  EXPECT_THAT(RenderPerfReport(report, OutputFormat::kJson, false), HasSubstr(R"("a\u007f")"));
   const std::string table = RenderPerfReport(report, OutputFormat::kTable, false);
   EXPECT_THAT(table, HasSubstr("produce     1000       0     2.00        500   0.5"));
   EXPECT_THAT(table, HasSubstr("p99.9"));
