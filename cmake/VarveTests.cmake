@@ -39,6 +39,17 @@ file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/tmp ${CMAKE_BINARY_DIR}/reports)
 
 add_custom_target(varve_unit_tests)
 
+# Under ThreadSanitizer, the programs that the stage tsan runs link this object and export its functions.
+if(VARVE_SANITIZE MATCHES thread)
+  add_library(varve_tsan_ordering OBJECT ${CMAKE_SOURCE_DIR}/tests/support/tsan_ordering.cc)
+  target_link_libraries(varve_tsan_ordering PRIVATE gRPC::grpc++ absl::synchronization)
+  target_link_options(varve_tsan_ordering INTERFACE -rdynamic)
+  add_executable(tsan_probe ${CMAKE_SOURCE_DIR}/tests/support/tsan_probe_main.cc)
+  foreach(program varved varve tsan_probe)
+    target_link_libraries(${program} PRIVATE varve_tsan_ordering)
+  endforeach()
+endif()
+
 # One program of a varve_test call, whose A_* variables it reads.
 function(varve_test_program name sources)
   add_executable(${name} ${sources})
@@ -57,6 +68,9 @@ function(varve_test_program name sources)
     else()
       target_precompile_headers(${name} REUSE_FROM varve_test_pch)
     endif()
+  endif()
+  if(TARGET varve_tsan_ordering AND "varve::client" IN_LIST A_DEPS)
+    target_link_libraries(${name} PRIVATE varve_tsan_ordering)
   endif()
   if(A_NEEDS)
     add_dependencies(${name} ${A_NEEDS})
@@ -147,17 +161,35 @@ function(varve_script_test name)
   varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
 endfunction()
 
-# varve_pytest(NAME FILE [LABELS process ...] [TIMEOUT seconds])
-# A pytest file that starts its brokers with tests/support/varve_harness.
+# varve_pytest(NAME FILE [CASES expression] [PROGRAMS target ...] [REQUIREMENTS file] [LABELS process ...]
+#              [TIMEOUT seconds])
+# Registers a Python test. CASES is the argument of pytest's -k. The test finds varved, varve and each of PROGRAMS
+# in a variable: the target's name in capitals without the prefix "varve", such as HISTORY_CHECK for
+# varve-history-check. With REQUIREMENTS it runs with those packages from PyPI in place of Debian's.
 function(varve_pytest name file)
-  get_filename_component(file ${file} ABSOLUTE)
-  set(command_line $<TARGET_FILE:varve>)
-  if(VARVE_SANITIZE MATCHES thread)  # The client's threads meet inside gRPC, which is not instrumented.
-    set(command_line ${CMAKE_SOURCE_DIR}/build/ci/client/cli/varve)
+  cmake_parse_arguments(P "" "CASES;REQUIREMENTS;TIMEOUT" "PROGRAMS;LABELS" ${ARGN})
+  set(variables TESTED_BUILD=${CMAKE_BINARY_DIR})
+  foreach(target varved varve)
+    if(TARGET ${target})
+      list(APPEND P_PROGRAMS ${target})
+    endif()
+  endforeach()
+  foreach(target IN LISTS P_PROGRAMS)
+    string(REGEX REPLACE "^varve[-_](.*)" "\\1" variable ${target})
+    string(MAKE_C_IDENTIFIER ${variable} variable)
+    string(TOUPPER ${variable} variable)
+    list(APPEND variables ${variable}=$<TARGET_FILE:${target}>)
+  endforeach()
+  set(pytest -m pytest)
+  if(P_REQUIREMENTS)
+    set(pytest ${CMAKE_SOURCE_DIR}/tests/support/with_current_python.py ${CMAKE_CURRENT_SOURCE_DIR}/${P_REQUIREMENTS})
   endif()
-  varve_script_test(${name} ${ARGN}
-    COMMAND env VARVED=$<TARGET_FILE:varved> VARVE=${command_line}
-      /usr/bin/python3 -B -m pytest --verbose ${file})
+  get_filename_component(arguments ${file} ABSOLUTE)
+  if(P_CASES)
+    list(APPEND arguments -k "${P_CASES}")
+  endif()
+  varve_script_test(${name} LABELS ${P_LABELS} TIMEOUT ${P_TIMEOUT}
+    COMMAND env ${variables} /usr/bin/python3 -B ${pytest} --verbose ${arguments})
 endfunction()
 
 # varve_bench(NAME SOURCES a_bench.cc DEPS target ...)   Google Benchmark; never a timed test

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from runner import BUILD, ROOT, Run
 
@@ -14,6 +15,10 @@ SECONDS_PER_FUZZER_SLOW = 160
 FEWEST_MUTATIONS = 200
 # Long allocation stacks and a large quarantine cost more time than the checks themselves.
 ASAN_OPTIONS = "malloc_context_size=12:quarantine_size_mb=64"
+# In a report of ThreadSanitizer: its own functions and the templates that libraries share with us, then the libraries.
+HELPER_FRAME = re.compile(r"^ +#0 .* <null> |/include/(c\+\+|absl)/")
+LIBRARY_FRAME = re.compile(r" \(lib(?!varve)[^ ]+\.so")
+TSAN_TOTAL = re.compile(r"ThreadSanitizer: reported \d+ warnings\n")
 
 
 def listed_tests(section: str) -> list[str]:
@@ -28,18 +33,51 @@ def _sanitizer_variables(shared: str = "") -> dict[str, str]:
     return {name: ":".join(filter(None, (value, os.environ.get(name), shared))) for name, value in options.items()}
 
 
+def _collect_reports(directory: Path) -> dict[str, str]:
+    """Returns variables that send all reports to files, because a test may not notice that one broker has died."""
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir()
+    variables = _sanitizer_variables(f"log_path='{directory}/report':log_exe_name=1:handle_abort=1")
+    variables["TSAN_OPTIONS"] += ":exitcode=0"  # _reports decides which of them count.
+    return variables
+
+
+def _is_library_race(report: str) -> bool:
+    """Whether a library that is not instrumented made one of the two accesses, perhaps through a template."""
+    if "ThreadSanitizer: data race" not in report:
+        return False
+    for access in report.split("\n\n")[:2]:
+        frames = re.findall(r"(?m)^ +#\d+ .*", access)
+        caller = next((frame for frame in frames if not HELPER_FRAME.search(frame)), "")
+        if LIBRARY_FRAME.search(caller):
+            return True
+    return False
+
+
+def _reports(directory: Path) -> list[tuple[Path, str]]:
+    return [(path, report) for path in sorted(directory.iterdir())
+            for report in re.split(r"(?m)^={18}\n", path.read_text(errors="replace"))
+            if report.strip() and not _is_library_race(report) and not TSAN_TOTAL.fullmatch(report)]
+
+
 def _run_sanitized_brokers(run: Run, preset: str) -> None:
-    """Collects the reports of all processes in files, because a test may not notice that one broker has died."""
-    reports = BUILD / preset / "sanitizer-reports"
-    shutil.rmtree(reports, ignore_errors=True)
-    reports.mkdir()
-    variables = _sanitizer_variables(f"log_path='{reports}/report':log_exe_name=1:handle_abort=1")
-    run.ctest(preset, ["process"], listed_tests(preset), variables=variables)
-    for path in sorted(reports.iterdir()):
-        text = path.read_text(errors="replace")
-        print(text[:8000], flush=True)
-        summary = re.search(r"SUMMARY: .*", text)
+    directory = BUILD / preset / "sanitizer-reports"
+    run.ctest(preset, ["process"], listed_tests(preset), variables=_collect_reports(directory))
+    for path, report in _reports(directory):
+        print(report[:8000], flush=True)
+        summary = re.search(r"SUMMARY: .*", report)
         run.fail(str(path.relative_to(ROOT)), summary[0][:300] if summary else "a sanitizer began this report")
+
+
+def _probe_tsan(run: Run) -> None:
+    """A planted race in a gRPC callback must be reported, and the same program must pass without it."""
+    directory = BUILD / "tsan/probe-reports"
+    for races in (True, False):
+        command = [str(BUILD / "tsan/tsan_probe"), *(["race"] if races else [])]
+        if run.call(command, env=os.environ | _collect_reports(directory)) and bool(_reports(directory)) == races:
+            run.report.passed += 1
+        else:
+            return run.fail("tsan_probe", f"the reports in {directory} are wrong for {' '.join(command)}")
 
 
 def asan(run: Run) -> None:
@@ -53,12 +91,19 @@ def asan_unit(run: Run) -> None:
         run.ctest("asan", ["unit", "sim"] if slow else ["unit"], variables=_sanitizer_variables())
 
 
+def _tsan_programs() -> list[str]:
+    """In this preset, each C++ test is a program with the name of its entry."""
+    sources = {name: ROOT / "tests" / f"{name.replace('.', '/')}.cc" for name in listed_tests("tsan")}
+    return ["varved", "varve", "tsan_probe", *(name for name, source in sources.items() if source.exists())]
+
+
 def build_tsan(run: Run) -> None:
-    run.build("tsan", ["varved", *listed_tests("tsan-unit")])
+    run.build("tsan", [*_tsan_programs(), *listed_tests("tsan-unit")])
 
 
 def tsan(run: Run) -> None:
-    if run.build("tsan", ["varved"]) and run.build("ci", ["varve"]):
+    if run.build("tsan", _tsan_programs()):
+        _probe_tsan(run)
         _run_sanitized_brokers(run, "tsan")
 
 
