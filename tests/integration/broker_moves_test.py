@@ -86,7 +86,8 @@ def leave_under_load(cluster, draw, begin_leaving, nodes):
         assert kill > 0 or leaving.poll() is None, "the replicas had moved before anybody was killed"
         victim.kill()
         time.sleep(draw.uniform(0.2, 0.8))
-        victim.start()
+        # The broker that leaves may have been removed while it was down, and then it does not start.
+        assert victim.try_start() is None or victim.node not in nodes and "was removed from" in victim.log()
     said = leaving.communicate(timeout=60)[1]
     if leaving.returncode != 0:  # its controller was killed under it: what is recorded goes on
         print("asked again after:", said.strip())
