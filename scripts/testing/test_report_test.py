@@ -10,7 +10,8 @@ GTEST = """<testsuites><testsuite name="A">
 <testcase name="Skips" status="run" result="skipped" classname="A">
 <skipped message="a_test.cc:3&#x0A;needs root: mounts"/></testcase>
 <testcase name="SkipsSilently" status="run" result="skipped" classname="A"><skipped message="a.cc:3&#x0A;"/></testcase>
-<testcase name="Fails" status="run" result="completed" classname="A"><failure message="a.cc:4&#x0A;1 is not 2"/></testcase>
+<testcase name="Fails" status="run" result="completed" classname="A">
+<failure message="a.cc:4&#x0A;1 is not 2"/></testcase>
 <testcase name="DISABLED_D" status="notrun" result="suppressed" classname="A"/>
 </testsuite></testsuites>"""
 EMPTY = "<testsuites></testsuites>"

@@ -128,7 +128,8 @@ def test_clients_stay_on_their_side():
         varve(native, "queue", "create", topic)
         varve(native, "queue", "send", topic, "task")
         assert varve(native, "queue", "receive", topic, "--wait", "30s") == "task\n"
-        wait_for(lambda native=native: cluster.cli.attempt("doctor", "--server", native).returncode == 0, "varve doctor")
+        wait_for(lambda native=native: cluster.cli.attempt("doctor", "--server", native).returncode == 0,
+                 "varve doctor")
         assert accepted(cluster, other) == before
 
 

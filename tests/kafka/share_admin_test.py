@@ -89,8 +89,8 @@ def test_every_broker_reads_and_changes_the_settings_of_a_group(cluster):
     shown = varve_json(cluster, "group", "settings", "tuned", "--set", f"{lock}=45s", "--unset", limit)
     assert {"name": limit, "value": "5", "source": "default"} in shown, shown
     assert overrides(broker, "tuned") == {lock: "45000"}
-    assert {"resource_name": "tuned", "resource_type": GROUP} in ask(cluster, 
-        "ListConfigResources", 1, resource_types=[GROUP])["config_resources"]
+    assert {"resource_name": "tuned", "resource_type": GROUP} in ask(
+        cluster, "ListConfigResources", 1, resource_types=[GROUP])["config_resources"]
     assert not error_codes(ask(cluster, "AlterConfigs", 2, resources=[
         {"resource_type": GROUP, "resource_name": "tuned", "configs": [{"name": limit, "value": "2"}]}]))
     assert overrides(broker, "tuned") == {limit: "2"}

@@ -60,7 +60,7 @@ def cleanup() -> Iterator[contextlib.ExitStack]:
 @pytest.fixture(scope="module")
 def work() -> Iterator[pathlib.Path]:
     """A directory for the tests of a file. Unlike tmp_path it is deleted at once, so it may hold large files."""
-    with tempfile.TemporaryDirectory(prefix="varve-") as directory:
+    with tempfile.TemporaryDirectory(prefix="varve-", ignore_cleanup_errors=True) as directory:
         yield pathlib.Path(directory)
 
 
