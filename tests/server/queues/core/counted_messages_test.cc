@@ -124,15 +124,16 @@ TEST_F(CountedMessagesTest, AfterAMovedMessageTheWaitForExpiryBeginsWhenTheQueue
 
 TEST_F(CountedMessagesTest, AKeptQueueExpiresAfterItsFirstConsumerOrAfterAWeek) {
   constexpr int64_t kDayMs = 86'400'000;
+  constexpr char kKeep[] = "declare { passive: true keeps: true definition { name: 'q' } }";
   Declare({{"x-expires", "integer: 500"}});
-  ASSERT_EQ(Try("declare { passive: true keeps: true }"), Reason::OK);
+  ASSERT_EQ(Try(kKeep), Reason::OK);
   ASSERT_EQ(Try("consume { consumer: 1 }"), Reason::OK);
   ASSERT_EQ(Try("cancel { consumer: 1 }"), Reason::OK);
   host_.Tick(500);
   EXPECT_EQ(Try("describe {}"), Reason::UNKNOWN_QUEUE);
 
   Declare({{"x-expires", "integer: 500"}});
-  ASSERT_EQ(Try("declare { passive: true keeps: true }"), Reason::OK);
+  ASSERT_EQ(Try(kKeep), Reason::OK);
   host_.Restart();
   const pb::QueueCommand describe = CommandFrom("queue: 'q' describe {}");
   host_.Tick(7 * kDayMs);
