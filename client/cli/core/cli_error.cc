@@ -35,8 +35,14 @@ bool NeverSent(const Status& status) {
          (reason == Reason::DEADLINE_EXCEEDED || reason == Reason::OUTCOME_UNKNOWN);
 }
 
-std::string_view AdviceOf(const Status& status) {
-  return NeverSent(status) ? InfoOf(Reason::UNAVAILABLE).advice : status.advice();
+std::string AdviceOf(const Status& status) {
+  if (NeverSent(status)) return std::string(InfoOf(Reason::UNAVAILABLE).advice);
+  std::string advice(status.advice());
+  // The advice for an unreachable broker reads as if it had received nothing.
+  if (ReasonNamed(status.reason()) == Reason::UNAVAILABLE &&
+      status.outcome() == RequestOutcome::kUnknown && status.Detail("unsent").empty())
+    advice += " The request may or may not have taken effect.";
+  return advice;
 }
 
 bool EndsSentence(std::string_view text) {
@@ -69,7 +75,7 @@ int ExitCodeOf(const Status& status) {
 
 std::string ErrorText(const Status& status) {
   std::string text = "error: " + EscapeText(status.message());
-  const std::string_view advice = AdviceOf(status);
+  const std::string advice = AdviceOf(status);
   if (advice.empty()) return text;
   text += EndsSentence(text) ? " " : ". ";
   text += EscapeText(advice);
@@ -80,7 +86,7 @@ std::string ErrorJson(const Status& status) {
   nlohmann::ordered_json error;
   error["reason"] = std::string(status.reason());
   error["message"] = std::string(status.message());
-  error["advice"] = std::string(AdviceOf(status));
+  error["advice"] = AdviceOf(status);
   error["retryable"] = status.retryable();
   error["outcome"] = std::string(OutcomeName(status.outcome()));
   nlohmann::ordered_json details = nlohmann::ordered_json::object();
