@@ -5,6 +5,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "client/cli/core/command_options.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/password_input.h"
 #include "client/cli/core/profiles.h"

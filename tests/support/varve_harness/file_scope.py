@@ -8,7 +8,7 @@ T = TypeVar("T")
 CLEANUP = contextlib.ExitStack()  # The plugin closes it after the last test of each file.
 
 
-def until_file_ends(context: contextlib.AbstractContextManager[T]) -> T:
+def until_file_ends(context: contextlib.AbstractContextManager[T]) -> T:  # check-allow(vocabulary): Python calls it so
     return CLEANUP.enter_context(context)
 
 
