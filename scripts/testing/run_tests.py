@@ -24,12 +24,12 @@ DEFAULT_STAGES = {
 }
 BUILD_STAGES = {
     "build-asan": (35, lambda run: run.build("asan")),
-    "build-tsan": (7, deep_stages.build_tsan),
+    "build-tsan": (12, deep_stages.build_tsan),
 }
 DEEP_STAGES = {
     "asan": (18, deep_stages.asan),
     "mutate": (6, deep_stages.mutate),
-    "tsan": (6, deep_stages.tsan),
+    "tsan": (9, deep_stages.tsan),
     "tsan-unit": (3, deep_stages.tsan_unit),
     "seeds": (5, deep_stages.seeds),
     "clients": (12, deep_stages.clients),
