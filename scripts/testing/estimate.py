@@ -13,12 +13,12 @@ class Cost(NamedTuple):
 # Process tests mostly wait, and at most four run at a time.
 COSTS = {
     "install": Cost(2, 1),
-    "build-ci": Cost(20, 32),
-    "unit": Cost(4.6, 8),
-    "sim": Cost(1.1, 4),
+    "build-ci": Cost(25, 32),
+    "unit": Cost(9, 8),
+    "sim": Cost(2.3, 4),
     "fuzz": Cost(0.1, 2),
-    "process": Cost(11.2, 3),
-    "check": Cost(1, 4),
+    "process": Cost(20, 3),
+    "check": Cost(3, 4),
 }
 
 
