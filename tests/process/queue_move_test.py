@@ -334,14 +334,19 @@ def test_a_queue_with_moved_messages_does_not_expire(source, target, old, new, n
     wait_for(lambda: api.send("GET", f"queues/%2F/{name}").status == 404, "the emptied queue to expire")
 
 
-def test_the_target_of_delayed_messages_waits_for_its_consumer(source, target, old, new, name):
+@pytest.mark.parametrize("listed", [True, False])
+def test_the_target_of_delayed_messages_waits_for_its_consumer(source, target, old, new, name, listed):
     work = name + "-work"
     for channel in (old, new):
         channel.queue_declare(name, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": work})
         channel.queue_declare(work, arguments={"x-expires": 600_000})
-    new.queue_declare(name + "-unused")
+    if listed:  # Only a listing shows that the source lacks this queue, so that it need not be kept.
+        new.queue_declare(name + "-unused", arguments={"x-expires": 600_000})
     fill(old, name, range(3))
-    assert target.cli.json(*move(source, name, "--management", f"http://{source[1].http}"))["moved"] == 3
+    options = ["--management", f"http://{source[1].http}"] if listed else []
+    assert target.cli.json(*move(source, name, *options))["moved"] == 3
+    if not listed:
+        new.queue_declare(name + "-unused")
     api = Management.of(target[1])
     api.call("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}-", "definition": {"expires": 1}})
     wait_for(lambda: api.send("GET", f"queues/%2F/{name}-unused").status == 404, "the other queue to expire")

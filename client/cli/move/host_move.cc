@@ -84,7 +84,7 @@ Status HostMove::List() {
   const bool all = options_.queues.empty();
   // Only the listing shows RabbitMQ's delivery limits.
   if (!all && address_.management_url.empty() && (*version == 0 || options_.accept_last_delivery))
-    return {};
+    return CompareWithTarget(std::nullopt);
   const Result<std::vector<ListedQueue>> listed = ListSourceQueues(address_, barred ? 0 : *version);
   if (barred && !(listed.ok() && listed->empty())) return version.status();
   if (!listed.ok()) return listed.status();
@@ -99,9 +99,7 @@ Status HostMove::List() {
   }
   if (all)
     std::erase_if(queues_, [&names](const auto& each) { return !names.contains(each.first); });
-  Status compared = CompareWithTarget(*listed);
-  if (compared.ok()) next_listing_ = now + kListingInterval;
-  return compared;
+  return CompareWithTarget(*listed);
 }
 
 // Any queue may be the target of dead letters, so even an empty one must exist, and must wait for
@@ -130,22 +128,37 @@ Status HostMove::KeepTargets(const std::vector<ListedQueue>& sources, const Targ
   return unsafe;
 }
 
-Status HostMove::CompareWithTarget(const std::vector<ListedQueue>& sources) {
+// Without a listing, the source may have any of varve's queues. They matter only if a queue that
+// moves has dead letters.
+std::vector<ListedQueue> HostMove::AssumeSources(const Targets& targets) const {
+  std::vector<ListedQueue> sources;
+  bool has_dead_letters = false;
+  for (const auto& [name, target] : targets) {
+    sources.push_back({name, target->exclusive, target->auto_delete});
+    if (queues_.contains(name) && SettingOf(*target, "dead-letter-exchange") != nullptr)
+      has_dead_letters = true;
+  }
+  return has_dead_letters ? sources : std::vector<ListedQueue>();
+}
+
+Status HostMove::CompareWithTarget(const std::optional<std::vector<ListedQueue>>& sources) {
   const Result<std::vector<QueueDescription>> listed = target_.List();
-  if (!listed.ok())
-    return listed.status().reason() == "UNKNOWN_VIRTUAL_HOST" ? Status() : listed.status();
+  if (!listed.ok() && listed.status().reason() != "UNKNOWN_VIRTUAL_HOST") return listed.status();
+  next_listing_ = std::chrono::steady_clock::now() + kListingInterval;
+  if (!listed.ok()) return {};
   Targets targets;
   for (const QueueDescription& each : *listed) targets[each.name] = &each;
-  const Status letters_unsafe = KeepTargets(sources, targets);
+  const Status letters_unsafe = KeepTargets(sources ? *sources : AssumeSources(targets), targets);
   for (auto& [name, queue] : queues_) {
     queue.unsafe_target = {};
     queue.moved_are_unsafe = false;
-    if (!queue.listed || !targets.contains(name)) continue;
+    if ((sources && !queue.listed) || !targets.contains(name)) continue;
     const QueueDescription& target = *targets.at(name);
     if (SettingOf(target, "dead-letter-exchange") != nullptr) queue.unsafe_target = letters_unsafe;
     queue.moved_are_unsafe = !queue.unsafe_target.ok() && target.statistics.ready > 0 &&
                              target.statistics.consumers == 0;
-    if (queue.unsafe_target.ok()) queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
+    if (queue.listed && queue.unsafe_target.ok())
+      queue.unsafe_target = CheckPolicyOfTarget(target, *queue.listed);
   }
   return {};
 }
@@ -195,7 +208,8 @@ void HostMove::GiveTurn(Queue& queue) {
 // messages that arrive later.
 Status HostMove::Obstacle(const Queue& queue) const {
   if (queue.moved_are_unsafe) return queue.unsafe_target;
-  if (!queue.listed || (queue.mover.depth().ready == 0 && !options_.dry_run)) return {};
+  if (queue.mover.depth().ready == 0 && !options_.dry_run) return {};
+  if (!queue.listed) return queue.unsafe_target;
   if (queue.listed->stream)
     return NotEmpty("it is a stream, which cannot be moved",
                     "Copy what you need of it into a topic, and delete it.");

@@ -67,8 +67,10 @@ class HostMove {
 
   Queue& Add(const std::string& name);
   Status List();
-  // `sources` has all queues of the source, whether they move or not.
-  Status CompareWithTarget(const std::vector<ListedQueue>& sources);
+  // `sources` has all queues of the source, whether they move or not. It is absent without a
+  // listing.
+  Status CompareWithTarget(const std::optional<std::vector<ListedQueue>>& sources);
+  [[nodiscard]] std::vector<ListedQueue> AssumeSources(const Targets& targets) const;
   Status KeepTargets(const std::vector<ListedQueue>& sources, const Targets& targets);
   Status Measure();
   [[nodiscard]] Status Obstacle(const Queue& queue) const;
