@@ -358,6 +358,15 @@ def test_the_target_of_delayed_messages_waits_for_its_consumer(source, target, o
     old.queue_delete(work)
 
 
+def test_without_a_listing_delayed_messages_stay_if_their_named_target_is_gone(source, target, old, new, name):
+    for channel in (old, new):
+        channel.queue_declare(name, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": name + "-x"})
+    fill(old, name, range(3))
+    done = target.cli.attempt(*move(source, name))
+    assert done.returncode == 8 and f'varve has no queue "{name}-x"' in done.stderr
+    assert depth(new, name) == 0 and drain(old, name) == [0, 1, 2]
+
+
 def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):
     for channel in (old, new):
         channel.queue_declare(name)

@@ -31,6 +31,11 @@ const QueueField* SettingOf(const QueueDescription& queue, const std::string& ke
   return argument != nullptr ? argument : FieldNamed(queue.effective_policy, key);
 }
 
+const std::string* TextSettingOf(const QueueDescription& queue, const std::string& key) {
+  const QueueField* const field = SettingOf(queue, key);
+  return field == nullptr ? nullptr : std::get_if<std::string>(&field->value);
+}
+
 // An import deletes no policy, so varve may still have one that the source has given up.
 Status CheckPolicyOfTarget(const QueueDescription& target, const ListedQueue& source) {
   for (const auto& [key, limit] : source.limits) {
@@ -135,8 +140,13 @@ std::vector<ListedQueue> HostMove::AssumeSources(const Targets& targets) const {
   bool has_dead_letters = false;
   for (const auto& [name, target] : targets) {
     sources.push_back({name, target->exclusive, target->auto_delete});
-    if (queues_.contains(name) && SettingOf(*target, "dead-letter-exchange") != nullptr)
-      has_dead_letters = true;
+    const std::string* const exchange = TextSettingOf(*target, "dead-letter-exchange");
+    if (!queues_.contains(name) || exchange == nullptr) continue;
+    has_dead_letters = true;
+    // With the default exchange, the routing key names a queue, which may have expired already.
+    const std::string* const key = TextSettingOf(*target, "dead-letter-routing-key");
+    if (exchange->empty() && key != nullptr && !targets.contains(*key))
+      sources.push_back({.name = *key, .expires = true});
   }
   return has_dead_letters ? sources : std::vector<ListedQueue>();
 }
