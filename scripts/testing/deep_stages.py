@@ -182,10 +182,17 @@ def large(run: Run) -> None:
 
 def benchmarks(run: Run) -> None:
     """A tiny form of every row shows that the benchmarks still work. Their figures are ignored."""
-    if run.build("ci", ["varved", "varve", "kafka_load", "varve-scale-sim"]) and run.wants("benchmarks"):
+    targets = ["varved", "varve", "kafka_load", "varve_network_disk", "varve-scale-sim"]
+    if run.build("ci", targets) and run.wants("benchmarks"):
         run.run_counted("benchmarks", ["scripts/benchmark", "--tiny", "--build", BUILD / "ci"])
 
 
 def upgrade(run: Run) -> None:
     if run.build("ci", [*PROGRAMS, "varve-history-record"]):
         run.ctest("ci", ["upgrade"], jobs=1)
+
+
+def soak(run: Run) -> None:
+    """The test prints its progress and its findings as they come."""
+    if run.build("ci", ["varved", "varve"]):
+        run.ctest("ci", ["soak"], jobs=1, verbose=True)

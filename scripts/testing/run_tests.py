@@ -38,10 +38,11 @@ DEEP_STAGES = {
     "benchmarks": (8, deep_stages.benchmarks),
     "upgrade": (12, deep_stages.upgrade),
 }
-# Each needs another build of nearly everything, which does not fit into the deep run's hour.
+# None fits into the deep run's hour: the first two need another build of nearly everything.
 SLOW_STAGES = {
     "asan-unit": (20, deep_stages.asan_unit),
     "gcc": (10, deep_stages.gcc),
+    "soak": (95, deep_stages.soak),
 }
 STAGES = DEFAULT_STAGES | BUILD_STAGES | DEEP_STAGES | SLOW_STAGES
 

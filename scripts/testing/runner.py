@@ -83,7 +83,7 @@ class Run:
         return True
 
     def ctest(self, preset: str, labels: list[str], names: list[str] | None = None, jobs: int | None = None,
-              variables: dict[str, str] | None = None) -> None:
+              variables: dict[str, str] | None = None, verbose: bool = False) -> None:
         """Runs the ctest entries of some labels, or the named ones among them, and adds up their cases."""
         if not self.built(preset):
             return
@@ -107,8 +107,9 @@ class Run:
         for name in chosen:
             (reports / f"{name}.xml").unlink(missing_ok=True)
         self.call(["ctest", "--test-dir", directory, *select, "--parallel", str(jobs or self.options.jobs),
-                   "--output-on-failure", "--output-junit", junit, "--test-output-size-passed", "1000000",
-                   "--test-output-size-failed", "1000000"], env=self.test_environment() | (variables or {}))
+                   "--verbose" if verbose else "--output-on-failure", "--output-junit", junit,
+                   "--test-output-size-passed", "1000000", "--test-output-size-failed", "1000000"],
+                  env=self.test_environment() | (variables or {}))
         if not junit.exists():
             self.fail(f"{labels[0]}-tests", "ctest wrote no report")
             return
