@@ -46,8 +46,10 @@ struct DataDirectoryOptions {
   // Age of dirty segment bytes at which they are synced even when the journal has room.
   Nanos sync_interval = 5 * kSecond;
   // An append of at least this size is synced in its segment, and the journal gets only a reference
-  // to it. 0: never.
+  // to it; with slow syncs, only while many are in flight (reference_writer.h). 0: never.
   size_t reference_bytes = 64ull << 10;
+  // Whether those appends go through the page cache, where their readers then find them.
+  bool cache_references = false;
   // Whether the directory may begin to use references, after which older releases refuse it. Called
   // on shards; null means no. A directory that has begun does not ask again.
   std::function<bool()> references_allowed = nullptr;
@@ -76,9 +78,13 @@ struct StorageExecutors {
   Executor* journal = nullptr;   // writes and syncs of the journal
   Executor* segments = nullptr;  // segment writes
   Executor* sync = nullptr;      // segment syncs, removal of files
-  Executor* reader = nullptr;    // cold reads
+  Executor* reader = nullptr;    // compaction, scrubbing and other reads in the background
   // Looks at the journal's I/O under way, and so must never wait for a disk; null: nobody does.
   Executor* watch = nullptr;
+  // Each runs one read of a client, a follower or a state machine at a time. Empty: `reader` does.
+  std::vector<Executor*> cold_readers = {};
+  // They sync further segments while `segments` or `sync` syncs one.
+  std::vector<Executor*> syncers = {};
 };
 
 // A log as metrics show it.

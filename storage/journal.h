@@ -141,6 +141,8 @@ class Journal {
   // Frames wait because the disk has no room for another journal file; ends by itself.
   [[nodiscard]] virtual bool waits_for_space() const = 0;
   [[nodiscard]] virtual JournalStats stats() const = 0;
+  // See SyncCost::factor.
+  [[nodiscard]] virtual size_t sync_factor() const = 0;
   // Commits what waits and calls `settle`, which makes that durable in segments and answers; then
   // writes a final seal and a checkpoint in a fresh file, and calls `done`. So the next start has
   // nothing to redo. An error of `settle` ends it, and the journal keeps what it has. Nothing may

@@ -144,7 +144,7 @@ storage:
   reserve_bytes: 32MiB
   # Memory for recent entries, from which the broker serves consumers that keep up.
   cache_bytes: 32MiB
-  # Appends of at least this size are written once, to their segments. 0 sends everything through the journal.
+  # Appends of at least this size are written once, to their segments, where that pays. 0 sends everything through the journal.
   reference_bytes: 64KiB
   # The number of segment files that the broker keeps open.
   max_open_files: 512

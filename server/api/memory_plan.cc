@@ -26,6 +26,8 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);
   plan.dirty = total / 16;
   plan.cache = total / 32;
+  plan.disk_threads = std::min<size_t>(total / kMinMemoryLimit, 8);
+  plan.caches_large_appends = total > 1024 * kMiB;
   // A producer takes about 320 bytes with its copy in a state that is being saved.
   plan.producers = (total - kMinMemoryLimit / 2) / 320;
   return plan;

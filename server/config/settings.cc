@@ -360,8 +360,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = kGiB,
      .description =
          "Appends of at least this size are synced in their segments and not copied into the "
-         "journal, so they are written once. They bypass the page cache. 0 sends everything "
-         "through the journal, which suits disks with very slow syncs."},
+         "journal, so they are written once. That costs a second sync, so on a disk with slow "
+         "syncs "
+         "it begins only when up to 16 times this size is in flight. 0 sends everything through "
+         "the "
+         "journal."},
     {.key = "storage.max_open_files",
      .type = SettingType::kCount,
      .initial = "512",

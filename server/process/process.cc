@@ -130,7 +130,12 @@ void BrokerProcess::MakeExecutors() {
   executors_.storage.journal = AddExecutor("journal");
   executors_.storage.segments = AddExecutor("segments");
   executors_.storage.sync = AddExecutor("segment-sync");
-  executors_.storage.reader = AddExecutor("cold-reader");
+  executors_.storage.reader = AddExecutor("compact-scrub");
+  for (size_t i = 0; i < memory_.disk_threads; ++i) {
+    executors_.storage.cold_readers.push_back(
+        cold_readers_.emplace_back(ThreadExecutor(StrCat("cold-reader-", i))).get());
+    executors_.storage.syncers.push_back(AddExecutor(StrCat("syncer-", i)));
+  }
   {
     const BackgroundThreads background;
     executors_.background = AddExecutor("background");
@@ -191,6 +196,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.tail_delay = 6 * directory.sync_interval;
   directory.trash_delay = 5 * kSecond;
   directory.reference_bytes = static_cast<size_t>(config_.Number("storage.reference_bytes"));
+  directory.cache_references = memory_.caches_large_appends;
   directory.stall_after = config_.Number("storage.stall_after");
   directory.scrub_period = config_.Number("storage.scrub_period");
   return options;

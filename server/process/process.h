@@ -137,6 +137,8 @@ class BrokerProcess {
   StallLog stall_log_;  // threads write to it until they end
   // Destroyed in reverse: doors, broker, threads.
   std::vector<std::unique_ptr<Executor>> threads_;
+  // They end first, because a read in flight posts its result to a shard.
+  std::vector<std::unique_ptr<Executor>> cold_readers_;
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
   std::unique_ptr<ObjectStore> object_store_;         // null: no backup

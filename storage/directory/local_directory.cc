@@ -60,7 +60,8 @@ absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(FileSystem& f
                                                                    DataDirectoryOptions options,
                                                                    StorageExecutors executors) {
   const std::string path = options.path;
-  auto directory = std::make_unique<LocalDirectory>(files, clock, std::move(options), executors);
+  auto directory =
+      std::make_unique<LocalDirectory>(files, clock, std::move(options), std::move(executors));
   absl::Status status = directory->Start(random);
   if (absl::IsPermissionDenied(status))
     status = MakeError(Reason::PERMISSION_DENIED, MessageOf(status),
@@ -74,7 +75,7 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
     : files_(files),
       clock_(clock),
       options_(std::move(options)),
-      executors_(executors),
+      executors_(std::move(executors)),
       paths_(options_.path),
       context_{files_, std::make_shared<FilePool>(files, options_.max_open_files), {}},
       budget_(std::make_shared<DirtyBudget>(options_.dirty_budget_bytes)),
@@ -84,6 +85,10 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
           *executors_.sync, clock_)),
       watch_(std::make_shared<DiskWatch>(options_.path, executors_.watch, clock_,
                                          options_.stall_after)),
+      cold_readers_(std::make_shared<IoPool>(executors_.cold_readers.empty()
+                                                 ? std::vector{executors_.reader}
+                                                 : executors_.cold_readers)),
+      syncers_(std::make_shared<IoPool>(executors_.syncers)),
       scrubber_(std::make_shared<Scrubber>(
           *executors_.reader, clock_, options_.scrub_period, [this] { return Replicas(); }, files_,
           paths_.scrub)),
@@ -97,6 +102,8 @@ LocalDirectory::~LocalDirectory() {
     std::lock_guard lock(self_->mutex);
     self_->directory = nullptr;
   }
+  cold_readers_->Detach();
+  syncers_->Detach();
   scrubber_->Detach();
   watch_->Detach();
   reserve_->Detach();
@@ -141,8 +148,8 @@ absl::Status LocalDirectory::StartJournal(bool fresh) {
   writer_ = std::make_shared<SegmentWriter>(SegmentWriter::Parts{
       files_, *executors_.segments, *executors_.sync, clock_, budget_, reserve_, paths_.groups,
       options_.sync_interval, std::max<size_t>(options_.max_unsynced_files, 1),
-      TailBuffer::Limits{options_.tail_bytes, options_.dirty_budget_bytes / 4,
-                         options_.tail_delay}});
+      TailBuffer::Limits{options_.tail_bytes, options_.dirty_budget_bytes / 4, options_.tail_delay},
+      syncers_});
   VARVE_ASSIGN_OR_RETURN(
       journal_,
       Journal::Begin(files_, paths_.journal, identity_, options_.journal, std::move(state),
@@ -156,7 +163,8 @@ void LocalDirectory::StartReferences() {
     return ReplaceFile(files, path, block);
   };
   references_ = std::make_shared<ReferenceWriter>(
-      ReferenceWriter::Parts{files_, writer_, reserve_, watch_, options_.reference_bytes,
+      ReferenceWriter::Parts{files_, writer_, reserve_, watch_, syncers_, options_.reference_bytes,
+                             options_.cache_references,
                              (required_features_ & kReferencesFeature) != 0,
                              options_.references_allowed, std::move(enable)},
       *journal_);
@@ -284,8 +292,9 @@ absl::StatusOr<Checkpoint> LocalDirectory::TakeJournal(bool fresh) {
 // -----------------------------------------------------------------------------------------
 
 LogParts LocalDirectory::Parts() {
-  return {*journal_, writer_,      *references_, cache_,    budget_, reserve_,   *executors_.reader,
-          clock_,    compactions_, context_,     scrubber_, pacer_,  read_ahead_};
+  return {*journal_,          writer_,      *references_, cache_,   budget_,   reserve_,
+          *executors_.reader, clock_,       compactions_, context_, scrubber_, pacer_,
+          read_ahead_,        cold_readers_};
 }
 
 std::vector<std::shared_ptr<ReplicaFiles>> LocalDirectory::Replicas() const {

@@ -127,6 +127,8 @@ class LocalDirectory final : public DataDirectory {
   const std::shared_ptr<DirtyBudget> budget_;
   const std::shared_ptr<SpaceReserve> reserve_;
   const std::shared_ptr<DiskWatch> watch_;
+  const std::shared_ptr<IoPool> cold_readers_;
+  const std::shared_ptr<IoPool> syncers_;
   const std::shared_ptr<Scrubber> scrubber_;
   const std::shared_ptr<CompactionTurns> compactions_ = std::make_shared<CompactionTurns>();
   EntryCache cache_;

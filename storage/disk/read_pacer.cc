@@ -21,7 +21,9 @@ Nanos ReadPacer::WaitAfterRead(size_t bytes, MonoTime begun, MonoTime now) {
     free_bytes_ -= bytes;
     return 0;
   }
-  // Concurrent readers queue behind each other's waits.
+  // Concurrent readers queue behind each other's waits. Where their reads overlap, the disk's time
+  // counts once.
+  begun = std::min(std::max(begun, std::exchange(counted_until_, now)), now);
   const Nanos owed = std::max<Nanos>(paid_until_ - begun, 0) + kWaitPerBusyTime * (now - begun);
   const Nanos wait = std::min(owed, kLongestWait);
   paid_until_ = now + wait;

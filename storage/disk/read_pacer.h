@@ -35,7 +35,8 @@ class ReadPacer {
   std::optional<MonoTime> last_append_;
   uint64_t free_bytes_ = 0;
   MonoTime refilled_;
-  MonoTime paid_until_;  // the end of the last wait
+  MonoTime counted_until_;  // the end of the last read that had to wait
+  MonoTime paid_until_;     // the end of the last wait
 };
 
 }  // namespace varve::storage

@@ -223,6 +223,7 @@ absl::Status JournalWriter::WriteCommit(const std::vector<GroupFrame>& groups, F
     if (!Planted(Defect::kAcknowledgedBeforeSync)) VARVE_RETURN_IF_ERROR(files_.Sync());
   }
   last_write_ = clock_.Now();
+  sync_cost_.Note(last_write_ - before);
   state_.last_commit = header.sequence;
   durable_.store(header.sequence.value());
   if (!groups.empty() && groups.back().group != kNoGroup)

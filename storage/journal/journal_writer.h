@@ -12,6 +12,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "storage/disk/sync_cost.h"
 #include "storage/format/journal_commit.h"
 #include "storage/journal/journal_files.h"
 #include "storage/journal/journal_queue.h"
@@ -54,6 +55,7 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   [[nodiscard]] uint64_t settled_epoch() const { return settled_epoch_.load(); }
   [[nodiscard]] bool waits_for_space() const { return waits_for_space_.load(); }
   [[nodiscard]] JournalStats stats() const;
+  [[nodiscard]] size_t sync_factor() const { return sync_cost_.factor(); }
 
  private:
   using Frames = std::vector<WaitingFrame>;
@@ -125,6 +127,7 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   std::atomic<uint64_t> durable_frames_;
   std::atomic<uint64_t> settled_epoch_;
   std::atomic<bool> waits_for_space_ = false;
+  SyncCost sync_cost_;
 
   mutable std::mutex mutex_;  // guards these
   JournalQueue queue_;

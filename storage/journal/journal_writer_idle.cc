@@ -229,6 +229,7 @@ class JournalHandle : public Journal {
   uint64_t settled_epoch() const override { return writer_->settled_epoch(); }
   bool waits_for_space() const override { return writer_->waits_for_space(); }
   JournalStats stats() const override { return writer_->stats(); }
+  size_t sync_factor() const override { return writer_->sync_factor(); }
   void Fail(absl::Status why) override { writer_->FailFor(std::move(why)); }
   void Close(Settle settle, Done done) override {
     writer_->Close(std::move(settle), std::move(done));

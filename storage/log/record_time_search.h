@@ -14,7 +14,7 @@ namespace varve::storage {
 // A blocking PartitionLog::ReadOffset.
 using BlockingRead = absl::FunctionRef<absl::StatusOr<ReadResult>(Offset from, size_t max_bytes)>;
 
-// Implements PartitionLog::FindRecordTime. It blocks, and must run on the reader's executor.
+// Implements PartitionLog::FindRecordTime. It blocks, and must run on a cold reader.
 absl::StatusOr<std::optional<RecordLookup>> SearchRecordTime(ReplicaFiles& files, BlockingRead read,
                                                              std::optional<WallTime> time,
                                                              Offset end);

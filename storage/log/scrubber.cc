@@ -157,6 +157,14 @@ Scrubber::Place Scrubber::StartOf(const std::shared_ptr<ReplicaFiles>& replica,
 }
 
 void Scrubber::Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file) {
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.Post([weak = weak_from_this(), replica, file] {
+    if (const auto self = weak.lock()) self->BeginExamination(replica, file);
+  });
+}
+
+void Scrubber::BeginExamination(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file) {
   Place place;
   {
     std::lock_guard lock(replica->mutex);

@@ -43,7 +43,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   // Nothing is posted any more, and `replicas` is not called.
   void Detach();
   void AddListener(ScrubListener listener);
-  // On the executor: a read of this segment failed. It is verified now, also without a period.
+  // A read of this segment failed. It is verified now, also without a period.
   void Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   [[nodiscard]] ScrubStats stats() const;
 
@@ -78,6 +78,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   void EndPass();
   // The replica's mutex is held.
   static Place StartOf(const std::shared_ptr<ReplicaFiles>& replica, const PlacedSegment& placed);
+  void BeginExamination(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   void ExamineOn(Place place);
   // Moves the place on; empties it when the segment is done.
   void VerifyPiece(Place& place);

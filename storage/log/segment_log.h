@@ -35,6 +35,7 @@ struct LogParts {
   std::shared_ptr<Scrubber> scrubber;  // runs on `reader`
   std::shared_ptr<ReadPacer> pacer;
   std::shared_ptr<ReadAhead> ahead;
+  std::shared_ptr<IoPool> cold_readers;  // for the reads that somebody waits for
 };
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what

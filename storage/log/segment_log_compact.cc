@@ -60,7 +60,7 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
       LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions, parts_.pacer},
       std::move(host), options, std::move(sources), nothing.through,
       [this, examine, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
-        if (ReasonOf(report.status()) == Reason::DATA_LOSS) parts_.reader.Post(examine);
+        if (ReasonOf(report.status()) == Reason::DATA_LOSS) examine();
         compaction_ = nullptr;
         done(std::move(report));
       });

@@ -1,4 +1,4 @@
-// SegmentLog: reading, from memory where possible, else from files on the reader's executor.
+// SegmentLog: reading, from memory where possible, else from files on the cold readers.
 #include <algorithm>
 #include <limits>
 #include <utility>
@@ -158,7 +158,7 @@ absl::StatusOr<std::vector<Entry>> ReadPlace(const FilePlace& place, Index from,
       from, through, offset, max_bytes);
 }
 
-// One read: memory, then file after file until something is found. On the reader's executor. A
+// One read: memory, then file after file until something is found. It runs on a cold reader. A
 // truncation or trim under way may change what is being read: then it begins again.
 absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& replica,
                                         Scrubber& scrubber, Index from,
@@ -216,7 +216,7 @@ struct OffsetRead {
   std::shared_ptr<Scrubber> scrubber;
   std::shared_ptr<ReadPacer> pacer;
   std::shared_ptr<ReadAhead> ahead;
-  Executor& reader;
+  std::shared_ptr<IoPool> readers;
   const Clock& clock;
   Index start;
   Offset offset;
@@ -228,7 +228,10 @@ struct OffsetRead {
     return files->truncations + files->trims;
   }
 
-  // On the reader's executor.
+  // A read waits for the one that reads its entries ahead, and then takes them.
+  [[nodiscard]] IoPool::Key key() const { return {files->group, offset}; }
+
+  // Runs on a cold reader.
   [[nodiscard]] PacedResult FromFiles() const {
     const MonoTime begun = clock.Now();
     auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
@@ -255,14 +258,15 @@ struct OffsetRead {
     OffsetRead next = *this;
     next.offset = last.next_offset();
     if (!ahead->Reserve(files->group, next.offset, max_bytes)) return;
-    reader.Post([next] {
+    auto read_ahead = [next] {
       ReadAhead::Run run{next.files, next.Changes()};
       if (PacedResult read = next.FromFiles(); read.result.ok()) {
         run.entries = std::move(read.result->entries);
         run.paced_until = read.until;
       }
       next.ahead->Fill(next.files->group, next.offset, std::move(run));
-    });
+    };
+    readers->Post(std::move(read_ahead), next.key());
   }
 };
 
@@ -384,8 +388,8 @@ void SegmentLog::Read(Index from, Index through, size_t max_bytes, ReadDone done
     if (!beyond && !files_->cache.empty() && from >= files_->cache.front().header.first_index)
       return answer(ReadResult{TakeCached(files_->cache, from, through, std::nullopt, max_bytes)});
   }
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, from, through, max_bytes,
-                      answer = std::move(answer)]() mutable {
+  parts_.cold_readers->Post([files = files_, scrubber = parts_.scrubber, from, through, max_bytes,
+                             answer = std::move(answer)]() mutable {
     answer(ReadBlocking(files, *scrubber, from, std::nullopt, through, max_bytes));
   });
 }
@@ -410,7 +414,7 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
                         parts_.scrubber,
                         parts_.pacer,
                         parts_.ahead,
-                        parts_.reader,
+                        parts_.cold_readers,
                         parts_.clock,
                         files_->scalars.start.index,
                         offset,
@@ -429,17 +433,18 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
     read.Continue(*ready);
     return reply(*std::move(ready));
   }
-  parts_.reader.Post([read, reply = std::move(reply)]() mutable {
+  auto from_files = [read, reply = std::move(reply)]() mutable {
     std::optional<PacedResult> result = read.TakeAhead();
     if (!result) result = read.FromFiles();
     read.Continue(*result);
     reply(*std::move(result));
-  });
+  };
+  parts_.cold_readers->Post(std::move(from_files), read.key());
 }
 
 void SegmentLog::FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) {
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, time, end,
-                      answer = OnShard(std::move(done))]() mutable {
+  parts_.cold_readers->Post([files = files_, scrubber = parts_.scrubber, time, end,
+                             answer = OnShard(std::move(done))]() mutable {
     const auto read = [&](Offset from, size_t max_bytes) {
       return ReadBlocking(files, *scrubber, Index{}, from,
                           Index{std::numeric_limits<uint64_t>::max()}, max_bytes);
@@ -449,8 +454,8 @@ void SegmentLog::FindRecordTime(std::optional<WallTime> time, Offset end, Record
 }
 
 void SegmentLog::FindAppendTime(WallTime time, Index through, TimeDone done) {
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, time, through,
-                      answer = OnShard(std::move(done))]() mutable {
+  parts_.cold_readers->Post([files = files_, scrubber = parts_.scrubber, time, through,
+                             answer = OnShard(std::move(done))]() mutable {
     answer(FindTimeBlocking(files, *scrubber, time, through));
   });
 }

@@ -42,7 +42,7 @@ bool DrawForState(SpaceReserve& reserve, const DirtyBudget& budget, size_t state
   return reserve.Admit(SpaceClass::kSystem, budget.used() + bytes).ok() && reserve.Draw(bytes).ok();
 }
 
-// On the reader's executor: the newest one that verifies.
+// Returns the newest state that verifies. It runs on a cold reader.
 absl::StatusOr<std::optional<LoadedState>> LoadBlocking(const SegmentContext& context,
                                                         ReplicaFiles& replica, Index at_most) {
   std::vector<SavedState> states;
@@ -98,8 +98,8 @@ void SegmentLog::SaveState(const StatePosition& at, std::string state, Done done
 
 void SegmentLog::LoadState(Index at_most, LoadDone done) {
   VARVE_CHECK(shard_.InExecutor());
-  parts_.reader.Post([context = parts_.context, files = files_, at_most,
-                      answer = OnShard(std::move(done))]() mutable {
+  parts_.cold_readers->Post([context = parts_.context, files = files_, at_most,
+                             answer = OnShard(std::move(done))]() mutable {
     answer(LoadBlocking(context, *files, at_most));
   });
 }

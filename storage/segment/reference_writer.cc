@@ -16,13 +16,14 @@ namespace {
 // segments with the most bytes, and more only if each saves the journal a quarter of a commit.
 constexpr size_t kSegmentsPerRound = 8;
 constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
-// A sync waits for all that the device has cached, so small appends need that to stay little.
+// A sync waits for all that the device has cached, so small appends need that to stay little. Where
+// a sync is slow anyway, so many more bytes add no more to it in proportion.
 constexpr size_t kBytesPerSlice = 256 * limits::kKiB;
 constexpr int kCarefulSlices = 48;
 
 // A slice ends with a block, so that the next one does not write that block again.
-uint64_t SliceBytes(uint64_t position, size_t unsynced_bytes) {
-  const uint64_t end = position + kBytesPerSlice - unsynced_bytes;
+uint64_t SliceBytes(uint64_t position, size_t slice_bytes) {
+  const uint64_t end = position + slice_bytes;
   return (end + limits::kBlockBytes - 1) / limits::kBlockBytes * limits::kBlockBytes - position;
 }
 
@@ -89,10 +90,11 @@ void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Targ
   const GroupId group = frame.group;
   std::unique_lock lock(mutex_);
   if (journal_ == nullptr) return;
-  if (!large && !held_.contains(group)) {
+  const bool waits = large && Admit(target->bytes, &done);
+  if (!waits && !held_.contains(group)) {
     Journal& journal = *journal_;  // outlives the callers of Submit
     lock.unlock();
-    if (target) careful_slices_.store(kCarefulSlices, std::memory_order_relaxed);
+    if (target && !large) careful_slices_.store(kCarefulSlices, std::memory_order_relaxed);
     return journal.Submit(std::move(frame), urgent, std::move(done));
   }
   const bool first = next_round_.empty();
@@ -105,6 +107,17 @@ void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Targ
   });
 }
 
+// The average keeps a heavy load on references in the moments when all its appends were answered.
+bool ReferenceWriter::Admit(size_t bytes, Journal::Done* done) {
+  const size_t in_flight = *in_flight_ += bytes;
+  *done = [counter = in_flight_, bytes, done = std::move(*done)](absl::Status status) mutable {
+    *counter -= bytes;
+    done(std::move(status));
+  };
+  usual_in_flight_ = (7 * usual_in_flight_ + in_flight) / 8;
+  return std::max(in_flight, usual_in_flight_) >= parts_.least_bytes * journal_->sync_factor();
+}
+
 void ReferenceWriter::Detach() {
   std::map<GroupId, std::vector<Waiting>> dropped;  // destroyed without the lock
   std::lock_guard lock(mutex_);
@@ -114,8 +127,10 @@ void ReferenceWriter::Detach() {
 
 void ReferenceWriter::Round() {
   std::vector<Run> runs;
+  size_t sync_factor = 1;
   {
     std::lock_guard lock(mutex_);
+    if (journal_ != nullptr) sync_factor = journal_->sync_factor();
     runs.reserve(next_round_.size());
     for (auto& [group, frames] : next_round_) runs.push_back({std::move(frames)});
     next_round_.clear();
@@ -132,15 +147,23 @@ void ReferenceWriter::Round() {
   const auto others = runs.begin() + static_cast<ptrdiff_t>(chosen);
   Forward({std::make_move_iterator(others), std::make_move_iterator(runs.end())});
   runs.erase(others, runs.end());
-  // All writes come first, so that the device's first cache flush covers them all.
-  unsynced_bytes_ = 0;
-  for (Run& run : runs) run.written = Write(*run.frames[run.count - 1].target);
-  for (Run& run : runs) {
-    if (!run.written || !MakeDurable(*run.frames[run.count - 1].target)) continue;
+  WriteRuns(runs, sync_factor);
+  Forward(std::move(runs));
+}
+
+// Beside small appends, all runs together keep at most `sync_factor` slices unsynced.
+void ReferenceWriter::WriteRuns(std::vector<Run>& runs, size_t sync_factor) {
+  if (runs.empty()) return;
+  const size_t width =
+      careful_slices_.load() > 0 ? std::min(runs.size(), sync_factor) : runs.size();
+  const size_t slice_bytes = kBytesPerSlice * std::max<size_t>(sync_factor / width, 1);
+  parts_.syncers->ForEach(runs.size(), width, [&](size_t index) {
+    Run& run = runs[index];
+    const Target& target = *run.frames[run.count - 1].target;
+    if (!Write(target, slice_bytes) || !MakeDurable(target)) return;
     for (size_t i = 0; i < run.count; ++i)
       if (run.frames[i].target) ReplaceAppendWithReference(&run.frames[i].frame);
-  }
-  Forward(std::move(runs));
+  });
 }
 
 // What holds for a target holds for all earlier ones of its replica.
@@ -155,13 +178,13 @@ void ReferenceWriter::Measure(Run* run) {
   }
 }
 
-bool ReferenceWriter::Write(const Target& target) {
+bool ReferenceWriter::Write(const Target& target, size_t slice_bytes) {
   if (!parts_.writer->health().ok() || parts_.reserve->is_short()) return false;
   uint64_t position = 0;
   const std::vector<Entry> entries = Claim(target, &position);
   if (entries.empty()) return false;
   const DiskWatch::Scope watched(parts_.watch.get());
-  const absl::Status status = WriteInSlices(*target.segment, position, entries);
+  const absl::Status status = WriteInSlices(*target.segment, position, entries, slice_bytes);
   if (status.ok()) return true;
   // The segment writer knows how to wait for room, and writes the same bytes again.
   if (ReasonOf(status) == Reason::NO_SPACE) {
@@ -173,11 +196,11 @@ bool ReferenceWriter::Write(const Target& target) {
 }
 
 absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
-                                            std::span<const Entry> entries) {
+                                            std::span<const Entry> entries, size_t slice_bytes) {
   std::string_view rest;  // of the frame in which the last slice has ended
   while (!rest.empty() || !entries.empty()) {
     const bool careful = careful_slices_.load(std::memory_order_relaxed) > 0;
-    const uint64_t most = careful ? SliceBytes(position, unsynced_bytes_) : UINT64_MAX;
+    const uint64_t most = careful ? SliceBytes(position, slice_bytes) : UINT64_MAX;
     std::vector<std::string_view> pieces;
     size_t bytes = 0;
     while (bytes < most && (!rest.empty() || !entries.empty())) {
@@ -189,12 +212,13 @@ absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
       rest.remove_prefix(pieces.back().size());
       bytes += pieces.back().size();
     }
-    VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, /*uncached=*/true));
+    VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, /*uncached=*/!parts_.cached));
     position += bytes;
-    if (careful) unsynced_bytes_ += bytes;
-    if (unsynced_bytes_ < kBytesPerSlice) continue;
-    VARVE_RETURN_IF_ERROR(segment.SyncData());
-    unsynced_bytes_ = 0;
+    if (bytes < most) break;
+    if (const absl::Status status = segment.SyncData(); !status.ok()) {
+      parts_.writer->Fail(status);  // also for a full disk, unlike a write
+      return parts_.writer->health();
+    }
     careful_slices_.fetch_sub(1, std::memory_order_relaxed);
   }
   return absl::OkStatus();

@@ -20,9 +20,13 @@ namespace varve::storage {
 
 // Every frame of a replica passes through here on its way to the journal, and the frames of one
 // replica keep their order. Most pass at once. A large append, and what follows it in its replica,
-// waits for the next round on the segment writer's executor. The round writes and syncs each
-// segment once, replaces the append steps with references, and submits the frames. It waits for
-// nothing but the disk: a frame that cannot get a reference goes to the journal with its entries.
+// waits for the next round on the segment writer's executor. The round writes and syncs its
+// segments concurrently, replaces the append steps with references, and submits the frames. It
+// waits for nothing but the disk: a frame that cannot get a reference goes to the journal with its
+// entries.
+//
+// A reference saves a write and costs a sync. Where syncs are slow, large appends therefore pass at
+// once too, until more of their bytes are in flight than `least_bytes` times the SyncCost's factor.
 //
 // Thread-safe.
 class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
@@ -32,7 +36,9 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
     std::shared_ptr<SegmentWriter> writer;
     std::shared_ptr<SpaceReserve> reserve;
     std::shared_ptr<DiskWatch> watch;
+    std::shared_ptr<IoPool> syncers;
     size_t least_bytes = 0;  // of a large append; 0: none is large
+    bool cached = false;     // whether the entries are written through the page cache
     bool enabled = false;    // the directory's identity requires the feature
     // Whether `enable` may be called; null means no.
     std::function<bool()> allowed;
@@ -75,15 +81,19 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
     std::vector<Waiting> frames;
     size_t count = 0;  // the first so many can get references; the last of those has a target
     size_t bytes = 0;  // of their entries
-    bool written = false;
   };
 
   void Enable();
+  // Counts a large append as in flight until `done` is called. Returns whether it is worth a
+  // reference. mutex_ is held.
+  bool Admit(size_t bytes, Journal::Done* done);
   void Round();
   static void Measure(Run* run);
+  void WriteRuns(std::vector<Run>& runs, size_t sync_factor);
   // Whether the segment is written up to the target now. If so, the replica is claimed.
-  bool Write(const Target& target);
-  absl::Status WriteInSlices(Segment& segment, uint64_t position, std::span<const Entry> entries);
+  bool Write(const Target& target, size_t slice_bytes);
+  absl::Status WriteInSlices(Segment& segment, uint64_t position, std::span<const Entry> entries,
+                             size_t slice_bytes);
   // Follows Write, and releases the claim. Whether the segment is durable up to the target now.
   bool MakeDurable(const Target& target);
   // The entries from the end of the file to the target, with the replica claimed; or none.
@@ -96,9 +106,11 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   std::atomic<bool> enabling_ = false;
   // A small append has passed lately: so many further slices are synced one by one.
   std::atomic<int> careful_slices_ = 0;
-  size_t unsynced_bytes_ = 0;  // of the running round
-  std::mutex mutex_;           // guards all below; never held during I/O
+  // The bytes of the large appends that are not durable yet.
+  const std::shared_ptr<std::atomic<size_t>> in_flight_ = std::make_shared<std::atomic<size_t>>(0);
+  std::mutex mutex_;  // guards all below; never held during I/O
   Journal* journal_;
+  size_t usual_in_flight_ = 0;  // a moving average of what large appends have found
   std::map<GroupId, std::vector<Waiting>> next_round_;
   std::map<GroupId, size_t> held_;  // frames in the running round and the next
 };

@@ -117,7 +117,7 @@ struct ReplicaFiles {
   SyncPoint synced;  // up to here segments are synced; its file may have left the log since
   std::vector<std::shared_ptr<Segment>> unsynced;
   std::vector<std::shared_ptr<Segment>> retired;  // left the set by a trim; their files are to go
-  ReferencedMark referenced;  // of the write executor, which needs no lock for it
+  ReferencedMark referenced;  // of the write executor and its round, which need no lock for it
   // The kernel reports a failed write-back to only one of two overlapping syncs, so a pass and the
   // reference writer exclude each other. The pass has priority. A claim stays when its sync fails.
   bool claimed_by_pass = false;

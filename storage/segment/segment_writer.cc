@@ -13,6 +13,8 @@ namespace {
 
 // How often a full disk is asked for room.
 constexpr Nanos kSpaceRetry = 100 * kMillisecond;
+// A pass leaves most of the syncers to the reference writer, for which producers wait.
+constexpr size_t kReplicasSyncedAtOnce = 4;
 
 // A sync that fails for lack of space has failed like any other: what it covered is unknown.
 absl::Status Synced(const absl::Status& status) {
@@ -355,21 +357,22 @@ void SegmentWriter::ForgetUnsynced(ReplicaFiles* replica) {
 }
 
 void SegmentWriter::Sync(const SyncSchedule::Replicas& replicas) {
-  for (const auto& replica : replicas) {
+  parts_.syncers->ForEach(replicas.size(), kReplicasSyncedAtOnce, [&](size_t i) {
+    const std::shared_ptr<ReplicaFiles>& replica = replicas[i];
     if (!health().ok()) return;
     if (ClaimForPass(*replica)) {
       const MonoTime began = parts_.clock.Now();
       if (absl::Status status = SyncReplica(*replica); !status.ok()) return Fail(status);
       ++syncs_;
       sync_time_ += parts_.clock.Now() - began;
-      continue;
+      return;
     }
     {
       std::lock_guard lock(mutex_);
       dirty_.Add(replica, parts_.clock.Now());
     }
     RequestPass();
-  }
+  });
 }
 
 bool SegmentWriter::ClaimForPass(ReplicaFiles& replica) {

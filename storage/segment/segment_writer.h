@@ -12,6 +12,7 @@
 
 #include "common/env/executor.h"
 #include "storage/disk/dirty_budget.h"
+#include "storage/disk/io_pool.h"
 #include "storage/disk/space_reserve.h"
 #include "storage/journal.h"
 #include "storage/segment/entry_cache.h"
@@ -45,6 +46,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
     // Segment files that may wait for their sync, and so stay open, at a time.
     size_t max_unsynced_files;
     TailBuffer::Limits tails = {};
+    std::shared_ptr<IoPool> syncers = std::make_shared<IoPool>(std::vector<Executor*>());
   };
   explicit SegmentWriter(Parts parts)
       : parts_(std::move(parts)),

@@ -34,6 +34,8 @@ absl::Status SimBroker::Start() {
   executors.storage.segments = make("segments");
   executors.storage.sync = make("sync");
   executors.storage.reader = make("reader");
+  executors.storage.cold_readers = {make("cold-reader0"), make("cold-reader1")};
+  executors.storage.syncers = {make("syncer0"), make("syncer1")};
   executors.background = make("background");
   executors.metadata = make("metadata");
   executors.requests = make("requests");

@@ -64,6 +64,10 @@ TEST(MemoryPlanning, TheSettingWinsAndALargeCgroupKeepsTheStandardShares) {
   EXPECT_EQ(PlanMemory().replies, limits::kReplyMemoryBytes);
   EXPECT_EQ(PlanMemory().streams, limits::kStreamMemoryBytes);
   EXPECT_EQ(PlanMemory(0, 512 * kMiB).replies, 32 * kMiB);
+  EXPECT_EQ(PlanMemory().disk_threads, 8u);
+  EXPECT_EQ(PlanMemory(0, 128 * kMiB).disk_threads, 1u);
+  EXPECT_TRUE(PlanMemory().caches_large_appends);
+  EXPECT_FALSE(PlanMemory(256 * kMiB).caches_large_appends);
   EXPECT_EQ(PlanMemory(0, 8192 * kMiB).replies, 128 * kMiB);
   EXPECT_EQ(PlanMemory(4096 * kMiB, 8192 * kMiB).replies, 256 * kMiB);
 }

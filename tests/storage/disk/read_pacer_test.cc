@@ -47,6 +47,13 @@ TEST_F(ReadPacerTest, BesideAppendsAllReadersTogetherHaveAboutAQuarter) {
   }
 }
 
+TEST_F(ReadPacerTest, ReadsThatOverlapPayForTheirTimeOnce) {
+  pacer.NoteAppend(100, now);
+  const MonoTime begun = now - 10 * kMillisecond;
+  for (int reader = 0; reader < 8; ++reader)
+    EXPECT_EQ(pacer.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, begun, now), 30 * kMillisecond);
+}
+
 TEST_F(ReadPacerTest, AReaderOutrunsHeavyAppends) {
   EXPECT_GE(PiecesRead(1, 200 * kPiece), 4 * 200 * 10);
 }

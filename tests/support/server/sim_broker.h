@@ -95,6 +95,8 @@ class SimBroker {
     executors.storage.segments = Make("segments");
     executors.storage.sync = Make("sync");
     executors.storage.reader = Make("reader");
+    executors.storage.cold_readers = {Make("cold-reader0"), Make("cold-reader1")};
+    executors.storage.syncers = {Make("syncer0"), Make("syncer1")};
     executors.background = Make("background");
     executors.metadata = Make("metadata");
     executors.requests = Make("requests");

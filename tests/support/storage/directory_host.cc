@@ -161,6 +161,8 @@ absl::Status DirectoryHost::Open() {
   executors.segments = make("segments");
   executors.sync = make("sync");
   executors.reader = make("reader");
+  executors.cold_readers = {make("cold-reader0"), make("cold-reader1")};
+  executors.syncers = {make("syncer0"), make("syncer1")};
   executors.watch = make("watch");
   shard = scheduler.NewExecutor("shard");
   auto opened = DataDirectory::Open(*files, scheduler.clock(), *random, options, executors);
