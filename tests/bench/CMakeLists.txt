@@ -10,6 +10,7 @@ endif()
 if(TARGET varve_fake_broker)
   varve_bench(varve_client_bench SOURCES client_bench.cc DEPS varve::client varve_fake_broker)
 endif()
+add_library(varve_network_disk MODULE EXCLUDE_FROM_ALL network_disk.cc)
 # The deep run needs this client in a build without the benchmarks above.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
 if(RDKAFKA_FOUND)

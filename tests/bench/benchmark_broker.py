@@ -24,10 +24,12 @@ class BenchmarkError(Exception):
 
 
 class Bench:
-    """The programs of one build and a scratch directory. `tiny` makes every row too small to measure anything."""
+    """The programs of one build and a scratch directory. `tiny` makes every row too small to measure anything.
+    `disk_delay_ms` is added to each sync of a broker, and to each of its reads that needs the device."""
 
-    def __init__(self, build: Path, directory: Path, tiny: bool) -> None:
+    def __init__(self, build: Path, directory: Path, tiny: bool, disk_delay_ms: float = 0) -> None:
         self.build, self.directory, self.tiny = build.resolve(), directory.resolve(), tiny
+        self.disk_delay_ms = disk_delay_ms
         self.varved, self.program = self.built("server/varved"), self.built("client/cli/varve")
         self.cli = CommandLine(str(self.program), {})
         self.stalls: list[Stall] = []  # of the row that is running
@@ -47,7 +49,8 @@ class Bench:
     def built(self, path: str) -> Path:
         program = self.build / path
         if not program.exists():
-            raise BenchmarkError(f"{program} is missing; run: cmake --build {self.build} --target {program.name}")
+            target = program.stem.removeprefix("lib")
+            raise BenchmarkError(f"{program} is missing; run: cmake --build {self.build} --target {target}")
         return program
 
     def size(self, name: str, default: int, tiny: int) -> int:
@@ -59,8 +62,18 @@ class Bench:
 
     def cluster(self, count: int = 3, settings: Mapping[str, object] | None = None, **options: Any) -> Cluster:
         """Brokers with their default sizes. `options` are those of Cluster."""
-        return Cluster(count, settings, small=False, varved=str(self.varved), varve=str(self.program),
-                       **({"parent": self.directory} | options))
+        cluster = Cluster(count, settings, small=False, varved=str(self.varved), varve=str(self.program),
+                          **({"parent": self.directory} | options))
+        for broker in cluster:
+            broker.environment |= self.disk_variables(self.disk_delay_ms)
+        return cluster
+
+    def disk_variables(self, delay_ms: float) -> dict[str, str]:
+        """The environment of a process whose disk is so much further away."""
+        if not delay_ms:
+            return {}
+        return {"LD_PRELOAD": str(self.built("tests/bench/libvarve_network_disk.so")),
+                "NETWORK_DISK_MICROSECONDS": str(round(delay_ms * 1000))}
 
     def rest(self) -> None:
         """Waits until the blocks of deleted files are freed, which stalls the disk of a virtual machine."""
@@ -84,7 +97,7 @@ class Bench:
         processor = next((line.split(":", 1)[1].strip() for line in Path("/proc/cpuinfo").read_text().splitlines()
                           if line.startswith("model name")), "unknown")
         return {"processor": processor, "cores": os.cpu_count(), "kernel": platform.release(),
-                "varve": self.cli.run("--version").strip()}
+                "varve": self.cli.run("--version").strip(), "disk delay in ms": self.disk_delay_ms}
 
 
 @dataclass(frozen=True)

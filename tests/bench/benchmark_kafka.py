@@ -81,7 +81,8 @@ def await_brokers(bootstrap: str) -> None:
 
 
 @contextlib.contextmanager
-def kafka_cluster(directory: Path) -> Iterator[System]:
+def kafka_cluster(bench: Bench) -> Iterator[System]:
+    directory, variables = bench.directory / "kafka", os.environ | bench.disk_variables(bench.disk_delay_ms)
     classpath = registry_clients.java_classpath()
     directory.mkdir()
     ports = reserved_ports(6)
@@ -95,7 +96,7 @@ def kafka_cluster(directory: Path) -> Iterator[System]:
                 processes.append(subprocess.Popen(
                     ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
                      "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, "kafka.Kafka", settings],
-                    stdout=log, stderr=log))
+                    stdout=log, stderr=log, env=variables))
         bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
         await_brokers(bootstrap)
         yield System("Kafka", bootstrap, [process.pid for process in processes])
@@ -166,7 +167,6 @@ def deliver(bench: Bench, system: System, rate: int, topic: str = "load", second
 
 
 def read_backlog(bench: Bench, system: System) -> Figures:
-    """varve's first two readers wait for the disk, and the second one fills the page cache."""
     bench.rest()
     figures: Figures = {}
     for name in ("first read ", "second read ", "third read "):
@@ -195,7 +195,7 @@ def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
     """Kafka is warmed with every kind of load, because a cold JVM takes a third of what a warm one does."""
     bench.built(CLIENT)
     warm_up = bench.size("WARM_UP_SECONDS", 180, 1)
-    with kafka_cluster(bench.directory / "kafka") as kafka, bench.cluster() as cluster:
+    with kafka_cluster(bench) as kafka, bench.cluster() as cluster:
         create_topic(kafka)
         for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
             load(bench, kafka, mode, number, max(warm_up * tenths // 10, 1))

@@ -123,7 +123,7 @@ def copy_once(bench: Bench, kafka: System, copier: Copier, topic: str) -> Figure
 def versus_mirror_maker(bench: Bench) -> list[Figures]:
     bench.built(CLIENT)
     results = []
-    with kafka_cluster(bench.directory / "kafka") as kafka:
+    with kafka_cluster(bench) as kafka:
         for number in rounds(bench):
             theirs = copy_once(bench, kafka, mirror_maker, f"theirs-{number}")
             ours = copy_once(bench, kafka, mirror, f"ours-{number}")

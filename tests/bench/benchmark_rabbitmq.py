@@ -77,7 +77,8 @@ def await_rabbitmq(process: subprocess.Popen[bytes], log: Path) -> None:
 
 
 @contextlib.contextmanager
-def rabbitmq_cluster(directory: Path) -> Iterator[System]:
+def rabbitmq_cluster(bench: Bench) -> Iterator[System]:
+    directory, disk = bench.directory / "rabbitmq", bench.disk_variables(bench.disk_delay_ms)
     epmd, server = rabbitmq_prefix() / "bin/epmd", rabbitmq_prefix() / "lib/rabbitmq/sbin/rabbitmq-server"
     directory.mkdir()
     ports = reserved_ports(7)
@@ -86,7 +87,7 @@ def rabbitmq_cluster(directory: Path) -> Iterator[System]:
         for node in range(3):  # One after another, so that the later ones join the first.
             log = directory / f"{node}.log"
             with log.open("w") as output:
-                processes.append(subprocess.Popen([server], env=rabbitmq_environment(directory, node, ports),
+                processes.append(subprocess.Popen([server], env=rabbitmq_environment(directory, node, ports) | disk,
                                                   stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                                                   cwd=directory, start_new_session=True))
             await_rabbitmq(processes[-1], log)
@@ -159,7 +160,7 @@ def versus_rabbitmq(bench: Bench) -> list[Figures]:
     seconds = bench.size("SECONDS", 30, 4)
     count = bench.size("ROUNDS", 3, 1)
     perf_test_classpath()
-    with rabbitmq_cluster(bench.directory / "rabbitmq") as rabbitmq, bench.cluster() as cluster:
+    with rabbitmq_cluster(bench) as rabbitmq, bench.cluster() as cluster:
         varve = System("varve", [broker.amqp for broker in cluster])
         return [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
                 for number in range(count)]

@@ -53,7 +53,7 @@ class Backlog:
 
 def share_groups(bench: Bench) -> list[Figures]:
     client = registry_clients.go_program("shareload", bench.directory)
-    with kafka_cluster(bench.directory / "kafka") as kafka, bench.cluster() as cluster:
+    with kafka_cluster(bench) as kafka, bench.cluster() as cluster:
         cluster.await_healthy()
         theirs = Backlog(bench, client, kafka)
         ours = Backlog(bench, client, System("varve", cluster.bootstrap, [broker.pid for broker in cluster]))
