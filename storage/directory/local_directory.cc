@@ -431,6 +431,7 @@ absl::Status LocalDirectory::WriteWithReserve(absl::FunctionRef<absl::Status()> 
 // Twice: on a full disk the journal could wait for segments without end, and what it commits last
 // reaches them behind the first time.
 void LocalDirectory::Close(PartitionLog::Done done) {
+  references_->EndPauses();
   writer_->Drain(WhileAlive([this, done = std::move(done)](absl::Status status) mutable {
     if (!status.ok()) return done(std::move(status));
     journal_->Close(

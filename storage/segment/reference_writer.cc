@@ -91,17 +91,20 @@ void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Targ
   std::unique_lock lock(mutex_);
   if (journal_ == nullptr) return;
   const bool waits = large && Admit(target->bytes, &done);
+  const auto paused = paused_.find(group);
   if (!waits && !held_.contains(group)) {
     Journal& journal = *journal_;  // outlives the callers of Submit
     lock.unlock();
     if (target && !large) careful_slices_.store(kCarefulSlices, std::memory_order_relaxed);
     return journal.Submit(std::move(frame), urgent, std::move(done));
   }
-  const bool first = next_round_.empty();
   ++held_[group];
-  next_round_[group].push_back({std::move(frame), urgent, std::move(target), std::move(done)});
-  lock.unlock();
-  if (!first) return;
+  if (paused == paused_.end() && next_round_.empty()) PostRound();
+  (paused == paused_.end() ? next_round_[group] : paused->second)
+      .push_back({std::move(frame), urgent, std::move(target), std::move(done)});
+}
+
+void ReferenceWriter::PostRound() {
   parts_.writer->RunOnWriter([weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->Round();
   });
@@ -118,11 +121,18 @@ bool ReferenceWriter::Admit(size_t bytes, Journal::Done* done) {
   return std::max(in_flight, usual_in_flight_) >= parts_.least_bytes * journal_->sync_factor();
 }
 
+void ReferenceWriter::EndPauses() {
+  std::lock_guard lock(mutex_);
+  may_pause_ = false;
+  while (!paused_.empty()) Resume(paused_.begin()->first);
+}
+
 void ReferenceWriter::Detach() {
   std::map<GroupId, std::vector<Waiting>> dropped;  // destroyed without the lock
   std::lock_guard lock(mutex_);
   journal_ = nullptr;
   dropped.swap(next_round_);
+  dropped.merge(paused_);
 }
 
 void ReferenceWriter::Round() {
@@ -160,7 +170,11 @@ void ReferenceWriter::WriteRuns(std::vector<Run>& runs, size_t sync_factor) {
   parts_.syncers->ForEach(runs.size(), width, [&](size_t index) {
     Run& run = runs[index];
     const Target& target = *run.frames[run.count - 1].target;
-    if (!Write(target, slice_bytes) || !MakeDurable(target)) return;
+    if (!Write(target, slice_bytes) || !MakeDurable(target)) {
+      run.hindered = true;
+      return;
+    }
+    run.referenced = run.count;
     for (size_t i = 0; i < run.count; ++i)
       if (run.frames[i].target) ReplaceAppendWithReference(&run.frames[i].frame);
   });
@@ -172,7 +186,8 @@ void ReferenceWriter::Measure(Run* run) {
     const std::optional<Target>& target = run->frames[i].target;
     if (!target) continue;
     std::lock_guard lock(target->replica->mutex);
-    if (!MayWriteEarly(*target)) return;
+    run->hindered = !MayWriteEarly(*target);
+    if (run->hindered) return;
     run->count = i + 1;
     run->bytes += target->bytes;
   }
@@ -279,12 +294,45 @@ void ReferenceWriter::Forward(std::vector<Run> runs) {
   std::lock_guard lock(mutex_);
   if (journal_ == nullptr) return;
   for (Run& run : runs) {
+    if (run.hindered && may_pause_) Pause(&run);
     const auto held = held_.find(run.frames.front().frame.group);
     held->second -= run.frames.size();
     if (held->second == 0) held_.erase(held);
     for (Waiting& waiting : run.frames)
       journal_->Submit(std::move(waiting.frame), waiting.urgent, std::move(waiting.done));
   }
+}
+
+// Leaves in the run what is submitted now.
+void ReferenceWriter::Pause(Run* run) {
+  const GroupId group = run->frames.front().frame.group;
+  auto end = run->frames.begin() + static_cast<ptrdiff_t>(run->referenced);
+  for (size_t bytes = 0; end != run->frames.end(); ++end) {
+    const size_t more = end->target ? end->target->bytes : 0;
+    if (bytes > 0 && bytes + more > limits::kMaxCommitBytes) break;
+    bytes += more;
+  }
+  std::vector<Waiting>& paused = paused_[group];
+  std::move(end, run->frames.end(), std::back_inserter(paused));
+  run->frames.erase(end, run->frames.end());
+  if (auto later = next_round_.extract(group))
+    std::ranges::move(later.mapped(), std::back_inserter(paused));
+  // The frame's own callback comes first, because it hands the frame to the segment writer.
+  Journal::Done& last = run->frames.back().done;
+  last = [weak = weak_from_this(), group, done = std::move(last)](absl::Status status) mutable {
+    done(std::move(status));
+    if (const auto self = weak.lock()) {
+      std::lock_guard lock(self->mutex_);
+      self->Resume(group);
+    }
+  };
+}
+
+void ReferenceWriter::Resume(GroupId group) {
+  auto paused = paused_.extract(group);
+  if (!paused || paused.mapped().empty()) return;
+  if (next_round_.empty()) PostRound();
+  next_round_.insert(std::move(paused));
 }
 
 }  // namespace varve::storage

@@ -21,9 +21,11 @@ namespace varve::storage {
 // Every frame of a replica passes through here on its way to the journal, and the frames of one
 // replica keep their order. Most pass at once. A large append, and what follows it in its replica,
 // waits for the next round on the segment writer's executor. The round writes and syncs its
-// segments concurrently, replaces the append steps with references, and submits the frames. It
-// waits for nothing but the disk: a frame that cannot get a reference goes to the journal with its
-// entries.
+// segments concurrently, replaces the append steps with references, and submits the frames.
+//
+// A frame that cannot get a reference goes to the journal with its entries. The cause, such as a
+// new segment, has usually passed once that frame is durable. So the replica sends at most one
+// commit of such frames, and pauses until then.
 //
 // A reference saves a write and costs a sync. Where syncs are slow, large appends therefore pass at
 // once too, until more of their bytes are in flight than `least_bytes` times the SyncCost's factor.
@@ -66,6 +68,8 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   bool IsLarge(size_t bytes);
   // As Journal::Submit. A frame with a `target` may get a reference.
   void Submit(JournalFrame frame, bool urgent, std::optional<Target> target, Journal::Done done);
+  // The journal is about to close. The next round submits every frame that waits.
+  void EndPauses();
   // The journal is going away; what waits is dropped without a call.
   void Detach();
 
@@ -79,8 +83,10 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   // The frames of one replica in a round.
   struct Run {
     std::vector<Waiting> frames;
-    size_t count = 0;  // the first so many can get references; the last of those has a target
-    size_t bytes = 0;  // of their entries
+    size_t count = 0;       // the first so many can get references; the last of those has a target
+    size_t bytes = 0;       // of their entries
+    size_t referenced = 0;  // the first so many have got theirs
+    bool hindered = false;  // the others might get them later
   };
 
   void Enable();
@@ -100,6 +106,10 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   static std::vector<Entry> Claim(const Target& target, uint64_t* position);
   absl::Status Sync(const Target& target);
   void Forward(std::vector<Run> runs);
+  // These require mutex_.
+  void Pause(Run* run);
+  void Resume(GroupId group);
+  void PostRound();
 
   const Parts parts_;
   std::atomic<bool> enabled_;
@@ -112,7 +122,9 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   Journal* journal_;
   size_t usual_in_flight_ = 0;  // a moving average of what large appends have found
   std::map<GroupId, std::vector<Waiting>> next_round_;
-  std::map<GroupId, size_t> held_;  // frames in the running round and the next
+  std::map<GroupId, std::vector<Waiting>> paused_;
+  bool may_pause_ = true;
+  std::map<GroupId, size_t> held_;  // frames in the running round, the next one, or paused
 };
 
 }  // namespace varve::storage

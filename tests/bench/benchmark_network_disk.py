@@ -50,6 +50,12 @@ def device_bytes_read(cluster: Cluster) -> int:
     return int(Path(f"/proc/{cluster[1].pid}/io").read_text().split("read_bytes:")[1].split()[0])
 
 
+def evicted_bytes() -> int:
+    """What the kernel has dropped from the page cache. Some virtual machines do that although memory is free."""
+    counts = dict(line.split() for line in Path("/proc/vmstat").read_text().splitlines())
+    return int(counts.get("pgsteal_file", 0)) * os.sysconf("SC_PAGESIZE")
+
+
 def forget_cached_pages(cluster: Cluster) -> None:
     cluster[1].stop()
     os.sync()
@@ -74,9 +80,12 @@ def network_disk_streams(bench: Bench) -> Figures:
 
         for topic in one + many:
             cluster.varve("topic", "create", topic, "-p", "1")
-        figures = {"one writer MB/s": at_once(one, *write)[0], "eight writers MB/s": at_once(many, *write)[0]}
+        figures = {"bare synced stream MB/s": bench.bare_stream()}
+        evicted = evicted_bytes()
+        figures |= {"one writer MB/s": at_once(one, *write)[0], "eight writers MB/s": at_once(many, *write)[0]}
         for turn in ("first", "second"):
             figures[f"{turn} reader: part from the device"] = at_once(many, "consume")[1]
+        figures["MB that the kernel evicted meanwhile"] = (evicted_bytes() - evicted) / 1e6
         forget_cached_pages(cluster)
         figures |= {"one reader MB/s": at_once(one, "consume")[0], "eight readers MB/s": at_once(many, "consume")[0]}
     bench.rest()

@@ -118,6 +118,42 @@ TEST_F(NetworkDiskTest, ARoundSyncsItsSegmentsAtOnceAndSurvivesAPowerCut) {
     EXPECT_EQ(host.Image(group).value().end().last_index, end.last_index);
 }
 
+class NewSegmentTest : public NetworkDiskTest {
+ protected:
+  static constexpr size_t kBatch = 900'000;
+
+  // A roll and five batches behind it, none of which is durable yet. Returns the last index.
+  Index SubmitBurst() {
+    PartitionLog& log = host.log(groups[0]);
+    host.OnShard([&] {
+      for (int i = 0; i < 6; ++i) {
+        LogWrite write;
+        write.entries.push_back(i == 0 ? RollEntry(groups[0], log.end(), Term{1}, log.epochs())
+                                       : DataEntry(groups[0], log.end(), Term{1}, 1, kBatch));
+        if (i > 0) host.directory->ChargeDirty(write.entries.back().frame.size());
+        log.Write(std::move(write), [](const absl::Status& status) { EXPECT_TRUE(status.ok()); });
+      }
+    });
+    return log.end().last_index;
+  }
+};
+
+TEST_F(NewSegmentTest, OnlyOneCommitOfBatchesGoesThroughTheJournal) {
+  const Index last = SubmitBurst();
+  host.scheduler.RunFor(kSecond);
+  EXPECT_EQ(Referenced() / kBatch, 4U);
+  host.Crash(true);
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_EQ(host.Image(groups[0]).value().end().last_index, last);
+}
+
+TEST_F(NewSegmentTest, AnOrderlyCloseWritesTheBatchesThatWait) {
+  const Index last = SubmitBurst();
+  host.scheduler.RunFor(kDelay / 2);
+  Restart();
+  EXPECT_EQ(host.Image(groups[0]).value().end().last_index, last);
+}
+
 TEST_F(NetworkDiskTest, APassSyncsItsReplicasAtOnce) {
   ASSERT_TRUE(host.Close().ok());
   EXPECT_EQ(most_at_once[FileOp::kSync], 3);
