@@ -216,7 +216,9 @@ absl::Status Gate::CheckRight(const RequestContext& context, Operation operation
   const uint64_t revision = security_->revision();
   const Resource placed = WithVirtualHost(context, resource);
   if (security_->Allows(context, operation, placed)) {
-    if (context.used_rights != nullptr && operation != Operation::kNone)
+    // What the broker does on a client's behalf is no right that the client could lose.
+    const bool as_broker = context.identity.method == LoginMethod::kInternal;
+    if (context.used_rights != nullptr && operation != Operation::kNone && !as_broker)
       context.used_rights->Note(operation, placed, revision);
     return absl::OkStatus();
   }

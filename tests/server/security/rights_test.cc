@@ -190,6 +190,18 @@ TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
   EXPECT_EQ(deny(StrCat("group", kMany - 1000)), Reason::PERMISSION_DENIED);
 }
 
+// The broker creates the coordinators' topics for the first client that needs them.
+TEST_F(RightsTest, WhatTheBrokerDoesForAClientIsNoRightThatItCouldLose) {
+  RequestContext ann = NewUser("ann");
+  UsedRights::Track(&ann);
+  RequestContext broker = ann;
+  broker.identity.method = LoginMethod::kInternal;
+  const Resource internal{Resource::Kind::kTopic, "@transactions"};
+  ASSERT_TRUE(gate_.Authorize(broker, Operation::kCreate, internal).ok());
+  NewUser("bob");
+  EXPECT_EQ(UsedRights::Check(gate_, ann), absl::OkStatus());
+}
+
 TEST_F(RightsTest, NoAclOpensAnInternalTopic) {
   const RequestContext ann = NewUser("ann");
   Grant({AclFor("ann", Operation::kAll, Resource::Kind::kTopic, "*")});
