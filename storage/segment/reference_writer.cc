@@ -51,6 +51,12 @@ bool MayWriteEarly(const ReferenceWriter::Target& target) {
          written.point.file == target.end.file && target.end.index <= written.reference_limit;
 }
 
+// A leader has voted for itself. So has a candidate that lost, which only wastes some memory.
+bool MayLead(const ReferenceWriter::Target& target) {
+  std::lock_guard lock(target.replica->mutex);
+  return target.replica->scalars.hard_state.vote.node == target.segment->context().identity.node;
+}
+
 void ReleaseClaim(ReplicaFiles& replica) {
   std::lock_guard lock(replica.mutex);
   replica.claimed_by_reference = false;
@@ -199,7 +205,7 @@ bool ReferenceWriter::Write(const Target& target, size_t slice_bytes) {
   const std::vector<Entry> entries = Claim(target, &position);
   if (entries.empty()) return false;
   const DiskWatch::Scope watched(parts_.watch.get());
-  const absl::Status status = WriteInSlices(*target.segment, position, entries, slice_bytes);
+  const absl::Status status = WriteInSlices(target, position, entries, slice_bytes);
   if (status.ok()) return true;
   // The segment writer knows how to wait for room, and writes the same bytes again.
   if (ReasonOf(status) == Reason::NO_SPACE) {
@@ -210,8 +216,11 @@ bool ReferenceWriter::Write(const Target& target, size_t slice_bytes) {
   return false;
 }
 
-absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
+absl::Status ReferenceWriter::WriteInSlices(const Target& target, uint64_t position,
                                             std::span<const Entry> entries, size_t slice_bytes) {
+  Segment& segment = *target.segment;
+  // Fresh pages cost much CPU time, and consumers read from the leader.
+  const bool uncached = !parts_.cached || !MayLead(target);
   std::string_view rest;  // of the frame in which the last slice has ended
   while (!rest.empty() || !entries.empty()) {
     const bool careful = careful_slices_.load(std::memory_order_relaxed) > 0;
@@ -227,7 +236,7 @@ absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
       rest.remove_prefix(pieces.back().size());
       bytes += pieces.back().size();
     }
-    VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, /*uncached=*/!parts_.cached));
+    VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, uncached));
     position += bytes;
     if (bytes < most) break;
     if (const absl::Status status = segment.SyncData(); !status.ok()) {

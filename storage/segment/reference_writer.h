@@ -40,7 +40,7 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
     std::shared_ptr<DiskWatch> watch;
     std::shared_ptr<IoPool> syncers;
     size_t least_bytes = 0;  // of a large append; 0: none is large
-    bool cached = false;     // whether the entries are written through the page cache
+    bool cached = false;     // whether leaders write their entries through the page cache
     bool enabled = false;    // the directory's identity requires the feature
     // Whether `enable` may be called; null means no.
     std::function<bool()> allowed;
@@ -98,8 +98,8 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   void WriteRuns(std::vector<Run>& runs, size_t sync_factor);
   // Whether the segment is written up to the target now. If so, the replica is claimed.
   bool Write(const Target& target, size_t slice_bytes);
-  absl::Status WriteInSlices(Segment& segment, uint64_t position, std::span<const Entry> entries,
-                             size_t slice_bytes);
+  absl::Status WriteInSlices(const Target& target, uint64_t position,
+                             std::span<const Entry> entries, size_t slice_bytes);
   // Follows Write, and releases the claim. Whether the segment is durable up to the target now.
   bool MakeDurable(const Target& target);
   // The entries from the end of the file to the target, with the replica claimed; or none.

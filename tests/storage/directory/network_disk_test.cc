@@ -118,6 +118,24 @@ TEST_F(NetworkDiskTest, ARoundSyncsItsSegmentsAtOnceAndSurvivesAPowerCut) {
     EXPECT_EQ(host.Image(group).value().end().last_index, end.last_index);
 }
 
+TEST_F(NetworkDiskTest, OnlyALeaderWithMemoryToSpareKeepsLargeAppendsInThePageCache) {
+  Term term{1};
+  for (const bool spare_memory : {false, true}) {
+    host.options.cache_references = spare_memory;
+    Restart();
+    for (const NodeId leader : {NodeId{1}, NodeId{2}}) {
+      LogWrite vote;
+      vote.hard_state = {++term, {leader, ReplicaEpoch{1}}};
+      ASSERT_TRUE(host.Write(groups[0], std::move(vote)).ok());
+      const uint64_t uncached = files.uncached_writes();
+      const uint64_t referenced = Referenced();
+      ASSERT_TRUE(Append({groups[0]}, 10 * kLarge).ok());
+      EXPECT_GT(Referenced(), referenced);
+      EXPECT_EQ(files.uncached_writes() == uncached, spare_memory && leader == host.options.node);
+    }
+  }
+}
+
 class NewSegmentTest : public NetworkDiskTest {
  protected:
   static constexpr size_t kBatch = 900'000;

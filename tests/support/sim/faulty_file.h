@@ -18,6 +18,10 @@ class FaultyFile final : public File {
       : files_(files), below_(std::move(below)), path_(std::move(path)) {}
 
   absl::Status WriteAt(uint64_t position, std::span<const std::string_view> pieces) override;
+  absl::Status WriteUncached(uint64_t position, std::span<const std::string_view> pieces) override {
+    ++files_.uncached_writes_;
+    return WriteAt(position, pieces);
+  }
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override;
   absl::Status SyncData() override;
   absl::Status StartWriteBack(uint64_t position, uint64_t length) override;

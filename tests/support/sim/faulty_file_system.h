@@ -13,6 +13,7 @@
 #ifndef VARVE_TESTS_SUPPORT_SIM_FAULTY_FILE_SYSTEM_H_
 #define VARVE_TESTS_SUPPORT_SIM_FAULTY_FILE_SYSTEM_H_
 
+#include <atomic>
 #include <cerrno>
 #include <cstdint>
 #include <memory>
@@ -104,6 +105,7 @@ class FaultyFileSystem final : public FileSystem {
   [[nodiscard]] uint64_t struck(size_t rule) const;
   // Calls refused or cut for want of room.
   [[nodiscard]] uint64_t full() const;
+  [[nodiscard]] uint64_t uncached_writes() const { return uncached_writes_; }
   // A line for each rule, with its counts.
   [[nodiscard]] std::string Report() const;
 
@@ -148,6 +150,7 @@ class FaultyFileSystem final : public FileSystem {
   uint64_t SizeOf(const std::string& path);  // of a file by its name; 0 for anything else
 
   FileSystem& below_;
+  std::atomic<uint64_t> uncached_writes_ = 0;
   Stall stall_;
   mutable std::mutex mutex_;  // guards all below; never held while anything else is called
   std::unique_ptr<Random> random_;
