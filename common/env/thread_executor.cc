@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "common/base/check.h"
 #include "common/env/executor.h"
+#include "common/env/thread_group.h"
 #include "common/env/wake_batch.h"
 
 namespace varve {
@@ -229,10 +230,12 @@ class Worker final : public Executor {
       : loop_(std::make_shared<TaskLoop>(clock, borrowable)), thread_([this] { loop_->Run(); }) {
     pthread_setname_np(thread_.native_handle(), name.substr(0, 15).c_str());
   }
-  ~Worker() override {
+  ~Worker() override { End(); }
+
+  void End() {
     VARVE_CHECK(!InExecutor(), "an executor is destroyed by its own task");
     loop_->Stop();
-    thread_.join();
+    if (thread_.joinable()) thread_.join();
     loop_->DropWaiting();
   }
 
@@ -272,6 +275,14 @@ std::unique_ptr<Executor> ThreadExecutor(std::string name, const Clock& clock) {
 
 std::unique_ptr<Executor> BorrowableExecutor(std::string name, const Clock& clock) {
   return std::make_unique<Worker>(name, clock, /*borrowable=*/true);
+}
+
+ThreadGroup::~ThreadGroup() {
+  for (const std::unique_ptr<Executor>& thread : threads_) static_cast<Worker&>(*thread).End();
+}
+
+Executor* ThreadGroup::Add(const std::string& name, bool borrowable) {
+  return threads_.emplace_back(std::make_unique<Worker>(name, RealClock(), borrowable)).get();
 }
 
 }  // namespace varve

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/env/wake_batch.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
@@ -113,42 +112,36 @@ bool BrokerProcess::RequestStop(bool abruptly) {
   return true;
 }
 
-Executor* BrokerProcess::AddExecutor(std::string name) {
-  threads_.push_back(ThreadExecutor(std::move(name)));
-  return threads_.back().get();
-}
-
 void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
   if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
   for (size_t i = 0; i < shards; ++i)
-    executors_.shards.push_back(threads_.emplace_back(BorrowableExecutor(ShardName(i))).get());
-  executors_.metadata = AddExecutor("metadata");
-  executors_.requests = AddExecutor("requests");
+    executors_.shards.push_back(threads_.Add(ShardName(i), /*borrowable=*/true));
+  executors_.metadata = threads_.Add("metadata");
+  executors_.requests = threads_.Add("requests");
   for (size_t i = 0; i < std::max<size_t>(shards, 2); ++i)
-    executors_.workers.push_back(AddExecutor(StrCat("worker-", i)));
-  executors_.storage.journal = AddExecutor("journal");
-  executors_.storage.segments = AddExecutor("segments");
-  executors_.storage.sync = AddExecutor("segment-sync");
-  executors_.storage.reader = AddExecutor("compact-scrub");
+    executors_.workers.push_back(threads_.Add(StrCat("worker-", i)));
+  executors_.storage.journal = threads_.Add("journal");
+  executors_.storage.segments = threads_.Add("segments");
+  executors_.storage.sync = threads_.Add("segment-sync");
+  executors_.storage.reader = threads_.Add("compact-scrub");
   for (size_t i = 0; i < memory_.disk_threads; ++i) {
-    executors_.storage.cold_readers.push_back(
-        cold_readers_.emplace_back(ThreadExecutor(StrCat("cold-reader-", i))).get());
-    executors_.storage.syncers.push_back(AddExecutor(StrCat("syncer-", i)));
+    executors_.storage.cold_readers.push_back(threads_.Add(StrCat("cold-reader-", i)));
+    executors_.storage.syncers.push_back(threads_.Add(StrCat("syncer-", i)));
   }
   {
     const BackgroundThreads background;
-    executors_.background = AddExecutor("background");
+    executors_.background = threads_.Add("background");
     if (object_store_ != nullptr) {
-      executors_.backup = AddExecutor("backup");
-      executors_.archive = AddExecutor("archive");
+      executors_.backup = threads_.Add("backup");
+      executors_.archive = threads_.Add("archive");
     }
   }
-  executors_.queues = AddExecutor("queues");
-  timers_ = AddExecutor("timers");
+  executors_.queues = threads_.Add("queues");
+  timers_ = threads_.Add("timers");
   executors_.storage.watch = timers_;
   LogMemoryPlan(memory_);
-  if (memory_.limit != 0) ReturnFreedPages(*AddExecutor("memory"), memory_.limit);
+  if (memory_.limit != 0) ReturnFreedPages(*threads_.Add("memory"), memory_.limit);
 }
 
 size_t BrokerProcess::RelayThreads() const {

@@ -14,6 +14,7 @@
 #include "common/env/executor.h"
 #include "common/env/random.h"
 #include "common/env/shortage.h"
+#include "common/env/thread_group.h"
 #include "common/object_store/object_store.h"
 #include "server/broker.h"
 #include "server/config/config.h"
@@ -110,7 +111,6 @@ class BrokerProcess {
   void MakeExecutors();
   [[nodiscard]] size_t RelayThreads() const;
   [[nodiscard]] BrokerOptions MakeOptions() const;
-  Executor* AddExecutor(std::string name);
 
   const Config config_;
   const NodeId node_ = NodeId(static_cast<uint32_t>(config_.Number("node_id")));
@@ -136,9 +136,7 @@ class BrokerProcess {
   BrokerTls tls_;
   StallLog stall_log_;  // threads write to it until they end
   // Destroyed in reverse: doors, broker, threads.
-  std::vector<std::unique_ptr<Executor>> threads_;
-  // They end first, because a read in flight posts its result to a shard.
-  std::vector<std::unique_ptr<Executor>> cold_readers_;
+  ThreadGroup threads_;
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
   std::unique_ptr<ObjectStore> object_store_;         // null: no backup

@@ -29,14 +29,14 @@ void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status, bool direct
 
 absl::Status BrokerProcess::OpenPeerDoor() {
   if (config_.Text("peer.address").empty()) return absl::OkStatus();
-  peer_loop_ = AddExecutor("peer-loop");
+  peer_loop_ = threads_.Add("peer-loop");
   queue_link_ = NewPeerQueueLink(*peer_loop_, tls_.get());
   VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),
                                                       .relay_threads = RelayThreads(),
                                                       .queue_inbox = queue_link_->inbox()}));
-  executors_.peers = AddExecutor("peers");
+  executors_.peers = threads_.Add("peers");
   peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads());
   return absl::OkStatus();
 }

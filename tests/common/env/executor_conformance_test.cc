@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/env/executor.h"
+#include "common/env/thread_group.h"
 #include "common/env/wake_batch.h"
 #include "tests/support/sim/sim_scheduler.h"
 
@@ -461,6 +462,27 @@ TEST(ThreadExecutorTest, DestructionLetsTheRunningTaskFinishAndDropsTheRest) {
   executor.reset();
   EXPECT_TRUE(finished);
   EXPECT_EQ(held.use_count(), 1);
+}
+
+// As when a read is in flight at a clean stop, and posts its result to a shard.
+TEST(ThreadGroupTest, ARunningTaskMayPostToAnExecutorThatHasEnded) {
+  std::promise<void> started;
+  bool finished = false;
+  {
+    ThreadGroup group;
+    Executor* shard = group.Add("shard");
+    Executor* reader = group.Add("reader");
+    reader->Post([&, shard, reader] {
+      started.set_value();
+      const MonoTime far = RealClock().Now() + 3600 * kSecond;
+      while (reader->Cancel(reader->RunAt(far, [] {}))) std::this_thread::yield();
+      EXPECT_EQ(shard->RunAt(far, [] {}), TimerId{});
+      shard->Post([] { ADD_FAILURE() << "ran"; });
+      finished = true;
+    });
+    started.get_future().wait();
+  }
+  EXPECT_TRUE(finished);
 }
 
 // ThreadSanitizer reports a poster that still uses the destroyed executor.
