@@ -19,7 +19,7 @@ constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
 // A sync waits for all that the device has cached, so small appends need that to stay little. Where
 // a sync is slow anyway, so many more bytes add no more to it in proportion.
 constexpr size_t kBytesPerSlice = 256 * limits::kKiB;
-constexpr int kCarefulSlices = 48;
+constexpr int64_t kCarefulBytes = 12 * limits::kMiB;
 
 // A slice ends with a block, so that the next one does not write that block again.
 uint64_t SliceBytes(uint64_t position, size_t slice_bytes) {
@@ -101,7 +101,7 @@ void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Targ
   if (!waits && !held_.contains(group)) {
     Journal& journal = *journal_;  // outlives the callers of Submit
     lock.unlock();
-    if (target && !large) careful_slices_.store(kCarefulSlices, std::memory_order_relaxed);
+    if (target && !large) careful_bytes_.store(kCarefulBytes, std::memory_order_relaxed);
     return journal.Submit(std::move(frame), urgent, std::move(done));
   }
   ++held_[group];
@@ -170,8 +170,7 @@ void ReferenceWriter::Round() {
 // Beside small appends, all runs together keep at most `sync_factor` slices unsynced.
 void ReferenceWriter::WriteRuns(std::vector<Run>& runs, size_t sync_factor) {
   if (runs.empty()) return;
-  const size_t width =
-      careful_slices_.load() > 0 ? std::min(runs.size(), sync_factor) : runs.size();
+  const size_t width = careful_bytes_.load() > 0 ? std::min(runs.size(), sync_factor) : runs.size();
   const size_t slice_bytes = kBytesPerSlice * std::max<size_t>(sync_factor / width, 1);
   parts_.syncers->ForEach(runs.size(), width, [&](size_t index) {
     Run& run = runs[index];
@@ -223,7 +222,7 @@ absl::Status ReferenceWriter::WriteInSlices(const Target& target, uint64_t posit
   const bool uncached = !parts_.cached || !MayLead(target);
   std::string_view rest;  // of the frame in which the last slice has ended
   while (!rest.empty() || !entries.empty()) {
-    const bool careful = careful_slices_.load(std::memory_order_relaxed) > 0;
+    const bool careful = careful_bytes_.load(std::memory_order_relaxed) > 0;
     const uint64_t most = careful ? SliceBytes(position, slice_bytes) : UINT64_MAX;
     std::vector<std::string_view> pieces;
     size_t bytes = 0;
@@ -238,12 +237,12 @@ absl::Status ReferenceWriter::WriteInSlices(const Target& target, uint64_t posit
     }
     VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, uncached));
     position += bytes;
+    if (careful) careful_bytes_.fetch_sub(static_cast<int64_t>(bytes), std::memory_order_relaxed);
     if (bytes < most) break;
     if (const absl::Status status = segment.SyncData(); !status.ok()) {
       parts_.writer->Fail(status);  // also for a full disk, unlike a write
       return parts_.writer->health();
     }
-    careful_slices_.fetch_sub(1, std::memory_order_relaxed);
   }
   return absl::OkStatus();
 }

@@ -114,8 +114,8 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   const Parts parts_;
   std::atomic<bool> enabled_;
   std::atomic<bool> enabling_ = false;
-  // A small append has passed lately: so many further slices are synced one by one.
-  std::atomic<int> careful_slices_ = 0;
+  // A small append has passed lately: so many further bytes are synced in slices.
+  std::atomic<int64_t> careful_bytes_ = 0;
   // The bytes of the large appends that are not durable yet.
   const std::shared_ptr<std::atomic<size_t>> in_flight_ = std::make_shared<std::atomic<size_t>>(0);
   std::mutex mutex_;  // guards all below; never held during I/O

@@ -13,7 +13,7 @@ namespace {
 
 // How often a full disk is asked for room.
 constexpr Nanos kSpaceRetry = 100 * kMillisecond;
-// A pass leaves most of the syncers to the reference writer, for which producers wait.
+// Where there are more syncers, the rest stay free for the reference writer.
 constexpr size_t kReplicasSyncedAtOnce = 4;
 
 // A sync that fails for lack of space has failed like any other: what it covered is unknown.
@@ -357,14 +357,13 @@ void SegmentWriter::ForgetUnsynced(ReplicaFiles* replica) {
 }
 
 void SegmentWriter::Sync(const SyncSchedule::Replicas& replicas) {
+  const MonoTime began = parts_.clock.Now();
   parts_.syncers->ForEach(replicas.size(), kReplicasSyncedAtOnce, [&](size_t i) {
     const std::shared_ptr<ReplicaFiles>& replica = replicas[i];
     if (!health().ok()) return;
     if (ClaimForPass(*replica)) {
-      const MonoTime began = parts_.clock.Now();
       if (absl::Status status = SyncReplica(*replica); !status.ok()) return Fail(status);
       ++syncs_;
-      sync_time_ += parts_.clock.Now() - began;
       return;
     }
     {
@@ -373,6 +372,7 @@ void SegmentWriter::Sync(const SyncSchedule::Replicas& replicas) {
     }
     RequestPass();
   });
+  sync_time_ += parts_.clock.Now() - began;
 }
 
 bool SegmentWriter::ClaimForPass(ReplicaFiles& replica) {

@@ -118,6 +118,16 @@ TEST_F(NetworkDiskTest, ARoundSyncsItsSegmentsAtOnceAndSurvivesAPowerCut) {
     EXPECT_EQ(host.Image(group).value().end().last_index, end.last_index);
 }
 
+TEST_F(NetworkDiskTest, ASmallAppendOnAFastDiskSerializesOnlyTheNextFewRounds) {
+  files.ClearFaults();
+  files.AddFault({.kind = FileFault::Kind::kStall, .ops = {FileOp::kSync}, .path_suffix = ".log"});
+  ASSERT_TRUE(Append({groups[0]}, 10).ok());
+  ASSERT_TRUE(Append(groups, 20 * kLarge).ok());
+  EXPECT_EQ(most_at_once[FileOp::kSync], 1);
+  for (int i = 0; i < 22; ++i) ASSERT_TRUE(Append(groups, 20 * kLarge).ok());
+  EXPECT_EQ(most_at_once[FileOp::kSync], 3);
+}
+
 TEST_F(NetworkDiskTest, OnlyALeaderWithMemoryToSpareKeepsLargeAppendsInThePageCache) {
   Term term{1};
   for (const bool spare_memory : {false, true}) {
@@ -175,6 +185,7 @@ TEST_F(NewSegmentTest, AnOrderlyCloseWritesTheBatchesThatWait) {
 TEST_F(NetworkDiskTest, APassSyncsItsReplicasAtOnce) {
   ASSERT_TRUE(host.Close().ok());
   EXPECT_EQ(most_at_once[FileOp::kSync], 3);
+  EXPECT_LT(host.directory->segment_writer_stats().sync_time, 2 * kDelay) << "it counts once";
 }
 
 TEST_F(NetworkDiskTest, ReadersOfDifferentLogsOrOffsetsDoNotWaitForEachOther) {

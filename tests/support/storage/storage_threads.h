@@ -2,6 +2,7 @@
 #ifndef VARVE_TESTS_SUPPORT_STORAGE_STORAGE_THREADS_H_
 #define VARVE_TESTS_SUPPORT_STORAGE_STORAGE_THREADS_H_
 
+#include <array>
 #include <memory>
 
 #include "common/env/executor.h"
@@ -12,7 +13,12 @@ namespace varve::storage {
 class StorageThreads {
  public:
   StorageExecutors executors() {
-    return {journal_.get(), segments_.get(), sync_.get(), reader_.get()};
+    return {.journal = journal_.get(),
+            .segments = segments_.get(),
+            .sync = sync_.get(),
+            .reader = reader_.get(),
+            .cold_readers = {cold_readers_[0].get(), cold_readers_[1].get()},
+            .syncers = {syncers_[0].get(), syncers_[1].get()}};
   }
 
  private:
@@ -20,6 +26,10 @@ class StorageThreads {
   std::unique_ptr<Executor> segments_ = ThreadExecutor("segments");
   std::unique_ptr<Executor> sync_ = ThreadExecutor("sync");
   std::unique_ptr<Executor> reader_ = ThreadExecutor("reader");
+  std::array<std::unique_ptr<Executor>, 2> cold_readers_ = {ThreadExecutor("cold-reader0"),
+                                                            ThreadExecutor("cold-reader1")};
+  std::array<std::unique_ptr<Executor>, 2> syncers_ = {ThreadExecutor("syncer0"),
+                                                       ThreadExecutor("syncer1")};
 };
 
 }  // namespace varve::storage
