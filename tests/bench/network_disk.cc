@@ -11,6 +11,7 @@ namespace {
 
 void Delay() {
   static const char* const kText = std::getenv("NETWORK_DISK_MICROSECONDS");
+  // check-allow(sleep): the delay is what this library models
   if (kText != nullptr) usleep(static_cast<useconds_t>(std::strtoul(kText, nullptr, 10)));
 }
 

@@ -31,7 +31,11 @@ class LibrdkafkaLoad(Load):
         """Takes one record. The batch call of librdkafka 2.0 can skip records at a rebalance."""
         if (record := consumer.poll(0.5)) is None:
             return
-        if record.error():
+        if record.error() and record.error().code() == confluent_kafka.KafkaError.NOT_COORDINATOR:
+            # As with Kafka, librdkafka reports this if the coordinator moves just before it fetches its offsets.
+            # It reads on after the next rebalance, which the second member causes.
+            print(f"{self.name} was told: {record.error().str()}", flush=True)
+        elif record.error():
             self.findings.add(f"{self.name}: a consumer got an error", record.error())
         else:
             self.account.receive(record.value(), (record.partition(), record.offset()))

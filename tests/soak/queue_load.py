@@ -5,6 +5,7 @@ import itertools
 import pika
 from deployment import PASSWORD, PATIENCE, USER, operate
 from loads import Load
+# check-allow(vocabulary): pika names the module
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from varve_harness import wait_for
 
