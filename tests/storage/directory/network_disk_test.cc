@@ -183,7 +183,9 @@ TEST_F(NewSegmentTest, AnOrderlyCloseWritesTheBatchesThatWait) {
 }
 
 TEST_F(NetworkDiskTest, APassSyncsItsReplicasAtOnce) {
-  ASSERT_TRUE(host.Close().ok());
+  host.logs.clear();
+  host.directory->Close([](const absl::Status& status) { EXPECT_TRUE(status.ok()); });
+  host.scheduler.RunFor(kSecond);
   EXPECT_EQ(most_at_once[FileOp::kSync], 3);
   EXPECT_LT(host.directory->segment_writer_stats().sync_time, 2 * kDelay) << "it counts once";
 }
