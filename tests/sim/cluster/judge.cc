@@ -266,13 +266,16 @@ void Judge::CheckFullDisks() {
   const auto group = any.catalogue().FindGroup(place.topic, place.partition);
   const auto leader = group.ok() ? any.cluster_view().LeaderOf(*group) : std::nullopt;
   if (!leader) return;
-  std::vector<size_t> followers = Expected()[*group];
+  const std::vector<size_t> replicas = Expected()[*group];
+  std::vector<size_t> followers = replicas;
   std::erase(followers, leader->node.value() - 1);
   std::optional<MonoTime> full;
   size_t late = 0;
   MonoTime last = world_.acknowledged_at[place];
   const MonoTime end = world_.Now() + 10 * kSecond;
   while (world_.Now() < end && (!full || world_.Now() < *full + 3 * kSecond)) {
+    // The controller may move a replica off its full disk, and the new one completes a majority.
+    if (Expected()[*group] != replicas) break;
     bool all = true;
     for (const size_t i : followers) {
       SimFileSystem& disk = world_.cluster.node(i).disk();
