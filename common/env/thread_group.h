@@ -11,7 +11,7 @@
 namespace varve {
 
 // The destructor frees no executor before the running tasks of all have ended, so such a task may
-// still post to any of them. What it posts is dropped.
+// still post to any of them. An executor that has ended drops what it gets.
 class ThreadGroup {
  public:
   ThreadGroup() = default;

@@ -16,8 +16,8 @@ namespace {
 // segments with the most bytes, and more only if each saves the journal a quarter of a commit.
 constexpr size_t kSegmentsPerRound = 8;
 constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
-// A sync waits for all that the device has cached, so small appends need that to stay little. Where
-// a sync is slow anyway, so many more bytes add no more to it in proportion.
+// The journal's sync waits for all that the device has cached. So for kCarefulBytes after a small
+// append, large ones are synced in slices. The slices grow with the cost of a sync.
 constexpr size_t kBytesPerSlice = 256 * limits::kKiB;
 constexpr int64_t kCarefulBytes = 12 * limits::kMiB;
 

@@ -11,7 +11,7 @@ from varve_harness import Refused, wait_for
 
 
 def mostly_small(number):
-    """Every 200th record spans several TLS records, and is large enough to bypass the journal."""
+    """Every 200th record spans several TLS records, and counts as a large append."""
     return 100_000 if number % 200 == 7 else 100 + number % 7 * 100
 
 
