@@ -166,7 +166,7 @@ def gcc(run: Run) -> None:
 
 def clients(run: Run) -> None:
     """One test runs at a time, because Java needs both cores."""
-    if run.build("ci", PROGRAMS):
+    if run.build("ci", [*PROGRAMS, "object_store_probe", "object_store_test"]):
         run.ctest("ci", ["clients"], jobs=1)
 
 
