@@ -181,13 +181,18 @@ def test_bindings_and_dead_lettering_outlive_their_creator_and_cross_brokers_ove
         channel.exchange_bind("varve.topic.archive", "beas")
         channel.queue_declare("short", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "beas"})
     cluster.admin("user", "delete", "bea", "--yes")
+
+    def refusals():  # A starting broker may have dropped a connection in the middle of its handshake.
+        return sum(broker.log().count("peer port refused") for broker in cluster.brokers.values())
+
+    before = refusals()
     # One broker leads the queue, so the other two reach it through the peer port.
     for node in cluster.brokers:
         with cluster.amqp("admin", node) as admin:
             (channel := admin.channel()).confirm_delivery()
             publish(channel, "short", str(node))
     wait_for(lambda: sorted(cluster.admin("consume", "archive", "-e").split()) == ["1", "2", "3"], "the dead letters")
-    assert not any("peer port refused" in broker.log() for broker in cluster.brokers.values())
+    assert refusals() == before
 
 
 def test_peek_counts_against_the_byte_quota(cluster):
