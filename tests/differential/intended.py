@@ -1,8 +1,16 @@
 """The intended differences. Each text is a quotation from "Differences" in the reference's "Coming from" guide."""
-from comparison import Difference, Op
+from comparison import Difference, Mismatch, Op
 
 OWN_EPOCH_BUMP = [Op("create"), Op("init", transactional=True), Op("produce", producer="p"),
                   Op("init", resume=True, transactional=True)]
+
+
+def is_overridden(mismatch: Mismatch) -> bool:
+    """Whether a plain commit of the fetched partition followed one by a producer."""
+    by_producer = [bool(op["producer"]) for op in mismatch.ops
+                   if op.name == "commit" and (op["partition"] or 0) == (mismatch.op["partition"] or 0)]
+    return True in by_producer and not all(by_producer[by_producer.index(True):])
+
 
 INTENDED = {
     "kafka": {
@@ -27,6 +35,11 @@ INTENDED = {
             lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
             [Op("create"), Op("init", transactional=True), Op("produce", producer="p"), Op("delete"), Op("create"),
              Op("end", producer="p")], diverges=True),
+        "overridden_offset_is_stable": Difference(
+            "Consumers get it at once, whereas Kafka makes them wait until the transaction ends.",
+            lambda m: m.signature == ("fetch_offset", "error", 0, 88) and is_overridden(m),
+            [Op("create"), Op("init", transactional=True), Op("commit", producer="p"), Op("commit", offset=2),
+             Op("fetch_offset", stable=True)]),
         "state_after_own_epoch_bump": Difference(
             "DescribeTransactions then shows `CompleteAbort` instead of `Empty`",
             lambda m: m.kind == "transaction_state" and (m.varve, m.reference) == ("CompleteAbort", "Empty")
