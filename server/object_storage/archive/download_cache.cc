@@ -78,7 +78,10 @@ std::optional<uint64_t> DownloadCache::Prefetch(Download download) {
 }
 
 DownloadCache::Items::iterator DownloadCache::FindOrBegin(const Download& download) {
-  if (const auto at = Find(download.key, download.range.position); at != items_.end()) return at;
+  if (const auto at = Find(download.key, download.range.position); at != items_.end()) {
+    at->second.wanted_since_sweep = true;
+    return at;
+  }
   if (!MakeRoom(download.range.length + kCacheItemBytes, download.speculative)) return items_.end();
   const auto at = items_.try_emplace({download.key, download.range.position}).first;
   at->second.bytes = download.range.length;
@@ -131,6 +134,7 @@ void DownloadCache::OnDownloaded(const Download& download, absl::StatusOr<Object
     at->second.content = *content;
     at->second.used_at = parts_.clock.Now();
     at->second.in_order = order_.insert(order_.end(), at->first);
+    if (!sweep_.armed()) sweep_.Arm(kSweepInterval, [this] { DropUnwantedRanges(); });
   } else {
     Erase(at);
   }
@@ -151,6 +155,15 @@ void DownloadCache::Erase(Items::iterator item) {
   bytes_ -= item->second.bytes + kCacheItemBytes;
   parts_.metrics.cached_bytes.store(bytes_);
   items_.erase(item);
+}
+
+// Otherwise the cache would fill up with ranges of objects that retention has deleted.
+void DownloadCache::DropUnwantedRanges() {
+  for (auto name = order_.begin(); name != order_.end();) {
+    const auto item = items_.find(*name++);
+    if (!std::exchange(item->second.wanted_since_sweep, false)) Erase(item);
+  }
+  if (!order_.empty()) sweep_.Arm(kSweepInterval, [this] { DropUnwantedRanges(); });
 }
 
 void DownloadCache::MarkFinished(const std::string& key, uint64_t position) {

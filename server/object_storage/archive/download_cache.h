@@ -42,9 +42,11 @@ class DownloadCache {
   // A waiter gets an error after this time. Later ones for that download get it at once, and so do
   // all others if no download has ended meanwhile.
   static constexpr Nanos kPatience = 2 * kSecond;
+  // A range that nobody reads or prefetches for one such interval is dropped at its end.
+  static constexpr Nanos kSweepInterval = 60 * kSecond;
 
   explicit DownloadCache(const ArchiveParts& parts)
-      : parts_(parts), patience_(parts.home, parts.clock) {}
+      : parts_(parts), patience_(parts.home, parts.clock), sweep_(parts.home, parts.clock) {}
 
   // Answers with a range that holds the first byte asked for. `reply` may run within the call.
   void Get(Download download, Reply<DownloadedRef> reply);
@@ -64,6 +66,7 @@ class DownloadCache {
     std::vector<Reply<DownloadedRef>> waiters;
     MonoTime awaited_since;  // by the first of them
     bool overdue = false;
+    bool wanted_since_sweep = true;
     std::optional<MonoTime> used_at;  // none: finished
     std::list<Name>::iterator in_order;
   };
@@ -81,6 +84,7 @@ class DownloadCache {
   void OnMissing(const Download& download, const absl::Status& missing);
   void OnDownloaded(const Download& download, absl::StatusOr<ObjectPart> part);
   void Erase(Items::iterator item);
+  void DropUnwantedRanges();
   void GiveUpWaiting();
   [[nodiscard]] absl::Status Silence() const;
 
@@ -93,6 +97,7 @@ class DownloadCache {
   MonoTime last_arrival_;
   bool silent_ = false;
   ShardTimer patience_;
+  ShardTimer sweep_;
   Lifetime lifetime_;
 };
 

@@ -260,6 +260,28 @@ TEST_F(TieredTopicTest, ASequentialReaderDownloadsEachByteOnceInLargeRanges) {
   EXPECT_LT(live_->bucket().counts().gets, 40);
 }
 
+TEST_F(TieredTopicTest, TheCacheKeepsOnlyRangesThatAreStillRead) {
+  Start(1);
+  WriteAndSettle(100);
+  const auto& cached_bytes = live_->sim.node(0).broker().archive_metrics().cached_bytes;
+  EXPECT_EQ(live_->Values("t"), values_);
+  const size_t everything = cached_bytes.load();
+  const auto read_the_start = [this] {
+    for (int i = 0; i < 5; ++i) {
+      ASSERT_EQ(FetchOnce(Offset(0)).status, absl::OkStatus());
+      live_->RunFor(30 * kSecond);
+    }
+  };
+  read_the_start();
+  EXPECT_LT(cached_bytes.load(), everything);
+  const uint64_t downloaded = live_->bucket().counts().get_bytes;
+  read_the_start();
+  EXPECT_EQ(live_->bucket().counts().get_bytes, downloaded);
+  live_->RunFor(120 * kSecond);
+  EXPECT_EQ(cached_bytes.load(), 0U);
+  EXPECT_EQ(live_->Values("t"), values_);
+}
+
 TEST_F(TieredTopicTest, ACacheThatIsSmallerThanABlockStillServes) {
   Start(1, Tiered(), {.interval = 0, .cache_bytes = 1000});
   WriteAndSettle(30);
