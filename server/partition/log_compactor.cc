@@ -29,6 +29,14 @@ constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
 // A pass reads the whole log, so one that only erases waits longer the more is stored.
 constexpr Nanos kLeastErasureWait = 30 * kSecond;
 constexpr uint64_t kErasureBytesPerSecond = limits::kMiB;
+constexpr ptrdiff_t kFewestSegmentsToMerge = 3;
+
+// Counts the closed segments that no pass has covered.
+ptrdiff_t CountUncompactedSegments(const storage::PartitionLog& log) {
+  return std::ranges::count_if(log.Segments(), [&log](const storage::SegmentSpan& successor) {
+    return successor.first_index > log.compacted_through() + 1;
+  });
+}
 
 }  // namespace
 
@@ -248,7 +256,10 @@ void LogCompactor::ReviewCompaction() {
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
   const bool again = tombstones_wait_ && backlog.waiting == 0 && IsMostlyGarbage();
-  if (!asked && !again && !IsDue(backlog)) return ArmCompactionDeadline();
+  // A queue's leader closes a segment after each restart, which the others would never merge.
+  const bool fragmented = live_bytes_ && backlog.waiting < policy_.segment_bytes &&
+                          CountUncompactedSegments(replica_.log()) >= kFewestSegmentsToMerge;
+  if (!asked && !again && !fragmented && !IsDue(backlog)) return ArmCompactionDeadline();
   // Followers report their applied index once, and that message may have been lost.
   if (replica_.serving()) replica_.raft().Give(raft::HeartbeatNow{});
   StateKeeper& state = replica_.state();

@@ -248,6 +248,24 @@ TEST_F(QueueServiceTest, AFollowerWithLittleSpaceBlocksPublishersUntilItHasMoreO
   }
 }
 
+TEST_F(QueueServiceTest, RestartsOfOtherBrokersLeaveFewSegments) {
+  DeclareAndLocate("q");
+  SimQueueClient(cluster_, 0).Publish("", "q", "kept");
+  for (size_t restart = 0; restart < 10; ++restart) {
+    cluster_.node(1 + restart % 2).Crash();
+    cluster_.scheduler.RunFor(5 * kSecond);
+    cluster_.node(1 + restart % 2).Start();
+    ASSERT_TRUE(cluster_.AwaitReady());
+    cluster_.scheduler.RunFor(45 * kSecond);
+  }
+  for (uint64_t partition = 0; partition < 16; ++partition)
+    cluster_.OnReplica(0, GroupId(kFirstQueuesPartition.value() + partition),
+                       [](Partition* replica) { EXPECT_LE(replica->log().Segments().size(), 4U); });
+  SimQueueClient client(cluster_, 0);
+  client.Consume("q");
+  EXPECT_THAT(client.Received(1), ElementsAre("kept"));
+}
+
 TEST_F(QueueServiceTest, AnEmptyQueueDoesNotKeepASharedPrefetch) {
   SimQueueClient client(cluster_, 0);
   client.channel().SetPrefetch(PrefetchScope::kChannel, 1);
