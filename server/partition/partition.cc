@@ -63,7 +63,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       options_.group, *log_, context.directory, shard_, context.clock, context.clock_watch, view_,
       metrics, context.enlister,
       [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
-      [this] { OnStateChanged(); },
+      [this] { OnStateChanged(); }, [this](ConfirmDone done) { ConfirmLeading(std::move(done)); },
       context.client_limits ? context.client_limits : std::make_shared<ClientLimits>(), hold_});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
@@ -209,8 +209,10 @@ void Partition::Mark(const TransactionMarker& marker, AppendDone done) {
 }
 
 void Partition::DescribeProducer(int64_t producer, ProducerDone done) {
-  if (serving()) return appender_->DescribeProducer(producer, std::move(done));
-  PostReply(shard_, std::move(done), WhyNotServing());
+  ConfirmLeading([this, producer, done = std::move(done)](const absl::Status& leads) mutable {
+    if (!leads.ok()) return done(leads);
+    serving() ? appender_->DescribeProducer(producer, std::move(done)) : done(WhyNotServing());
+  });
 }
 
 void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {

@@ -49,6 +49,8 @@ struct AppenderParts {
   std::function<void(bool refused)> segment_decided;
   // More of the log is folded or saved, or its state has failed.
   std::function<void()> state_changed;
+  // Answers OK once a majority has confirmed that this replica still leads.
+  std::function<void(absl::AnyInvocable<void(absl::Status)>)> confirm_leading;
   std::shared_ptr<ClientLimits> client_limits;
   ProposalHold* hold = nullptr;  // null: proposals are never held
 };

@@ -73,8 +73,14 @@ Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waitin
     const auto original = proposed_.find(under_way->original);
     if (original == proposed_.end()) return Admission::kWait;  // leadership is about to end
     original->second.repeated.push_back(std::move(next->done));
+  } else if (const auto& why = std::get<absl::Status>(verdict); InfoOf(ReasonOf(why)).retryable) {
+    Reply(std::move(next->done), why);
   } else {
-    Reply(std::move(next->done), std::get<absl::Status>(verdict));
+    // A leader that was replaced, and does not know it yet, lacks the producer's latest batches.
+    parts_.confirm_leading([why, done = std::move(next->done)](const absl::Status& leads) mutable {
+      if (ReasonOf(leads) != Reason::OFFSET_NOT_AVAILABLE) return done(leads.ok() ? why : leads);
+      done(MakeErrorText(Reason::LEADER_UNKNOWN, MessageOf(leads)));  // The other is for readers.
+    });
   }
   return Admission::kAnswered;
 }

@@ -259,6 +259,33 @@ TEST_F(ClusterIdempotenceTest, TheNextLeaderKnowsWhatTheFormerAppended) {
   }
 }
 
+// The others may have elected a leader that has appended what this one misses.
+TEST_F(ClusterIdempotenceTest, ALeaderThatIsCutOffDoesNotCallABatchMissing) {
+  ASSERT_TRUE(Produce(7, 0, 2).status.ok());
+  const auto cut_off_leader = [this] {
+    cluster.network.Heal();
+    cluster.scheduler.RunFor(10 * kSecond);
+    const size_t leader = cluster.LeaderOf("t", 0).value();
+    cluster.Isolate(leader);
+    return leader;
+  };
+  for (const int64_t producer : {7, 8}) {
+    ProduceRequest request;
+    request.topic = "t";
+    request.items.push_back({PartitionId(0), FrameBuffer::Copy(BatchOf(producer, 4, 2))});
+    const auto reply = cluster.Ask(cut_off_leader(), &BrokerService::Produce, std::move(request));
+    const absl::Status status = reply.value().results[0].status;
+    EXPECT_TRUE(InfoOf(ReasonOf(status)).retryable) << status;
+    EXPECT_EQ(InfoOf(ReasonOf(status)).outcome, Outcome::NOT_APPLIED) << status;
+  }
+  EXPECT_FALSE(cluster
+                   .Ask(cut_off_leader(), &BrokerService::DescribeProducer,
+                        DescribeProducerRequest{"t", PartitionId(0), 7, {}})
+                   .ok());
+  cluster.network.Heal();
+  EXPECT_EQ(ReasonOf(Produce(7, 4, 2).status), Reason::OUT_OF_ORDER_SEQUENCE);
+}
+
 TEST_F(ClusterIdempotenceTest, AnInstalledReplicaKnowsProducersWhoseRecordsAreGone) {
   ASSERT_TRUE(Produce(7, 0, 1).status.ok());
   const size_t leader = *cluster.LeaderOf("t", 0);
