@@ -241,8 +241,10 @@ HttpLane HttpServerImpl::ChooseLane(const HttpExchange& exchange) {
     return TakeHttpPlace(page_requests_, std::max<size_t>(connections() / 4, 4))
                ? HttpLane::kPages
                : HttpLane::kPagesBusy;
-  const bool fits = exchange.transfer->input.size() <= kMaxHeadBytes ||
-                    options_.memory_used->load() <= options_.memory_bytes;
+  // A modest body may overdraw the share, so that a flood of large ones cannot stop it.
+  const size_t bytes = exchange.transfer->input.size(), share = options_.memory_bytes;
+  const size_t overdraft = bytes <= share / 16 ? share / 2 : 0;
+  const bool fits = bytes <= kMaxHeadBytes || options_.memory_used->load() <= share + overdraft;
   return fits && TakeHttpPlace(application_requests_,
                                std::min(kMaxApplicationRequests, connections() / 2))
              ? HttpLane::kApplication

@@ -215,6 +215,7 @@ class EchoApplication final : public HttpApplication {
 class HttpKeepAlive : public testing::Test {
  protected:
   static constexpr char kEcho[] = "GET /app/echo HTTP/1.1\r\n\r\n";
+  static constexpr size_t kShare = 1'000'000;
 
   // Returns the port. Two of its connections are kept alive.
   int Start(std::chrono::seconds idle_timeout = std::chrono::hours(1)) {
@@ -222,7 +223,9 @@ class HttpKeepAlive : public testing::Test {
                   {.host = "127.0.0.1",
                    .idle_timeout = idle_timeout,
                    .budget = std::make_shared<ConnectionBudget>(8),
-                   .application = &application_},
+                   .application = &application_,
+                   .memory_bytes = kShare,
+                   .memory_used = used_},
                   {{"/page", [](const HttpQuery&) { return HttpResponse{.body = "<page>"}; }}})
                   .value();
     return server_->port();
@@ -233,6 +236,7 @@ class HttpKeepAlive : public testing::Test {
   }
 
   EchoApplication application_;
+  std::shared_ptr<std::atomic<size_t>> used_ = std::make_shared<std::atomic<size_t>>(0);
   std::unique_ptr<HttpServer> server_;
 };
 
@@ -296,6 +300,19 @@ TEST_F(HttpKeepAlive, IdleConnectionsLeaveThePortToOthersAndEndWithTheServer) {
   EXPECT_THAT(Ask(a, kEcho), HasSubstr("<|>"));
   server_.reset();
   EXPECT_EQ(b.ReadAll(), "");
+}
+
+TEST_F(HttpKeepAlive, LargeBodiesThatFillTheShareDoNotStopAModestOne) {
+  const auto post = [this](size_t used, size_t bytes) {
+    server_.reset();
+    *used_ = used;
+    Client client(Start());
+    return Ask(client, StrCat("POST /app/echo HTTP/1.1\r\nContent-Length: ", bytes, "\r\n\r\n",
+                              std::string(bytes, 'x')));
+  };
+  EXPECT_THAT(post(kShare, kShare / 20), HasSubstr("<|x"));
+  EXPECT_THAT(post(kShare, kShare / 10), HasSubstr("<busy>"));
+  EXPECT_THAT(post(kShare / 2 * 3, kShare / 20), HasSubstr("<busy>"));
 }
 
 TEST_F(HttpKeepAlive, AnIdleConnectionTimesOut) {
