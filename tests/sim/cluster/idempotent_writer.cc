@@ -72,6 +72,7 @@ void IdempotentWriter::SendOne(const Place& place, const std::shared_ptr<Batch>&
   request.topic = place.topic;
   request.items.push_back({place.partition, FrameBuffer::Copy(batch->bytes)});
   batch->under_way = true;
+  batch->sent_as_first = streams_.at(place).batches.front() == batch;
   if (std::exchange(batch->sent, true)) ++repeated_;
   world_.Note("send", batch->number);
   world_.Call<server::ProduceReply>(
@@ -97,10 +98,11 @@ void IdempotentWriter::OnAnswer(const Place& place, size_t node,
     const bool gone = world_.topics.at(place.topic).state == KnownTopic::State::kGone;
     if (reason == Reason::UNKNOWN_TOPIC && gone) return Forget(place);
     // Whoever sends everything in order, and remembers five, gets none of these. That the first
-    // batches are missing is no wonder to those behind them.
-    const bool first = at->second.batches.front() == batch;
-    if ((reason == Reason::PRODUCER_STATE_LOST && first) || reason == Reason::PRODUCER_FENCED ||
-        reason == Reason::DUPLICATE_SEQUENCE || reason == Reason::INVALID_BATCH)
+    // batches are missing is no wonder to those behind them, and such a refusal may arrive after
+    // the acknowledgement of their retry.
+    if ((reason == Reason::PRODUCER_STATE_LOST && batch->sent_as_first) ||
+        reason == Reason::PRODUCER_FENCED || reason == Reason::DUPLICATE_SEQUENCE ||
+        reason == Reason::INVALID_BATCH)
       world_.oracle.Violate("batch ", batch->number, " of ", place.topic, "/", place.partition,
                             " got ", MessageOf(status));
     return;  // sent again by and by

@@ -37,7 +37,8 @@ class IdempotentWriter {
     bool under_way = false;
     std::optional<Offset> base;  // acknowledged
     bool sent = false;
-    absl::Status told;  // last
+    bool sent_as_first = false;  // All earlier batches were acknowledged before its last attempt.
+    absl::Status told;           // last
   };
   struct Stream {
     int32_t next_sequence = 0;
