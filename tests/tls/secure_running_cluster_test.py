@@ -51,6 +51,8 @@ def test_three_rolling_restarts(make_cluster):
     assert "TLS" in refused.stderr
     for broker in cluster:
         # A peer may give up a handshake with a broker that starts slowly. It then connects again.
-        assert not [line for line in broker.log().splitlines()
-                    if "peer port refused" in line and "the client closed the connection" not in line]
+        starting = False
+        for line in broker.log().splitlines():
+            starting = "varved starting" in line or (starting and "varved ready" not in line)
+            assert "peer port refused" not in line or (starting and "the client closed the connection" in line)
         assert "protocol=direct" in broker.log().rsplit("starting version", 1)[1]
