@@ -11,6 +11,13 @@
 #include <vector>
 
 namespace varve::posix {
+namespace {
+
+std::atomic<bool> caches_all_reads = false;
+
+}  // namespace
+
+void DirectIo::CacheAllReads(bool cache) { caches_all_reads.store(cache); }
 
 uint64_t DirectIo::Alignment() {
   static const auto kBytes = static_cast<uint64_t>(std::max(sysconf(_SC_PAGESIZE), 4096L));
@@ -69,7 +76,7 @@ void DirectIo::AllowReadAhead(bool allow) {
 
 bool DirectIo::ReadIfCold(uint64_t position, std::span<char> out) {
   const uint64_t block = Alignment();
-  if (out.size() <= block || !Supported()) return false;
+  if (caches_all_reads.load() || out.size() <= block || !Supported()) return false;
   const uint64_t end = position + out.size();
   // A reader may return to a part of its last read that it could not use.
   const bool first_reader = out.size() >= kSmallestRead && end + out.size() >= read_through_.load();

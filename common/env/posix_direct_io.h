@@ -27,12 +27,16 @@ class DirectIo {
   // them, so that a transfer is one piece for the device.
   static std::span<char> Buffer();
 
+  // Makes ReadIfCold refuse every read of this process. With memory to spare, a first reader should
+  // leave its bytes in the page cache for the next one.
+  static void CacheAllReads(bool cache);
+
   // A second descriptor, for the duration of one call. Not ok if the file is read-only, the file
   // system has no O_DIRECT, descriptors are short, or the path no longer names this file.
   [[nodiscard]] Descriptor Open();
   // Fills all of `out` if it is large, mostly absent from the page cache, and read for the first
-  // time. Most backlogs have one reader, and caching costs more CPU than the read. If it returns
-  // false, for an error too, the caller reads through the cache.
+  // time. Most backlogs have one reader, and a small cache would not keep the bytes for a second.
+  // If it returns false, for an error too, the caller reads through the cache.
   bool ReadIfCold(uint64_t position, std::span<char> out);
 
  private:

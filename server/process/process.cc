@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/posix_direct_io.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
@@ -141,6 +142,7 @@ void BrokerProcess::MakeExecutors() {
   timers_ = threads_.Add("timers");
   executors_.storage.watch = timers_;
   LogMemoryPlan(memory_);
+  posix::DirectIo::CacheAllReads(memory_.caches_large_appends);
   if (memory_.limit != 0) ReturnFreedPages(*threads_.Add("memory"), memory_.limit);
 }
 
