@@ -34,3 +34,21 @@ def test_a_mirror_changes_its_options_but_not_its_source(make_cluster):
     copy.varve("mirror", "alter", "old", "--exclude", "heartbeats", "--keep-topics")
     source.api.produce("heartbeats", ["left behind"])
     copy.varve("mirror", "delete", "old")
+
+
+def test_a_change_that_waits_for_a_slow_source_is_sent_once(make_cluster):
+    """A second copy would race with the first, and report a failure although the change was made."""
+    source, copy = make_cluster(), make_cluster(2)
+    for topic in ("orders", "payments"):
+        source.create_topic(topic)
+    copy.varve("mirror", "create", "old", "--from", source.bootstrap, "--topics", ".*", "--wait")
+    copy.varve("mirror", "promote", "old")
+    source[1].freeze()
+    sent = {}
+    changes = {"AlterMirror": ("alter", "old", "--exclude", "orders"), "DeleteMirror": ("delete", "old")}
+    for method, words in changes.items():
+        assert copy.cli.attempt("mirror", *words, "--timeout", "3s").returncode != 0
+        sent[method] = sum(broker.metric("varve_requests_total", method=f"varve.v1.MirrorService/{method}")
+                           for broker in copy)
+    source[1].thaw()
+    assert sent == {"AlterMirror": 1, "DeleteMirror": 1}

@@ -62,7 +62,8 @@ template <class Request>
 Status MirrorCommand::Change(const std::string& method, Request request,
                              std::string_view done) const {
   request.set_name(options_.name);
-  const auto reply = Call<v1::ChangeMirrorReply>(method, request);
+  // A repeatable call is sent again after a second, and a change may wait longer for the source.
+  const auto reply = Call<v1::ChangeMirrorReply>(method, request, /*repeatable=*/false);
   if (reply.ok()) Note(global_, StrCat(done, " mirror ", options_.name));
   return reply.status();
 }
@@ -242,7 +243,7 @@ CommandEnd MirrorCommand::Alter() {
   *request.mutable_spec() = Spec();
   request.mutable_fields()->Add(options_.changed.begin(), options_.changed.end());
   request.set_keep_topics(options_.keep_topics);
-  const auto reply = Call<v1::ChangeMirrorReply>("AlterMirror", request);
+  const auto reply = Call<v1::ChangeMirrorReply>("AlterMirror", request, /*repeatable=*/false);
   if (!reply.ok()) return reply.status();
   Note(global_, StrCat("altered mirror ", options_.name));
   if (options_.keep_topics)
