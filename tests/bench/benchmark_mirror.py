@@ -56,17 +56,26 @@ def record_count(bootstrap: str, topic: str) -> Iterator[Callable[[], int]]:
     """Yields a function that returns the sum of the topic's end offsets."""
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "benchmark", "log_level": 0})
 
-    def count() -> int:
-        ends = consumer.offsets_for_times([TopicPartition(topic, each, OFFSET_END) for each in range(PARTITIONS)], 60)
-        return sum(int(each.offset) for each in ends)
-
-    def answers() -> bool:
+    def ends() -> list[TopicPartition]:
+        """Is empty while a partition has no leader, or after its leader has moved."""
         with contextlib.suppress(KafkaException):
-            return topic in consumer.list_topics(timeout=10).topics and count() >= 0
+            asked = [TopicPartition(topic, each, OFFSET_END) for each in range(PARTITIONS)]
+            return list(consumer.offsets_for_times(asked, 60))
+        # A consumer without an assignment keeps asking the former leader until its metadata is read again.
+        with contextlib.suppress(KafkaException):
+            consumer.list_topics(timeout=10)
+        return []
+
+    def count() -> int:
+        return sum(int(each.offset) for each in wait_for(ends, f"the end offsets of {topic}", 120))
+
+    def exists() -> bool:
+        with contextlib.suppress(KafkaException):
+            return topic in consumer.list_topics(timeout=10).topics
         return False
 
     try:
-        wait_for(answers, f"the topic {topic}", 300, 0.05)
+        wait_for(exists, f"the topic {topic}", 300, 0.05)
         yield count
     finally:
         consumer.close()
