@@ -55,7 +55,8 @@ class Copy:
     def finish(self):
         self.produce()
         total = sum(map(len, self.written.values()))
-        wait_for(lambda: self.committed() == total, "the workers to commit everything", seconds=240)
+        wait_for(lambda: self.committed() == total, "the workers to commit everything", seconds=240,
+                 seen=lambda: f"{self.committed()} of {total}")
 
     def check(self):
         """Each key has all its records once, in order, in one partition."""
