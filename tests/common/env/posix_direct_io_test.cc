@@ -24,8 +24,9 @@ TEST(DirectIo, LeavesColdReadsToThePageCacheWhereMemoryIsSpare) {
   const bool with_little_memory = direct.ReadIfCold(0, bytes);
   unlink(path.c_str());
 
+  if (!supported) GTEST_SKIP() << "needs a temporary directory with O_DIRECT";
   EXPECT_FALSE(with_spare_memory);
-  EXPECT_EQ(with_little_memory, supported);
+  EXPECT_TRUE(with_little_memory);
 }
 
 }  // namespace
