@@ -45,7 +45,7 @@ struct MemoryPlan {
   size_t producers = 0;  // Lowers the default of producers.max_remembered.
   // How many threads read segments, and how many more sync them. Each may hold a buffer of 2 MiB.
   size_t disk_threads = 0;
-  // Whether there is memory to spare for keeping large appends in the page cache.
+  // Whether there is memory to spare for keeping large appends and reads in the page cache.
   bool caches_large_appends = false;
   // Whether gRPC connections are metered even without TLS and authentication, which costs a copy.
   bool meters_plain_grpc = false;
