@@ -1,5 +1,5 @@
 # The image of the broker and the command line; see docs/operations/containers.md. From the repository's root:
-#   docker build -f deploy/docker/Dockerfile -t varve:0.4.0 .
+#   docker build -f deploy/docker/Dockerfile -t varve:0.5.0 .
 # Add --build-context packages=build/packages to use the output of scripts/package instead of compiling.
 
 FROM debian:12-slim AS build

@@ -23,7 +23,9 @@ class Release(NamedTuple):
 
 
 RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
-            Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True)]
+            Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
+            Release("0.4.0", "408a9238", 10, True)]
+NEW_LEVEL = 10  # kMaxFeatureLevel of this tree
 PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
@@ -156,9 +158,11 @@ class Upgrade:
     def check_description(self, node, upgraded):
         """`varve cluster describe` tells the brokers in `upgraded` from the others."""
         version = run([self.new, "--version"]).split()[1]
-        wait_for(lambda: dict.fromkeys(upgraded, version) == {
-            broker["node"]: broker["version"] for broker in self.describe(node)["brokers"]
-            if broker["max_feature_level"] > self.release.feature_level}, "the version and level of each broker")
+        wait_for(lambda: dict.fromkeys(upgraded, (version, NEW_LEVEL)) == {
+            broker["node"]: (broker["version"], broker["max_feature_level"])
+            for broker in self.describe(node)["brokers"]
+            if broker["version"] == version or broker["max_feature_level"] > self.release.feature_level},
+            "the version and level of each broker")
 
     def check_features_are_off(self, node):
         assert self.describe(node)["feature_level"] == self.release.feature_level
@@ -174,7 +178,8 @@ class Upgrade:
         if self.release.feature_level < 9:
             done = self.cluster.command_line(node=node).attempt(*LEVEL_9_FEATURE)
             assert done.returncode != 0 and "feature level" in done.stderr, done.stderr
-        assert self.cluster.command_line(node=node).attempt(*LEVEL_10_FEATURE).returncode != 0
+        if self.release.feature_level < 10:
+            assert self.cluster.command_line(node=node).attempt(*LEVEL_10_FEATURE).returncode != 0
 
     def check_features_are_on(self):
         highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
@@ -228,7 +233,10 @@ def test_rolling_upgrade(make_cluster, release):
         upgrade.check_features_are_on()
         upgrade.check_description(1, {1, 2, 3})
         upgrade.kill_and_replace(3, upgrade.new)
-        upgrade.check_the_way_back_is_closed(2)
+        if release.feature_level < NEW_LEVEL:
+            upgrade.check_the_way_back_is_closed(2)
+        else:
+            upgrade.replace(2, upgrade.old)
         upgrade.check_clients()
 
 
