@@ -1,6 +1,6 @@
-"""Programs of the last release keep compiling, linking and running.
+"""Programs of earlier releases keep compiling, linking and running.
 
-released_symbols.txt lists the functions that the release exported on x86-64. Its headers and examples come from git.
+released_symbols.txt lists the functions that the releases exported on x86-64. Headers and examples come from git.
 """
 import pathlib
 import platform
@@ -10,7 +10,8 @@ import subprocess
 import pytest
 from varve_harness import SOURCE, program, run
 
-RELEASE = "0e427675"  # 0.2.0
+# The first release with a stable ABI, and the last release.
+RELEASES = {"0.2.0": "0e427675", "0.4.0": "408a9238"}
 STRICT = ["-Wall", "-Wextra", "-Werror"]
 IGNORES_A_STATUS = "#include <varve/producer.h>\nvoid F(varve::Producer& p) { p.Flush({}); p.SendSync({}); }\n"
 
@@ -24,14 +25,16 @@ def compiler(tree):
     return ["c++", "-std=c++20", "-I", tree / "client/include"]
 
 
-@pytest.fixture(scope="module")
-def old(work):
-    """The headers and the examples of the release."""
-    if attempt("git", "-C", SOURCE, "archive", "-o", work / "old.tar", RELEASE, "client/include",
+@pytest.fixture(scope="module", params=list(RELEASES))
+def old(request, work):
+    """The headers and the examples of a release."""
+    commit, tree = RELEASES[request.param], work / request.param
+    tree.mkdir()
+    if attempt("git", "-C", SOURCE, "archive", "-o", tree / "old.tar", commit, "client/include",
                "client/examples").returncode:
-        pytest.skip(f"needs commit {RELEASE}; run git fetch --unshallow")
-    run(["tar", "-xf", work / "old.tar", "-C", work])
-    return work
+        pytest.skip(f"needs commit {commit}; run git fetch --unshallow")
+    run(["tar", "-xf", tree / "old.tar", "-C", tree])
+    return tree
 
 
 def test_symbols():
