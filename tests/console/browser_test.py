@@ -118,6 +118,9 @@ def test_a_topic_is_created_altered_written_and_deleted():
     page.press("Save")
     page.rows("settings", lambda rows: ["retention.ms", "7200000", "2 h"] in [row[:3] for row in rows])
     page.picture("topic-settings")
+    page.open("topics")
+    page.rows("topics", lambda rows: {("notes", "2 h"), ("orders", "forever")} <= {(row[0], row[4]) for row in rows})
+    page.open("topics/notes/settings")
     page.press("Add partitions")
     page.press("Add")
     page.see("notes has 4 partitions now")
@@ -172,6 +175,35 @@ def test_the_newest_records_are_found_before_the_gap_of_a_restore():
             page.open("topics/restored")
             page.rows("records", lambda rows: len(rows) > 2 and [rows[0][4], rows[1][1]] == ["new", "149"])
             page.see("unknown")
+
+
+def test_tables_with_long_names_fit_the_window():
+    _, _, page = world()
+    name = "billing.invoices.europe_west.reconciliation.nightly_export.second_attempt.v2"
+    cluster = Cluster(1, {"shards": 1, "rack": "europe-west4-a"})
+    broker = cluster[1]
+    # No client of this test connects to the advertised address.
+    broker.settings["kafka.advertise"] = "varve-0.varve-headless.messaging.svc.cluster.test:9092"
+    broker.settings["amqp.address"] = broker.amqp
+    url = pika.URLParameters(f"amqp://{broker.amqp}")
+    url.client_properties = {"connection_name": name}
+    with cluster, pika.BlockingConnection(url) as connection:
+        cluster.varve("topic", "create", name, "--set", "retention.ms=7d", "--set", "retention.bytes=100GiB")
+        cluster.varve("produce", name, "--key", name, stdin=name * 3)
+        cluster.varve("consume", name, "--group", name, "--from", "start", "-e")
+        channel = connection.channel()
+        channel.queue_declare(name, auto_delete=True, arguments={"x-single-active-consumer": True})
+        channel.basic_consume(name, print, consumer_tag=name)
+        for route, table in (("", "brokers"), ("topics", "topics"), (f"topics/{name}", "records"),
+                             ("clients", "connections"), ("queues", "queues"), ("consumers", "consumers"),
+                             ("groups", "groups"), (f"groups/{name}", "partitions")):
+            page.open(route, f"http://{broker.http}")
+            page.rows(table)
+            page.picture(f"long-{table}")
+        page.press("Reset offsets")
+        page.press("Preview")
+        page.rows("preview")
+        page.open("")
 
 
 def test_values_are_readable_and_stay_text():

@@ -21,6 +21,10 @@ ROWS = """
 const rows = document.querySelectorAll(`table[aria-label="${arguments[0]}"] tbody tr`);
 return [...rows].map((row) => [...row.cells].map((cell) => cell.textContent.trim()));
 """
+CUT_OFF_TABLES = """
+const excess = ({ parentElement: box }) => box.scrollWidth - box.clientWidth;
+return [...document.querySelectorAll('table')].filter(excess).map((table) => `${table.ariaLabel}: ${excess(table)} px`);
+"""
 
 
 class Page:
@@ -32,7 +36,7 @@ class Page:
         options.binary_location = "/usr/bin/chromium"
         # Chromium's sandbox does not start as root or in most containers. No other name resolves.
         for flag in ("--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
-                     "--disable-background-networking", "--window-size=1440,1040",
+                     "--disable-background-networking", "--window-size=1280,1040",
                      f"--host-resolver-rules=MAP {FOREIGN_NAME} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
             options.add_argument(flag)
         options.accept_insecure_certs = True  # The tests make their own CA.
@@ -65,8 +69,11 @@ class Page:
         self.until(lambda: all(text in shown for shown in [self.text()] for text in texts), texts)
 
     def rows(self, table, condition=bool):
-        """The cells of a table, once `condition` accepts them."""
-        return self.until(lambda: condition(rows := self.script(ROWS, table)) and [rows], f"the table of {table}")[0]
+        """The cells of a table, once `condition` accepts them. Every table of the page must fit the window."""
+        cells = self.until(lambda: condition(rows := self.script(ROWS, table)) and [rows], f"the table of {table}")[0]
+        cut_off = self.script(CUT_OFF_TABLES)
+        assert not cut_off, f"tables are cut off: {cut_off}"
+        return cells
 
     def find(self, selector, label):
         """The first such element whose label begins so. An open dialog hides the others."""

@@ -9,7 +9,7 @@ export interface Column<Row> {
   cell: (row: Row) => ReactNode;
   /** Makes the column sortable. */
   sort?: (row: Row) => string | number;
-  kind?: 'number' | 'wide' | 'actions';
+  kind?: 'number' | 'address' | 'wide' | 'actions';
 }
 
 interface Props<Row> {

@@ -155,7 +155,7 @@ const ACL_COLUMNS: Column<Acl>[] = [
   { title: 'Resource', sort: (acl) => acl.resource, cell: (acl) => enumText(acl.resource) },
   { title: 'Name', sort: (acl) => acl.name, cell: (acl) => <span className="name">{names(acl)}</span> },
   { title: 'Virtual host', sort: hostOf, cell: (acl) => <span className="name">{hostOf(acl) === '*' ? <span className="muted">every one</span> : visible(hostOf(acl))}</span> },
-  { title: 'From', cell: (acl) => (acl.host === '*' || acl.host === '' ? <span className="muted">any address</span> : <code>{acl.host}</code>) },
+  { title: 'From', cell: (acl) => (acl.host === '*' || acl.host === '' ? <span className="muted">any address</span> : <code className="name">{acl.host}</code>) },
   { title: 'Actions', kind: 'actions', cell: (acl) => <DeleteAcl acl={acl} /> },
 ];
 

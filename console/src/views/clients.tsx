@@ -24,10 +24,10 @@ function Close({ row }: { row: ClientConnection }) {
 }
 
 const COLUMNS: Column<ClientConnection>[] = [
-  { title: 'Client', kind: 'wide', cell: (row) => <Clipped text={row.clientName} />, sort: (row) => row.clientName },
+  { title: 'Client', cell: (row) => <Clipped text={row.clientName} />, sort: (row) => row.clientName },
   { title: 'User', cell: (row) => <Clipped text={row.user} />, sort: (row) => row.user },
   { title: 'Listener', cell: (row) => <Badge>{row.listener}{row.tls && ' + TLS'}</Badge>, sort: (row) => row.listener },
-  { title: 'Address', cell: (row) => row.address, sort: (row) => row.address },
+  { title: 'Address', kind: 'address', cell: (row) => row.address, sort: (row) => row.address },
   numberColumn('Broker', (row) => row.node),
   { title: 'Virtual host', cell: (row) => <Clipped text={row.virtualHost} />, sort: (row) => row.virtualHost },
   numberColumn('Age', (row) => row.ageMs, duration),

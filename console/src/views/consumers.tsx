@@ -25,7 +25,7 @@ const COLUMNS: Column<QueueConsumer>[] = [
   { title: 'Consumer', cell: (row) => <><Consumer row={row} /> <Badges labels={traits(row)} /></>, sort: (row) => row.tag },
   { title: 'Client', cell: (row) => <div className="key"><Clipped text={row.clientName} /></div>, sort: (row) => row.clientName },
   { title: 'User', cell: (row) => <div className="key"><Clipped text={row.user} /></div>, sort: (row) => row.user },
-  { title: 'Address', cell: (row) => <Address row={row} />, sort: (row) => row.address },
+  { title: 'Address', kind: 'address', cell: (row) => <Address row={row} />, sort: (row) => row.address },
   numberColumn('Broker', (row) => row.node),
   numberColumn('Prefetch', (row) => row.prefetch || undefined),
   numberColumn('Holds', (row) => row.unacknowledged),

@@ -76,7 +76,7 @@ function Assignment({ topics }: { topics: TopicPartitions[] }) {
 
 const MEMBER_COLUMNS: Column<GroupMember>[] = [
   { title: 'Member', cell: (member) => <code className="name">{visible(member.member)}</code>, sort: (member) => member.member },
-  { title: 'Client', cell: (member) => visible([member.clientId, member.clientHost].filter(Boolean).join(' at ')) || '–' },
+  { title: 'Client', kind: 'address', cell: (member) => visible([member.clientId, member.clientHost].filter(Boolean).join(' at ')) || '–' },
   { title: 'Assigned partitions', cell: (member) => <Assignment topics={member.assigned} /> },
   { title: 'Joined', cell: (member) => time(member.joinedMs) },
   numberColumn('Last heartbeat', (member) => member.silentMs, (ms) => `${duration(ms)} ago`),

@@ -6,7 +6,7 @@ import { Polled, usePoll } from '../poll';
 import { href } from '../route';
 import { LiveChart } from '../ui/chart';
 import { Icon } from '../ui/icon';
-import { Badge, Card, Empty, Loaded, Notice, Page, Tone } from '../ui/layout';
+import { Badge, Card, Clipped, Empty, Loaded, Notice, Page, Tone } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { RebalanceCard } from './rebalance';
 
@@ -109,9 +109,9 @@ function BrokerTable({ health }: { health: Health }) {
   const columns: Column<Broker>[] = [
     { title: 'Node', cell: (broker) => <b>{broker.node}</b>, sort: (broker) => broker.node },
     { title: 'State', cell: state },
-    ...(cluster.brokers.some(({ rack }) => rack) ? [{ title: 'Rack', cell: (broker: Broker) => visible(broker.rack) || '–' }] : []),
-    { title: 'gRPC address', cell: (broker) => <code>{broker.address || '–'}</code> },
-    { title: 'Kafka address', cell: (broker) => <code>{broker.kafkaAddress || '–'}</code> },
+    ...(cluster.brokers.some(({ rack }) => rack) ? [{ title: 'Rack', cell: (broker: Broker) => <Clipped text={broker.rack} /> }] : []),
+    { title: 'gRPC address', kind: 'address', cell: (broker) => <code className="name">{broker.address || '–'}</code> },
+    { title: 'Kafka address', kind: 'address', cell: (broker) => <code className="name">{broker.kafkaAddress || '–'}</code> },
     { title: 'Version', cell: (broker) => told(broker)?.version ?? '–' },
     numberColumn('Leaders', (broker) => told(broker)?.leaders),
     numberColumn('Replicas', (broker) => told(broker)?.replicas),
@@ -131,9 +131,9 @@ function MirrorCard() {
   const copied = ({ state, copiedRecords, lagRecords }: Mirror) =>
     state === 'copying' || state === 'following' ? 100 - (100 * Number(lagRecords)) / (Number(copiedRecords) + Number(lagRecords) || 1) : undefined;
   const columns: Column<Mirror>[] = [
-    { title: 'Mirror', cell: (mirror) => <b>{name(mirror)}</b>, sort: name },
+    { title: 'Mirror', cell: (mirror) => <b className="name">{name(mirror)}</b>, sort: name },
     { title: 'State', cell: (mirror) => <Badge tone={tone(mirror)}>{mirror.state}</Badge> },
-    { title: 'Source', cell: (mirror) => <code>{visible(mirror.spec?.servers.join(', ') ?? '')}</code> },
+    { title: 'Source', cell: (mirror) => <code className="name">{visible(mirror.spec?.servers.join(', ') ?? '')}</code> },
     numberColumn('Topics', (mirror) => mirror.topicCount),
     numberColumn('Copied', copied, percent),
     numberColumn('Offsets behind', (mirror) => mirror.lagRecords),

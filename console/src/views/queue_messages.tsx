@@ -53,7 +53,7 @@ export function Peek({ host, queue }: { host: string; queue: string }) {
   const columns: Column<QueueDelivery>[] = [
     { title: 'Place', kind: 'number', cell: (row) => <button className="link" onClick={() => setOpened(row)}>{place(row)}</button> },
     { title: 'Enqueued', cell: (row) => preciseTime(row.enqueuedMs) },
-    ...(rows?.some(death) ? [{ title: 'Died', cell: death }] : []),
+    ...(rows?.some(death) ? [{ title: 'Died', cell: (row: QueueDelivery) => <span className="name">{death(row)}</span> }] : []),
     { title: 'Body', kind: 'wide', cell: (row) => (
       <div className="preview" onClick={() => setOpened(row)}><ValuePreview value={row.message?.body ?? ''} format={formatOf(row)} /></div>
     ) },

@@ -33,7 +33,7 @@ function effect({ formerOffset, offset, error }: OffsetResetResult) {
 }
 
 const COLUMNS: Column<OffsetResetResult>[] = [
-  { title: 'Topic', cell: (result) => result.topic },
+  { title: 'Topic', cell: (result) => <span className="name">{result.topic}</span> },
   numberColumn('Partition', (result) => result.partition),
   numberColumn('Now', (result) => (result.formerOffset === '-1' ? undefined : result.formerOffset)),
   numberColumn('Afterwards', (result) => (result.error ? undefined : result.offset)),

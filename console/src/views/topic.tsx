@@ -112,7 +112,7 @@ function Settings({ topic }: { topic: MeasuredTopic }) {
   );
   const columns: Column<TopicSetting>[] = [
     { title: 'Setting', cell: (setting) => <code>{setting.name}</code> },
-    { title: 'Value', cell: (setting) => <code>{setting.value}</code> },
+    { title: 'Value', cell: (setting) => <code className="name">{setting.value}</code> },
     { title: 'Meaning', cell: (setting) => <span className="muted">{meaning(setting)}</span> },
     { title: 'Source', cell: (setting) => (setting.isDefault ? <span className="muted">{setting.fromCluster ? 'cluster default' : 'default'}</span> : <Badge tone="good">set for this topic</Badge>) },
     { title: 'Actions', kind: 'actions', cell: (setting) => <EditSetting topic={topic} setting={setting} /> },

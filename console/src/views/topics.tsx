@@ -2,7 +2,7 @@
 import { useState } from 'react';
 import type { Topic } from 'wire';
 import { allPages, change, read } from '../api';
-import { MeasuredTopic, measureTopic } from '../cluster';
+import { getTopic, MeasuredTopic, measureTopic } from '../cluster';
 import { duration, plural, size, sum, time } from '../format';
 import { usePoll, useRowPoll } from '../poll';
 import { navigate } from '../route';
@@ -32,6 +32,12 @@ function retention(topic: Topic): string {
   return [policy.includes('compact') && 'compacted', ...limits].filter(Boolean).join(', ') || 'forever';
 }
 
+/** ListTopics leaves the settings out, so each row loads its own. */
+function Retention({ name }: { name: string }) {
+  const { data, error } = useRowPoll(() => getTopic(name));
+  return !data || error ? <Unknown error={error} /> : <>{retention(data)}</>;
+}
+
 function Contents({ name }: { name: string }) {
   const { data, error } = useRowPoll(() => measureTopic(name));
   if (!data || error) return <Unknown error={error} />;
@@ -57,7 +63,7 @@ const COLUMNS: Column<Topic>[] = [
   numberColumn('Partitions', (topic) => topic.partitionCount),
   numberColumn('Replicas', (topic) => topic.replicationFactor),
   { title: 'Contents', kind: 'number', cell: (topic) => <Contents name={topic.name} /> },
-  { title: 'Retention', cell: retention },
+  { title: 'Retention', cell: (topic) => <Retention name={topic.name} /> },
   { title: 'Created', cell: (topic) => time(topic.createdMs), sort: (topic) => Number(topic.createdMs) },
 ];
 
