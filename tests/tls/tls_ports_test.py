@@ -227,6 +227,24 @@ def test_a_large_first_request(client):
     assert code == Code.UNAUTHENTICATED
 
 
+def test_a_unary_call_needs_a_known_method_and_a_message(client):
+    channel = client.channel()
+    for method in WHO_AM_I + "s", WHO_AM_I[1:], "/":
+        assert outcome(channel, method, ADMIN)[0] == Code.UNIMPLEMENTED, method
+    empty = channel.stream_unary(WHO_AM_I).future(iter(()), metadata=[("authorization", ADMIN)], timeout=20)
+    assert empty.code() == Code.INVALID_ARGUMENT
+
+
+def test_a_cancelled_unary_call_stops_waiting(client):
+    client.admin.run("topic", "create", "quiet")
+    request = log.FetchRequest(partitions=[{"topic": "quiet"}], min_bytes=1, max_wait_ms=30_000).SerializeToString()
+    fetch = client.channel().unary_unary("/varve.v1.LogService/Fetch").future(
+        request, metadata=[("authorization", ADMIN)])
+    wait_for(lambda: client.broker.metric("varve_requests_in_flight") == 1, "the fetch to wait")
+    assert fetch.cancel()
+    wait_for(lambda: client.broker.metric("varve_requests_in_flight") == 0, "the fetch to end", seconds=15)
+
+
 def test_many_first_calls_wait_for_the_login(client):
     frank = client.create_user("frank")
     method = client.channel().unary_unary(WHO_AM_I)

@@ -89,7 +89,7 @@ struct DoorParts {
   Executor& timers;
   OpenStreams& streams;
   ClientShares& clients;
-  const CallLogins* logins = nullptr;          // null without TLS and authentication
+  CallLogins* logins = nullptr;                // null without TLS and authentication
   LocalCalls* local_calls = nullptr;           // every unary method is added to it
   const ExternalRewriter* external = nullptr;  // null on the main listener
   Forwarder* forwarder = nullptr;              // null: this broker answers every call itself

@@ -27,6 +27,11 @@ void LocalCalls::Call(std::string_view method, RequestContext context, Reach rea
                         });
 }
 
+const UnaryMethod* LocalCalls::Find(std::string_view method) const {
+  const auto found = methods_.find(method);
+  return found != methods_.end() ? found->second.method : nullptr;
+}
+
 bool LocalCalls::Enter(const std::shared_ptr<Cancellation>& call) {
   const std::lock_guard lock(mutex_);
   if (!closed_) open_.insert(call);

@@ -38,6 +38,8 @@ class LocalCalls {
   // `done` runs once, within the call or on any thread.
   void Call(std::string_view method, RequestContext context, Reach reach,
             const std::string& request, Done done);
+  // Returns null if no unary method has that name.
+  [[nodiscard]] const UnaryMethod* Find(std::string_view method) const;
   // Refuses new calls, cancels the others, and waits until they have been answered.
   void Close();
 

@@ -47,8 +47,7 @@ class RawService : public grpc::Service {
   using Stream = grpc::ServerBidiReactor<grpc::ByteBuffer, Reply>;
 
   struct Method {
-    std::string path;  // "/varve.v1.LogService/Produce"
-    bool unary = false;
+    std::string path;  // "/varve.v1.LogService/Subscribe"
     std::shared_ptr<grpc::internal::MethodHandler> handler;
   };
 
@@ -85,15 +84,24 @@ class RawService : public grpc::Service {
     return names;
   }
 
-  // Replaces the handler of each method by the one that `wrap` makes of it. gRPC runs the new one
-  // when a call's headers have arrived, and reads no message for it.
-  void Intercept(const std::function<grpc::internal::MethodHandler*(Method)>& wrap) {
+  // Replaces the handler of each stream by the one that `wrap` makes of it.
+  void InterceptStreams(const std::function<grpc::internal::MethodHandler*(Method)>& wrap) {
     for (const Entry& entry : entries_) {
-      entry.method->SetMethodType(grpc::internal::RpcMethod::BIDI_STREAMING);
-      entry.method->SetHandler(wrap(
-          {entry.path, entry.unary, std::shared_ptr<grpc::internal::MethodHandler>(entry.make())}));
+      if (entry.unary) continue;
+      entry.method->SetHandler(
+          wrap({entry.path, std::shared_ptr<grpc::internal::MethodHandler>(entry.make())}));
     }
   }
+  // Leaves the unary calls to the server's generic service, which must apply CheckNotFromPage.
+  void UnregisterUnaryMethods() {
+    for (size_t index = 0; index < entries_.size(); ++index) {
+      if (!entries_[index].unary) continue;
+      MarkMethodGeneric(static_cast<int>(index));
+      entries_[index].method = nullptr;
+    }
+  }
+
+  static grpc::Status CheckNotFromPage(const grpc::CallbackServerContext& call);
 
  private:
   using HandlerFactory = std::function<grpc::internal::MethodHandler*()>;
@@ -104,7 +112,6 @@ class RawService : public grpc::Service {
     grpc::internal::RpcServiceMethod* method = nullptr;  // the base class owns it
   };
 
-  static grpc::Status CheckNotFromPage(const grpc::CallbackServerContext& call);
   void Add(std::string_view method, bool unary, HandlerFactory make) {
     using grpc::internal::RpcMethod;
     Entry& entry = entries_.emplace_back(Entry{"/" + std::string(method), unary, std::move(make)});

@@ -49,16 +49,26 @@ UnaryCall* UnaryCall::Begin(const DoorParts& parts, const UnaryMethod& method,
                             grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
                             grpc::ByteBuffer* reply) {
   const auto self = std::make_shared<UnaryCall>(parts, method, call, reply);
-  self->self_ = self;
-  const absl::StatusOr<bool> forwards = MetadataFlag(*call, "varve-forward");
-  if (!forwards.ok()) {
-    self->Refuse(forwards.status());
-    return self.get();
-  }
-  if (*forwards) self->reach_ = Reach::kCluster;
   // The buffer belongs to this call, and gRPC would keep its bytes until the call is done.
-  self->Decode(const_cast<grpc::ByteBuffer*>(request));
+  self->Start(const_cast<grpc::ByteBuffer*>(request));
   return self.get();
+}
+
+UnaryCall* UnaryCall::BeginOnStream(const DoorParts& parts, const UnaryMethod& method,
+                                    grpc::CallbackServerContext* call, Stream& stream,
+                                    grpc::ByteBuffer* request, grpc::ByteBuffer* reply) {
+  const auto self = std::make_shared<UnaryCall>(parts, method, call, reply);
+  self->stream_ = &stream;
+  self->Start(request);
+  return self.get();
+}
+
+void UnaryCall::Start(grpc::ByteBuffer* request) {
+  self_ = shared_from_this();
+  const absl::StatusOr<bool> forwards = MetadataFlag(*call_, "varve-forward");
+  if (!forwards.ok()) return Refuse(forwards.status());
+  if (*forwards) reach_ = Reach::kCluster;
+  Decode(request);
 }
 
 UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method,
@@ -177,6 +187,7 @@ void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
   if (const size_t bytes = reply.ByteSizeLong(); bytes > limits::kUncountedCallBytes)
     if (const absl::Status held = HoldReply(bytes); !held.ok()) return Refuse(held);
   *reply_ = EncodeReply(reply);
+  if (stream_ != nullptr) return stream_->StartWriteAndFinish(reply_, {}, grpc::Status::OK);
   Finish(grpc::Status::OK);
 }
 
@@ -184,6 +195,7 @@ void UnaryCall::Refuse(const absl::Status& status) {
   if (local_done_) return EndLocal(status);
   grpc::Status refusal = ToGrpcStatus(status);
   if (parts_.external != nullptr) parts_.external->Rewrite(&refusal);
+  if (stream_ != nullptr) return stream_->Finish(std::move(refusal));
   Finish(std::move(refusal));
 }
 

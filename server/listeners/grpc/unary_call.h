@@ -29,10 +29,17 @@ struct UnaryMethod {
 class UnaryCall final : public grpc::ServerUnaryReactor,
                         public std::enable_shared_from_this<UnaryCall> {
  public:
+  using Stream = grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>;
+
   // `parts` and `method` must outlive the call.
   static UnaryCall* Begin(const DoorParts& parts, const UnaryMethod& method,
                           grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
                           grpc::ByteBuffer* reply);
+  // For a call that gRPC serves as a stream. The answer finishes `stream`, which must pass OnCancel
+  // and OnDone on to the result.
+  static UnaryCall* BeginOnStream(const DoorParts& parts, const UnaryMethod& method,
+                                  grpc::CallbackServerContext* call, Stream& stream,
+                                  grpc::ByteBuffer* request, grpc::ByteBuffer* reply);
   UnaryCall(const DoorParts& parts, const UnaryMethod& method, grpc::CallbackServerContext* call,
             grpc::ByteBuffer* reply);
   // A call from within the process, which ends by running `done`.
@@ -47,6 +54,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   void OnDone() override;
 
  private:
+  void Start(grpc::ByteBuffer* request);
   void Decode(grpc::ByteBuffer* request);
   void DecodeOnWorker(grpc::ByteBuffer* request);
   void Invoke(google::protobuf::Message& request);
@@ -69,6 +77,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   std::shared_ptr<UnaryCall> self_;
   std::mutex mutex_;                   // guards call_ against the timer
   grpc::CallbackServerContext* call_;  // null when the call is done
+  Stream* stream_ = nullptr;           // null unless gRPC serves the call as a stream
 };
 
 }  // namespace varve::server

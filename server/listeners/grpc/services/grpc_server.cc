@@ -26,15 +26,18 @@ namespace varve::server {
 
 namespace {
 
-// Takes the calls that no method takes.
-class UnknownMethods final : public grpc::CallbackGenericService {
+// Takes the calls of unknown methods, and the unary calls that must log in.
+class UnregisteredMethods final : public grpc::CallbackGenericService {
  public:
-  explicit UnknownMethods(const GrpcPort& port) : port_(port) {}
+  UnregisteredMethods(const DoorParts& parts, const GrpcPort& port) : parts_(parts), port_(port) {}
   grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override {
+    if (parts_.logins != nullptr)
+      if (auto* unary = BeginUnaryAfterLogin(parts_, *call)) return unary;
     return port_.Refuse(*call, {grpc::StatusCode::UNIMPLEMENTED, ""});
   }
 
  private:
+  const DoorParts& parts_;
   const GrpcPort& port_;
 };
 
@@ -81,7 +84,7 @@ class GrpcServerImpl final : public GrpcServer {
   StandardServices standard_;
   std::vector<std::unique_ptr<RawService>> optional_apis_;
   std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
-  UnknownMethods unknown_{port_};
+  UnregisteredMethods unregistered_{parts_, port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
   std::shared_ptr<StalledConnections> stalled_;
@@ -130,7 +133,7 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   if (options.backup != nullptr) Register(builder, NewBackupApi(parts_, *options.backup));
   if (options.mirrors != nullptr) Register(builder, NewMirrorApi(parts_, *options.mirrors));
   if (options.security != nullptr) Register(builder, NewSecurityApi(parts_, *options.security));
-  builder.RegisterCallbackGenericService(&unknown_);
+  builder.RegisterCallbackGenericService(&unregistered_);
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);

@@ -1,10 +1,12 @@
 #include "server/listeners/grpc/services/login_handler.h"
 
-#include <memory>
+#include <atomic>
+#include <string_view>
 #include <utility>
 
 #include "server/listeners/grpc/convert/status_codec.h"
 #include "server/listeners/grpc/services/standard_services.h"
+#include "server/listeners/grpc/unary_call.h"
 
 namespace varve::server {
 namespace {
@@ -12,39 +14,42 @@ namespace {
 using grpc::internal::MethodHandler;
 using HandlerParameter = MethodHandler::HandlerParameter;
 
-// gRPC reads the whole message of a unary call before it runs the handler, unless the method is
-// registered as a stream. This reads the message later, and then runs the unary handler.
-class LateUnaryRead {
+// Logs in, reads the request, and then runs a UnaryCall. It deletes itself.
+class UnaryAfterLogin final : public grpc::ServerGenericBidiReactor {
  public:
-  static void Begin(MethodHandler& handler, const HandlerParameter& call) {
-    auto* read = new LateUnaryRead(handler, call);
-    read->tag_.Set(
-        call.call->call(), [read](bool) { std::unique_ptr<LateUnaryRead>(read)->Run(); },
-        &read->operations_, /*can_inline=*/false);
-    read->operations_.RecvMessage(&read->message_);
-    read->operations_.set_core_cq_tag(&read->tag_);
-    read->operations_.FillOps(call.call);
+  UnaryAfterLogin(const DoorParts& parts, const UnaryMethod& method,
+                  grpc::CallbackServerContext& context)
+      : parts_(parts), method_(method), context_(context) {
+    parts_.logins->Begin(context_, LoginRule::kRequired, [this](const absl::Status& login) {
+      if (!login.ok()) return Finish(ToGrpcStatus(parts_.gate.DoubtLogin(login)));
+      StartRead(&request_);
+    });
+  }
+
+  // If no message came, the method gets an invalid buffer, as it would from gRPC.
+  void OnReadDone(bool /*ok*/) override {
+    if (const grpc::Status allowed = RawService::CheckNotFromPage(context_); !allowed.ok())
+      return Finish(allowed);
+    call_ = UnaryCall::BeginOnStream(parts_, method_, &context_, *this, &request_, &reply_);
+    if (begun_or_cancelled_.exchange(true)) call_->OnCancel();
+  }
+  void OnCancel() override {
+    if (begun_or_cancelled_.exchange(true)) call_->OnCancel();
+  }
+  void OnDone() override {
+    if (call_ != nullptr) call_->OnDone();
+    parts_.logins->End(context_);
+    delete this;
   }
 
  private:
-  LateUnaryRead(MethodHandler& handler, const HandlerParameter& call)
-      : handler_(handler), call_(call) {}
-
-  // If no message came, the method gets an invalid buffer, as it would from gRPC.
-  void Run() {
-    grpc::Status status;
-    void* handler_data = nullptr;
-    void* request = handler_.Deserialize(call_.call->call(), nullptr, &status, &handler_data);
-    static_cast<grpc::ByteBuffer*>(request)->Swap(&message_);
-    handler_.RunHandler(
-        {call_.call, call_.server_context, request, status, handler_data, call_.call_requester});
-  }
-
-  MethodHandler& handler_;
-  const HandlerParameter call_;
-  grpc::ByteBuffer message_;
-  grpc::internal::CallOpSet<grpc::internal::CallOpRecvMessage<grpc::ByteBuffer>> operations_;
-  grpc::internal::CallbackWithSuccessTag tag_;
+  const DoorParts& parts_;
+  const UnaryMethod& method_;
+  grpc::CallbackServerContext& context_;
+  grpc::ByteBuffer request_, reply_;
+  UnaryCall* call_ = nullptr;
+  // OnReadDone and OnCancel may run at the same time. The later one cancels the call.
+  std::atomic<bool> begun_or_cancelled_{false};
 };
 
 void RefuseCall(const HandlerParameter& call, const absl::Status& why) {
@@ -71,7 +76,6 @@ class LoginHandler final : public MethodHandler {
                                 });
     logins_.Begin(context, rule_, [this, call](const absl::Status& login) {
       if (!login.ok()) return RefuseCall(call, gate_.DoubtLogin(login));
-      if (method_.unary) return LateUnaryRead::Begin(*method_.handler, call);
       method_.handler->RunHandler(call);
     });
   }
@@ -86,9 +90,18 @@ class LoginHandler final : public MethodHandler {
 }  // namespace
 
 void RequireLogins(RawService& service, CallLogins& logins, const Gate& gate) {
-  service.Intercept([&logins, &gate](RawService::Method method) {
+  service.UnregisterUnaryMethods();
+  service.InterceptStreams([&logins, &gate](RawService::Method method) {
     return new LoginHandler(logins, gate, std::move(method));
   });
+}
+
+grpc::ServerGenericBidiReactor* BeginUnaryAfterLogin(const DoorParts& parts,
+                                                     grpc::GenericCallbackServerContext& call) {
+  const std::string_view path = call.method();
+  if (!path.starts_with('/')) return nullptr;
+  const UnaryMethod* method = parts.local_calls->Find(path.substr(1));
+  return method != nullptr ? new UnaryAfterLogin(parts, *method, call) : nullptr;
 }
 
 }  // namespace varve::server
