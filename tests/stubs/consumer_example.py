@@ -62,6 +62,10 @@ def consume_through_a_silent_cut(cluster, command):
     addresses = {"idle": nginx, "direct": direct.address, "before": before_nginx.address,
                  "behind": start_nginx(cluster, [behind_nginx.address])}
     printed = {group: follow(cluster, [*command, address, "orders", group]) for group, address in addresses.items()}
+    # nginx sends the first call to the first upstream, and its read timeout does not apply before the first reply.
+    hung = DarkRelay(cluster[1].grpc)
+    hung.dark = True
+    unanswered = follow(cluster, [*command, start_nginx(cluster, [hung.address, cluster[1].grpc]), "orders", "hung"])
 
     def await_all(text):
         for group, lines in printed.items():
@@ -77,6 +81,8 @@ def consume_through_a_silent_cut(cluster, command):
         wait_for(lambda group=group: "calling again" in "".join(printed[group]), f"{group} to call again", 120)
     cluster.api.produce("orders", ["second"])
     await_all("0 1 second")
+    wait_for(lambda: "0 1 second" in "".join(unanswered), "the consumer whose first call got no reply")
+    assert "calling again" in "".join(unanswered)
     assert "calling again" not in "".join(printed["idle"])
     for group in addresses:
         wait_for(lambda group=group: len(cluster.api.call("DescribeGroup", group=group).members) == 1, "one member")

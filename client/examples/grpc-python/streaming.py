@@ -1,5 +1,5 @@
 """Keeps a call of ConsumeGroup or Consume open: sends heartbeats, and calls again when a broker fails."""
-import queue, sys, time, grpc  # noqa: E401
+import queue, sys, threading, time, grpc  # noqa: E401
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -16,13 +16,17 @@ def replies(method: Any, first: Any, heartbeat: Any = None) -> Iterator[tuple[An
     while True:
         requests: queue.Queue[Any] = queue.Queue()
         call = method(with_heartbeats(first, heartbeat, requests), metadata=[("varve-heartbeats", "true")])
+        unanswered = threading.Timer(25, call.cancel)  # nginx notices a hung broker only after its first reply.
         try:
+            unanswered.start()
             for reply in call:
+                unanswered.cancel()
                 yield reply, requests.put
         except grpc.RpcError as error:
-            if error.code().name not in ("UNAVAILABLE", "INTERNAL", "ABORTED"):
+            if not call.cancelled() and error.code().name not in ("UNAVAILABLE", "INTERNAL", "ABORTED"):
                 raise
-            print("calling again:", error.details(), file=sys.stderr)
+            print("calling again:", "no reply in 25 s" if call.cancelled() else error.details(), file=sys.stderr)
         finally:
+            unanswered.cancel()
             call.cancel()  # The heartbeats must end when the caller leaves its loop.
         time.sleep(0.5)

@@ -26,10 +26,13 @@ func Stream[Q, R any](call method[Q, R], first, heartbeat *Q, handle func(reply 
 }
 
 func streamOnce[Q, R any](call method[Q, R], first, heartbeat *Q, handle func(*R, func(*Q))) error {
-	stream, err := call(metadata.AppendToOutgoingContext(context.Background(), "varve-heartbeats", "true"))
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	stream, err := call(metadata.AppendToOutgoingContext(ctx, "varve-heartbeats", "true"))
 	if err != nil {
 		return err
 	}
+	unanswered := time.AfterFunc(25*time.Second, cancel) // nginx notices a hung broker only after its first reply.
 	var sending sync.Mutex
 	send := func(request *Q) {
 		sending.Lock()
@@ -45,7 +48,10 @@ func streamOnce[Q, R any](call method[Q, R], first, heartbeat *Q, handle func(*R
 	}()
 	for {
 		reply, err := stream.Recv()
-		if err != nil {
+		unanswered.Stop()
+		if ctx.Err() != nil {
+			return status.Error(codes.Unavailable, "no reply in 25 s")
+		} else if err != nil {
 			return err
 		}
 		handle(reply, send)

@@ -10,8 +10,10 @@ public class Consume implements StreamObserver<ConsumeGroupReply> {
   static final Set<Status.Code> TRANSIENT = Set.of(Status.Code.UNAVAILABLE, Status.Code.INTERNAL, Status.Code.ABORTED);
   final BlockingQueue<ConsumeGroupRequest> reports = new LinkedBlockingQueue<>();
   volatile Status end;
+  volatile boolean answered;
 
   @Override public void onNext(ConsumeGroupReply reply) {
+    answered = true;
     if (reply.hasGap()) System.err.println(reply.getGap().getMessage());
     if (reply.hasWarning()) System.err.println(reply.getWarning().getMessage());
     for (var record : reply.getRecordsList()) {
@@ -29,7 +31,12 @@ public class Consume implements StreamObserver<ConsumeGroupReply> {
   Status run(Channel channel, ConsumeGroupOpen open) throws InterruptedException {
     var requests = GroupServiceGrpc.newStub(channel).consumeGroup(this);
     requests.onNext(ConsumeGroupRequest.newBuilder().setOpen(open).build());
+    long begun = System.nanoTime();
     do {
+      if (!answered && System.nanoTime() - begun > TimeUnit.SECONDS.toNanos(25)) {
+        requests.onError(new TimeoutException()); // nginx notices a hung broker only after its first reply.
+        return Status.UNAVAILABLE.withDescription("no reply in 25 s");
+      }
       var report = reports.poll(2, TimeUnit.SECONDS);
       requests.onNext(report != null ? report : ConsumeGroupRequest.getDefaultInstance());
     } while (end == null);
