@@ -10,11 +10,61 @@
 
 namespace varve {
 
-// In the order in which they are shown.
+// In the order in which they are shown, which is that of condition_table.inc. This header does not
+// include the table, so that rewording a sentence there rebuilds little.
 enum class ConditionCode : uint8_t {
-#define VARVE_CONDITION(name, ...) name,
-#include "common/base/condition_table.inc"
-#undef VARVE_CONDITION
+  kLeaderless,
+  kSuspect,
+  kFoldFailed,
+  kDiskFailed,
+  kDiskFull,
+  kBrokerUnreachable,
+  kDamaged,
+  kDamageFound,
+  kRecordsLost,
+  kUnderReplicated,
+  kCatchingUp,
+  kNotJoined,
+  kClockOff,
+  kDeletionPaused,
+  kFutureAppendTimes,
+  kDiskNearlyFull,
+  kDiskFilling,
+  kNotReady,
+  kDiskSlow,
+  kBelowDefaultReplication,
+  kKafkaUnreachable,
+  kQueueNotDrained,
+  kCertificateExpiring,
+  kCertificateNotReloaded,
+  kSharedRack,
+  kExternalListenerMissing,
+  kQueueFeedStopped,
+  kQueuePublishersBlocked,
+  kQueueUnacknowledgedLimit,
+  kQueueMessagesUnreadable,
+  kQueueLostRecords,
+  kQueueRedeliveryLoop,
+  kQueuesUnavailable,
+  kLinkRelayed,
+  kReplicasLost,
+  kTransactionHanging,
+  kClientLimitReached,
+  kBackupFailing,
+  kBackupLate,
+  kBackupDamaged,
+  kBackupUnverified,
+  kArchiveFailing,
+  kArchiveBehind,
+  kTwoReplicas,
+  kMirrorStopped,
+  kMirrorBehind,
+  kMirrorIncomplete,
+  kSingleReplica,
+  kRepairWaiting,
+  kInMaintenance,
+  kDeletionOverdue,
+  kDeadLettersBlocked,
 };
 
 enum class Severity : uint8_t {

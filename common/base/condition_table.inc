@@ -1,5 +1,5 @@
 // What can be wrong or stuck: the closed list (docs/reference/conditions.md, and a test that compares). A code is
-// never reused: scripts ask for it.
+// never reused: scripts ask for it. Each row needs its name in ConditionCode (condition.h), in the same order.
 //
 // VARVE_CONDITION(kName, "code", severity, "what it means", "what to do next")
 VARVE_CONDITION(kLeaderless, "leaderless", kCritical, "a partition has no leader", "Start the brokers that hold its replicas ('varve topic describe'); if a majority of them is lost for good, see docs/operations/disaster-recovery.md.")
