@@ -65,6 +65,8 @@ def test_a_move_as_in_the_guide_while_leaders_die(make_cluster):
         source.api.produce("orders", ["after"])
     source.start()
     copy.start()
+    # The following steps cannot check the source while a leadership returns to the restarted broker.
+    wait_for(lambda: len({source.api.leader("orders", each).node for each in range(3)}) == 3, "even leaders")
     transact(source, "orders", [True, False])
     commit(source, "orders", 7)
     assert "are equal" in copy.varve(*verify)
