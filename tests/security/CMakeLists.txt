@@ -5,5 +5,5 @@ endforeach()
 
 # A sanitizer's own memory would swamp the measurement.
 if(NOT VARVE_SANITIZE)
-  varve_pytest(security.login_memory_test login_memory_test.py LABELS process slow)
+  varve_pytest(security.login_memory_test login_memory_test.py)
 endif()
