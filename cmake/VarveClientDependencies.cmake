@@ -18,6 +18,18 @@ if(VARVE_GRPC)
   find_package(gRPC REQUIRED)
 endif()
 
+# Without NDEBUG, Abseil's headers call a function that conda-forge's build of Abseil lacks.
+include(CheckCXXSourceCompiles)
+block()
+  set(CMAKE_REQUIRED_LIBRARIES absl::synchronization)
+  set(CMAKE_REQUIRED_DEFINITIONS -UNDEBUG)
+  check_cxx_source_compiles("#include <absl/synchronization/mutex.h>\nint main() { absl::Mutex mutex; }"
+    VARVE_ABSEIL_HAS_ASSERTIONS)
+endblock()
+if(NOT VARVE_ABSEIL_HAS_ASSERTIONS)
+  add_compile_definitions(NDEBUG)
+endif()
+
 # Generated files can be compiled together only if their file-local names are known, and those change between
 # versions of protoc.
 if(Protobuf_VERSION VERSION_LESS 4)

@@ -20,10 +20,12 @@ function(varve_stamp_system_headers)
     endif()
   endforeach()
   string(SHA256 digest "${state}")
-  file(CONFIGURE OUTPUT ${VARVE_SYSTEM_STAMP} CONTENT "// ${digest}\n")
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/stamp/varve_system_headers.h CONTENT "// ${digest}\n")
 endfunction()
 
-set(VARVE_SYSTEM_STAMP ${PROJECT_BINARY_DIR}/generated/system_headers.h)
+# An absolute path would keep build directories from sharing objects.
+set(VARVE_SYSTEM_STAMP <varve_system_headers.h>)
+include_directories(${PROJECT_BINARY_DIR}/stamp)
 if(EXISTS /var/lib/dpkg/status)  # Then a build configures again by itself after a package has changed.
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS /var/lib/dpkg/status)
 endif()

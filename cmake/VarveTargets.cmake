@@ -3,7 +3,12 @@
 # A module is a list of folders. Most of a file's compile time goes into the headers that its neighbours
 # include too, so VARVE_UNITY compiles the files of a folder together.
 
-set(VARVE_UNITY_FILES 12)  # the most files in one translation unit
+# The most files in one translation unit. Large units shorten a whole build, but they make an edit dearer, and need
+# too much memory with sanitizers or full optimisation.
+set(VARVE_UNITY_FILES 12)
+if(CMAKE_BUILD_TYPE STREQUAL "Quick")
+  set(VARVE_UNITY_FILES 64)
+endif()
 set(VARVE_PCH <algorithm> <atomic> <chrono> <cstdint> <deque> <functional> <map> <memory> <mutex> <optional> <set>
   <span> <string> <string_view> <utility> <variant> <vector> <absl/functional/any_invocable.h>
   <absl/status/status.h> <absl/status/statusor.h> <absl/strings/str_cat.h>)
@@ -17,7 +22,7 @@ list(PREPEND VARVE_PCH ${VARVE_SYSTEM_STAMP})
 # Development builds do not optimise code that the tests spend little time in. The quickstart's build optimises only
 # the code that the records of its demo pass through, so a module that the demo hardly uses names VARVE_QUICK_COLD.
 set(VARVE_COLD_OPTIONS $<$<CONFIG:Dev,Quick>:-O0>)
-if(CMAKE_BUILD_TYPE STREQUAL "Quick")
+if(CMAKE_BUILD_TYPE STREQUAL "Quick" AND NOT VARVE_TESTS)
   set(VARVE_QUICK_COLD COLD)
 endif()
 if(VARVE_FUZZ)
@@ -58,11 +63,11 @@ varve_pch(varve_data_path_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} OPT
 varve_pch(varve_cold_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH}
   OPTIONS ${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
 
-# Most of the broker's code includes these headers, and clang spends about four seconds on them in every unit.
+# Code that works with partitions includes these headers, and clang spends about four seconds on them in every unit.
+# An edit of one rebuilds every BROKER module, so a header belongs here only if nearly all of them include it.
 set(VARVE_BROKER_PCH ${VARVE_PCH} ${VARVE_GRPC_PCH})
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT VARVE_CLIENT_ONLY)
-  foreach(header api/broker_service api/gate api/group_service api/peer_service api/queue_service api/security_service
-      api/transaction_service cluster/catalogue cluster/cluster_view partition/partition partition/partition_host)
+  foreach(header api/broker_service api/peer_service cluster/cluster_view partition/partition partition/partition_host)
     list(APPEND VARVE_BROKER_PCH ${PROJECT_SOURCE_DIR}/server/${header}.h)
   endforeach()
   varve_pch(varve_broker_pch library BROKER HEADERS ${VARVE_BROKER_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
@@ -81,8 +86,34 @@ function(varve_sources_in out)
   set(${out} ${found} PARENT_SCOPE)
 endfunction()
 
+# varve_join_generated(SOURCES_VARIABLE UNIT [file-local name ...])
+# Compiles the generated .cc files of a list as the one file UNIT, which joins the list. The given names get a suffix
+# in each file. CMake's own unity files would hold the build directory's path, and then no other build could share them.
+function(varve_join_generated variable unit)
+  set(sources ${${variable}})
+  list(FILTER sources INCLUDE REGEX "\\.cc$")
+  cmake_path(GET unit PARENT_PATH folder)
+  set(text)
+  if(ARGN)  # This header has members with the same names.
+    set(text "#include <google/protobuf/generated_message_reflection.h>\n")
+  endif()
+  foreach(source IN LISTS sources)
+    file(RELATIVE_PATH path ${folder} ${source})
+    string(MAKE_C_IDENTIFIER ${path} suffix)
+    foreach(name IN LISTS ARGN)
+      string(APPEND text "#undef ${name}\n#define ${name} ${name}_${suffix}\n")
+    endforeach()
+    string(APPEND text "#include \"${path}\"\n")
+  endforeach()
+  file(CONFIGURE OUTPUT ${unit} CONTENT "${text}")
+  set_source_files_properties(${sources} PROPERTIES HEADER_FILE_ONLY ON)
+  set_source_files_properties(${unit} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON OBJECT_DEPENDS "${sources}")
+  set(${variable} ${${variable}} ${unit} PARENT_SCOPE)
+endfunction()
+
 # Divides each folder's files evenly into translation units. Files in `alone` are left out, because they use
-# file-local names that their neighbours use too.
+# file-local names that their neighbours use too. Further arguments are regular expressions: where units are large, the
+# folders that match the same expression count as one.
 function(varve_group_sources target sources alone)
   set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
   if(alone)
@@ -91,6 +122,11 @@ function(varve_group_sources target sources alone)
   set(groups)
   foreach(source ${sources})
     cmake_path(GET source PARENT_PATH folder)
+    foreach(expression IN LISTS ARGN)
+      if(CMAKE_BUILD_TYPE STREQUAL "Quick" AND folder MATCHES "^(${expression})$")
+        set(folder ${expression})
+      endif()
+    endforeach()
     string(MAKE_C_IDENTIFIER "in_${folder}" group)
     list(APPEND groups ${group})
     list(APPEND ${group} ${source})
@@ -110,14 +146,14 @@ endfunction()
 
 # varve_library(NAME [FOLDERS folder ...] [SOURCES a.cc ...] [EXCEPT a.cc ...] [ALONE a.cc ...]
 #               [DEPS target ...] [PRIVATE_DEPS target ...] [HOT | COLD | DATA_PATH] [ADMIN regex ...] [BROKER]
-#               [OBJECT])
+#               [OBJECT] [TOGETHER regex ...])
 # Include paths start at the repository root. Development builds always optimise a HOT module and never a COLD
-# one; they optimise the others unless VARVE_EDIT_LOOP is on. DATA_PATH is COLD, except that the quickstart's build
+# one; they optimise the others unless VARVE_EDIT_LOOP is on. DATA_PATH is COLD, except that the build type Quick
 # optimises it. Files whose path matches an ADMIN expression handle no records, and are COLD in any module. A BROKER
-# module gets the precompiled header that has the broker's interfaces.
+# module gets the precompiled header that has the partition's interfaces. varve_group_sources explains TOGETHER.
 function(varve_library name)
-  cmake_parse_arguments(A "HOT;COLD;DATA_PATH;BROKER;OBJECT" "" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS;ADMIN"
-    ${ARGN})
+  cmake_parse_arguments(A "HOT;COLD;DATA_PATH;BROKER;OBJECT" ""
+    "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS;ADMIN;TOGETHER" ${ARGN})
   varve_sources_in(sources ${A_FOLDERS})
   list(FILTER sources EXCLUDE REGEX "_test\\.cc$")
   if(A_EXCEPT)
@@ -134,7 +170,11 @@ function(varve_library name)
     set(admin_sources ${sources})
     list(FILTER admin_sources INCLUDE REGEX "${admin_paths}")
     list(FILTER sources EXCLUDE REGEX "${admin_paths}")
-    varve_library(${name}_admin COLD BROKER SOURCES ${admin_sources} DEPS ${name} PRIVATE_DEPS ${A_PRIVATE_DEPS})
+    if(A_BROKER)
+      set(broker BROKER)
+    endif()
+    varve_library(${name}_admin COLD ${broker} SOURCES ${admin_sources} TOGETHER ${A_TOGETHER} DEPS ${name}
+      PRIVATE_DEPS ${A_PRIVATE_DEPS})
     set_target_properties(${name}_admin PROPERTIES LINK_INTERFACE_MULTIPLICITY 3)
     list(APPEND A_PRIVATE_DEPS ${name}_admin)
   endif()
@@ -163,7 +203,7 @@ function(varve_library name)
   if(NOT A_OBJECT)  # object libraries hide their symbols, which the precompiled headers do not
     target_precompile_headers(${name} REUSE_FROM ${pch})
   endif()
-  varve_group_sources(${name} "${sources}" "${A_ALONE}")
+  varve_group_sources(${name} "${sources}" "${A_ALONE}" ${A_TOGETHER})
 endfunction()
 
 # varve_cold_target(NAME)

@@ -38,6 +38,11 @@ endfunction()
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/tmp ${CMAKE_BINARY_DIR}/reports)
 
 add_custom_target(varve_unit_tests)
+# Everything that process tests run or install. scripts/test starts them while the other programs still compile.
+add_custom_target(varve_process_programs)
+if(TARGET varve_testing)
+  add_dependencies(varve_process_programs varve_testing varve_example_test_cluster)
+endif()
 
 # Under ThreadSanitizer, the programs that the stage tsan runs link this object and export its functions.
 if(VARVE_SANITIZE MATCHES thread)
@@ -77,6 +82,8 @@ function(varve_test_program name sources)
   endif()
   if(A_LABELS STREQUAL "unit")
     add_dependencies(varve_unit_tests ${name})
+  elseif("process" IN_LIST A_LABELS)
+    add_dependencies(varve_process_programs ${name})
   endif()
 endfunction()
 
@@ -179,6 +186,7 @@ function(varve_pytest name file)
     string(MAKE_C_IDENTIFIER ${variable} variable)
     string(TOUPPER ${variable} variable)
     list(APPEND variables ${variable}=$<TARGET_FILE:${target}>)
+    add_dependencies(varve_process_programs ${target})
   endforeach()
   set(pytest -m pytest)
   if(P_REQUIREMENTS)

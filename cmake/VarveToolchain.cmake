@@ -10,29 +10,22 @@ option(VARVE_WERROR "Warnings are errors" OFF)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Dev CACHE STRING "" FORCE)
 endif()
-# Dev: fast to compile, assertions on. Release and Quick keep VARVE_CHECK (it is not assert()).
+# Dev: fast to compile, assertions on. Quick is the same without debug information, and serves both the quickstart and
+# the tests, so that they share objects. Release keeps VARVE_CHECK (it is not assert()).
 set(CMAKE_CXX_FLAGS_DEV "-O1 -g1")
 if(VARVE_UNOPTIMISED)
   set(CMAKE_CXX_FLAGS_DEV "-O0 -g1")
 endif()
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -DNDEBUG")
-set(CMAKE_CXX_FLAGS_QUICK "-O1 -DNDEBUG")
+set(CMAKE_CXX_FLAGS_QUICK "-O1")
 
 add_compile_options(-pthread -Wall -Wextra -Wshadow=local -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
-  -Wno-missing-field-initializers)
+  -Wundef -Wno-missing-field-initializers)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options(-Wno-maybe-uninitialized)  # false alarms on StatusOr and variant at -O1
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-Wno-unknown-warning-option)
-endif()
-if(VARVE_WERROR)
-  add_compile_options(-Werror -Wno-error=invalid-pch)  # a target with other flags just compiles slower
-else()
-  add_compile_options($<$<CONFIG:Quick>:-w>)  # The analyses behind the warnings take time, and the tests run them.
-endif()
-if(VARVE_PLANTED_DEFECTS)
-  add_compile_definitions(VARVE_PLANTED_DEFECTS)
 endif()
 if(VARVE_SANITIZE)
   add_compile_options(-fsanitize=${VARVE_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
@@ -51,18 +44,24 @@ if(VARVE_SANITIZE)
   endif()
 endif()
 
+set(needs_werror_flag ${VARVE_WERROR})
 find_program(VARVE_CCACHE ccache)
 if(VARVE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
-  # Precompiled headers need the sloppiness settings; the base directory lets checkouts share hits.
-  # The depend mode saves a run of the preprocessor for every miss.
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_DEPEND=1
-    CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${VARVE_CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_CURRENT_LIST_DIR}/compiler-launcher ${CMAKE_SOURCE_DIR})
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_compile_options(-fpch-preprocess)
-  else()  # or a cached header is refused once a package upgrade has touched what it includes
+  else()
+    # Without this, a cached header is refused once a package upgrade has touched what it includes.
     add_compile_options("SHELL:-Xclang -fno-pch-timestamp")
+    if(VARVE_WERROR)
+      list(APPEND CMAKE_CXX_COMPILER_LAUNCHER --fail-on-warnings)
+      set(needs_werror_flag OFF)
+    endif()
   endif()
+  list(APPEND CMAKE_CXX_COMPILER_LAUNCHER ${VARVE_CCACHE})
+endif()
+if(needs_werror_flag)
+  add_compile_options(-Werror -Wno-error=invalid-pch)  # a target with other flags just compiles slower
 endif()
 find_program(VARVE_MOLD mold)
 if(VARVE_MOLD)

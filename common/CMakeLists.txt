@@ -1,6 +1,10 @@
+# The switch is a header and not a flag, so a file that does not include it compiles to the same object either way.
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/planted_defects_switch.h
+  CONTENT "#cmakedefine01 VARVE_PLANTED_DEFECTS\n")
+
 # Basic types, the injected interfaces, the record batch and log entries. Depends on no other module.
 varve_library(varve_common HOT
-  FOLDERS base env record log
+  FOLDERS base env record log TOGETHER "base|env|record"
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::function_ref absl::flat_hash_map Threads::Threads
   PRIVATE_DEPS ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
 

@@ -1,6 +1,7 @@
 # Generated code goes to build/generated. varve_proto_state: messages on disk, no gRPC.
 # varve_proto_v1: the public API, full messages, for the broker and tools. The client library generates its own
-# lite copy. varve_proto_internal: what brokers say to each other.
+# lite copy. varve_proto_internal: what brokers say to each other. The product calls gRPC without generated stubs,
+# so only tests link varve_proto_stubs.
 set(VARVE_GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${VARVE_GENERATED})
 # For this directory alone.
@@ -12,57 +13,43 @@ foreach(package state internal)
 endforeach()
 file(GLOB v1_protos CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} varve/v1/*.proto)
 
-# varve_generate(OUT sources GRPC on|off PROTOS a.proto ...)
-function(varve_generate)
-  cmake_parse_arguments(A "" "OUT;GRPC" "PROTOS" ${ARGN})
+# varve_proto_library(NAME [STUBS] PROTOS a.proto ... DEPS target ...)
+# A library of the files' messages or, with STUBS, of their gRPC stubs.
+function(varve_proto_library name)
+  cmake_parse_arguments(A "STUBS" "" "PROTOS;DEPS" ${ARGN})
+  set(ending pb)
+  set(arguments --cpp_out=${VARVE_GENERATED})
+  if(A_STUBS)
+    set(ending grpc.pb)
+    set(arguments --grpc_out=${VARVE_GENERATED} --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>)
+  endif()
   set(sources)
   foreach(file ${A_PROTOS})
-    string(REGEX REPLACE "\\.proto$" "" base ${file})
-    set(outputs ${VARVE_GENERATED}/${base}.pb.cc ${VARVE_GENERATED}/${base}.pb.h)
-    set(arguments --cpp_out=${VARVE_GENERATED})
-    if(A_GRPC)
-      list(APPEND outputs ${VARVE_GENERATED}/${base}.grpc.pb.cc ${VARVE_GENERATED}/${base}.grpc.pb.h)
-      list(APPEND arguments --grpc_out=${VARVE_GENERATED}
-        --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>)
-    endif()
-    add_custom_command(OUTPUT ${outputs}
+    string(REGEX REPLACE "proto$" ${ending} base ${VARVE_GENERATED}/${file})
+    add_custom_command(OUTPUT ${base}.cc ${base}.h
       COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} ${arguments} ${file}
       DEPENDS ${file} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR} COMMENT "protoc ${file}" VERBATIM)
-    list(APPEND sources ${outputs})
+    list(APPEND sources ${base}.cc ${base}.h)
   endforeach()
-  set(${A_OUT} ${sources} PARENT_SCOPE)
-endfunction()
-
-# Most of what a generated file costs is headers. Two names that all of them use are made to differ.
-function(varve_compile_at_once target)
-  target_precompile_headers(${target} REUSE_FROM varve_cold_pch)
-  if(NOT VARVE_PROTO_UNITY)
-    return()
+  # Without a target of its own, the command would wait for the libraries that its consumer links.
+  add_custom_target(${name}_sources DEPENDS ${sources})
+  if(VARVE_PROTO_UNITY)  # Most of what a generated file costs is headers.
+    varve_join_generated(sources ${VARVE_GENERATED}/${name}.cc schemas file_default_instances)
   endif()
-  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_UNIQUE_ID VARVE_FILE
-    UNITY_BUILD_CODE_BEFORE_INCLUDE "#include <google/protobuf/generated_message_reflection.h>
-#define VARVE_JOIN_(a, b) a##b
-#define VARVE_JOIN(a, b) VARVE_JOIN_(a, b)
-#define schemas VARVE_JOIN(schemas_, VARVE_FILE)
-#define file_default_instances VARVE_JOIN(instances_, VARVE_FILE)")
+  add_library(${name} STATIC EXCLUDE_FROM_ALL ${sources})
+  add_dependencies(${name} ${name}_sources)
+  target_include_directories(${name} SYSTEM PUBLIC ${VARVE_GENERATED})
+  target_link_libraries(${name} PUBLIC protobuf::libprotobuf ${A_DEPS})
+  target_precompile_headers(${name} REUSE_FROM varve_cold_pch)
 endfunction()
 
-varve_generate(OUT state_sources GRPC OFF PROTOS ${state_protos})
-add_library(varve_proto_state STATIC ${state_sources})
-target_include_directories(varve_proto_state SYSTEM PUBLIC ${VARVE_GENERATED})
-target_link_libraries(varve_proto_state PUBLIC protobuf::libprotobuf)
-varve_compile_at_once(varve_proto_state)
-
+varve_proto_library(varve_proto_state PROTOS ${state_protos})
 if(VARVE_GRPC)
-  varve_generate(OUT v1_sources GRPC ON PROTOS ${v1_protos})
-  add_library(varve_proto_v1 STATIC ${v1_sources})
-  varve_compile_at_once(varve_proto_v1)
-  target_include_directories(varve_proto_v1 SYSTEM PUBLIC ${VARVE_GENERATED})
-  target_link_libraries(varve_proto_v1 PUBLIC protobuf::libprotobuf gRPC::grpc++)
-
-  varve_generate(OUT internal_sources GRPC ON PROTOS ${internal_protos})
-  add_library(varve_proto_internal STATIC ${internal_sources})
-  target_include_directories(varve_proto_internal SYSTEM PUBLIC ${VARVE_GENERATED})
-  target_link_libraries(varve_proto_internal PUBLIC protobuf::libprotobuf gRPC::grpc++)
-  varve_compile_at_once(varve_proto_internal)
+  varve_proto_library(varve_proto_v1 PROTOS ${v1_protos} DEPS gRPC::grpc++)
+  varve_proto_library(varve_proto_internal PROTOS ${internal_protos} DEPS gRPC::grpc++)
+endif()
+if(VARVE_GRPC AND VARVE_TESTS)
+  set(called_by_tests cluster group log queue security topic transaction)
+  list(TRANSFORM called_by_tests REPLACE ".+" "varve/v1/\\0.proto")
+  varve_proto_library(varve_proto_stubs STUBS PROTOS ${called_by_tests} DEPS varve_proto_v1)
 endif()

@@ -4,6 +4,7 @@
 #ifndef VARVE_RAFT_GROUP_OBSERVER_H_
 #define VARVE_RAFT_GROUP_OBSERVER_H_
 
+#include "common/base/planted_defect.h"
 #include "raft/core/core.h"
 
 namespace varve::raft {
@@ -19,7 +20,7 @@ class GroupObserver {
   virtual void OnEffects(GroupId group, const Core& core, const Effects& effects) = 0;
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 // Of all groups; null: nobody looks. Single-threaded tests alone.
 inline GroupObserver* group_observer = nullptr;
 template <class Tell>

@@ -2,43 +2,51 @@
 varve_library(varve_groups ${VARVE_QUICK_COLD} FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions ${VARVE_QUICK_COLD} FOLDERS transactions DEPS varve_common varve_proto_state)
 varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/core queues/core/commands
+  TOGETHER "queues/.*"
   DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
-# The broker without its listeners; the simulator links this.
-if(CMAKE_BUILD_TYPE STREQUAL "Quick")  # the simulators spend much of their time here
+if(VARVE_QUICK_COLD)  # the simulators spend much of their time here
   set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
 endif()
+# The parts of the broker below the partition, which an edit of the partition's headers does not rebuild.
+varve_library(varve_server_base FOLDERS api security cluster cluster/relay
+  TOGETHER "api|cluster.*"
+  ADMIN ${simulated_admin} "^api/(broker_metrics|rpc_table)"
+  DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
+    varve_object_store
+  PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
+# The broker without its listeners; the simulator links this.
 varve_library(varve_server BROKER
-  FOLDERS api security cluster cluster/relay partition partition/producers partition/log partition/state_machine
+  FOLDERS partition partition/producers partition/log partition/state_machine
     controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore object_storage/backup/engine
     queues/routes queues/coordinator queues/service .
-  ADMIN ${simulated_admin} ^object_storage/backup/ "^api/(broker_metrics|rpc_table)" "^broker"
+  TOGETHER "partition.*" "(coordinator|service/share)?" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
+  ADMIN ${simulated_admin} ^object_storage/backup/ "^broker"
     "^service/(change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
-  DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
-    varve_object_store
+  DEPS varve_server_base
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka COLD BROKER FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages}
+varve_library(varve_kafka COLD FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages} TOGETHER "listeners/.*"
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener COLD BROKER FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka_listener COLD FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp COLD BROKER FOLDERS listeners/amqp DEPS varve_server)
+varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server)
 varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
 set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
 if(CJOSE_FOUND)
-  varve_library(varve_server_oidc COLD BROKER FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
+  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
     DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
 else()
-  varve_library(varve_server_oidc COLD BROKER FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
+  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
     DEPS ${oidc_deps} OpenSSL::Crypto)
 endif()
 
@@ -63,24 +71,25 @@ varve_library(varve_server_asio DATA_PATH FOLDERS net/streams
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD BROKER
-  FOLDERS listeners/http listeners/http/metrics
+  FOLDERS listeners/http listeners/http/metrics TOGETHER .*
   DEPS varve_server varve_server_tls
   PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
-  varve_library(varve_server_consumer COLD BROKER FOLDERS consumer DEPS varve_server varve_proto_v1)
+  varve_library(varve_server_consumer COLD FOLDERS consumer DEPS varve_server varve_proto_v1)
 
-  # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
-  varve_library(varve_server_rpc DATA_PATH BROKER
+  # The gRPC listeners for clients and for other brokers.
+  varve_library(varve_server_rpc DATA_PATH
     FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/grpc/services listeners/peer
+    TOGETHER "listeners/grpc(/convert|/services)?"
     ADMIN "_api\\.cc$" /grpc/queues/ /convert_ "/(reflection|standard_services|consume_group_stream)"
       "/peer_(forward|lookup|transaction)_codec"
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.
-  varve_library(varve_server_management COLD BROKER FOLDERS listeners/management DEPS varve_definitions varve_server
+  varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server
     PRIVATE_DEPS absl::time)
 
   # Takes a client's unary call to the brokers that can answer it.
@@ -94,7 +103,7 @@ if(VARVE_GRPC)
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
-  varve_library(varve_mirror COLD FOLDERS mirror
+  varve_library(varve_mirror COLD BROKER FOLDERS mirror
     DEPS varve_kafka varve_proto_v1 PRIVATE_DEPS PkgConfig::RE2 nlohmann_json::nlohmann_json)
   # In a unity build, GCC 12 warns about each coroutine that holds a type of an unnamed namespace.
   target_compile_options(varve_mirror PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)

@@ -11,6 +11,7 @@ varve_library(varve_state_store COLD
 # Journal, segments and the data directory.
 varve_library(varve_storage HOT
   FOLDERS . disk format journal segment log recovery directory
+  TOGETHER "(disk|format)?" "segment|log" "journal|recovery|directory"
   DEPS varve_common absl::btree
   ALONE format/journal_commit.cc format/journal_frame.cc format/journal_mark.cc)
 

@@ -7,7 +7,8 @@ else()
   list(REMOVE_ITEM cli_sources move/source_rabbitmq.cc)
 endif()
 add_library(varve_cli STATIC ${cli_sources})
-varve_group_sources(varve_cli "${cli_sources}" "")
+varve_group_sources(varve_cli "${cli_sources}" ""
+  "(core|records|topics)?" "cluster|groups|mirror|transactions" "definitions|move|queues|security")
 target_include_directories(varve_cli PUBLIC ${CMAKE_SOURCE_DIR})
 target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client

@@ -3,11 +3,14 @@
 // Each module lists its defects in an enum that begins with kNone, and asks Planted() at the site
 // of each. Only a build with VARVE_PLANTED_DEFECTS can misbehave; in any other build Planted() is
 // false at compile time. One defect per enum is active at a time, in single-threaded tests only.
+// Avoid Planted() in headers: the tests must compile every file again that includes this one.
 #ifndef VARVE_COMMON_BASE_PLANTED_DEFECT_H_
 #define VARVE_COMMON_BASE_PLANTED_DEFECT_H_
 
 #include <array>
 #include <cstdint>
+
+#include "planted_defects_switch.h"
 
 namespace varve {
 
@@ -20,7 +23,7 @@ struct DefectSwitch {
   static inline std::array<uint64_t, 256> sites{};
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 template <class Enum>
 bool Planted(Enum defect) {
   using Switch = DefectSwitch<Enum>;

@@ -130,4 +130,15 @@ void LogView::Install(const InstallPoint& point) {
   configurations_ = {point.configuration, std::nullopt};
 }
 
+Term LogView::last_term() const {
+  const bool empty = last_index() < start_.index;
+  return empty && Planted(Defect::kEmptyLogHasNoTerm) ? Term{} : end().last_term;
+}
+
+const Configuration& LogView::configuration() const {
+  return configurations_.uncommitted && !Planted(Defect::kActsWhenCommitted)
+             ? configurations_.uncommitted->configuration
+             : configurations_.committed.configuration;
+}
+
 }  // namespace varve::raft

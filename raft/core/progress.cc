@@ -2,7 +2,16 @@
 
 #include <algorithm>
 
+#include "raft/core/defect.h"
+
 namespace varve::raft {
+
+void Window::FreeThrough(Index index) {
+  while (!sent_.empty() && sent_.front().last_index <= index) {
+    if (!Planted(Defect::kWindowLeaks)) bytes_ -= sent_.front().bytes;
+    sent_.pop_front();
+  }
+}
 
 uint64_t Progress::ticks_undelivered() const {
   return std::min<uint64_t>(ticks_no_news, ticks_not_syncing);

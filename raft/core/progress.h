@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "raft/core/defect.h"
 #include "raft/core/message.h"
 #include "raft/core/queue.h"
 
@@ -32,12 +31,7 @@ class Window {
     sent_.push_back({last_index, bytes});
     bytes_ += bytes;
   }
-  void FreeThrough(Index index) {
-    while (!sent_.empty() && sent_.front().last_index <= index) {
-      if (!Planted(Defect::kWindowLeaks)) bytes_ -= sent_.front().bytes;
-      sent_.pop_front();
-    }
-  }
+  void FreeThrough(Index index);
   void Clear() {
     sent_.clear();
     bytes_ = 0;

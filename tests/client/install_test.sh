@@ -2,7 +2,6 @@
 # Installs the client component into a prefix of its own, builds a separate project against it with
 # find_package(varve) and with pkg-config, and runs that: beside its own full copy of the same protos.
 #   install_test.sh BUILD_DIR SOURCE_DIR
-target=varve_client
 . "$(dirname "$0")/../support/installed_client.sh"
 
 # Headers show the standard library and ourselves only, and each compiles alone.

@@ -1,7 +1,7 @@
 # Real processes: each test starts varved and talks to it through the doors that users have.
 varve_library(varve_integration_support COLD
   FOLDERS support
-  DEPS varve_broker_process varve_proto_v1 GTest::gtest
+  DEPS varve_broker_process varve_proto_stubs GTest::gtest
   PRIVATE_DEPS httplib::httplib)
 target_compile_definitions(varve_integration_support PRIVATE VARVE_VARVED_PATH="$<TARGET_FILE:varved>")
 

@@ -36,7 +36,7 @@ if(VARVE_GRPC)
   varve_test(hosted_consumer_test FOLDERS consumer DEPS varve_server_rpc varve_sim_cluster)
   varve_test(grpc_test TIMEOUT 180
     FOLDERS listeners/grpc listeners/peer process
-    DEPS varve_server_process varve_sim_cluster)
+    DEPS varve_server_process varve_proto_stubs varve_sim_cluster)
   varve_test(forward_test FOLDERS listeners/forward DEPS varve_server_forward varve_common_sim)
   varve_pytest(varved_process_test process/varved_process_test.py)
 endif()

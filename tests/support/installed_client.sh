@@ -1,5 +1,5 @@
-# What tests of installed libraries share: builds `target` and installs the component client into a prefix of its own,
-# which goes at the end. Sourced, with `target` set, by scripts whose arguments are BUILD_DIR SOURCE_DIR.
+# What tests of installed libraries share: installs the component client into a prefix of its own,
+# which goes at the end. Sourced by scripts whose arguments are BUILD_DIR SOURCE_DIR.
 set -eu
 export AWS_EC2_METADATA_DISABLED=true
 build=$1
@@ -28,5 +28,4 @@ exports_only() {
   [ -z "$foreign" ] || fail "symbols beyond the API: $foreign"
 }
 
-ninja -C "$build" "$target" >"$work/build.log" 2>&1 || { tail -20 "$work/build.log"; fail "building $target"; }
 cmake --install "$build" --component client --prefix "$prefix" >"$work/install.log"

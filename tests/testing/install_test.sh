@@ -1,7 +1,6 @@
 #!/bin/sh
 # Installs the components client and testing, and builds and runs a test of somebody else against them.
 #   install_test.sh BUILD_DIR SOURCE_DIR
-target=varve_testing
 . "$(dirname "$0")/../support/installed_client.sh"
 
 mkdir "$work/project"

@@ -13,7 +13,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
 #include "common/env/lifetime.h"
-#include "server/api/defect.h"
+#include "server/partition/state_machine/decision_log_defects.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "server/partition/state_machine/stored_fold.h"
 
@@ -75,7 +75,7 @@ class DecisionLog final : private KeyedState {
   void Work() {
     if (writing_ || at_work_) return;
     if (absl::Status status = EnsureCore(); !status.ok()) {
-      if (!Planted(Defect::kKnownInFormerTerm)) core_.reset();
+      if (!PlantedKnownInFormerTerm()) core_.reset();
       return Refuse(status);
     }
     const Times times{clock_.Now(), clock_.Wall()};
@@ -146,7 +146,7 @@ class DecisionLog final : private KeyedState {
   // A replica that begins anew has none of what a former one folded.
   absl::Status Load() override {
     const bool begins = partition_.log().end().last_index == Index{};
-    const bool keeps = !begins || Planted(Defect::kFoldKeptAhead);
+    const bool keeps = !begins || PlantedFoldKeptAhead();
     return keeps && !unreadable_ ? fold_.Load() : Restart();
   }
   absl::Status Restart() override {
@@ -164,7 +164,7 @@ class DecisionLog final : private KeyedState {
 
   absl::Status EnsureCore() {
     VARVE_RETURN_IF_ERROR(log_.CheckDeciding());
-    const bool known = core_term_ == log_.deciding_in() || Planted(Defect::kKnownInFormerTerm);
+    const bool known = core_term_ == log_.deciding_in() || PlantedKnownInFormerTerm();
     if (core_ == nullptr || !known) {
       absl::StatusOr<std::unique_ptr<Core>> loaded = owner_.load(fold_);
       if (!loaded.ok()) return GiveUpFold(loaded.status());
@@ -190,7 +190,7 @@ class DecisionLog final : private KeyedState {
     writing_ = true;
     log_.ProposeAndFold(changes, core_term_, lifetime_.Guard([this](const absl::Status& status) {
       writing_ = false;
-      if (status.ok() || Planted(Defect::kUndecidedCounts)) return Write();
+      if (status.ok() || PlantedUndecidedCounts()) return Write();
       Finish(status);
     }));
   }

@@ -124,7 +124,7 @@ TEST(ClassicPropertyTest, InvariantsHoldAndTheGroupSettles) {
   for (uint64_t seed = 1; seed <= 100; ++seed) ASSERT_EQ(ClassicWorld(seed).Run(), "") << seed;
 }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 TEST(ClassicPropertyTest, EachPlantedDefectIsNoticed) {
   for (const GroupDefect defect :
        {GroupDefect::kJoinBarrierSkipped, GroupDefect::kAssignmentUnwritten,

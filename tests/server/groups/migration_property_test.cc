@@ -227,7 +227,7 @@ TEST(MigrationPropertyTest, ATransactionCannotCommitAPartitionOfAnotherMember) {
             Reason::ILLEGAL_GENERATION);
 }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 TEST(MigrationPropertyTest, APlantedDefectIsNoticed) {
   planted_group_defect = GroupDefect::kJoinBarrierSkipped;
   std::string violation;

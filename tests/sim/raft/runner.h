@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "raft/core/defect.h"
 #include "tests/sim/raft/core_replica.h"
 #include "tests/sim/raft/world.h"
 

@@ -223,7 +223,7 @@ TEST_F(TieredBackupTest, TheSegmentsOfAPartitionThatLostItsReplicasStayUntilItsT
   EXPECT_THAT(live_->Keys(), IsEmpty());
 }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 TEST_F(TieredBackupTest, NoticesACollectorThatIgnoresPoints) {
   const WithDefect planted(Defect::kCollectsPointObjects);
   EXPECT_EQ(ReasonOf(OutliveATrim()), Reason::DATA_LOSS);

@@ -204,7 +204,7 @@ TEST(TieredStormTest, EveryReadEqualsWhatWasWritten) {
     ASSERT_EQ(TieredStorm(seed).Run(/*steps=*/12), absl::OkStatus()) << "seed " << seed;
 }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 TEST(TieredStormTest, NoticesEvictionBeforeTheCommit) {
   const WithDefect planted(Defect::kEvictedBeforeArchived);
   absl::Status finding;

@@ -254,7 +254,7 @@ TEST(BackupBankTest, EveryPointIsOneInstant) {
     ASSERT_EQ(RunBank(seed), "") << "seed " << seed;
 }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 std::string FindingWith(Defect defect) {
   const WithDefect planted(defect);
   for (uint64_t seed = 1; seed <= 10; ++seed)

@@ -396,7 +396,7 @@ bool DeposedLeaderCounts() {
 
 TEST(BackupCutTest, ADeposedLeaderDoesNotCount) { EXPECT_FALSE(DeposedLeaderCounts()); }
 
-#ifdef VARVE_PLANTED_DEFECTS
+#if VARVE_PLANTED_DEFECTS
 TEST_F(BackupClusterTest, NoticesPlantedDefects) {
   const WithDefect unconfirmed(Defect::kCutUnconfirmed);
   EXPECT_TRUE(DeposedLeaderCounts());

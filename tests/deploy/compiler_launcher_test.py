@@ -1,0 +1,65 @@
+"""Two build directories share objects through cmake/compiler-launcher, but never a stale one or a hidden warning."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+from support.cases import require, run
+from varve_harness import SOURCE
+
+PROJECT = f"""cmake_minimum_required(VERSION 3.25)
+project(tiny CXX)
+include("{SOURCE}/cmake/VarveToolchain.cmake")
+add_executable(tiny tiny.cc)
+target_precompile_headers(tiny PRIVATE answer.h)
+"""
+
+
+def answer(text):
+    return f'#include <stdio.h>\n#define ANSWER "{text}"\n'
+
+
+@pytest.fixture
+def tree(tmp_path, monkeypatch):
+    require("ccache", "clang++-14")
+    for name in [name for name in os.environ if name.startswith("CCACHE_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("CCACHE_DIR", str(tmp_path / "cache"))
+    root = tmp_path / "with space"
+    root.mkdir()
+    (root / "CMakeLists.txt").write_text(PROJECT)
+    (root / "answer.h").write_text(answer("one"))
+    (root / "tiny.cc").write_text("int main() { puts(ANSWER); }\n")
+    for name, strict in ("quick", "OFF"), ("ci", "ON"):
+        run("cmake", "-S", root, "-B", root / name, "-GNinja", "-DCMAKE_BUILD_TYPE=Quick",
+            "-DCMAKE_CXX_COMPILER=clang++-14", f"-DVARVE_WERROR={strict}")
+    return root
+
+
+def built_answer(directory):
+    run("ninja", "-C", directory)
+    return run(directory / "tiny").strip()
+
+
+def hits():
+    return int(dict(line.split() for line in run("ccache", "--print-stats").splitlines())["direct_cache_hit"])
+
+
+def test_the_second_build_reuses_objects_and_needs_no_file_of_the_first(tree):
+    assert built_answer(tree / "quick") == "one"
+    shutil.rmtree(tree / "quick")
+    assert (built_answer(tree / "ci"), hits()) == ("one", 1)
+    (tree / "tiny.cc").write_text('int main() { puts(ANSWER "!"); }\n')
+    assert built_answer(tree / "ci") == "one!"
+    (tree / "answer.h").write_text(answer("two"))
+    assert built_answer(tree / "ci") == "two!"
+
+
+def test_a_warning_in_a_shared_object_fails_only_the_strict_build(tree):
+    (tree / "tiny.cc").write_text("int main() { int unused; puts(ANSWER); }\n")
+    assert built_answer(tree / "quick") == "one"
+    for attempt in 1, 2:
+        done = subprocess.run(["ninja", "-C", tree / "ci"], capture_output=True, text=True, check=False)
+        assert done.returncode and "-Wunused-variable" in done.stdout, done.stdout
+        assert hits() == attempt
