@@ -1,26 +1,32 @@
 """The stages of scripts/test: what is built, what runs, how long each may take. See docs/development/testing.md."""
 
 import argparse
+import itertools
 import os
 import random
 import re
+import shlex
 import sys
 import time
+from pathlib import Path
 
 import deep_stages
+import default_stages
 import estimate
+import smoke
 import test_report
 from runner import FIXED_SEED, Run
 
 # Stage -> (budget, what it does). A budget is in minutes on two cores, without a compiler cache.
 DEFAULT_STAGES = {
     "install": (2, Run.install),
-    "build-ci": (15, lambda run: run.build("ci")),
-    "unit": (5, lambda run: run.ctest("ci", ["unit", "compile"])),
-    "sim": (3, lambda run: run.ctest("ci", ["sim"])),
-    "fuzz": (1, lambda run: run.ctest("ci", ["fuzz"])),
-    "process": (12, Run.processes),
-    "check": (8, Run.check),
+    "fast-check": (1, default_stages.fast_checks),
+    "build-ci": (15, default_stages.side_by_side),
+    "unit": (5, default_stages.side_by_side),
+    "sim": (2, default_stages.side_by_side),
+    "fuzz": (1, default_stages.side_by_side),
+    "process": (12, default_stages.side_by_side),
+    "check": (4, default_stages.side_by_side),
 }
 BUILD_STAGES = {
     "build-asan": (35, lambda run: run.build("asan")),
@@ -44,12 +50,16 @@ SLOW_STAGES = {
     "gcc": (10, deep_stages.gcc),
     "soak": (95, deep_stages.soak),
 }
-STAGES = DEFAULT_STAGES | BUILD_STAGES | DEEP_STAGES | SLOW_STAGES
+STAGES = DEFAULT_STAGES | {"smoke": (5, smoke.smoke)} | BUILD_STAGES | DEEP_STAGES | SLOW_STAGES
+# --failed repeats these as a whole, because most of them judge more than the results of single tests.
+WHOLE_STAGES = DEEP_STAGES | SLOW_STAGES
 
 
 def chosen_stages(options: argparse.Namespace) -> list[str]:
     if options.stage:
         chosen = list(options.stage)
+    elif options.smoke:
+        chosen = ["install", "smoke"]
     elif options.deep:
         chosen = ["install", *DEEP_STAGES]
     elif options.clients:
@@ -60,12 +70,21 @@ def chosen_stages(options: argparse.Namespace) -> list[str]:
         chosen.append("clients")
     if "build" in chosen:
         chosen += ["build-ci", *(BUILD_STAGES if options.slow or options.deep else [])]
+    if "check" in chosen:
+        chosen.append("fast-check")
+    if options.failed and default_stages.LABELS.keys() & chosen:
+        chosen.append("build-ci")
     if "fuzz" in chosen and (options.slow or options.deep):
         chosen.append("mutate")
     return [name for name in STAGES if name in chosen]
 
 
-def parse_options(arguments: list[str]) -> argparse.Namespace:
+def steps_of(stages: list[str]) -> list[list[str]]:
+    """Steps run one after another. The stages of one step run side by side."""
+    return [list(step) for _, step in itertools.groupby(stages, key=lambda name: STAGES[name][1])]
+
+
+def option_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="scripts/test", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Installs what is missing, builds, runs every default test, prints the counts.",
@@ -73,6 +92,12 @@ def parse_options(arguments: list[str]) -> argparse.Namespace:
         f"stages of --slow alone: {', '.join(SLOW_STAGES)}\n"
         f"'build' means build-ci, and with --deep or --slow also {' and '.join(BUILD_STAGES)}.\n"
         "Exit code 0: nothing failed, something ran, and no skip that this machine refutes.")
+    parser.add_argument("--failed", action="store_true", help="build, and repeat only what failed or did not run")
+    parser.add_argument("--keep-going", action="store_true", help="build and test even if a fast check fails")
+    parser.add_argument("--smoke", action="store_true",
+                        help="run a few process tests against programs that exist, without compiling")
+    parser.add_argument("--programs", dest="folder", type=Path, metavar="DIR",
+                        help="where --smoke finds varved and varve (default: build/quick, or else the PATH)")
     parser.add_argument("--deep", action="store_true",
                         help="search for new faults with sanitizers, fuzzers and a fresh seed instead")
     parser.add_argument("--slow", action="store_true", help="the long tests too")
@@ -81,8 +106,13 @@ def parse_options(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--stage", nargs="+", default=[], metavar="NAME", action="extend",
                         choices=[*STAGES, "build"], help="only these stages")
     parser.add_argument("--only", default="", metavar="REGEX", help="only the tests and fuzzers whose names match")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N",
+    parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), metavar="N",
                         help="how many cores to use (default: all)")
+    return parser
+
+
+def parse_options(arguments: list[str]) -> argparse.Namespace:
+    parser = option_parser()
     options = parser.parse_args(arguments)
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -92,59 +122,115 @@ def parse_options(arguments: list[str]) -> argparse.Namespace:
         re.compile(options.only)
     except re.error as error:
         parser.error(f"--only needs a regular expression: {error}")
+    if options.smoke and (options.deep or options.slow or options.clients or options.stage):
+        parser.error("--smoke cannot be combined with --deep, --slow, --clients or --stage")
     options.stages = chosen_stages(options)
+    if "smoke" in options.stages:
+        try:
+            options.programs = smoke.find_programs(options.folder)
+        except ValueError as error:
+            parser.error(str(error))
+    elif options.folder:
+        parser.error("--programs requires --smoke; all other tests build their own programs")
     return options
 
 
-def print_times(minutes: dict[str, float], slow: bool) -> None:
-    print(f"\n{'stage':<22}{'minutes':>8}{'budget':>8}")
-    for name, taken in minutes.items():
-        budget = STAGES[name][0]
+def print_times(run: Run) -> None:
+    rows = [(", ".join(step), taken, sum(STAGES[name][0] for name in step)) for step, taken in run.minutes.items()]
+    print(f"\n{'stages':<44}{'minutes':>8}{'budget':>8}")
+    for names, taken, budget in rows:
         # The slow tests have no budget.
-        print(f"{name:<22}{taken:>8.1f}{budget:>8}{'  OVERRUN' if taken > budget and not slow else ''}")
-    print(f"{'total':<22}{sum(minutes.values()):>8.1f}{sum(STAGES[name][0] for name in minutes):>8}", flush=True)
+        print(f"{names:<44}{taken:>8.1f}{budget:>8}{'  OVERRUN' if taken > budget and not run.options.slow else ''}")
+    print(f"{'total':<44}{sum(run.minutes.values()):>8.1f}{sum(budget for _, _, budget in rows):>8}")
+    if run.cpu_minutes:
+        print("CPU minutes: " + ", ".join(f"{name} {taken:.1f}" for name, taken in run.cpu_minutes.items()))
 
 
-def print_report(report: test_report.Report, expects_tests: bool) -> None:
+def print_report(report: test_report.Report) -> None:
     """Skips and failures by name; the counts are the last line, alone."""
-    offered = test_report.capabilities() if report.skips else {}
     for name, text in report.notes:
         print(f"{name}: {text}")
     for name, reason in report.skips:
         print(f"SKIPPED {name}: {reason}")
-    for name, reason in test_report.forbidden_skips(report.skips, offered):
-        report.skips = [skip for skip in report.skips if skip[0] != name]
-        report.failures.append((name, reason))
-    if expects_tests and report.total() == 0:
-        report.failures.append(("scripts/test", "nothing ran"))
     for name, reason in report.failures:
         print(f"FAILED {name}: {reason}")
     print(report.summary(), flush=True)
 
 
-def main() -> int:
-    run = Run(parse_options(sys.argv[1:]))
-    fresh_seed = random.randrange(2, 2**31)
-    stages = run.options.stages
-    if run.options.slow:
+def announce(options: argparse.Namespace) -> None:
+    if options.slow:
         print("The slow tests take hours.", flush=True)
-    elif not run.options.only:
-        cores = min(run.options.jobs, len(os.sched_getaffinity(0)))
-        print(estimate.announcement({name: STAGES[name][0] for name in stages}, cores), flush=True)
-    for position, name in enumerate(stages, 1):
-        searches = run.options.deep or name in DEEP_STAGES
-        run.seed = int(os.environ.get("VARVE_SEED", fresh_seed if searches else FIXED_SEED))
-        run.headline(f"stage {position} of {len(stages)}: {name}, VARVE_SEED={run.seed}")
-        start, failures = time.monotonic(), len(run.report.failures)
-        STAGES[name][1](run)
-        run.minutes[name] = (time.monotonic() - start) / 60
-        if len(run.report.failures) > failures:
-            again = f"VARVE_SEED={run.seed} scripts/test{' --slow' * run.options.slow} --stage {name}"
-            run.report.notes.append((f"stage {name} failed; repeat it with", again))
-    print_times(run.minutes, run.options.slow)
-    print_report(run.report, any(not name.startswith(("install", "build-")) for name in run.options.stages))
-    return 1 if run.report.failures else 0
+    elif not options.only and not options.failed:
+        cores = min(options.jobs, len(os.sched_getaffinity(0)))
+        print(estimate.announcement({name: STAGES[name][0] for name in options.stages}, cores), flush=True)
+
+
+def begin_stages(run: Run) -> None:
+    """Chooses the seeds, and forgets earlier passes at once, so that none outlives a run that ends early."""
+    options = run.options
+    fresh_seed = random.randrange(2, 2**31)
+    for name in options.stages:
+        seed = fresh_seed if options.deep or name in DEEP_STAGES else FIXED_SEED
+        if options.failed:
+            seed = run.progress.seed(name, seed)
+        else:
+            run.progress.forget(name, "" if name in WHOLE_STAGES else options.only)
+        run.progress.record_seed(name, int(os.environ.get("VARVE_SEED", seed)))
+
+
+def run_step(run: Run, step: list[str], position: str) -> bool:
+    """Returns whether the step passed."""
+    first = step[0]
+    if first in WHOLE_STAGES and run.leaves_out(first, first):
+        return True
+    # Stages that run side by side share a seed. If one of them last ran with a chosen seed, --failed keeps that.
+    seeds = [run.progress.seed(name, FIXED_SEED) for name in step]
+    run.seed = next((seed for seed in seeds if seed != FIXED_SEED), FIXED_SEED)
+    run.headline(f"step {position}: {', '.join(step)}; VARVE_SEED={run.seed}")
+    start, failures = time.monotonic(), len(run.report.failures)
+    STAGES[first][1](run)
+    test_report.fail_forbidden_skips(run.report)
+    run.minutes[tuple(step)] = (time.monotonic() - start) / 60
+    if len(run.report.failures) > failures:
+        if run.seed != FIXED_SEED:
+            again = f"VARVE_SEED={run.seed} scripts/test{' --slow' * run.options.slow} --stage {' '.join(step)}"
+            run.report.notes.append((f"to repeat {', '.join(step)} with the same seed", again))
+        return False
+    if first in WHOLE_STAGES and not run.options.only:
+        run.progress.record_pass(first, first)
+    return True
+
+
+def run_steps(run: Run) -> None:
+    steps = steps_of(run.options.stages)
+    for number, step in enumerate(steps, 1):
+        passed = run_step(run, step, f"{number} of {len(steps)}")
+        if not passed and step == ["fast-check"] and number < len(steps) and not run.options.keep_going:
+            run.report.notes.append(("not run", "the later stages, since a fast check failed; --keep-going runs them"))
+            return
+
+
+def main(arguments: list[str]) -> int:
+    run = Run(parse_options(arguments))
+    report = run.report
+    announce(run.options)
+    begin_stages(run)
+    try:
+        run_steps(run)
+    except KeyboardInterrupt:
+        report.failures.append(("scripts/test", "was interrupted"))
+    expects_tests = any(not name.startswith(("install", "build-")) for name in run.options.stages)
+    if run.left_out:
+        report.notes.append(("not a whole run", f"{run.left_out} test files, checks or stages had passed before"))
+    if report.failures:
+        again = ["scripts/test", *arguments, *([] if run.options.failed else ["--failed"])]
+        report.notes.append(("to repeat what failed or did not run", shlex.join(again)))
+    elif expects_tests and report.total() == 0 and not run.left_out:
+        report.failures.append(("scripts/test", "nothing ran"))
+    print_times(run)
+    print_report(report)
+    return 1 if report.failures else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

@@ -3,20 +3,22 @@
 import argparse
 import os
 import re
+import shutil
 import subprocess
 import sys
-import xml.etree.ElementTree as ET
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import test_report
+from progress import Progress
 from test_report import Report
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = ROOT / "build"
 
 FIXED_SEED = 1
+CTEST_OUTPUT_LIMITS = ["--test-output-size-passed", "1000000", "--test-output-size-failed", "1000000"]
 
 Command = Sequence[str | Path]
 
@@ -27,9 +29,13 @@ class Run:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options = options
         self.report = Report()
-        self.minutes: dict[str, float] = {}
+        self.minutes: dict[tuple[str, ...], float] = {}
         self.failed_builds: set[str] = set()
-        self.durations: dict[str, float] = {}
+        self.cpu_minutes: dict[str, float] = {}
+        BUILD.mkdir(exist_ok=True)
+        # A pass of a test's short form says nothing about its long form.
+        self.progress = Progress(BUILD / ("passed-slow.json" if options.slow else "passed.json"))
+        self.left_out = 0
         self.seed = FIXED_SEED
 
     # --- pieces that stages are made of
@@ -48,6 +54,12 @@ class Run:
 
     def wants(self, test: str) -> bool:
         return re.search(self.options.only, test) is not None
+
+    def leaves_out(self, stage: str, test: str) -> bool:
+        """Says whether --failed leaves a test out, and counts it if so."""
+        passed = self.options.failed and self.progress.has_passed(stage, test)
+        self.left_out += passed
+        return passed
 
     def build(self, preset: str, targets: Sequence[str] = ()) -> bool:
         """Configures and builds one preset, and says whether that worked. A failure counts as one failed test."""
@@ -107,8 +119,7 @@ class Run:
         for name in chosen:
             (reports / f"{name}.xml").unlink(missing_ok=True)
         self.call(["ctest", "--test-dir", directory, *select, "--parallel", str(jobs or self.options.jobs),
-                   "--verbose" if verbose else "--output-on-failure", "--output-junit", junit,
-                   "--test-output-size-passed", "1000000", "--test-output-size-failed", "1000000"],
+                   "--verbose" if verbose else "--output-on-failure", "--output-junit", junit, *CTEST_OUTPUT_LIMITS],
                   env=self.test_environment() | (variables or {}))
         if not junit.exists():
             self.fail(f"{labels[0]}-tests", "ctest wrote no report")
@@ -116,16 +127,6 @@ class Run:
         ran = test_report.read_ctest(junit, reports, "" if preset == "ci" else f"{preset}/")
         print(f"{preset}, {' and '.join(labels)}: {ran.summary()}", flush=True)
         self.report.add(ran)
-        if preset == "ci" and not self.options.only:
-            self.record_durations(junit)
-
-    def record_durations(self, junit: Path) -> None:
-        """Writes the times of this run in the format of tests/durations.txt."""
-        self.durations |= {case.attrib["name"]: float(case.attrib["time"])
-                           for case in ET.parse(junit).iter("testcase")}
-        lines = (ROOT / "tests/durations.txt").read_text().splitlines()[:1]
-        lines += [f"{name} {seconds:.0f}" for name, seconds in sorted(self.durations.items()) if seconds >= 10]
-        (BUILD / "ci/durations.txt").write_text("\n".join(lines) + "\n")
 
     def entries(self, directory: Path, select: list[str]) -> list[str]:
         listing = subprocess.run(["ctest", "--test-dir", directory, *select, "--show-only"],
@@ -154,12 +155,8 @@ class Run:
     # --- stages
 
     def install(self) -> None:
-        if not self.call(["scripts/install-packages"]):
+        if self.options.smoke and not shutil.which("dpkg-query"):
+            print("This machine has no dpkg. The tests need the equivalents of these packages:", flush=True)
+            self.call(["scripts/install-packages", "--list", "smoke"])
+        elif not self.call(["scripts/install-packages", *(["smoke"] if self.options.smoke else [])]):
             sys.exit("scripts/test: packages are missing; see above")
-
-    def processes(self) -> None:
-        """These tests mostly wait, so three of them share two cores."""
-        self.ctest("ci", ["process"], jobs=1 if self.options.slow else min(4, self.options.jobs * 3 // 2))
-
-    def check(self) -> None:
-        self.run_counted("check", ["scripts/check", *(["--full"] if self.options.slow else ["--without", "headers"])])

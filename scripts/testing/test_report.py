@@ -5,6 +5,7 @@ that reads "N passed, N failed, N skipped" says otherwise; then lines "SKIP: nam
 "FAIL: name: reason" say which. Lines "NOTE: text" of any program are shown at the end.
 """
 
+import functools
 import os
 import re
 import subprocess
@@ -141,6 +142,7 @@ def read_ctest(junit, reports_dir, prefix):
     return report
 
 
+@functools.cache
 def capabilities():
     """What this machine offers to tests, found by trying: reason prefix -> is it here."""
     root = os.geteuid() == 0
@@ -179,3 +181,9 @@ def forbidden_skips(skips, offered):
         elif any(there and reason.startswith(need) for need, there in offered.items()):
             forbidden.append((name, f"skipped ({reason}), but this machine has what it needs"))
     return forbidden
+
+
+def fail_forbidden_skips(report: Report) -> None:
+    for name, reason in forbidden_skips(report.skips, capabilities() if report.skips else {}):
+        report.skips = [skip for skip in report.skips if skip[0] != name]
+        report.failures.append((name, reason))
