@@ -17,7 +17,7 @@ target_precompile_headers(tiny PRIVATE answer.h)
 
 
 def answer(text):
-    return f'#include <stdio.h>\n#define ANSWER "{text}"\n'
+    return f'#include <stdio.h>\nconstexpr char ANSWER[] = "{text}";\n'
 
 
 @pytest.fixture
@@ -50,10 +50,26 @@ def test_the_second_build_reuses_objects_and_needs_no_file_of_the_first(tree):
     assert built_answer(tree / "quick") == "one"
     shutil.rmtree(tree / "quick")
     assert (built_answer(tree / "ci"), hits()) == ("one", 1)
-    (tree / "tiny.cc").write_text('int main() { puts(ANSWER "!"); }\n')
+    (tree / "tiny.cc").write_text('int main() { printf("%s!", ANSWER); }\n')
     assert built_answer(tree / "ci") == "one!"
     (tree / "answer.h").write_text(answer("two"))
     assert built_answer(tree / "ci") == "two!"
+
+
+@pytest.mark.parametrize("name, output", [("answer.h", "cmake_pch.hxx.pch"), ("last.h", "tiny.cc.o")])
+def test_a_header_that_is_saved_while_it_compiles_leaves_no_stale_object(tree, monkeypatch, name, output):
+    (tree / "last.h").write_text('#define LAST "one"\n')
+    (tree / "tiny.cc").write_text('#include "last.h"\nint main() { puts(ANSWER); puts(LAST); }\n')
+    editor = tree.parent / "edit-after-compiling"
+    editor.write_text(f"""#!/bin/sh
+"$@" || exit
+case "$*" in *"-o CMakeFiles/tiny.dir/{output} "*) grep -q two ../{name} || sed -i s/one/two/ ../{name} ;; esac
+""")
+    editor.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{editor.parent}:{os.environ['PATH']}")
+    monkeypatch.setenv("CCACHE_PREFIX", editor.name)
+    assert "two" in built_answer(tree / "quick")
+    assert "two" in built_answer(tree / "ci")
 
 
 def test_a_warning_in_a_shared_object_fails_only_the_strict_build(tree):
