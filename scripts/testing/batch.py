@@ -62,7 +62,8 @@ class Batch:
         if report.failures:
             print(outcome.output)
         elif not job.background:
-            run.progress.record_pass(entry.stage, job.name)
+            if not report.skips:
+                run.progress.record_pass(entry.stage, job.name)
             if report.passed and not run.options.slow:
                 self._durations.record(job.name, outcome.seconds, outcome.cpu_seconds)
         verdict = "FAILED" if report.failures else "skipped" if report.skips and not report.passed else "ok"

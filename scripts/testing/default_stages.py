@@ -1,9 +1,11 @@
 """The default stages of scripts/test. The fast checks run first, and then all other stages share the cores."""
 
 import json
+import math
 import re
 import subprocess
 from typing import Any
+from xml.etree.ElementTree import ParseError
 
 import test_report
 from batch import Batch
@@ -53,13 +55,18 @@ def _ctest_entries() -> dict[str, dict[str, Any]]:
             for test in json.loads(listing)["tests"]}
 
 
-def _add_ctest_entry(batch: Batch, stage: str, job: Job) -> None:
+def _add_ctest_entry(batch: Batch, stage: str, job: Job, timeout: float) -> None:
     """CTest still runs the entry, so its environment and its timeout are those of a run by hand."""
     reports = DIRECTORY / "reports"
     junit = reports / f"{job.name}.junit"
 
     def read(outcome: Outcome) -> Report:
-        report = test_report.read_ctest(junit, reports, "") if junit.exists() else Report()
+        try:
+            report = test_report.read_ctest(junit, reports, "")
+        except (FileNotFoundError, ParseError) as error:
+            return Report(failures=[(job.name, f"its report cannot be read: {error}")])
+        if report.failures and outcome.seconds >= timeout:
+            report.notes.append((job.name, f"reached its timeout of {timeout:.0f} s"))
         if report.total() == 0 or (outcome.exit_code and not report.failures):
             report.failures.append((job.name, f"ctest exited with {outcome.exit_code} and reported no failed test"))
         return report
@@ -83,7 +90,7 @@ def _add_tests(run: Run, batch: Batch, stages: list[str], builds: bool) -> None:
         for name, properties in chosen.items():
             job = Job(name, after=build if builds else None, locks=frozenset(properties.get("RESOURCE_LOCK", [])),
                       serial=properties.get("RUN_SERIAL", False) or (slow and stage == "process"))
-            _add_ctest_entry(batch, stage, job)
+            _add_ctest_entry(batch, stage, job, properties.get("TIMEOUT", math.inf))
 
 
 def side_by_side(run: Run) -> None:

@@ -1,7 +1,9 @@
 """Runs the commands of a schedule side by side, and measures each of them."""
 
+import contextlib
 import os
 import queue
+import signal
 import subprocess
 import tempfile
 import threading
@@ -22,6 +24,18 @@ class Outcome:
     output: str  # This is empty for a background job, which prints to the terminal.
     seconds: float
     cpu_seconds: float
+
+
+def _terminate_tree(pid: int) -> None:
+    """CTest does not pass a signal on to its test."""
+    children = []
+    with contextlib.suppress(OSError):  # The process may end by itself at any time.
+        for listing in Path(f"/proc/{pid}/task").glob("*/children"):
+            children += listing.read_text().split()
+    with contextlib.suppress(OSError):
+        os.kill(pid, signal.SIGTERM)
+    for child in children:
+        _terminate_tree(int(child))
 
 
 class JobPool:
@@ -49,23 +63,20 @@ class JobPool:
                 schedule.finish(job, judge(job, outcome))
         finally:
             for process in self._running.values():
-                process.terminate()
+                _terminate_tree(process.pid)
 
     def _start(self, job: Job, command: Sequence[str | Path]) -> None:
         # A pipe would stay open for as long as any process that the job has left behind.
         log = tempfile.TemporaryFile("w+", errors="replace")
         start = time.monotonic()
-        process = subprocess.Popen(["nice", "-n", "19", *command] if job.background else command,
+        process = subprocess.Popen(["nice", "-n", "10", *command] if job.background else command,
                                    cwd=self._directory, env=self._environment, stdin=subprocess.DEVNULL,
                                    stdout=None if job.background else log, stderr=subprocess.STDOUT)
         self._running[job] = process
 
         def await_end() -> None:
             with log:
-                try:
-                    _, status, usage = os.wait4(process.pid, 0)
-                except ChildProcessError:  # The run was interrupted, and terminate() has collected the process.
-                    return
+                _, status, usage = os.wait4(process.pid, 0)
                 process.returncode = os.waitstatus_to_exitcode(status)
                 log.seek(0)
                 self._ended.put((job, Outcome(process.returncode, log.read(), time.monotonic() - start,

@@ -1,46 +1,68 @@
 """Remembers what has passed, so that scripts/test --failed can leave it out.
 
-Only passes are stored, each as soon as it is known. A test that failed, never started, was interrupted or is new
-therefore runs again.
+Only passes are stored, each as soon as it is known. A test that failed, never started, was skipped, was interrupted
+or is new therefore runs again.
 """
 
+import contextlib
+import fcntl
 import json
 import re
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 
+@dataclass
+class _Stage:
+    passed: list[str] = field(default_factory=list)
+    seed: int | None = None
+    programs: list[str] = field(default_factory=list)
+
+
 class Progress:
+    """Each call reads the file anew, because several runs may share it."""
+
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._passed: dict[str, list[str]]
-        self._seeds: dict[str, int]
-        try:
-            stored = json.loads(path.read_text())
-            self._passed, self._seeds = stored["passed"], stored["seeds"]
-        except (FileNotFoundError, ValueError, KeyError, TypeError):  # Nothing is known to have passed.
-            self._passed, self._seeds = {}, {}
 
     def forget(self, stage: str, pattern: str = "") -> None:
         """Forgets the passes of a stage's tests whose names match, because a new run has chosen them."""
-        self._passed[stage] = [name for name in self._passed.get(stage, []) if not re.search(pattern, name)]
-        self._save()
+        with self._changing(stage) as state:
+            state.passed = [name for name in state.passed if not re.search(pattern, name)]
+
+    def use_programs(self, stage: str, programs: list[str]) -> None:
+        """Forgets the stage's passes if other programs made them."""
+        with self._changing(stage) as state:
+            if state.programs != programs:
+                state.passed, state.programs = [], programs
 
     def record_pass(self, stage: str, name: str) -> None:
-        self._passed.setdefault(stage, []).append(name)
-        self._save()
+        with self._changing(stage) as state:
+            state.passed.append(name)
 
     def has_passed(self, stage: str, name: str) -> bool:
-        return name in self._passed.get(stage, [])
+        return name in self._read().get(stage, _Stage()).passed
 
     def record_seed(self, stage: str, seed: int) -> None:
-        self._seeds[stage] = seed
-        self._save()
+        with self._changing(stage) as state:
+            state.seed = seed
 
     def seed(self, stage: str, default: int) -> int:
-        """Returns the seed of the stage's last run."""
-        return self._seeds.get(stage, default)
+        seed = self._read().get(stage, _Stage()).seed
+        return default if seed is None else seed
 
-    def _save(self) -> None:
-        unfinished = self._path.with_suffix(".tmp")
-        unfinished.write_text(json.dumps({"passed": self._passed, "seeds": self._seeds}))
-        unfinished.replace(self._path)
+    def _read(self) -> dict[str, _Stage]:
+        try:
+            return {name: _Stage(**state) for name, state in dict(json.loads(self._path.read_text())).items()}
+        except (FileNotFoundError, ValueError, TypeError):  # Nothing is known to have passed.
+            return {}
+
+    @contextlib.contextmanager
+    def _changing(self, stage: str) -> Iterator[_Stage]:
+        with self._path.open("a") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            stages = self._read()
+            yield stages.setdefault(stage, _Stage())
+            file.truncate(0)
+            json.dump({name: asdict(state) for name, state in stages.items()}, file)

@@ -6,6 +6,7 @@ import os
 import random
 import re
 import shlex
+import signal
 import sys
 import time
 from pathlib import Path
@@ -15,7 +16,7 @@ import default_stages
 import estimate
 import smoke
 import test_report
-from runner import FIXED_SEED, Run
+from runner import BUILD, FIXED_SEED, Run
 
 # Stage -> (budget, what it does). A budget is in minutes on two cores, without a compiler cache.
 DEFAULT_STAGES = {
@@ -171,11 +172,13 @@ def begin_stages(run: Run) -> None:
     fresh_seed = random.randrange(2, 2**31)
     for name in options.stages:
         seed = fresh_seed if options.deep or name in DEEP_STAGES else FIXED_SEED
-        if options.failed:
-            seed = run.progress.seed(name, seed)
-        else:
+        last_seed = run.progress.seed(name, seed)
+        run.seeds[name] = seed = int(os.environ.get("VARVE_SEED", last_seed if options.failed else seed))
+        if not options.failed or seed != last_seed:
             run.progress.forget(name, "" if name in WHOLE_STAGES else options.only)
-        run.progress.record_seed(name, int(os.environ.get("VARVE_SEED", seed)))
+        # An ordinary run of a few tests must not replace the seed with which another test has failed.
+        if not options.only or seed != FIXED_SEED:
+            run.progress.record_seed(name, seed)
 
 
 def run_step(run: Run, step: list[str], position: str) -> bool:
@@ -184,10 +187,9 @@ def run_step(run: Run, step: list[str], position: str) -> bool:
     if first in WHOLE_STAGES and run.leaves_out(first, first):
         return True
     # Stages that run side by side share a seed. If one of them last ran with a chosen seed, --failed keeps that.
-    seeds = [run.progress.seed(name, FIXED_SEED) for name in step]
-    run.seed = next((seed for seed in seeds if seed != FIXED_SEED), FIXED_SEED)
+    run.seed = next((run.seeds[name] for name in step if run.seeds[name] != FIXED_SEED), FIXED_SEED)
     run.headline(f"step {position}: {', '.join(step)}; VARVE_SEED={run.seed}")
-    start, failures = time.monotonic(), len(run.report.failures)
+    start, failures, skips = time.monotonic(), len(run.report.failures), len(run.report.skips)
     STAGES[first][1](run)
     test_report.fail_forbidden_skips(run.report)
     run.minutes[tuple(step)] = (time.monotonic() - start) / 60
@@ -196,7 +198,7 @@ def run_step(run: Run, step: list[str], position: str) -> bool:
             again = f"VARVE_SEED={run.seed} scripts/test{' --slow' * run.options.slow} --stage {' '.join(step)}"
             run.report.notes.append((f"to repeat {', '.join(step)} with the same seed", again))
         return False
-    if first in WHOLE_STAGES and not run.options.only:
+    if first in WHOLE_STAGES and not run.options.only and len(run.report.skips) == skips:
         run.progress.record_pass(first, first)
     return True
 
@@ -211,7 +213,11 @@ def run_steps(run: Run) -> None:
 
 
 def main(arguments: list[str]) -> int:
-    run = Run(parse_options(arguments))
+    options = parse_options(arguments)
+    if not os.access(BUILD if BUILD.exists() else BUILD.parent, os.W_OK):
+        sys.exit(f"scripts/test: this user cannot write to {BUILD}; run the tests in a copy of the source tree")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    run = Run(options)
     report = run.report
     announce(run.options)
     begin_stages(run)

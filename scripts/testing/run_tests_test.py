@@ -1,11 +1,13 @@
 """Runs a copy of scripts/test on a tiny CMake project, whose steps fail while a file `fail-NAME` exists."""
 
 import os
+import select
 import shutil
 import subprocess
 
 import pytest
 import smoke
+from progress import Progress
 from runner import ROOT
 
 STEP = '''#!/bin/sh
@@ -17,11 +19,15 @@ esac
 echo "$1" >>ran
 echo "$VARVE_SEED" >"seed-$1"
 [ ! -e "skip-$1" ] || exit 77
+[ ! -e "lack-$1" ] || { echo "SKIP: needs kcat"; exit 77; }
+[ ! -e "tear-$1" ] || echo "<testsuites" >"build/ci/reports/$1.xml"
+[ ! -e "hang-$1" ] || exec tail -f /dev/null >"hang-$1"
 [ ! -e "fail-$1" ]
 '''
 PROJECT = '''cmake_minimum_required(VERSION 3.25)
 project(tiny NONE)
 enable_testing()
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/reports)
 set(step ${CMAKE_SOURCE_DIR}/scripts/check)
 add_custom_target(varve_process_programs COMMAND ${step} programs)
 add_custom_target(rest ALL COMMAND ${step} rest)
@@ -64,11 +70,12 @@ def project(tmp_path):
     return Project(tmp_path)
 
 
-@pytest.mark.parametrize("fault", ["fail-sim", "skip-sim"])
+@pytest.mark.parametrize("fault", ["fail-sim", "skip-sim", "tear-sim"])
 def test_only_the_failure_is_repeated_with_its_seed(project, fault):
     assert project.run(fault=fault, VARVE_SEED="7") == EVERYTHING
     assert project.output.endswith("\n5 passed, 1 failed, 0 skipped\n")
     assert project.run("--stage", "unit") == {"unit"}
+    assert project.run("--only", "unit") == BUILDS | {"unit"}
     assert project.run("--failed") == BUILDS | {"sim"}
     assert "not a whole run" in project.output
     assert (project.root / "seed-sim").read_text() == "7\n"
@@ -90,6 +97,38 @@ def test_an_unreadable_record_repeats_everything(project):
     (project.root / "build").mkdir()
     (project.root / "build/passed.json").write_text('{"passed": {"unit": ["un')
     assert project.run("--failed") == EVERYTHING
+
+
+def test_neither_a_skip_nor_a_pass_with_another_seed_counts(project):
+    (project.root / "lack-unit").touch()
+    project.run()
+    assert project.run("--failed") == BUILDS | {"unit"}
+    assert project.run("--failed", VARVE_SEED="9") == EVERYTHING
+
+
+def test_a_second_run_at_the_same_time_brings_back_no_old_pass(tmp_path):
+    first = Progress(tmp_path / "passed.json")
+    first.record_pass("sim", "broken")
+    Progress(tmp_path / "passed.json").forget("sim")
+    first.record_pass("unit", "sound")
+    assert not Progress(tmp_path / "passed.json").has_passed("sim", "broken")
+
+
+def test_passes_belong_to_the_programs_that_made_them(tmp_path):
+    progress = Progress(tmp_path / "passed.json")
+    for programs, kept in ("first", False), ("first", True), ("second", False):
+        progress.use_programs("smoke", [programs])
+        assert progress.has_passed("smoke", "kills") == kept
+        progress.record_pass("smoke", "kills")
+
+
+def test_a_terminated_run_ends_its_tests_and_fails(project):
+    os.mkfifo(project.root / "hang-sim")
+    with subprocess.Popen([project.root / "scripts/test"], stdout=subprocess.PIPE, text=True) as run, \
+            open(project.root / "hang-sim") as held_by_the_test:
+        run.terminate()
+        assert select.select([held_by_the_test], [], [], 60)[0], "the test still runs"
+        assert "was interrupted" in run.communicate()[0] and run.returncode == 1
 
 
 def test_every_smoke_test_exists():

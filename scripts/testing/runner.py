@@ -36,6 +36,7 @@ class Run:
         # A pass of a test's short form says nothing about its long form.
         self.progress = Progress(BUILD / ("passed-slow.json" if options.slow else "passed.json"))
         self.left_out = 0
+        self.seeds: dict[str, int] = {}  # of each stage
         self.seed = FIXED_SEED
 
     # --- pieces that stages are made of

@@ -17,7 +17,7 @@ class Job:
     after: str | None = None  # The job that must have succeeded before this one starts.
     locks: frozenset[str] = frozenset()  # Jobs that share a lock never run together.
     serial: bool = False  # The job needs a quiet machine.
-    background: bool = False  # The job runs at the lowest priority, so its load does not count.
+    background: bool = False  # The job runs at a low priority, so its load does not count.
 
 
 class Schedule:

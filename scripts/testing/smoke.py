@@ -49,6 +49,7 @@ def smoke(run: Run) -> None:
     for program in programs.values():
         if not run.call(["env", program, "--version"]):
             return run.fail(program, "does not run on this machine; its message is above")
+    run.progress.use_programs("smoke", [f"{path} {os.stat(path).st_ctime_ns}" for path in programs.values()])
     temporary = BUILD / "smoke"
     temporary.mkdir(exist_ok=True)
     variables = [f"TMPDIR={temporary}", *(f"{name.upper()}={path}" for name, path in programs.items())]
