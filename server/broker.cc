@@ -585,10 +585,13 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
 }
 
 void Broker::StopPartitions(absl::AnyInvocable<void(absl::Status)> done) {
-  // The answers that stopping partitions have posted must not outlive the broker.
+  // The partitions have posted flushes of the state store and, while they stopped, answers. Neither
+  // must outlive the broker.
   auto close = [this, done = std::move(done)]() mutable {
-    host_->requests().Post(
-        [this, done = std::move(done)]() mutable { directory_->Close(std::move(done)); });
+    executors_.background->Post([this, done = std::move(done)]() mutable {
+      host_->requests().Post(
+          [this, done = std::move(done)]() mutable { directory_->Close(std::move(done)); });
+    });
   };
   host_->StopAll([this, close = std::move(close)]() mutable {
     if (peers_ == nullptr) return close();

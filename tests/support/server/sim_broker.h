@@ -84,6 +84,7 @@ class SimBroker {
   BrokerService& service() { return broker_->service(); }
   Broker& broker() { return *broker_; }
   SimFileSystem& disk() { return disk_; }
+  Executor& background() { return *background_; }
 
   SimScheduler scheduler;
 
@@ -97,7 +98,7 @@ class SimBroker {
     executors.storage.reader = Make("reader");
     executors.storage.cold_readers = {Make("cold-reader0"), Make("cold-reader1")};
     executors.storage.syncers = {Make("syncer0"), Make("syncer1")};
-    executors.background = Make("background");
+    executors.background = background_ = Make("background");
     executors.metadata = Make("metadata");
     executors.requests = Make("requests");
     executors.workers = {Make("worker0"), Make("worker1")};
@@ -124,6 +125,7 @@ class SimBroker {
   SimFileSystem disk_;
   std::shared_ptr<storage::MemoryStateDisk> state_disk_ = storage::NewMemoryStateDisk();
   std::vector<std::unique_ptr<Executor>> executors_;
+  Executor* background_ = nullptr;
   std::unique_ptr<Broker> broker_;
 };
 
