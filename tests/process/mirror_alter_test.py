@@ -1,6 +1,8 @@
 """The command line of `varve mirror alter` and `promote --exclude`."""
 import concurrent.futures
 
+from varve_harness import wait_for
+
 
 def test_a_mirror_changes_its_options_but_not_its_source(make_cluster):
     source, other, copy = clusters = [make_cluster(start=False) for _ in range(3)]
@@ -48,6 +50,8 @@ def test_a_change_that_waits_for_a_slow_source_is_sent_once(make_cluster):
     changes = {"AlterMirror": ("alter", "old", "--exclude", "orders"), "DeleteMirror": ("delete", "old")}
     for method, words in changes.items():
         assert copy.cli.attempt("mirror", *words, "--timeout", "3s").returncode != 0
+        # A broker counts a request when it answers it, which may be after the client has given up.
+        wait_for(lambda: not any(broker.metric("varve_requests_in_flight") for broker in copy), "the answers")
         sent[method] = sum(broker.metric("varve_requests_total", method=f"varve.v1.MirrorService/{method}")
                            for broker in copy)
     source[1].thaw()
