@@ -62,7 +62,7 @@ varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer 
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
 target_compile_definitions(varve_client_core PRIVATE VARVE_STATUS_CHECKS=2)
-target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} core/client_core.h <client_wire/log.pb.h>)
+target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} <client/core/client_core.h> <client_wire/log.pb.h>)
 
 add_library(varve_client SHARED)
 add_library(varve::client ALIAS varve_client)

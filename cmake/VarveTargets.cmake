@@ -68,7 +68,7 @@ varve_pch(varve_cold_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH}
 set(VARVE_BROKER_PCH ${VARVE_PCH} ${VARVE_GRPC_PCH})
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT VARVE_CLIENT_ONLY)
   foreach(header api/broker_service api/peer_service cluster/cluster_view partition/partition partition/partition_host)
-    list(APPEND VARVE_BROKER_PCH ${PROJECT_SOURCE_DIR}/server/${header}.h)
+    list(APPEND VARVE_BROKER_PCH <server/${header}.h>)
   endforeach()
   varve_pch(varve_broker_pch library BROKER HEADERS ${VARVE_BROKER_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
   varve_pch(varve_broker_cold_pch library BROKER HEADERS ${VARVE_BROKER_PCH}

@@ -16,7 +16,7 @@ target_link_libraries(varve_cli PUBLIC varve::client
     nlohmann_json::nlohmann_json yaml-cpp PkgConfig::RE2)
 target_link_libraries(varve_cli PRIVATE varve_http_client $<TARGET_NAME_IF_EXISTS:PkgConfig::RABBITMQ>)
 target_precompile_headers(varve_cli PRIVATE ${VARVE_SYSTEM_STAMP} <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
-  core/command.h core/command_options.h core/cluster_output.h)
+  <client/cli/core/command.h> <client/cli/core/command_options.h> <client/cli/core/cluster_output.h>)
 
 add_executable(varve main.cc)
 target_link_libraries(varve PRIVATE varve_cli)
