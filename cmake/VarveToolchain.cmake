@@ -5,7 +5,10 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_CXX_VISIBILITY_PRESET default)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-option(VARVE_WERROR "Warnings are errors" OFF)
+set(VARVE_WERROR OFF CACHE STRING "Whether warnings are errors: ON, OFF, or AUTO for only the compilers of Debian 12 and 13")
+if(VARVE_WERROR STREQUAL "AUTO" AND NOT "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^Clang (14|19)\\.")
+  set(VARVE_WERROR OFF)  # Another version has warnings of its own, which must not fail a newcomer's tests.
+endif()
 
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Dev CACHE STRING "" FORCE)

@@ -15,7 +15,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from check_base import Problem
+from check_base import Problem, Unavailable
 from check_layers import INCLUDE, resolve
 
 PLACE = re.compile(r"^(?P<path>[^:\n]+):(?P<line>\d+):\d+: (?:fatal )?(?:error|warning): (?P<text>.*)$",
@@ -34,6 +34,14 @@ def tool(name):
     return found
 
 
+def versioned_tool(name: str) -> str:
+    """Finds a tool of which only some distributions have the right version."""
+    found = shutil.which(name)
+    if not found:
+        raise Unavailable(f"needs {name}, which Debian 12 and conda-forge have; other versions give other results")
+    return found
+
+
 def in_parallel(work, items):
     with ThreadPoolExecutor(os.cpu_count() or 2) as pool:
         return list(pool.map(work, items))
@@ -47,7 +55,7 @@ def relative(tree, path):
 
 
 def check_format(tree):
-    formatter = tool("clang-format-14")
+    formatter = versioned_tool("clang-format-14")
     files = [name for name in tree.files if name.endswith((".h", ".cc"))]
 
     def some(names):

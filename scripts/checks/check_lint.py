@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from check_base import Problem, Tree, Unavailable
-from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, tool
+from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, tool, versioned_tool
 from check_sizes import language
 
 # Older versions also search the system's headers, which takes four times as long.
@@ -67,7 +67,7 @@ def _tidy(tree: Tree, unit: Unit, directory: Path, cache: Path) -> list[Problem]
         return [Problem(*fields) for fields in json.loads(remembered.read_text())]
     source = directory / f"{remembered.name}.cc"
     source.write_text("".join(f'#include "{tree.root / name}"\n' for name in unit.sources))
-    done = subprocess.run([tool(CLANG_TIDY), "--quiet", f"--config-file={tree.root}/.clang-tidy",
+    done = subprocess.run([versioned_tool(CLANG_TIDY), "--quiet", f"--config-file={tree.root}/.clang-tidy",
                            str(source), "--", "-w", *unit.flags],
                           cwd=tree.root, capture_output=True, text=True, check=False)
     source.unlink()

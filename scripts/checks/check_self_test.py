@@ -169,13 +169,13 @@ def _all_problems(root, rule, work):
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
     problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
     problems += check_sizes.check_sizes(tree)[0] + check_error_text.check_error_text(tree)
-    if rule in ("format", None):
+    if rule == "format" or (rule is None and shutil.which("clang-format-14")):
         problems += check_compiled.check_format(tree)
     if rule in ("self-contained", None):
         headers = [name for name in tree.files if not name.startswith("server/")]
         tree.files = headers
         problems += check_compiled.check_headers(tree, _commands(root), work / "headers", set(headers))
-    if rule in ("lint", None):
+    if rule == "lint" or (rule is None and shutil.which(check_lint.CLANG_TIDY)):
         problems += check_lint.check_cpp(tree, _commands(root), {"storage/log.cc"}, work / "tidy",
                                          work / "tidy-cache")
     for name, check in (("ruff", check_lint.check_python), ("mypy", check_lint.check_types),

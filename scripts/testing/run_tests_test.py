@@ -46,7 +46,8 @@ class Project:
     def __init__(self, root):
         self.root, self.output = root, ""
         shutil.copytree(ROOT / "scripts/testing", root / "scripts/testing")
-        shutil.copy(ROOT / "scripts/test", root / "scripts")
+        for name in "test", "configure":
+            shutil.copy(ROOT / "scripts" / name, root / "scripts")
         for name, text in {"scripts/check": STEP, "scripts/install-packages": "#!/bin/sh\n",
                            "CMakeLists.txt": PROJECT, "CMakePresets.json": PRESETS}.items():
             (root / name).write_text(text)

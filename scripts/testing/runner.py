@@ -78,13 +78,7 @@ class Run:
         """Only the slow run builds the benchmarks, and fuzzers that trace comparisons."""
         option = {"ci": "VARVE_BENCH", "asan": "VARVE_FUZZ_COMPARISONS"}.get(preset)
         options = [f"-D{option}={'ON' if self.options.slow else 'OFF'}"] if option else []
-        done = subprocess.run(["cmake", "--preset", preset, "--log-level=NOTICE", *options], cwd=ROOT, text=True,
-                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-        print(done.stderr, end="", flush=True)
-        # When the compiler changes, CMake starts again without the preset's other variables.
-        if "require your cache to be deleted" in done.stderr:
-            return self.call(["cmake", "--fresh", "--preset", preset, *options], stdout=subprocess.DEVNULL)
-        return done.returncode == 0
+        return self.call(["scripts/configure", preset, *options], stdout=subprocess.DEVNULL)
 
     def built(self, preset: str) -> bool:
         if preset in self.failed_builds:

@@ -1,7 +1,9 @@
 """The console in Debian's headless Chromium. Controls are found by their visible labels."""
 import os
 import pathlib
+import shutil
 
+import pytest
 from console_api import wait_for
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
@@ -32,8 +34,11 @@ class Page:
 
     def __init__(self, address):
         self.address = address
+        browser, driver = shutil.which("chromium"), shutil.which("chromedriver")
+        if not browser or not driver:
+            pytest.skip("needs chromium and chromedriver, which Ubuntu has only as a snap")
         options = webdriver.ChromeOptions()
-        options.binary_location = "/usr/bin/chromium"
+        options.binary_location = browser
         # Chromium's sandbox does not start as root or in most containers. No other name resolves.
         for flag in ("--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
                      "--disable-background-networking", "--window-size=1280,1040",
@@ -41,7 +46,7 @@ class Page:
             options.add_argument(flag)
         options.accept_insecure_certs = True  # The tests make their own CA.
         options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
-        self.driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
+        self.driver = webdriver.Chrome(service=Service(driver), options=options)
 
     def __enter__(self):
         return self

@@ -22,7 +22,7 @@ def answer(text):
 
 @pytest.fixture
 def tree(tmp_path, monkeypatch):
-    require("ccache", "clang++-14")
+    require("ccache", "clang++")
     for name in [name for name in os.environ if name.startswith("CCACHE_")]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("CCACHE_DIR", str(tmp_path / "cache"))
@@ -33,7 +33,7 @@ def tree(tmp_path, monkeypatch):
     (root / "tiny.cc").write_text("int main() { puts(ANSWER); }\n")
     for name, strict in ("quick", "OFF"), ("ci", "ON"):
         run("cmake", "-S", root, "-B", root / name, "-GNinja", "-DCMAKE_BUILD_TYPE=Quick",
-            "-DCMAKE_CXX_COMPILER=clang++-14", f"-DVARVE_WERROR={strict}")
+            "-DCMAKE_CXX_COMPILER=clang++", f"-DVARVE_WERROR={strict}")
     return root
 
 

@@ -48,7 +48,7 @@ def build_of(release):
     # The releases set their flags in this file, so an option cannot turn optimisation off.
     toolchain = source / "cmake/VarveToolchain.cmake"
     toolchain.write_text(toolchain.read_text().replace("-O1", "-O0"))
-    subprocess.run(["cmake", "--preset", "quick", "-DCMAKE_CXX_COMPILER=clang++-14"], cwd=source, check=True)
+    subprocess.run(["cmake", "--preset", "quick", "-DCMAKE_CXX_COMPILER=clang++"], cwd=source, check=True)
     subprocess.run(["cmake", "--build", "--preset", "quick", "--parallel", str(len(os.sched_getaffinity(0))),
                     "--target", "varved", "varve"], cwd=source, check=True)
     return source / "build/quick"
