@@ -11,10 +11,19 @@
 #include <nmmintrin.h>
 #define VARVE_CRC_TARGET __attribute__((target("sse4.2")))
 #elif defined(__aarch64__) && defined(__linux__)
-#include <arm_acle.h>
 #include <asm/hwcap.h>
 #include <sys/auxv.h>
+// Before clang 16, <arm_acle.h> declares the instructions only if the whole file may use them.
+#ifdef __clang__
+#define VARVE_CRC_TARGET __attribute__((target("crc")))
+#define VARVE_CRC_8_BYTES __builtin_arm_crc32cd
+#define VARVE_CRC_1_BYTE __builtin_arm_crc32cb
+#else
+#include <arm_acle.h>
 #define VARVE_CRC_TARGET __attribute__((target("+crc")))
+#define VARVE_CRC_8_BYTES __crc32cd
+#define VARVE_CRC_1_BYTE __crc32cb
+#endif
 #endif
 
 namespace varve {
@@ -118,10 +127,10 @@ VARVE_CRC_TARGET inline uint64_t Step1(uint64_t state, const char* at) {
 }
 #else
 VARVE_CRC_TARGET inline uint64_t Step8(uint64_t state, const char* at) {
-  return __crc32cd(static_cast<uint32_t>(state), LoadLittle<uint64_t>(at));
+  return VARVE_CRC_8_BYTES(static_cast<uint32_t>(state), LoadLittle<uint64_t>(at));
 }
 VARVE_CRC_TARGET inline uint64_t Step1(uint64_t state, const char* at) {
-  return __crc32cb(static_cast<uint32_t>(state), static_cast<uint8_t>(*at));
+  return VARVE_CRC_1_BYTE(static_cast<uint32_t>(state), static_cast<uint8_t>(*at));
 }
 #endif
 
