@@ -16,11 +16,12 @@ endif()
 # Dev: fast to compile, assertions on. Quick is the same without debug information, and serves both the quickstart and
 # the tests, so that they share objects. Release keeps VARVE_CHECK (it is not assert()).
 set(CMAKE_CXX_FLAGS_DEV "-O1 -g1")
+set(CMAKE_CXX_FLAGS_QUICK "-O1")
 if(VARVE_UNOPTIMISED)
+  set(CMAKE_CXX_FLAGS_QUICK "-O0")
   set(CMAKE_CXX_FLAGS_DEV "-O0 -g1")
 endif()
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -DNDEBUG")
-set(CMAKE_CXX_FLAGS_QUICK "-O1")
 
 add_compile_options(-pthread -Wall -Wextra -Wshadow=local -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
   -Wundef -Wno-missing-field-initializers)

@@ -164,6 +164,11 @@ def gcc(run: Run) -> None:
     run.run_counted("check", ["scripts/check", "headers"])
 
 
+def arm64(run: Run) -> None:
+    if run.build("ci", ["varved", "varve"]):
+        run.ctest("ci", ["arm64"], jobs=1)
+
+
 def clients(run: Run) -> None:
     """One test runs at a time, because Java needs both cores."""
     if run.build("ci", [*PROGRAMS, "object_store_probe", "object_store_test"]):

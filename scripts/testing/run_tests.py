@@ -45,10 +45,11 @@ DEEP_STAGES = {
     "benchmarks": (8, deep_stages.benchmarks),
     "upgrade": (12, deep_stages.upgrade),
 }
-# None fits into the deep run's hour: the first two need another build of nearly everything.
+# None fits into the deep run's hour: the first three need another build of nearly everything.
 SLOW_STAGES = {
     "asan-unit": (20, deep_stages.asan_unit),
     "gcc": (10, deep_stages.gcc),
+    "arm64": (25, deep_stages.arm64),
     "soak": (95, deep_stages.soak),
 }
 STAGES = DEFAULT_STAGES | {"smoke": (5, smoke.smoke)} | BUILD_STAGES | DEEP_STAGES | SLOW_STAGES

@@ -7,6 +7,8 @@ varve_pytest(alerts_agree_test alerts_agree_test.py LABELS unit)
 varve_pytest(getting_started_test getting_started_test.py CASES first_steps TIMEOUT 180)
 varve_pytest(security_page_test getting_started_test.py CASES security_page TIMEOUT 180)
 varve_pytest(deploy.rollout_script_test rollout_script_test.py)
+varve_pytest(deploy.other_systems_test other_systems_test.py LABELS unit)
+varve_pytest(deploy.arm64_test arm64_test.py LABELS arm64 TIMEOUT 10800)
 varve_pytest(deploy.compiler_launcher_test compiler_launcher_test.py LABELS compile)
 
 # Packages, the image and the chart. Most of the slow tests need root, Debian's archive or conda-forge.

@@ -56,6 +56,19 @@ def test_the_second_build_reuses_objects_and_needs_no_file_of_the_first(tree):
     assert built_answer(tree / "ci") == "two!"
 
 
+def test_a_second_checkout_reuses_the_objects_of_a_unity_build(tree):
+    project = PROJECT.replace("answer.h", "<answer.h>") + "include_directories(.)\n"
+    checkouts = tree.parent / "first", tree.parent / "second [copy]"
+    for root in checkouts:
+        shutil.copytree(tree, root, ignore=shutil.ignore_patterns("quick", "ci"))
+        (root / "CMakeLists.txt").write_text(project)
+        run("cmake", "-S", root, "-B", root / "ci", "-GNinja", "-DCMAKE_CXX_COMPILER=clang++", "-DVARVE_UNITY=ON")
+        assert built_answer(root / "ci") == "one"
+    assert hits() == 1 and "no work to do" in run("ninja", "-C", root / "ci")
+    (root / "tiny.cc").write_text('int main() { puts("edited"); }\n')
+    assert [built_answer(root / "ci") for root in checkouts] == ["one", "edited"]
+
+
 @pytest.mark.parametrize("name, output", [("answer.h", "cmake_pch.hxx.pch"), ("last.h", "tiny.cc.o")])
 def test_a_header_that_is_saved_while_it_compiles_leaves_no_stale_object(tree, monkeypatch, name, output):
     (tree / "last.h").write_text('#define LAST "one"\n')
