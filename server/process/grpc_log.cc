@@ -22,18 +22,18 @@
 namespace varve::server {
 namespace {
 
-// Thread-safe.
+// gRPC quotes malformed headers, so a client could otherwise fill the log. Thread-safe.
 class RecentMessages {
  public:
   bool IsNew(const std::string& message) {
-    constexpr size_t kMaxRemembered = 256;
+    constexpr size_t kMaxPerMinute = 64;
     const auto now = std::chrono::steady_clock::now();
     const std::lock_guard lock(mutex_);
-    if (now >= forget_at_ || seen_.size() >= kMaxRemembered) {
+    if (now >= forget_at_) {
       seen_.clear();
       forget_at_ = now + std::chrono::minutes(1);
     }
-    return seen_.insert(message).second;
+    return seen_.size() < kMaxPerMinute && seen_.insert(message).second;
   }
 
  private:

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "common/base/check.h"
+#include "server/listeners/grpc/header_limit.h"
 #include "server/listeners/grpc/login_allowance.h"
 
 namespace {
@@ -27,6 +28,16 @@ std::string BytesPassed(std::string_view bytes, size_t piece) {
   return passed + allowance.PassAll();
 }
 
+// Takes the bytes as the fields of one HEADERS frame.
+bool ExceedsHeaderLimit(std::string_view block, size_t piece) {
+  std::string header(varve::server::http2::kFrameHeaderBytes, '\4');
+  varve::StoreBig(header.data(), static_cast<uint32_t>(block.size() << 8 | 1));
+  varve::server::HeaderLimit limit;
+  limit.OnFrame(header);
+  for (size_t at = 0; at < block.size(); at += piece) limit.OnPayload(block.substr(at, piece));
+  return limit.exceeded();
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -34,5 +45,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string passed = BytesPassed(bytes, size);
   VARVE_CHECK(passed.size() == std::min(size, LoginAllowance::kBytes));
   VARVE_CHECK(passed == BytesPassed(bytes, 1) && passed == BytesPassed(bytes, 7));
+  VARVE_CHECK(ExceedsHeaderLimit(bytes, size) == ExceedsHeaderLimit(bytes, 7));
   return 0;
 }

@@ -5,5 +5,6 @@ endforeach()
 
 # A sanitizer's own memory would swamp the measurement.
 if(NOT VARVE_SANITIZE)
+  varve_pytest(security.grpc_advisories_test grpc_advisories_test.py)
   varve_pytest(security.login_memory_test login_memory_test.py)
 endif()

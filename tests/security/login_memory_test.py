@@ -11,8 +11,8 @@ import socket
 import struct
 import time
 
+from http2_frames import DATA, END_HEADERS, HEADERS, HEALTH, call_headers, frame, header, hpack_string, http2
 from tls_cluster import connect, endpoint, secured_cluster
-from varve_harness import HOST
 
 CONNECTIONS = 200
 KIB = 1024
@@ -21,10 +21,7 @@ LIMIT = 64 * KIB
 TLS_BUFFERS = 64 * KIB
 # The limit is 10 s. The rest is for a loaded machine.
 PATIENCE_SECONDS = 30
-DATA, HEADERS, SETTINGS = 0, 1, 4  # types of HTTP/2 frames
-END_HEADERS = 4
 GRPC_HEADERS = 32
-HEALTH = "/grpc.health.v1.Health/"
 
 
 def sized(data):
@@ -45,31 +42,6 @@ def kafka_scram():
 def amqp_start_ok():
     """Heartbeats make the broker's buffer grow before the largest frame, which lacks its last byte."""
     return b"AMQP\0\0\x09\x01" + b"\x08\0\0\0\0\0\0\xce" * 1000 + b"\x01\0\0" + sized(bytes(16 * KIB))
-
-
-def frame(kind, stream=0, payload=b"", flags=0):
-    return struct.pack(">I", len(payload))[1:] + struct.pack(">BBI", kind, flags, stream) + payload
-
-
-def hpack_string(text):
-    if len(text) < 127:
-        return bytes([len(text)]) + text.encode()
-    rest = len(text) - 127
-    return bytes([127, rest & 127 | 128, rest >> 7]) + text.encode()
-
-
-def header(name, value, indexed=False):
-    return (b"\x40" if indexed else b"\0") + hpack_string(name) + hpack_string(value)
-
-
-def call_headers(path):
-    fields = {":method": "POST", ":scheme": "https", ":path": path, ":authority": HOST, "te": "trailers",
-              "content-type": "application/grpc"}
-    return b"".join(header(name, value) for name, value in fields.items())
-
-
-def http2(*frames):
-    return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS) + b"".join(frames)
 
 
 def check_call(stream, more_headers=b"", message=b""):

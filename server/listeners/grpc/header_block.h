@@ -73,17 +73,14 @@ inline uint64_t TakeHpackInteger(std::string_view* block, uint8_t mask) {
   return value;
 }
 
-// `frames` is a HEADERS frame with its CONTINUATION frames. It decodes no string.
-inline FieldCount CountFields(std::string_view frames) {
+// `block` is the payload of a HEADERS frame with `flags` and of its CONTINUATION frames, and may be
+// incomplete. It decodes no string.
+inline FieldCount CountFields(char flags, std::string_view block) {
   constexpr char kPadded = 0x8, kPriority = 0x20;
   constexpr size_t kPriorityBytes = 5;
-  std::string joined;
-  for (std::string_view rest = frames; !rest.empty(); rest.remove_prefix(FrameSize(rest)))
-    joined += rest.substr(kFrameHeaderBytes, FrameSize(rest) - kFrameHeaderBytes);
   // gRPC does not remove padding, so any byte might be a field to it.
-  if ((frames[4] & kPadded) != 0) return {joined.size(), joined.size()};
-  std::string_view block = joined;
-  if ((frames[4] & kPriority) != 0) block.remove_prefix(std::min(block.size(), kPriorityBytes));
+  if ((flags & kPadded) != 0) return {block.size(), block.size()};
+  if ((flags & kPriority) != 0) block.remove_prefix(std::min(block.size(), kPriorityBytes));
   const auto skip_string = [&block] {
     const uint64_t length = TakeHpackInteger(&block, 0x7f);
     block.remove_prefix(std::min<uint64_t>(length, block.size()));
@@ -102,6 +99,14 @@ inline FieldCount CountFields(std::string_view frames) {
     if (inserts) ++count.inserted;
   }
   return count;
+}
+
+// `frames` is a whole HEADERS frame with its CONTINUATION frames.
+inline FieldCount CountFields(std::string_view frames) {
+  std::string joined;
+  for (std::string_view rest = frames; !rest.empty(); rest.remove_prefix(FrameSize(rest)))
+    joined += rest.substr(kFrameHeaderBytes, FrameSize(rest) - kFrameHeaderBytes);
+  return CountFields(frames[4], joined);
 }
 
 }  // namespace varve::server::http2

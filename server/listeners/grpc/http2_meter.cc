@@ -9,6 +9,7 @@
 #include "server/api/broker_memory.h"
 #include "server/api/connection_memory.h"
 #include "server/listeners/grpc/header_block.h"
+#include "server/listeners/grpc/header_limit.h"
 
 namespace varve::server {
 namespace {
@@ -30,7 +31,7 @@ struct SplitHeader {
 // Follows the frames of one direction (RFC 9113, section 4.1).
 class Http2Cursor {
  public:
-  enum Type : char { kData = 0, kHeaders = 1, kReset = 3 };
+  enum Type : char { kData = 0, kHeaders = 1, kReset = 3, kContinuation = 9 };
   explicit Http2Cursor(size_t preface_bytes) : left_(preface_bytes) {}
 
   // The preface appears as data of stream 0.
@@ -47,17 +48,17 @@ class Http2Cursor {
     }
   }
   [[nodiscard]] bool is(Type type) const { return header()[3] == type; }
+  [[nodiscard]] bool has_fields() const { return is(kHeaders) || is(kContinuation); }
   [[nodiscard]] bool ends_stream() const {
     return (is(kData) || is(kHeaders)) && (header()[4] & 1) != 0;
   }
   [[nodiscard]] uint32_t stream() const { return http2::StreamOf(header()); }
   [[nodiscard]] bool between_frames() const { return left_ == 0 && header_.filled == 0; }
-
- private:
   [[nodiscard]] std::string_view header() const {
     return {header_.bytes.data(), header_.bytes.size()};
   }
 
+ private:
   SplitHeader<http2::kFrameHeaderBytes> header_;
   size_t left_;
 };
@@ -79,13 +80,17 @@ class Http2Meter final : public RelayMeter {
     input_.Advance(
         bytes,
         [this] {
+          if (input_.has_fields()) headers_.OnFrame(input_.header());
           if (input_.is(Http2Cursor::kHeaders)) BeginCall(input_.stream());
           if (input_.is(Http2Cursor::kReset)) EndCall(input_.stream());
         },
         [this](std::string_view payload) {
+          if (input_.has_fields()) headers_.OnPayload(payload);
           const auto call = calls_.find(input_.stream());
           if (input_.is(Http2Cursor::kData) && call != calls_.end()) AddData(call->second, payload);
         });
+    if (headers_.exceeded())
+      failure_.Update(MakeErrorText(Reason::REQUEST_TOO_LARGE, HeaderLimit::Describe()));
     memory_.Allowance(level_);
   }
   void OnOutput(std::string_view bytes) override {
@@ -167,6 +172,7 @@ class Http2Meter final : public RelayMeter {
   const ClientRef client_;
   ConnectionMemory memory_;
   Http2Cursor input_{http2::kPrefaceBytes}, output_{0};
+  HeaderLimit headers_;
   std::map<uint32_t, OpenCall> calls_;
   uint32_t last_stream_ = 0;
   InputLevel level_;

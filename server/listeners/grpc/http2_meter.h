@@ -17,8 +17,8 @@ namespace varve::server {
 inline constexpr size_t kGrpcCallBytes = 20 * limits::kKiB;
 
 // gRPC shows a message only when it is complete, and cancels arbitrary calls when its own quota is
-// used up. The meter therefore follows the frames in both directions, and applies ConnectionMemory.
-// It leaves malformed frames to the library. `gate` and `clock` must outlive it.
+// used up. The meter therefore follows the frames in both directions, and applies ConnectionMemory
+// and HeaderLimit. It leaves malformed frames to the library. `gate` and `clock` must outlive it.
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
                                           std::function<std::string()> tenant,
                                           std::function<void()> wake);
