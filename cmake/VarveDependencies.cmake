@@ -9,13 +9,11 @@ endif()
 if(absl_VERSION VERSION_GREATER_EQUAL 20250814)
   add_compile_options(-Wno-deprecated-declarations)
 endif()
-find_package(httplib CONFIG QUIET)
-if(NOT httplib_FOUND)
-  # With its flags: the header's classes have another layout without the macros that the library has.
-  pkg_check_modules(HTTPLIB REQUIRED IMPORTED_TARGET cpp-httplib)
-  add_library(httplib::httplib ALIAS PkgConfig::HTTPLIB)
-endif()
-find_package(RocksDB REQUIRED)  # after httplib, from which its module Findzstd would hide the package of zstd
+# Beast needs only headers, and conda-forge's package of them has no CMake files.
+find_path(BEAST_INCLUDE_DIR boost/beast/http/parser.hpp REQUIRED)
+add_library(varve_beast INTERFACE IMPORTED)
+target_include_directories(varve_beast INTERFACE ${BEAST_INCLUDE_DIR})
+find_package(RocksDB REQUIRED)
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 pkg_check_modules(PCRE2 REQUIRED IMPORTED_TARGET libpcre2-8)

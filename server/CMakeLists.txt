@@ -72,8 +72,9 @@ varve_library(varve_server_asio DATA_PATH FOLDERS net/streams
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD BROKER
   FOLDERS listeners/http listeners/http/metrics TOGETHER .*
+  ALONE listeners/http/request_parser.cc
   DEPS varve_server varve_server_tls
-  PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
+  PRIVATE_DEPS varve_beast absl::time prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.

@@ -58,6 +58,14 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Further host names, separated by commas, under which browsers may open the "
                     "HTTP port without TLS; * allows all. IP addresses, localhost, and the hosts "
                     "of http.address, advertise and peer.advertise are always allowed."},
+    {.key = "http.idle_timeout",
+     .type = SettingType::kDuration,
+     .initial = "75s",
+     .min = kS,
+     .max = 24 * 3600 * kS,
+     .description = "An HTTP connection without requests is closed after this time, rounded up to "
+                    "whole seconds. Behind a load balancer, make it longer than the time for "
+                    "which the balancer keeps idle connections."},
     {.key = "advertise",
      .type = SettingType::kAdvertised,
      .initial = "",

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <csignal>
 #include <thread>
 #include <utility>
 
@@ -208,13 +209,18 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 }
 
 absl::Status BrokerProcess::OpenHttp() {
+  // A broker inside another program must also survive a write to a closed socket.
+  std::signal(SIGPIPE, SIG_IGN);
   const HostPort address = config_.Address("http.address");
   console_ = MakeConsole(config_, view_, *calls_);
   AddNodeReports(*calls_, view_);
   HttpApplication* console = config_.Flag("http.console") ? console_.get() : nullptr;
+  const auto idle_timeout = std::chrono::ceil<std::chrono::seconds>(
+      std::chrono::nanoseconds(config_.Number("http.idle_timeout")));
   VARVE_ASSIGN_OR_RETURN(http_,
                          HttpServer::Start({.host = address.host,
                                             .port = address.port,
+                                            .idle_timeout = idle_timeout,
                                             .budget = view_.connections.http,
                                             .tls = tls_.get(),
                                             .check_access = MakeHttpAccessCheck(config_, view_),

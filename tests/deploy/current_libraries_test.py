@@ -26,7 +26,7 @@ def configured_build():
 
 def test_the_libraries_come_from_the_environment(build):
     cache = (DIRECTORY / "CMakeCache.txt").read_text()
-    for package in ("gRPC", "Protobuf", "absl", "RocksDB", "httplib"):
+    for package in ("gRPC", "Protobuf", "absl", "RocksDB"):
         assert f"\n{package}_DIR:PATH={build[0]}/" in cache, package
 
 

@@ -4,20 +4,21 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "server/listeners/http/chunked_body.h"
+#include "server/listeners/http/request_parser.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   constexpr size_t kLimit = 300;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   varve::server::ChunkedBody whole(kLimit), split(kLimit);
   std::string of_whole, of_split;
-  const std::string_view rest = whole.Decode(bytes, of_whole);
+  const std::string rest = whole.Decode(bytes, of_whole);
   std::string split_rest;
   for (size_t i = 0; i < size; ++i) split_rest += split.Decode(bytes.substr(i, 1), of_split);
-  VARVE_CHECK(!whole.status().ok() || rest == split_rest, "the body's end depends on the reads");
   VARVE_CHECK(of_whole.size() <= kLimit, "the body exceeds its limit");
-  VARVE_CHECK(
-      of_whole == of_split && whole.ended() == split.ended() && whole.status() == split.status(),
-      "the outcome depends on the reads");
+  // The parser may notice an error a few bytes sooner in one of them.
+  const bool accepted = whole.ended() && whole.status().ok();
+  VARVE_CHECK(of_whole == of_split && accepted == (split.ended() && split.status().ok()),
+              "the outcome depends on the reads");
+  VARVE_CHECK(!accepted || rest == split_rest, "the body's end depends on the reads");
   return 0;
 }

@@ -2,7 +2,7 @@
 varve_library(varve_integration_support COLD
   FOLDERS support
   DEPS varve_broker_process varve_proto_stubs GTest::gtest
-  PRIVATE_DEPS httplib::httplib)
+  PRIVATE_DEPS varve_http_client)
 target_compile_definitions(varve_integration_support PRIVATE VARVE_VARVED_PATH="$<TARGET_FILE:varved>")
 
 varve_test(integration_test

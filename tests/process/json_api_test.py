@@ -108,8 +108,8 @@ def test_one_connection_serves_every_route_until_the_broker_stops(make_cluster, 
     connection = (http.client.HTTPSConnection(cluster[1].http, timeout=30, context=cluster.authority.context()) if tls
                   else http.client.HTTPConnection(cluster[1].http, timeout=30))
     fetch = json.dumps({"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 1})
-    # The probes alone exceed what a TLS client may send without being admitted.
-    for verb, path, body in [*[("GET", "/healthz", None)] * 8, ("HEAD", "/metrics", None), ("GET", "/metrics", None),
+    # The first eight heads exceed what a TLS client may send without being admitted.
+    for verb, path, body in [*[("HEAD", "/metrics", None)] * 8, ("GET", "/metrics", None),
                              ("POST", "/v1/LogService/Fetch", fetch), ("PUT", "/api/queues/%2F/q", iter([b"{}"])),
                              ("GET", "/api/queues", None), ("DELETE", "/api/queues/%2F/q", None),
                              ("POST", "/console/api/health", "{}"), ("GET", "/v1/openapi.json", None)]:

@@ -2,7 +2,6 @@
 
 #include <poll.h>
 
-#include "absl/strings/ascii.h"
 #include "common/base/error.h"
 
 namespace varve::server {
@@ -10,10 +9,9 @@ namespace varve::server {
 void HttpExchange::TakeHead() {
   std::string& input = transfer->input;
   transfer->awaits_head = false;
-  // An empty line may follow the previous request (RFC 9112, section 2.2).
-  const size_t start = transfer->kept != nullptr && input.starts_with("\r\n") ? 2 : 0;
   const size_t size = HeadSize(input) > 0 ? HeadSize(input) : kMaxHeadBytes;
-  head = SplitRequestHead(std::string_view(input).substr(0, size).substr(start));
+  head = ParseRequestHead(std::string_view(input).substr(0, size));
+  caller.headers = std::exchange(head.headers, {});
   input.erase(0, size);
   read_to_end = !head.chunked && head.content_length == 0;
 }
@@ -30,10 +28,6 @@ std::optional<std::string> HttpExchange::ReadBody(size_t bytes) {
 }
 
 absl::StatusOr<std::string> HttpExchange::ReadChunkedBody(size_t max_bytes) {
-  if (absl::AsciiStrToLower(std::string(caller.Header("transfer-encoding"))) != "chunked" ||
-      caller.headers.contains("content-length"))
-    return MakeError(Reason::INVALID_REQUEST,
-                     "a Transfer-Encoding must be chunked, and excludes a Content-Length");
   if (const auto connection = relayed.lock()) connection->Admit();
   transfer->wanted = 0;
   if (!transfer->chunks) {

@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "server/listeners/http/http_application.h"
-#include "server/listeners/http/request_head.h"
-#include "server/listeners/http/response_stream.h"
+#include "server/listeners/http/request_parser.h"
+#include "server/listeners/http/response_writer.h"
 #include "server/listeners/http/slow_transfers.h"
 #include "server/net/tls/relay.h"
 
@@ -33,7 +33,7 @@ struct DeferredAnswer {
 
 // One thread at a time uses it. Copies share the connection.
 struct HttpExchange {
-  // Moves the request's head from the transfer's input to `head`.
+  // Moves the request's head from the transfer's input to `head`, and its headers to `caller`.
   void TakeHead();
   // These three are the functions of an HttpRequest.
   std::optional<std::string> ReadBody(size_t bytes);

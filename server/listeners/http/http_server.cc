@@ -1,20 +1,19 @@
 #include "server/listeners/http/http_server.h"
 
-#include <httplib.h>
 #include <sys/resource.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cstdint>
+#include <exception>
 #include <string_view>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "common/base/error.h"
 #include "common/base/host_port.h"
-#include "server/listeners/http/bounded_stream.h"
 #include "server/listeners/http/http_exchange.h"
+#include "server/listeners/http/http_workers.h"
+#include "server/listeners/http/request_target.h"
 #include "server/net/acceptor.h"
 #include "server/net/remote_address.h"
 
@@ -25,13 +24,6 @@ static_assert(kMaxHeadBytes == kMaxOpeningBytes);
 
 // Workers take a connection only when its head has arrived, so slow senders occupy none of them.
 bool IsWholeHead(std::string_view bytes) { return HeadSize(bytes) > 0; }
-
-// The path and the query in the first line of a request.
-std::string_view TargetInHead(std::string_view head) {
-  head.remove_prefix(std::min(head.find(' '), head.size()));
-  if (!head.empty()) head.remove_prefix(1);
-  return head.substr(0, head.find_first_of(" \r\n"));
-}
 
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
 class HttpsConnection final : public RelayedConnection,
@@ -64,53 +56,11 @@ class HttpsConnection final : public RelayedConnection,
   std::string head_;
 };
 
-// The library passes nothing but the request to its handler, which it calls on the same thread.
-thread_local HttpExchange* current_http_exchange = nullptr;
-
-// The library's server, for connections that were accepted elsewhere.
-class BoundedServer final : public httplib::Server {
- public:
-  // Returns the bytes of the response.
-  std::string Respond(HttpExchange& exchange) {
-    BoundedStream stream(exchange.transfer->socket.get(), exchange.head.text);
-    bool closed = false;
-    current_http_exchange = &exchange;
-#ifdef CPPHTTPLIB_VERSION_NUM
-    process_request(stream, "", 0, "", 0, /*close_connection=*/true, closed, nullptr);
-#else
-    process_request(stream, /*close_connection=*/true, closed, nullptr);
-#endif
-    current_http_exchange = nullptr;
-    return stream.TakeOutput();
-  }
-};
-
-void EndHttpConnection(int socket) {
-  ::shutdown(socket, SHUT_WR);
-  // Closing over unread bytes resets the connection, and the client may lose the answer.
-  std::array<char, 4096> rest;
-  for (int i = 0; i < 16 && ::recv(socket, rest.data(), rest.size(), MSG_DONTWAIT) > 0; ++i) {
-  }
-}
-
 // Counts one more, unless there are `most` already.
 bool TakeHttpPlace(std::atomic<size_t>& count, size_t most) {
   if (count.fetch_add(1) < most) return true;
   count.fetch_sub(1);
   return false;
-}
-
-HttpQuery QueryOf(const httplib::Request& request) {
-  HttpQuery query;
-  for (const auto& [name, value] : request.params) query.emplace(name, value);
-  return query;
-}
-
-void CopyHeaders(const httplib::Request& request, HttpCaller& caller) {
-  for (const auto& [name, value] : request.headers) {
-    const auto [at, fresh] = caller.headers.emplace(absl::AsciiStrToLower(name), value);
-    if (!fresh) at->second += "," + value;
-  }
 }
 
 class HttpServerImpl final : public HttpServer {
@@ -120,21 +70,9 @@ class HttpServerImpl final : public HttpServer {
         handlers_(std::move(handlers)),
         transfers_(connections() / 4, options_.memory_bytes / 2, options_.memory_used),
         waiting_(SIZE_MAX, SIZE_MAX, std::make_shared<std::atomic<size_t>>(0)),
+        closing_(connections() / 4, SIZE_MAX, std::make_shared<std::atomic<size_t>>(0)),
         workers_(static_cast<size_t>(options_.threads)),
-        application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {
-    server_.set_payload_max_length(0);
-    server_.set_pre_routing_handler(
-        [this](const httplib::Request& request, httplib::Response& response) {
-          Handle(request, *current_http_exchange, response);
-          return httplib::Server::HandlerResponse::Handled;
-        });
-    // The library is always told to close, so it does that after the errors that it answers itself.
-    server_.set_post_routing_handler([this](const httplib::Request&, httplib::Response& response) {
-      if (!current_http_exchange->keep_alive) return;
-      response.headers.erase("Connection");
-      response.set_header("Keep-Alive", StrCat("timeout=", options_.idle_timeout.count()));
-    });
-  }
+        application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {}
   ~HttpServerImpl() override {
     stopping_ = true;
     acceptor_.reset();
@@ -142,9 +80,9 @@ class HttpServerImpl final : public HttpServer {
     if (relay_ != nullptr) relay_->AwaitEmpty(kLastAnswersTime);
     relay_.reset();
     transfers_.Stop();
-    probe_worker_.shutdown();
-    workers_.shutdown();
-    application_workers_.shutdown();
+    probe_worker_.Stop();
+    workers_.Stop();
+    application_workers_.Stop();
   }
 
   absl::Status Listen();
@@ -155,6 +93,8 @@ class HttpServerImpl final : public HttpServer {
   static constexpr std::chrono::milliseconds kLastAnswersTime{500};
   // For the body of an application's request, and again for its answer.
   static constexpr std::chrono::seconds kTransferTime{20};
+  // For a client to finish sending a refused request. Many read the response only after that.
+  static constexpr std::chrono::seconds kLingerTime{10};
 
   absl::Status StartRelay();
   [[nodiscard]] size_t connections() const {
@@ -167,26 +107,23 @@ class HttpServerImpl final : public HttpServer {
   void AwaitDeferred(HttpExchange exchange);
   void AfterResponse(const HttpExchange& exchange);
   bool KeepAlive(const HttpExchange& exchange);
-  void Handle(const httplib::Request& request, HttpExchange& exchange, httplib::Response& response);
+  void Respond(HttpExchange& exchange);
   void SendParts(const HttpExchange& exchange, std::shared_ptr<void> place);
-  [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
-  [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
-                                        const HttpCaller& caller) const;
-  [[nodiscard]] HttpResponse AnswerApplication(const httplib::Request& request,
-                                               HttpExchange& exchange) const;
-  static void Write(const HttpResponse& answer, httplib::Response& response);
+  [[nodiscard]] HttpResponse Answer(HttpExchange& exchange) const;
+  [[nodiscard]] HttpResponse AnswerPage(const RequestHead& head, const HttpCaller& caller) const;
+  [[nodiscard]] HttpResponse AnswerApplication(HttpExchange& exchange) const;
 
   const HttpServerOptions options_;
   const std::map<std::string, HttpHandler> handlers_;
   std::atomic<size_t> kept_{0};  // connections that are kept alive, idle or not
   std::atomic<bool> stopping_{false};
-  BoundedServer server_;
   SlowTransfers transfers_;
   // Idle connections, which `kept_` bounds, and deferred requests, which the application bounds.
   SlowTransfers waiting_;
-  httplib::ThreadPool probe_worker_{1};  // also refuses the requests that find their lane full
-  httplib::ThreadPool workers_;
-  httplib::ThreadPool application_workers_;
+  SlowTransfers closing_;        // connections whose last response has been sent
+  HttpWorkers probe_worker_{1};  // also refuses the requests that find their lane full
+  HttpWorkers workers_;
+  HttpWorkers application_workers_;
   std::atomic<size_t> page_requests_{0}, application_requests_{0};  // served or waiting
   std::unique_ptr<Relay> relay_;                                    // null without TLS
   std::unique_ptr<Acceptor> acceptor_;
@@ -201,7 +138,8 @@ absl::Status HttpServerImpl::StartRelay() {
                                                .tls = options_.tls,
                                                .port = TlsPort::kHttp,
                                                .timeout = 2 * options_.deadline,
-                                               .connect = connect}));
+                                               .connect = connect,
+                                               .linger = kLingerTime}));
   return absl::OkStatus();
 }
 
@@ -234,7 +172,7 @@ absl::Status HttpServerImpl::Listen() {
 
 // The lanes leave some of the port's connections to probes.
 HttpLane HttpServerImpl::ChooseLane(const HttpExchange& exchange) {
-  const std::string_view target = TargetInHead(exchange.head.text);
+  const std::string_view target = exchange.head.target;
   if (options_.probes.contains(target)) return HttpLane::kProbes;
   if (options_.application == nullptr ||
       !options_.application->Owns(target.substr(0, target.find('?'))))
@@ -263,10 +201,10 @@ void HttpServerImpl::Begin(UniqueFd socket, HttpExchange exchange) {
 
 void HttpServerImpl::Enqueue(HttpExchange exchange) {
   const HttpLane lane = exchange.lane = ChooseLane(exchange);
-  httplib::ThreadPool& pool = lane == HttpLane::kApplication ? application_workers_
-                              : lane == HttpLane::kPages     ? workers_
-                                                             : probe_worker_;
-  pool.enqueue([this, queued = std::move(exchange)]() mutable { Serve(std::move(queued)); });
+  HttpWorkers& pool = lane == HttpLane::kApplication ? application_workers_
+                      : lane == HttpLane::kPages     ? workers_
+                                                     : probe_worker_;
+  pool.Post([this, queued = std::move(exchange)]() mutable { Serve(std::move(queued)); });
 }
 
 void HttpServerImpl::Serve(HttpExchange exchange) {
@@ -274,21 +212,15 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
   // the other listeners.
   if (exchange.lane == HttpLane::kApplication) ::setpriority(PRIO_PROCESS, 0, kApplicationNiceness);
   const std::shared_ptr<HttpTransfer> transfer = exchange.transfer;
-  transfer->output = server_.Respond(exchange);
-  transfer->sent = 0;
+  Respond(exchange);
   if (exchange.deferred != nullptr) return AwaitDeferred(std::move(exchange));
   // An answer in parts keeps its place among the application's requests until it ends.
   if (exchange.stream != nullptr)
     return SendParts(exchange, {nullptr, [this](void*) { --application_requests_; }});
   if (exchange.lane == HttpLane::kApplication && !exchange.long_poll) --application_requests_;
   if (exchange.lane == HttpLane::kPages) --page_requests_;
-  if (std::exchange(exchange.awaits_body, false)) {
-    // Only the answer to "Expect: 100-continue" goes out now.
-    transfer->output.resize(
-        transfer->output.starts_with("HTTP/1.1 100") ? HeadSize(transfer->output) : 0);
-    exchange.caller.headers.clear();
+  if (std::exchange(exchange.awaits_body, false))
     return transfers_.Finish(transfer, kTransferTime, [this, exchange] { Enqueue(exchange); });
-  }
   transfer->wanted = 0;
   exchange.make_answer = nullptr;  // It holds the memory of the reply.
   transfers_.Finish(transfer,
@@ -304,13 +236,15 @@ void HttpServerImpl::AwaitDeferred(HttpExchange exchange) {
                    std::shared_ptr<SlowTransfers::Done>(deferred, &deferred->on_hangup));
   deferred->on_ready = [this, exchange](std::function<HttpResponse()> make) mutable {
     exchange.make_answer = std::move(make);
-    application_workers_.enqueue([this, exchange]() mutable { Serve(std::move(exchange)); });
+    application_workers_.Post([this, exchange]() mutable { Serve(std::move(exchange)); });
   };
 }
 
 void HttpServerImpl::AfterResponse(const HttpExchange& exchange) {
-  if (!exchange.keep_alive || (exchange.stream != nullptr && exchange.stream->failed()))
-    return EndHttpConnection(exchange.transfer->socket.get());
+  if (!exchange.keep_alive || (exchange.stream != nullptr && exchange.stream->failed())) {
+    exchange.transfer->BeginClosing();
+    return closing_.Finish(exchange.transfer, kLingerTime, [] {});
+  }
   waiting_.Finish(exchange.transfer, options_.idle_timeout,
                   [this, next = exchange.Next()]() mutable {
                     next.TakeHead();
@@ -322,6 +256,8 @@ void HttpServerImpl::AfterResponse(const HttpExchange& exchange) {
 // connection keeps its place, and one that finds none is told to close.
 bool HttpServerImpl::KeepAlive(const HttpExchange& exchange) {
   if (!exchange.head.persistent || !exchange.read_to_end || stopping_) return false;
+  // A probe from a shell script reads until the connection closes.
+  if (options_.probes.contains(DecodedPath(exchange.head.target))) return false;
   std::shared_ptr<void>& kept = exchange.transfer->kept;
   if (kept == nullptr && TakeHttpPlace(kept_, connections() / 4))
     kept = {this, [this](void*) { --kept_; }};
@@ -332,58 +268,63 @@ bool HttpServerImpl::KeepAlive(const HttpExchange& exchange) {
 void HttpServerImpl::SendParts(const HttpExchange& exchange, std::shared_ptr<void> place) {
   ::setpriority(PRIO_PROCESS, 0, kApplicationNiceness);
   HttpTransfer& transfer = *exchange.transfer;
-  transfer.output = exchange.stream->Next();
-  transfer.sent = transfer.wanted = 0;
+  transfer.Write(exchange.stream->Next());
+  transfer.wanted = 0;
   transfers_.Finish(exchange.transfer, kTransferTime, [this, exchange, place = std::move(place)] {
     if (exchange.stream->ended()) return AfterResponse(exchange);
-    application_workers_.enqueue([this, exchange, place] { SendParts(exchange, place); });
+    application_workers_.Post([this, exchange, place] { SendParts(exchange, place); });
   });
 }
 
-void HttpServerImpl::Handle(const httplib::Request& request, HttpExchange& exchange,
-                            httplib::Response& response) {
-  HttpResponse answer = Answer(request, exchange);
+// Sets the transfer's output or the exchange's stream, unless the answer has to wait.
+void HttpServerImpl::Respond(HttpExchange& exchange) {
+  HttpResponse answer;
+  try {
+    answer = Answer(exchange);
+  } catch (const std::exception& error) {
+    answer = {.status = 500, .body = StrCat("the request failed: ", error.what(), "\n")};
+  }
+  if (exchange.awaits_body && std::exchange(exchange.head.expects_continue, false))
+    exchange.transfer->Write(std::string(kContinueResponse));
+  if (exchange.awaits_body || exchange.deferred != nullptr) return;
   exchange.keep_alive = KeepAlive(exchange);
-  if (!answer.next_part) return Write(answer, response);
-  exchange.stream = std::make_shared<ResponseStream>(std::move(answer), request.method,
-                                                     request.version, exchange.keep_alive);
+  const KeepAliveTime idle = exchange.keep_alive ? options_.idle_timeout : KeepAliveTime();
+  if (answer.next_part)
+    exchange.stream = std::make_shared<ResponseStream>(std::move(answer), exchange.head, idle);
+  else
+    exchange.transfer->Write(WholeResponse(std::move(answer), exchange.head, idle));
 }
 
-HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
+HttpResponse HttpServerImpl::Answer(HttpExchange& exchange) const {
   if (exchange.make_answer) return exchange.make_answer();
   if (!exchange.caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
-  if (exchange.head.too_large)
-    return {.status = 431,
-            .body = "a request's head may have 8 KiB, and 24 KiB with its Authorization header\n"};
-  if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy(request.path);
+  if (const auto& refusal = exchange.head.refusal)
+    return {.status = refusal->status, .body = refusal->cause + "\n"};
+  if (exchange.lane == HttpLane::kApplicationBusy)
+    return options_.application->Busy(DecodedPath(exchange.head.target));
   if (exchange.lane == HttpLane::kPagesBusy)
     return {.status = 503, .body = "too many requests are waiting; try again\n"};
-  CopyHeaders(request, exchange.caller);
-  if (const auto& login = exchange.head.authorization)
-    exchange.caller.headers["authorization"] = *login;
-  return exchange.lane == HttpLane::kApplication ? AnswerApplication(request, exchange)
-                                                 : AnswerPage(request, exchange.caller);
+  return exchange.lane == HttpLane::kApplication ? AnswerApplication(exchange)
+                                                 : AnswerPage(exchange.head, exchange.caller);
 }
 
-HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
-                                               HttpExchange& exchange) const {
+HttpResponse HttpServerImpl::AnswerApplication(HttpExchange& exchange) const {
+  const RequestHead& head = exchange.head;
   return options_.application->Answer(
-      {request.method, request.path, QueryOf(request), exchange.caller,
-       std::bind_front(&HttpExchange::ReadBody, &exchange), request.target,
+      {head.method, DecodedPath(head.target), DecodedQuery(head.target), exchange.caller,
+       std::bind_front(&HttpExchange::ReadBody, &exchange), head.target,
        std::bind_front(&HttpExchange::Defer, &exchange),
        std::bind_front(&HttpExchange::ReadChunkedBody, &exchange)});
 }
 
-HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,
-                                        const HttpCaller& caller) const {
-  if (request.method != "GET" && request.method != "HEAD")
+HttpResponse HttpServerImpl::AnswerPage(const RequestHead& head, const HttpCaller& caller) const {
+  if (head.method != "GET" && head.method != "HEAD")
     return {.status = 405, .body = "only GET is allowed here\n"};
-  if (request.has_header("Transfer-Encoding") ||
-      request.get_header_value("Content-Length").find_first_not_of('0') != std::string::npos)
+  if (head.chunked || head.content_length > 0)
     return {.status = 400, .body = "a request here has no body\n"};
-  const auto found = handlers_.find(request.path);
+  const auto found = handlers_.find(DecodedPath(head.target));
   if (found == handlers_.end()) {
     HttpResponse answer{.status = 404, .body = "not found; there are:\n"};
     for (const auto& [path, handler] : handlers_) answer.body += path + "\n";
@@ -391,19 +332,7 @@ HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,
   }
   if (options_.check_access)
     if (auto refusal = options_.check_access(found->first, caller)) return *std::move(refusal);
-  return found->second(QueryOf(request));
-}
-
-void HttpServerImpl::Write(const HttpResponse& answer, httplib::Response& response) {
-  response.status = answer.status;
-  response.set_content(answer.body, answer.content_type);
-  response.set_header("Cache-Control", "no-store");
-  response.set_header("X-Content-Type-Options", "nosniff");
-  for (const auto& [name, value] : answer.headers) response.set_header(name, value);
-  if (answer.status == 405 && !response.has_header("Allow"))
-    response.set_header("Allow", "GET, HEAD");
-  if (answer.status == 401 && !response.has_header("WWW-Authenticate"))
-    response.set_header("WWW-Authenticate", R"(Basic realm="varve", charset="UTF-8")");
+  return found->second(DecodedQuery(head.target));
 }
 
 }  // namespace

@@ -12,13 +12,26 @@
 #include <utility>
 #include <vector>
 
-#include "server/listeners/http/request_head.h"
-
 namespace varve::server {
 
 bool HttpTransfer::wants_input() const {
+  if (closing) return true;
   if (chunks) return !chunks->ended();
   return input.size() < wanted && (!awaits_head || HeadSize(input) == 0);
+}
+
+void HttpTransfer::Write(std::string bytes) {
+  bytes.insert(0, output, std::exchange(sent, 0));
+  output = std::move(bytes);
+}
+
+void HttpTransfer::BeginClosing() {
+  ::shutdown(socket.get(), SHUT_WR);
+  closing = true;
+  for (std::string* buffer : {&input, &pipelined, &output}) std::string().swap(*buffer);
+  sent = 0;
+  chunks.reset();
+  kept.reset();
 }
 
 bool HttpTransfer::Advance() {
@@ -30,9 +43,11 @@ bool HttpTransfer::Advance() {
   }
   std::array<char, 16384> block;
   while (wants_input()) {
-    const size_t most = chunks ? block.size() : std::min(block.size(), wanted - input.size());
+    const size_t most =
+        chunks || closing ? block.size() : std::min(block.size(), wanted - input.size());
     const ssize_t moved = ::recv(socket.get(), block.data(), most, MSG_DONTWAIT);
     if (moved <= 0) return moved < 0 && (errno == EAGAIN || errno == EINTR);
+    if (closing) break;  // A client that sends without end must not hold the thread.
     const std::string_view bytes(block.data(), static_cast<size_t>(moved));
     if (chunks) pipelined = chunks->Decode(bytes, input);
     if (!chunks) input.append(bytes);

@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "server/api/gate.h"
-#include "server/listeners/http/chunked_body.h"
+#include "server/listeners/http/request_parser.h"
 #include "server/net/listening_socket.h"
 
 namespace varve::server {
@@ -22,6 +22,11 @@ namespace varve::server {
 struct HttpTransfer {
   // Moves what the socket allows without waiting. Returns false if the connection has ended.
   bool Advance();
+  // Adds to the output, and forgets what has been sent.
+  void Write(std::string bytes);
+  // Ends the output, and drops all input until the client closes. Closing over unread bytes would
+  // reset the connection, and the client might lose the response (RFC 9112, section 9.6).
+  void BeginClosing();
   [[nodiscard]] bool complete() const { return sent == output.size() && !wants_input(); }
   [[nodiscard]] bool wants_input() const;
 
@@ -33,6 +38,7 @@ struct HttpTransfer {
   std::string pipelined;     // What has arrived behind the body.
   std::string output;
   size_t sent = 0;
+  bool closing = false;
   MemoryPermit memory;
   std::shared_ptr<void>
       kept;  // Its place among the connections that are kept alive, if it has one.

@@ -1,4 +1,4 @@
-// Relay: ends TLS in front of a library that reads its sockets itself, as gRPC and cpp-httplib do.
+// Relay: ends TLS in front of code that reads its sockets itself, as gRPC and the HTTP port do.
 #ifndef VARVE_SERVER_NET_TLS_RELAY_H_
 #define VARVE_SERVER_NET_TLS_RELAY_H_
 
@@ -94,6 +94,9 @@ struct RelayOptions {
   std::function<std::shared_ptr<RelayedConnection>(RelayClient, std::function<void()> wake)>
       connect;
   RelayMeterFactory meter = {};  // null: connections are not metered
+  // Closing a socket over unread bytes resets the connection, and the client may lose the last
+  // answer. So the relay waits this long for the client to close first, but at most 10 s.
+  std::chrono::milliseconds linger{1000};
 };
 
 // The library gets one end of a Unix socket pair, and the relay's threads copy between the other

@@ -19,9 +19,8 @@
 namespace varve::server {
 namespace {
 
-// Closing a socket over unread bytes resets the connection, and the client may lose the last answer
-// or the alert. So the relay waits this long for the client to close first.
-constexpr std::chrono::milliseconds kLingerTime{1000};
+// For a client to read the alert of a failed handshake.
+constexpr std::chrono::milliseconds kAlertTime{1000};
 // For a client to take what the library wrote before it closed its socket.
 constexpr std::chrono::milliseconds kFinalWriteTime{10'000};
 // The most that the relay holds for a client that has not logged in and does not read.
@@ -227,11 +226,11 @@ bool RelayPipe::MoveToClient(std::span<char> buffer) {
 
 RelayPipe::Next RelayPipe::BeginClosing() {
   closing_ = true;
+  CloseWithin(connection_ != nullptr ? options_.linger : kAlertTime);
   if (connection_ != nullptr && !connection_->admitted() && connection_->Spent())
     client_.socket.Write(connection_->Farewell());
   EndConnection();
   client_.socket.WriteCloseNotify();
-  CloseWithin(kLingerTime);
   return Next::kAgain;
 }
 

@@ -1,29 +1,26 @@
 #include "tests/integration/support/http_get.h"
 
-#include <httplib.h>
+#include "common/http/http_client.h"
 
 namespace varve::testing {
 namespace {
 
-std::string BodyOf(const httplib::Result& answer) {
-  return answer && answer->status == 200 ? answer->body : "";
-}
-
-httplib::Client Connect(const std::string& address) {
-  httplib::Client client("http://" + address);
-  client.set_connection_timeout(5);
-  client.set_read_timeout(10);
-  return client;
+std::string BodyOf(const std::string& method, const std::string& address, const std::string& path) {
+  const auto answer = CurlHttpClient("")->Send({.method = method,
+                                                .url = "http://" + address + path,
+                                                .timeout = 15 * kSecond,
+                                                .max_response_bytes = 64 << 20});
+  return answer.ok() && answer->status == 200 ? answer->body : "";
 }
 
 }  // namespace
 
 std::string HttpGet(const std::string& address, const std::string& path) {
-  return BodyOf(Connect(address).Get(path));
+  return BodyOf("GET", address, path);
 }
 
 std::string HttpPost(const std::string& address, const std::string& path) {
-  return BodyOf(Connect(address).Post(path));
+  return BodyOf("POST", address, path);
 }
 
 }  // namespace varve::testing

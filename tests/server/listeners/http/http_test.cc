@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <stdexcept>
 #include <vector>
 
 #include "common/base/error.h"
@@ -67,6 +68,7 @@ class Http : public testing::Test {
             return HttpResponse{.body = "hello " + (name == query.end() ? "" : name->second)};
           }},
          {"/sick", [](const HttpQuery&) { return HttpResponse{.status = 503, .body = "sick\n"}; }},
+         {"/throws", [](const HttpQuery&) -> HttpResponse { throw std::runtime_error("oops"); }},
          {"/large",
           [](const HttpQuery&) { return HttpResponse{.body = std::string(1 << 20, 'x')}; }}});
     ASSERT_TRUE(server.ok()) << server.status();
@@ -88,6 +90,12 @@ TEST_F(Http, AnswersByPathWithQuery) {
   EXPECT_THAT(answer, StartsWith("HTTP/1.1 200"));
   EXPECT_THAT(answer, HasSubstr("hello a b"));
   EXPECT_THAT(Ask("GET /sick HTTP/1.1\r\n\r\n"), StartsWith("HTTP/1.1 503"));
+}
+
+TEST_F(Http, AnExceptionFailsOnlyItsRequest) {
+  Start();
+  EXPECT_THAT(Ask("GET /throws HTTP/1.1\r\n\r\n"), StartsWith("HTTP/1.1 500"));
+  EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\n\r\n"), StartsWith("HTTP/1.1 200"));
 }
 
 TEST_F(Http, UnknownPathListsWhatThereIs) {
@@ -245,6 +253,9 @@ TEST_F(HttpKeepAlive, RequestsOfEveryKindFollowEachOtherAndShareNoLogin) {
       {"POST /app/echo HTTP/1.1\r\nAuthorization: ann\r\nContent-Length: 2\r\n\r\nab", "<ann|ab>"},
       {"\r\nGET /page HTTP/1.1\r\n\r\n", "<page>"},
       {"PUT /app/echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nc\r\n0\r\n\r\n", "<|c>"},
+      {"POST /app/echo HTTP/1.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
+       "HTTP2-Settings: AAEAAEAA\r\nContent-Length: 4\r\n\r\njava",
+       "<|java>"},
       {"GET /app/parts HTTP/1.1\r\n\r\n", "<part>"},
       {"GET /app/other HTTP/1.1\r\n\r\n", "<refused>"},
       {"POST /app/echo HTTP/1.1\r\nContent-Length: 50000\r\n\r\n" + std::string(50000, 'x'), "xx>"},
@@ -313,6 +324,13 @@ TEST_F(HttpKeepAlive, LargeBodiesThatFillTheShareDoNotStopAModestOne) {
   EXPECT_THAT(post(kShare, kShare / 20), HasSubstr("<|x"));
   EXPECT_THAT(post(kShare, kShare / 10), HasSubstr("<busy>"));
   EXPECT_THAT(post(kShare / 2 * 3, kShare / 20), HasSubstr("<busy>"));
+}
+
+TEST_F(HttpKeepAlive, AClientThatExpectsContinueGetsItOnce) {
+  Client client(Start());
+  client.Send("PUT /app/echo HTTP/1.1\r\nExpect: 100-Continue\r\nContent-Length: 2\r\n\r\n");
+  EXPECT_EQ(client.ReadThrough("\r\n\r\n"), "HTTP/1.1 100 Continue\r\n\r\n");
+  EXPECT_THAT(Ask(client, "ab"), testing::AllOf(StartsWith("HTTP/1.1 200"), HasSubstr("<|ab>")));
 }
 
 TEST_F(HttpKeepAlive, AnIdleConnectionTimesOut) {
