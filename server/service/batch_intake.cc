@@ -154,18 +154,28 @@ absl::StatusOr<FrameBuffer> BuildBatch(const TopicEntry& topic,
                               .producer_epoch = producer.epoch,
                               .base_sequence = producer.first_sequence,
                               .transactional = producer.transactional});
+  const bool compresses = CodecOfTopic(topic.config).value_or(Codec::kNone) != Codec::kNone;
+  const size_t most_bytes = compresses ? limits::kMaxBatchBytes : MaxBatchBytes(topic);
   std::vector<RecordHeaderView> headers;
   for (const PlainRecord& record : records) {
     headers.clear();
     for (const auto& [key, value] : record.headers) headers.push_back({key, View(value)});
     const WallTime timestamp = record.timestamp_ms == 0 ? now : WallTime(record.timestamp_ms);
     VARVE_RETURN_IF_ERROR(builder.Add(timestamp, View(record.key), View(record.value), headers));
-    if (builder.uncompressed_bytes() > MaxBatchBytes(topic))
+    if (builder.uncompressed_bytes() > most_bytes)
       return MakeError(Reason::BATCH_TOO_LARGE, "the records make a batch of more than ",
-                       MaxBatchBytes(topic), " bytes");
+                       most_bytes,
+                       compresses ? " bytes before compression"
+                                  : " bytes, and the topic's compression.type names no codec");
   }
   VARVE_ASSIGN_OR_RETURN(const std::string batch, builder.Build());
-  return FrameBuffer::Copy(batch);
+  FrameBuffer frame = FrameBuffer::Copy(batch);
+  // A batch that fits is cheaper to check before it is compressed.
+  if (batch.size() <= MaxBatchBytes(topic)) return frame;
+  BatchSummary uncompressed;
+  uncompressed.decompressed_bytes = batch.size() - kBatchHeaderBytes;
+  VARVE_RETURN_IF_ERROR(ApplyTopicCodec(topic, uncompressed, &frame));
+  return frame;
 }
 
 absl::Status ApplyTopicCodec(const TopicEntry& topic, const BatchSummary& summary,

@@ -27,8 +27,9 @@ absl::Status CheckValueFor(const TopicEntry& topic, std::string_view value);
 absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_view batch,
                                         WallTime now, bool transactional);
 
-// Builds one uncompressed batch from plain records; a timestamp of 0 becomes `now`. INVALID_REQUEST
-// for no records, BATCH_TOO_LARGE. The batch must still pass CheckBatch.
+// Builds one batch from plain records; a timestamp of 0 becomes `now`. It uses the topic's codec
+// only if the batch would not fit otherwise. INVALID_REQUEST for no records, BATCH_TOO_LARGE. The
+// batch must still pass CheckBatch.
 absl::StatusOr<FrameBuffer> BuildBatch(const TopicEntry& topic,
                                        const std::vector<PlainRecord>& records, WallTime now,
                                        const ProducedBatch& producer = {});

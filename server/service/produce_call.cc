@@ -7,6 +7,7 @@
 #include "server/service/batch_append.h"
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"
+#include "server/service/retry_check.h"
 
 namespace varve::server {
 namespace {
@@ -16,11 +17,11 @@ void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
   const auto target = std::make_shared<const AppendTarget>(
       AppendTarget{topic, parts.metrics.TopicsOf(pending->api()).Of(topic->name),
                    request.transactional_id, request.acks, request.verify_only});
-  auto gathering = std::make_shared<Gathering<ProduceResult>>(
-      request.items.size(), [pending](std::vector<ProduceResult> results) {
-        pending->Answer(ProduceReply{.results = std::move(results)});
-      });
   const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
+  const auto retries = std::make_shared<RetryCheck>(parts, client, topic, request.items, pending);
+  auto gathering = std::make_shared<Gathering<ProduceResult>>(
+      request.items.size(),
+      [retries](std::vector<ProduceResult> results) { retries->Answer(std::move(results)); });
   const uint64_t sticky = static_cast<uint64_t>(parts.clock.Now().value()) / kMillisecond;
   for (size_t i = 0; i < request.items.size(); ++i) {
     AppendBatch(

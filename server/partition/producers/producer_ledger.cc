@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/api/defect.h"
 #include "server/partition/producers/state_rebuilder.h"
 #include "server/transactions/transaction_defect.h"
@@ -21,16 +22,23 @@ std::string NameOf(const ProducedBatch& batch) {
 absl::Status WhyNotNext(int32_t next, const ProducedBatch& batch) {
   const bool behind = SequenceDistance(next, batch.first_sequence) >= kSequencesBehind &&
                       SequenceDistance(next, batch.last_sequence) >= kSequencesBehind;
-  if (behind) return MakeError(Reason::DUPLICATE_SEQUENCE, NameOf(batch), " were appended before");
-  return MakeError(Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow: ", next,
-                   " is next");
+  absl::Status why =
+      behind ? MakeError(Reason::DUPLICATE_SEQUENCE, NameOf(batch), " were appended before")
+             : MakeError(Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow: ", next,
+                         " is next");
+  SetErrorDetail("next_sequence", StrCat(next), &why);
+  return why;
 }
 
 // Where sequences may skip, a later batch does not show that an earlier one was appended.
 absl::Status WhyOvertaken(int32_t last, const ProducedBatch& batch) {
-  return MakeError(Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow ", last,
-                   ", which this partition has already; with one counter for a topic, send a ",
-                   "request only after the previous one has succeeded or was given up");
+  const int64_t next = int64_t{last} + 1;
+  absl::Status why = MakeError(
+      Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow: ", next,
+      " is next in this partition; with one counter for a topic, count every record, and send a ",
+      "request only after the previous one has succeeded or was given up");
+  SetErrorDetail("next_sequence", StrCat(next), &why);
+  return why;
 }
 
 absl::Status WhyNotInTransaction(const ProducedBatch& batch) {

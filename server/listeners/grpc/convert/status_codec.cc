@@ -3,7 +3,6 @@
 #include <string>
 
 #include "common/base/error_detail.h"
-#include "common/base/error_outcome.h"
 #include "common/base/text.h"
 
 namespace varve::server {
@@ -52,11 +51,12 @@ absl::Status DecodeStatus(const varve::v1::Status& encoded) {
   if (encoded.details().empty() || !details.ParseFromString(encoded.details(0).value()))
     details.Clear();
   absl::Status status = MakeErrorText(ReasonNamed(details.reason()), encoded.message());
+  const ErrorInfo& info = InfoOf(ReasonOf(status));
+  // EncodeStatus adds the reason's own values again.
   for (const auto& [name, value] : details.metadata()) {
-    if (name == "outcome")
-      KeepUnknownOutcome(value, &status);
-    else if (name != "retryable" && name != "advice")
-      SetErrorDetail(name, value, &status);
+    if (name == "retryable" || (name == "advice" && value == info.advice)) continue;
+    if (name == "outcome" && (value != "UNKNOWN" || info.outcome == Outcome::UNKNOWN)) continue;
+    SetErrorDetail(name, value, &status);
   }
   return status;
 }
