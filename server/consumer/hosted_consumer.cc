@@ -65,7 +65,6 @@ absl::Status CheckOptions(const v1::ConsumeGroupOpen& options) {
 
 void FillDefaults(v1::ConsumeGroupOpen* options) {
   v1::Credit& credit = *options->mutable_credit();
-  if (credit.records() == 0) credit.set_records(kDefaultCredit.records);
   if (credit.bytes() == 0) credit.set_bytes(kDefaultCredit.bytes);
   if (options->start().at_case() == v1::Position::AT_NOT_SET)
     options->mutable_start()->set_start(true);
@@ -80,6 +79,18 @@ void FillDefaults(v1::ConsumeGroupOpen* options) {
   if (wants.progress_timeout_ms() == 0)
     wants.set_progress_timeout_ms(
         std::max<uint32_t>(kDefaultProgressTimeout / kMillisecond, wants.session_timeout_ms()));
+}
+
+// A client that commits needs large replies, and its first refused commit tells it to stop.
+ReplyWindow NewReplyWindow(const v1::ConsumeGroupOpen& options, uint64_t session) {
+  ReplySize credit{options.credit().records(), options.credit().bytes()};
+  std::optional<ConsumerPace> pace;
+  if (credit.records == 0) {
+    credit.records = kDefaultCredit.records;
+    if (!options.client_commits())
+      pace.emplace(credit.records, options.subscription().progress_timeout_ms() * kMillisecond);
+  }
+  return {credit, session, options.client_commits(), std::move(pace)};
 }
 
 }  // namespace
@@ -112,8 +123,7 @@ HostedConsumer::HostedConsumer(ConsumerParts parts, RequestContext caller,
       memory_(std::move(memory)),
       context_(parts, std::move(caller), std::move(options)),
       subscription_(context_, parts.topology),
-      window_({context_.options().credit().records(), context_.options().credit().bytes()}, session,
-              context_.options().client_commits()),
+      window_(NewReplyWindow(context_.options(), session)),
       member_(context_, session, *this),
       finder_(context_, *this),
       fetcher_(context_, *this),
@@ -134,6 +144,9 @@ void HostedConsumer::Tick() {
                            timeout_ms, " ms; send the id of every reply in processed"));
   if (now - last_sent_ >= kKeepAliveInterval && !sink_.IsBackedUp()) Send({});
   fetcher_.Tick();
+  const bool had_credit = window_.HasCredit();
+  window_.Tick(now);
+  if (!had_credit && window_.HasCredit()) Deliver();
   context_.RunAt(now + kConsumerTick, [this] { Tick(); });
 }
 

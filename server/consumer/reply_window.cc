@@ -17,24 +17,39 @@ constexpr uint64_t kIdBases = uint64_t{1} << 52;
 
 }  // namespace
 
-ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random, bool client_commits)
+ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random, bool client_commits,
+                         std::optional<ConsumerPace> pace)
     : credit_(credit),
       id_base_(kLeastIdBase + random % kIdBases),
       client_commits_(client_commits),
+      pace_(std::move(pace)),
       free_(credit),
       reply_records_(std::max<int64_t>(
           credit.records / (client_commits ? kRepliesPerCredit : kFirstRepliesPerCredit), 1)) {}
 
+int64_t ReplyWindow::FreeRecords() const {
+  const int64_t held = credit_.records - free_.records;
+  return RecordLimit() - held;
+}
+
+int64_t ReplyWindow::FullReplyRecords() const {
+  return std::clamp<int64_t>(RecordLimit() / kRepliesPerCredit, 1, reply_records_);
+}
+
+void ReplyWindow::Tick(MonoTime now) {
+  if (pace_ && FreeRecords() <= 0) pace_->NoteWait(now, oldest_since_);
+}
+
 bool ReplyWindow::HasCredit() const {
-  return free_.records > 0 && free_.bytes > 0 && (!client_commits_ || HasCreditForFullReply());
+  return FreeRecords() > 0 && free_.bytes > 0 && (!client_commits_ || HasCreditForFullReply());
 }
 
 bool ReplyWindow::HasCreditForFullReply() const {
-  return free_.records >= reply_records_ && free_.bytes >= credit_.bytes / kRepliesPerCredit;
+  return FreeRecords() >= FullReplyRecords() && free_.bytes >= credit_.bytes / kRepliesPerCredit;
 }
 
 ReplySize ReplyWindow::NextLimit() const {
-  return {std::min(free_.records, reply_records_),
+  return {std::min(FreeRecords(), FullReplyRecords()),
           std::min({free_.bytes, credit_.bytes / kRepliesPerCredit, kMaxReplyBytes})};
 }
 
@@ -50,7 +65,7 @@ uint64_t ReplyWindow::Open(MonoTime now, const HeldRef& partition, ReplySize siz
   size.records = std::max<int64_t>(size.records, 1);
   free_.records -= size.records;
   free_.bytes -= size.bytes;
-  open_.emplace(++last_number_, OpenReply{partition, size, next, std::move(memory)});
+  open_.emplace(++last_number_, OpenReply{partition, size, next, std::move(memory), now});
   partition->open_replies.push_back(last_number_);
   return id_base_ + last_number_;
 }
@@ -71,6 +86,13 @@ void ReplyWindow::AdaptReplySize(MonoTime now, int64_t reported_records) {
     reply_records_ = std::min(std::max(reply_records_, 2 * reported_records), most);
 }
 
+// A client may drop the replies of a revoked partition, so their reports show no work.
+void ReplyWindow::AdaptPace(MonoTime now, const OpenReply& reply) {
+  if (reply.reported || reply.partition->revoked) return;
+  if (&reply != &open_.begin()->second) return pace_->NoteParallelWork();
+  pace_->NoteReport(now, reply.sent, oldest_since_, reply.size.records);
+}
+
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
   // Up to 0.3.0 the id was the number, and a client may still count the replies itself.
   const uint64_t number = id > id_base_ ? id - id_base_ : id;
@@ -79,6 +101,7 @@ absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
                      ", but the last id of this call is ", id_base_ + last_number_);
   const auto reported = open_.find(number);
   if (reported == open_.end()) return false;
+  if (pace_) AdaptPace(now, reported->second);
   reported->second.reported = true;
   last_report_ = now;
   if (reported == open_.begin()) {

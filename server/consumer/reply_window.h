@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "server/consumer/consumer_context.h"
+#include "server/consumer/consumer_pace.h"
 
 namespace varve::server {
 
@@ -24,7 +25,9 @@ class ReplyWindow {
 
   // `random` gives the call its own range of ids. With `client_commits`, what the client reports
   // is committed already. Each reply then costs the client a commit, so replies do not shrink.
-  ReplyWindow(ReplySize credit, uint64_t random, bool client_commits);
+  // With `pace`, the client gets only as much of its credit as that allows.
+  ReplyWindow(ReplySize credit, uint64_t random, bool client_commits,
+              std::optional<ConsumerPace> pace = std::nullopt);
 
   [[nodiscard]] bool empty() const { return open_.empty(); }
   [[nodiscard]] bool HasCredit() const;
@@ -47,6 +50,8 @@ class ReplyWindow {
   // Returns whether a revoked partition has no open reply left. It ignores an id of another call.
   // INVALID_REQUEST for an id of this call that has not been given out yet.
   absl::StatusOr<bool> Report(MonoTime now, uint64_t id);
+  // Call it at intervals. It may give the client more credit.
+  void Tick(MonoTime now);
 
  private:
   struct OpenReply {
@@ -54,16 +59,22 @@ class ReplyWindow {
     ReplySize size;
     LogPosition next;
     MemoryPermit memory;
+    MonoTime sent;
     bool reported = false;
   };
 
+  [[nodiscard]] int64_t RecordLimit() const { return pace_ ? pace_->limit() : credit_.records; }
+  [[nodiscard]] int64_t FreeRecords() const;
+  [[nodiscard]] int64_t FullReplyRecords() const;
   [[nodiscard]] bool HasCreditForFullReply() const;
   void AdaptReplySize(MonoTime now, int64_t reported_records);
+  void AdaptPace(MonoTime now, const OpenReply& reply);
   void CloseReported(HeldPartition& partition);
 
   const ReplySize credit_;
   const uint64_t id_base_;  // A reply's id is this plus its number, which counts from 1.
   const bool client_commits_;
+  std::optional<ConsumerPace> pace_;
   ReplySize free_;
   std::map<uint64_t, OpenReply> open_;  // by number
   uint64_t last_number_ = 0;

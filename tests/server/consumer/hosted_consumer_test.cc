@@ -542,6 +542,16 @@ TEST_F(HostedConsumerTest, AMissingOrInvalidTopicIsReportedOnce) {
   EXPECT_EQ(EndOf(Open(0)), Reason::INVALID_TOPIC_NAME);
 }
 
+TEST_F(HostedConsumerTest, AClientThatCollectsABatchGetsItWithoutNamingACredit) {
+  Start(1);
+  Append(0, 100);
+  const Call call = Open(0, std::nullopt);
+  ASSERT_TRUE(Until([&] { return !call->values.empty(); }));
+  RunFor(kSecond);
+  EXPECT_EQ(call->values.size(), 8u);
+  EXPECT_TRUE(Until([&] { return call->values.size() == 100; }, 12 * kSecond));
+}
+
 TEST(ReplyWindowTest, RepliesGrowOnlyAsFarAsTheClientHasShownToBeQuick) {
   ReplyWindow window({256, 1 << 20}, /*random=*/7, /*client_commits=*/false);
   const auto partition = std::make_shared<HeldPartition>();
