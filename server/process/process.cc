@@ -511,8 +511,9 @@ absl::Status BrokerProcess::Drain() {
   if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
   if (amqp_ && !abruptly_) amqp_->Drain();
   const std::future<void> external_down = external_grpc_->BeginShutdown(grace);
-  grpc_->Shutdown(grace);
-  external_down.wait();
+  grpc_->Drain(grace);
+  external_down.wait();  // The external listener forwards through the main one's local calls.
+  grpc_->Shutdown(deadline - RealClock().Now());
   if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
   if (amqp_) amqp_->Shutdown(deadline - RealClock().Now());
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);

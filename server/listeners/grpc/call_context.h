@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -19,6 +18,7 @@
 #include "server/listeners/grpc/convert/convert_groups.h"
 #include "server/listeners/grpc/convert/convert_transactions.h"
 #include "server/listeners/grpc/convert/status_codec.h"
+#include "server/listeners/grpc/open_streams.h"
 
 namespace varve::server {
 
@@ -29,44 +29,6 @@ class LocalCalls;
 
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
 inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
-
-// A stream that the listener can end.
-class MovableStream {
- public:
-  virtual ~MovableStream() = default;
-  virtual void Move() = 0;
-  // Users or ACLs have changed. The stream ends if it has used a right that is gone. It is called
-  // on the timers' executor.
-  virtual void CheckRights() {}
-};
-
-// The streams that are open, so that a drain can end them. Thread-safe; a stream takes itself out
-// before it is destroyed.
-class OpenStreams {
- public:
-  void Insert(MovableStream* stream) {
-    std::lock_guard lock(mutex_);
-    streams_.insert(stream);
-  }
-  void Erase(MovableStream* stream) {
-    std::lock_guard lock(mutex_);
-    streams_.erase(stream);
-  }
-  // Move is called with the set locked: it must not insert or erase.
-  void MoveAll() {
-    std::lock_guard lock(mutex_);
-    for (MovableStream* stream : streams_) stream->Move();
-  }
-  // The same holds for CheckRights.
-  void CheckRights() {
-    std::lock_guard lock(mutex_);
-    for (MovableStream* stream : streams_) stream->CheckRights();
-  }
-
- private:
-  std::mutex mutex_;
-  std::set<MovableStream*> streams_;
-};
 
 // The ClientShare of each connection that has something in flight. gRPC shows no connections, so
 // they are told apart by the peer's address and port. Thread-safe.

@@ -1,5 +1,6 @@
 #include "server/listeners/grpc/local_calls.h"
 
+#include <chrono>
 #include <utility>
 
 #include "common/base/error.h"
@@ -18,7 +19,8 @@ void LocalCalls::Call(std::string_view method, RequestContext context, Reach rea
   if (found == methods_.end())
     return done(MakeError(Reason::UNSUPPORTED_FEATURE, "there is no method ", QuoteText(method)));
   const std::shared_ptr<Cancellation> call = context.cancellation;
-  if (!Enter(call)) return done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
+  if (!Enter(call, IsLongPoll(found->second.method->rpc)))
+    return done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
   UnaryCall::BeginLocal(*found->second.parts, *found->second.method, std::move(context), reach,
                         request,
                         [this, call, done = std::move(done)](absl::StatusOr<std::string> reply) {
@@ -32,9 +34,9 @@ const UnaryMethod* LocalCalls::Find(std::string_view method) const {
   return found != methods_.end() ? found->second.method : nullptr;
 }
 
-bool LocalCalls::Enter(const std::shared_ptr<Cancellation>& call) {
+bool LocalCalls::Enter(const std::shared_ptr<Cancellation>& call, bool long_poll) {
   const std::lock_guard lock(mutex_);
-  if (!closed_) open_.insert(call);
+  if (!closed_) open_.emplace(call, long_poll);
   return !closed_;
 }
 
@@ -44,13 +46,19 @@ void LocalCalls::Leave(const std::shared_ptr<Cancellation>& call) {
   left_.notify_all();
 }
 
-void LocalCalls::Close() {
+void LocalCalls::Close(Nanos grace) {
   std::unique_lock lock(mutex_);
   closed_ = true;
-  const std::set<std::shared_ptr<Cancellation>> open = open_;
-  lock.unlock();
-  for (const std::shared_ptr<Cancellation>& call : open) call->Cancel();
-  lock.lock();
+  const auto cancel = [&](bool all) {
+    const auto open = open_;
+    lock.unlock();
+    for (const auto& [call, long_poll] : open)
+      if (all || long_poll) call->Cancel();
+    lock.lock();
+  };
+  cancel(/*all=*/false);
+  left_.wait_for(lock, std::chrono::nanoseconds(grace), [this] { return open_.empty(); });
+  cancel(/*all=*/true);
   left_.wait(lock, [this] { return open_.empty(); });
 }
 

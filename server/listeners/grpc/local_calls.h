@@ -8,7 +8,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <string_view>
 
@@ -40,21 +39,22 @@ class LocalCalls {
             const std::string& request, Done done);
   // Returns null if no unary method has that name.
   [[nodiscard]] const UnaryMethod* Find(std::string_view method) const;
-  // Refuses new calls, cancels the others, and waits until they have been answered.
-  void Close();
+  // Refuses new calls, and waits until the others have been answered. It cancels long polls at
+  // once, and the rest after `grace`.
+  void Close(Nanos grace = 0);
 
  private:
   struct Bound {
     const DoorParts* parts = nullptr;
     const UnaryMethod* method = nullptr;
   };
-  bool Enter(const std::shared_ptr<Cancellation>& call);
+  bool Enter(const std::shared_ptr<Cancellation>& call, bool long_poll);
   void Leave(const std::shared_ptr<Cancellation>& call);
 
   std::map<std::string_view, Bound> methods_;
   std::mutex mutex_;  // guards all below
   std::condition_variable left_;
-  std::set<std::shared_ptr<Cancellation>> open_;
+  std::map<std::shared_ptr<Cancellation>, bool> open_;  // true for a long poll
   bool closed_ = false;
 };
 

@@ -31,6 +31,12 @@ bool PartitionsByKey(Rpc rpc, const google::protobuf::Message& request) {
          static_cast<const varve::v1::ProduceRequest&>(request).partition_by_key();
 }
 
+// The error of a call that the stopping broker has cancelled, and that its caller should repeat.
+absl::Status EndedByStop(Rpc rpc) {
+  if (rpc == Rpc::kFetch) return BrokerStopping();
+  return MakeError(Reason::UNAVAILABLE, "the broker stopped before the call had finished");
+}
+
 RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
                               Rpc rpc) {
   RequestContext context = ContextOf(call, parts);
@@ -65,6 +71,8 @@ UnaryCall* UnaryCall::BeginOnStream(const DoorParts& parts, const UnaryMethod& m
 
 void UnaryCall::Start(grpc::ByteBuffer* request) {
   self_ = shared_from_this();
+  if (!parts_.streams.InsertUnary(*call_, method_.rpc, cancellation_))
+    return Refuse(BrokerStopping());
   const absl::StatusOr<bool> forwards = MetadataFlag(*call_, "varve-forward");
   if (!forwards.ok()) return Refuse(forwards.status());
   if (*forwards) reach_ = Reach::kCluster;
@@ -192,6 +200,8 @@ void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
 }
 
 void UnaryCall::Refuse(const absl::Status& status) {
+  if (ReasonOf(status) == Reason::CANCELLED && broker_stops())
+    return Refuse(EndedByStop(method_.rpc));
   if (local_done_) return EndLocal(status);
   grpc::Status refusal = ToGrpcStatus(status);
   if (parts_.external != nullptr) parts_.external->Rewrite(&refusal);
@@ -205,6 +215,7 @@ void UnaryCall::DropUnreadReply() {
 }
 
 void UnaryCall::OnDone() {
+  parts_.streams.EraseUnary(*call_);
   {
     const std::lock_guard lock(mutex_);
     call_ = nullptr;

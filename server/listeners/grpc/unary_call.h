@@ -49,6 +49,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
 
   void Answer(const google::protobuf::MessageLite& reply);
   void Refuse(const absl::Status& status);
+  [[nodiscard]] bool broker_stops() const { return parts_.streams.closed(); }
 
   void OnCancel() override { cancellation_->Cancel(); }
   void OnDone() override;

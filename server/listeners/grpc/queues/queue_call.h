@@ -40,6 +40,7 @@ class QueueCall : public std::enable_shared_from_this<QueueCall> {
   [[nodiscard]] const RequestContext& context() const { return context_; }
   QueueHolders& holders() { return holders_; }
   // These require !ended().
+  [[nodiscard]] bool broker_stops() const { return call_->broker_stops(); }
   QueueHolder& holder() { return *holder_; }
   QueueChannel& channel() { return holder_->channel(); }
   // Replaces the holder's handlers. The loss of the holder still ends the call.

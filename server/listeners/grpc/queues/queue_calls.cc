@@ -102,6 +102,7 @@ void TryReceive(const QueueCallRef& call, const ReceiveAttempt& attempt);
 void AfterReceive(const QueueCallRef& call, const ReceiveAttempt& attempt, GetReply& got) {
   const MonoTime now = call->holders().Now();
   if (got.deliveries.empty() && now < attempt.until) {
+    if (call->broker_stops()) return call->Refuse(BrokerStopping());
     const ReceiveAttempt next{attempt.request, attempt.until,
                               std::min(2 * attempt.pause, kMaxReceivePause)};
     call->holders().thread()->RunAt(std::min(now + attempt.pause, attempt.until), [call, next] {

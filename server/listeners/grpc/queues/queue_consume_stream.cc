@@ -23,7 +23,7 @@ QueueConsumeStream* QueueConsumeStream::Begin(const DoorParts& parts, QueueHolde
                                               grpc::CallbackServerContext* call) {
   const auto stream = std::make_shared<QueueConsumeStream>(parts, holders, *call);
   stream->self_ = stream;
-  parts.streams.Insert(stream.get());
+  parts.streams.Insert(stream.get(), *call);
   stream->outgoing_.ReadNext();
   return stream.get();
 }
@@ -62,8 +62,16 @@ void QueueConsumeStream::OnCancel() {
   outgoing_.Abort(grpc::Status(grpc::StatusCode::CANCELLED, "the client went away"));
 }
 
+// A delivery that returned to the queue at once would reach another worker while its job runs.
 void QueueConsumeStream::Move() {
-  Post([this] { Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")); });
+  Post([this] {
+    draining_ = true;
+    UpdatePause();
+    StopIfFinished();
+    holders_.thread()->RunAt(holders_.Now() + kStreamDrainTime, [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->Stop(BrokerStopping());
+    });
+  });
 }
 
 void QueueConsumeStream::OnDone() {
@@ -181,13 +189,15 @@ void QueueConsumeStream::ExchangeHeartbeats() {
 void QueueConsumeStream::UpdatePause() {
   if (holder_ == nullptr || holder_->closed()) return;
   const size_t backlog = outgoing_.queued_bytes();
-  const bool pause = half_closed_ || unresponsive_ || backlog > kConsumeBacklogBytes ||
+  const bool pause = half_closed_ || draining_ || unresponsive_ || backlog > kConsumeBacklogBytes ||
                      (backlog > 0 && parts_.gate.Exhausted(context_.client, MemoryUse::kReplies));
   if (std::exchange(paused_, pause) != pause) holder_->channel().SetPaused(pause);
 }
 
 void QueueConsumeStream::StopIfFinished() {
-  if (half_closed_ && settles_in_flight_ == 0) Stop(absl::OkStatus());
+  if (settles_in_flight_ > 0) return;
+  if (half_closed_) return Stop(absl::OkStatus());
+  if (draining_ && (holder_ == nullptr || !holder_->has_leases())) Stop(BrokerStopping());
 }
 
 void QueueConsumeStream::AbortIfLeaseExpired() {

@@ -17,7 +17,8 @@ namespace varve::server {
 
 // gRPC's reactions only post to the QueueThread, where all other state lives. The stream ends when
 // the client has half-closed and its settlements are answered, on the first invalid request, when
-// the queue is deleted, and on Move. It lives until the call is done and its tasks have run.
+// the queue is deleted, and soon after Move. It lives until the call is done and its tasks have
+// run.
 class QueueConsumeStream final
     : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::ConsumeQueueReply>,
       public MovableStream,
@@ -70,6 +71,7 @@ class QueueConsumeStream final
   bool unresponsive_ = false;  // A lease has ended since the client's last request.
   bool paused_ = false;
   bool half_closed_ = false;
+  bool draining_ = false;  // The broker stops, and waits for the client's settlements.
   bool stopped_ = false;
 };
 

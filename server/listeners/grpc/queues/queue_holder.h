@@ -69,6 +69,7 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   void SetLeaseLength(Nanos length) { lease_length_ = length; }
   // Starts the lease of a delivery, and returns its receipt.
   std::string Lease(uint64_t tag);
+  [[nodiscard]] bool has_leases() const { return !leases_.empty(); }
   // `done` gets a result for each settlement once all are durable, or when the holder closes.
   void Settle(const Settlements& settlements, Settled done);
 

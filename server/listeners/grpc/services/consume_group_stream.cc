@@ -18,8 +18,6 @@ namespace varve::server {
 namespace {
 
 constexpr Nanos kOpenTimeout = 30 * kSecond;
-// The time for the client's open replies when the broker stops.
-constexpr Nanos kDrainOnShutdown = 2 * kSecond;
 // The status waits behind the replies that the client has not read.
 constexpr Nanos kUnreadStatusTimeout = 60 * kSecond;
 constexpr size_t kMostQueuedBytes = 256 * limits::kKiB;
@@ -45,7 +43,7 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
       if (consumer_ == nullptr)
         End(MakeError(Reason::INVALID_REQUEST, "the call was not opened within 30 s"));
     }));
-    parts_.streams.Insert(this);
+    parts_.streams.Insert(this, *call);
     outgoing_.ReadNext();
   }
   ~ConsumeGroupStream() override { parts_.timers.Cancel(timer_); }
@@ -78,7 +76,7 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
     Post([this] {
       const absl::Status why = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
       if (consumer_ == nullptr) return End(why);
-      consumer_->Drain(why, kDrainOnShutdown);
+      consumer_->Drain(why, kStreamDrainTime);
     });
   }
   void CheckRights() override {

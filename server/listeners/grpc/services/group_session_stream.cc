@@ -12,7 +12,7 @@ GroupSessionStream* GroupSessionStream::Begin(const DoorParts& parts, GroupServi
                                               grpc::CallbackServerContext* call) {
   const auto stream = std::make_shared<GroupSessionStream>(parts, service, call);
   stream->self_ = stream;
-  parts.streams.Insert(stream.get());
+  parts.streams.Insert(stream.get(), *call);
   stream->outgoing_.ReadNext();
   return stream.get();
 }

@@ -13,6 +13,7 @@
 #include "server/api/broker_memory.h"
 #include "server/api/token_login.h"
 #include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/connection_drain.h"
 #include "server/listeners/grpc/grpc_port.h"
 #include "server/listeners/grpc/http2_meter.h"
 #include "server/listeners/grpc/local_calls.h"
@@ -25,6 +26,8 @@
 namespace varve::server {
 
 namespace {
+
+constexpr size_t kOwnGrpcConnections = 1024;  // of a server that is given no budget
 
 // Takes the calls of unknown methods, and the unary calls that must log in.
 class UnregisteredMethods final : public grpc::CallbackGenericService {
@@ -54,15 +57,20 @@ class GrpcServerImpl final : public GrpcServer {
   [[nodiscard]] int port() const override { return port_.number(); }
   LocalCalls& local_calls() override { return local_calls_; }
   void SetServing(bool serving) override { standard_.SetServing(serving); }
-  void Shutdown(Nanos grace) override {
+  void Drain(Nanos grace) override {
     if (!server_ || std::exchange(down_, true)) return;
     SetServing(false);
     port_.Stop();
-    if (grace > 0) streams_.MoveAll();
-    server_->Shutdown(std::chrono::system_clock::now() + std::chrono::nanoseconds(grace));
+    grace > 0 ? streams_.MoveAll() : streams_.Close();
+    drain_->Run(grace);
+    server_->Shutdown(std::chrono::system_clock::now());
     server_->Wait();
-    local_calls_.Close();
     port_.Close(std::chrono::nanoseconds(std::min(grace, kSecond)));
+  }
+  void Shutdown(Nanos grace) override {
+    const MonoTime deadline = RealClock().Now() + grace;
+    Drain(grace);
+    local_calls_.Close(deadline - RealClock().Now());
   }
 
  private:
@@ -88,6 +96,7 @@ class GrpcServerImpl final : public GrpcServer {
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
   std::shared_ptr<StalledConnections> stalled_;
+  std::unique_ptr<ConnectionDrain> drain_;
   bool down_ = false;
 };
 
@@ -104,12 +113,14 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
         [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake));
   };
   const char* const name = options.external != nullptr ? "external_grpc" : "grpc";
-  if (options.budget != nullptr) {
-    stalled_ = std::make_shared<StalledConnections>(options.budget, name);
-    stalled_->Watch(parts_.clock, parts_.timers);
-  }
+  const auto budget = options.budget != nullptr
+                          ? options.budget
+                          : std::make_shared<ConnectionBudget>(kOwnGrpcConnections);
+  stalled_ = std::make_shared<StalledConnections>(budget, name);
+  stalled_->Watch(parts_.clock, parts_.timers);
+  drain_ = std::make_unique<ConnectionDrain>(port_, streams_, budget, name);
   return port_.Open(
-      {.acceptor = {.name = name, .address = options.address, .budget = options.budget},
+      {.acceptor = {.name = name, .address = options.address, .budget = budget},
        .tls = options.tls,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,

@@ -62,9 +62,11 @@ class GrpcServer {
   virtual LocalCalls& local_calls() = 0;
   // What grpc.health.v1 answers: "" is the process, "varve.v1.LogService" and "ready" follow this.
   virtual void SetServing(bool serving) = 0;
-  // Tells streams to move, refuses new calls, waits up to `grace` for those under way, then cancels
-  // them. Blocks; returns when no call is left. Idempotent. Without grace connections break at
-  // once, and nobody is told.
+  // Tells streams to move, refuses new calls, waits up to `grace` for those in flight, and closes
+  // the connections. Blocks; only local calls are left afterwards. Idempotent. Without grace
+  // connections break at once, and nobody is told.
+  virtual void Drain(Nanos grace) = 0;
+  // Drains, and ends the local calls within the same `grace`.
   virtual void Shutdown(Nanos grace) = 0;
 };
 

@@ -15,7 +15,7 @@ ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext
       incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)),
       outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
       self_(std::make_shared<ProduceStream*>(this)) {
-  parts_.streams.Insert(this);
+  parts_.streams.Insert(this, *call);
   auto session = parts_.service.OpenProduce(context_, *this);
   if (!session.ok()) {
     outgoing_.End(ToGrpcStatus(session.status()));
@@ -79,9 +79,15 @@ void ProduceStream::CheckRights() {
   const absl::Status rights = UsedRights::Check(parts_.gate, context_);
   if (rights.ok()) return;
   lost_right_ = true;
-  OnMoved(std::string(MessageOf(rights)));
-  parts_.timers.RunAt(parts_.clock.Now() + kLostRightPatience,
-                      [weak = std::weak_ptr(self_), status = ToGrpcStatus(rights)] {
+  MoveWithin(kLostRightPatience, rights);
+}
+
+void ProduceStream::Move() { MoveWithin(kStreamDrainTime, BrokerStopping()); }
+
+void ProduceStream::MoveWithin(Nanos patience, const absl::Status& why) {
+  OnMoved(std::string(MessageOf(why)));
+  parts_.timers.RunAt(parts_.clock.Now() + patience,
+                      [weak = std::weak_ptr(self_), status = ToGrpcStatus(why)] {
                         if (auto self = weak.lock()) (*self)->EndInput(status);
                       });
 }

@@ -38,7 +38,8 @@ class ProduceStream final
   void OnAck(uint64_t request_id, const ProduceResult& result) override;
   void OnCredit(SessionCredit more) override;
   void OnMoved(const std::string& why) override;
-  void Move() override { OnMoved("the broker is stopping"); }
+  void Move() override;
+  void Refuse() override { outgoing_.End(ToGrpcStatus(BrokerStopping())); }
   void CheckRights() override;
 
  private:
@@ -46,6 +47,8 @@ class ProduceStream final
   void Handle(const varve::v1::ProduceStreamRequest& request);
   // The stream takes no more messages, and ends with `status` once the others are answered.
   void EndInput(grpc::Status status);
+  // Sends `moved`, and ends the input with `why` unless the client half-closes in time.
+  void MoveWithin(Nanos patience, const absl::Status& why);
   void ArmWatch();
   void Watch();
   // One of: the client's half, or a batch or topic under way. The call ends when none is left.

@@ -47,8 +47,8 @@ class StandardCall : public RawService::Stream<grpc::ByteBuffer>, public Movable
             kStandardRequestLimits),
         outgoing_(*this, parts.gate, client, incoming_.buffer()) {}
 
-  StandardCall* Start() {
-    streams_.Insert(this);
+  StandardCall* Start(const grpc::CallbackServerContext& call) {
+    streams_.Insert(this, call);
     outgoing_.ReadNext();
     return this;
   }
@@ -144,8 +144,8 @@ StandardServices::StandardServices(const DoorParts& parts) : parts_(parts) {
         [this, kind = row.kind](grpc::CallbackServerContext* call) -> Stream<grpc::ByteBuffer>* {
           const ClientRef client = parts_.clients.Of(call->peer());
           if (kind == Kind::kReflection)
-            return (new ReflectionCall(parts_, client, reflection_))->Start();
-          return (new HealthCall(*this, client, kind == Kind::kWatch))->Start();
+            return (new ReflectionCall(parts_, client, reflection_))->Start(*call);
+          return (new HealthCall(*this, client, kind == Kind::kWatch))->Start(*call);
         });
   }
 }

@@ -18,7 +18,7 @@ SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerCon
       incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)),
       outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
       self_(std::make_shared<SubscribeStream*>(this)) {
-  parts_.streams.Insert(this);
+  parts_.streams.Insert(this, *call);
   ArmWatch();
   outgoing_.ReadNext();
 }

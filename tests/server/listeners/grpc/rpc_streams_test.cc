@@ -181,11 +181,11 @@ TEST_F(RpcStreamsTest, ADrainDoesNotWaitForThePatienceOfAFetch) {
   v1::FetchReply reply;
   ASSERT_TRUE(log_->Fetch(&context, quick, &reply).ok());
   const auto began = std::chrono::steady_clock::now();
-  server_->Shutdown(kSecond);
+  server_->Shutdown(60 * kSecond);
   const auto took = std::chrono::steady_clock::now() - began;
-  EXPECT_GE(took, std::chrono::milliseconds(900)) << "no fetch was under way";
   EXPECT_LT(took, Seconds(20));
-  for (auto& end : ends) EXPECT_FALSE(end.get_future().get().ok());
+  for (auto& end : ends)
+    EXPECT_EQ(end.get_future().get().error_code(), grpc::StatusCode::UNAVAILABLE);
 }
 
 }  // namespace
