@@ -82,7 +82,7 @@ class Http2Meter final : public RelayMeter {
         [this] {
           if (input_.has_fields()) headers_.OnFrame(input_.header());
           if (input_.is(Http2Cursor::kHeaders)) BeginCall(input_.stream());
-          if (input_.is(Http2Cursor::kReset)) EndCall(input_.stream());
+          if (input_.is(Http2Cursor::kReset)) CancelCall(input_.stream());
         },
         [this](std::string_view payload) {
           if (input_.has_fields()) headers_.OnPayload(payload);
@@ -123,6 +123,7 @@ class Http2Meter final : public RelayMeter {
     size_t missing = 0;
   };
   static constexpr size_t kGuaranteedCalls = 2;
+  static constexpr size_t kMaxCancellationsPerSecond = 2000;  // Twice the most open calls.
 
   [[nodiscard]] size_t unsent() const { return Gate::memory_used(*client_, MemoryUse::kReplies); }
 
@@ -138,6 +139,19 @@ class Http2Meter final : public RelayMeter {
     }
     last_stream_ = stream;
     calls_[stream].memory = *std::move(memory);
+  }
+
+  // gRPC 1.51 stops counting a cancelled call at once, but frees it only later (CVE-2023-44487).
+  void CancelCall(uint32_t stream) {
+    if (!calls_.contains(stream)) return;
+    EndCall(stream);
+    if (const Nanos now = clock_.Now(); now - counting_since_ >= kSecond) {
+      counting_since_ = now;
+      cancellations_ = 0;
+    }
+    if (++cancellations_ > kMaxCancellationsPerSecond)
+      failure_.Update(MakeError(Reason::INVALID_REQUEST, "a connection may cancel at most ",
+                                kMaxCancellationsPerSecond, " calls in a second"));
   }
 
   void EndCall(uint32_t stream) {
@@ -175,6 +189,8 @@ class Http2Meter final : public RelayMeter {
   HeaderLimit headers_;
   std::map<uint32_t, OpenCall> calls_;
   uint32_t last_stream_ = 0;
+  Nanos counting_since_ = 0;
+  size_t cancellations_ = 0;
   InputLevel level_;
   ConnectionMemory::Progress progress_;
   absl::Status failure_;
