@@ -20,10 +20,6 @@ pkg_check_modules(PCRE2 REQUIRED IMPORTED_TARGET libpcre2-8)
 find_package(spdlog REQUIRED)
 find_package(yaml-cpp REQUIRED)
 find_package(pugixml REQUIRED)
-pkg_check_modules(CJOSE IMPORTED_TARGET cjose)  # optional, because conda-forge lacks it
-if(NOT CJOSE_FOUND)
-  message(WARNING "libcjose was not found, so this broker will not support OpenID Connect")
-endif()
 pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)  # optional, because conda-forge lacks it
 if(NOT RABBITMQ_FOUND)
   message(WARNING "librabbitmq was not found, so 'varve queue move' will not work")

@@ -41,14 +41,8 @@ varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server)
 varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
-set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
-if(CJOSE_FOUND)
-  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
-    DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
-else()
-  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
-    DEPS ${oidc_deps} OpenSSL::Crypto)
-endif()
+varve_library(varve_server_oidc COLD FOLDERS security/oidc
+  DEPS varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json OpenSSL::Crypto)
 
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)

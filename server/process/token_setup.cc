@@ -60,9 +60,6 @@ absl::Status CheckKeySource(const Config& config, FileSystem& files) {
 absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules,
                                    FileSystem& files) {
   constexpr Reason kInvalid = Reason::CONFIG_FILE_INVALID;
-  if (!PublicKey::Supported())
-    return MakeError(kInvalid,
-                     "security.oidc.issuer is set, and this broker was built without libcjose");
   if (config.Text("security.authentication") == "off")
     return MakeError(
         kInvalid,

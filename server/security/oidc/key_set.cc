@@ -9,34 +9,20 @@
 namespace varve::server {
 namespace {
 
-std::string AlgorithmOfCurve(std::string_view curve) {
-  if (curve == "P-256") return "ES256";
-  if (curve == "P-384") return "ES384";
-  return curve == "P-521" ? "ES512" : "";
-}
-
 // "EdDSA" stands for either curve (RFC 8037), and the curve's name for itself (RFC 9864).
 bool KeyServes(std::string_view of_key, std::string_view of_token) {
   if (of_key.empty()) return of_token.starts_with("RS") || of_token.starts_with("PS");
   return of_key == of_token || (of_token == "EdDSA" && of_key.starts_with("Ed"));
 }
 
-// The library gets only the public numbers, and only if they are all there.
 std::shared_ptr<const PublicKey> ImportSigningKey(const nlohmann::json& jwk) {
   const std::string type = JsonText(jwk, "kty"), use = JsonText(jwk, "use"),
                     curve = JsonText(jwk, "crv");
-  const bool rsa = type == "RSA";
   if (!use.empty() && use != "sig") return nullptr;
   if (type == "OKP") return PublicKey::ImportEdwards(curve, JsonText(jwk, "x"));
-  if (!rsa && (type != "EC" || AlgorithmOfCurve(curve).empty())) return nullptr;
-  std::string text = rsa ? R"({"kty":"RSA")" : StrCat(R"({"kty":"EC","crv":")", curve, "\"");
-  for (const char* name : {rsa ? "n" : "x", rsa ? "e" : "y"}) {
-    std::string number = JsonText(jwk, name);
-    while (number.ends_with('=')) number.pop_back();
-    if (!IsBase64Url(number)) return nullptr;
-    text += StrCat(",\"", name, "\":\"", number, "\"");
-  }
-  return PublicKey::Import(text + "}");
+  if (type == "EC") return PublicKey::ImportEcdsa(curve, JsonText(jwk, "x"), JsonText(jwk, "y"));
+  if (type == "RSA") return PublicKey::ImportRsa(JsonText(jwk, "n"), JsonText(jwk, "e"));
+  return nullptr;
 }
 
 }  // namespace
@@ -67,7 +53,7 @@ absl::Status KeySet::CheckSignature(std::string_view token, const UnverifiedToke
   for (const Key& key : keys_) {
     if (!read.key_id.empty() && key.id != read.key_id) continue;
     if (!KeyServes(key.algorithm, read.algorithm)) continue;
-    if (key.key->HasSigned(token)) return absl::OkStatus();
+    if (key.key->HasSigned(token, read.algorithm)) return absl::OkStatus();
     tried = true;
   }
   if (tried) return MakeError(Reason::UNAUTHENTICATED, "the token's signature is wrong");

@@ -1,28 +1,34 @@
-// PublicKey: checks the signatures of tokens.
+// PublicKey: checks the signatures of tokens (RFC 7518 and RFC 8037).
 #ifndef VARVE_SERVER_SECURITY_OIDC_PUBLIC_KEY_H_
 #define VARVE_SERVER_SECURITY_OIDC_PUBLIC_KEY_H_
 
 #include <memory>
-#include <string>
 #include <string_view>
 
 namespace varve::server {
 
-// Thread-safe.
+// The numbers of a key are in base64url, as in a JSON Web Key. Thread-safe.
 class PublicKey {
  public:
-  // False in a build without libcjose, which imports no key.
-  static bool Supported();
-  // Null unless `jwk` is an elliptic-curve key, or an RSA key of 2,048 to 8,192 bits.
-  static std::shared_ptr<const PublicKey> Import(const std::string& jwk);
-  // Null unless `curve` is Ed25519 or Ed448, and `x` is a key of it in base64url (RFC 8037).
-  static std::shared_ptr<const PublicKey> ImportEdwards(std::string_view curve,
-                                                        const std::string& x);
+  // Null unless the modulus `n` has 2,048 to 8,192 bits, rounded up to whole bytes.
+  static std::shared_ptr<const PublicKey> ImportRsa(std::string_view n, std::string_view e);
+  // Null unless `curve` is P-256, P-384 or P-521, and the coordinates have its size and lie on it.
+  static std::shared_ptr<const PublicKey> ImportEcdsa(std::string_view curve, std::string_view x,
+                                                      std::string_view y);
+  // Null unless `curve` is Ed25519 or Ed448, and `x` is a key of it.
+  static std::shared_ptr<const PublicKey> ImportEdwards(std::string_view curve, std::string_view x);
 
   virtual ~PublicKey() = default;
-  // The caller must have checked the token's algorithm.
-  [[nodiscard]] virtual bool HasSigned(std::string_view token) const = 0;
+  // Also false if `algorithm` is for another type of key or another curve.
+  [[nodiscard]] bool HasSigned(std::string_view token, std::string_view algorithm) const;
+
+ private:
+  [[nodiscard]] virtual bool Verify(std::string_view algorithm, std::string_view message,
+                                    std::string_view signature) const = 0;
 };
+
+// ES256, ES384 or ES512. Empty unless ImportEcdsa accepts the curve.
+std::string_view AlgorithmOfCurve(std::string_view curve);
 
 }  // namespace varve::server
 
