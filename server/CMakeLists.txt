@@ -61,7 +61,7 @@ varve_library(varve_server_tls COLD FOLDERS net/tls DEPS varve_server_net OpenSS
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
 varve_library(varve_server_asio DATA_PATH FOLDERS net/streams
-  DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
+  DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads varve_credentials)
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD BROKER

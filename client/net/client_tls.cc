@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <mutex>
 #include <system_error>
@@ -14,6 +15,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/credentials/pem.h"
+#include "common/credentials/system_authorities.h"
 
 namespace varve::client {
 
@@ -39,13 +41,31 @@ std::shared_ptr<SSL_CTX> NewClientContext() {
   return context;
 }
 
+// Empty text leaves the choice to gRPC, which searches the same bundles and parses them only once.
+// It has variables of its own, and does not know OpenSSL's.
+absl::StatusOr<std::string> SystemPemForGrpc(const SystemAuthorities& system) {
+  std::string pem;
+  if (!system.overridden || std::getenv("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH") != nullptr ||
+      std::getenv("GRPC_SYSTEM_SSL_ROOTS_DIR") != nullptr)
+    return pem;
+  for (const std::string& file : system.Files()) {
+    // Like OpenSSL, it passes over a dangling link. A directory usually repeats the bundle.
+    const std::string text = ReadPemFile("CA", file).value_or("");
+    if (pem.find(text) == std::string::npos) pem += text + "\n";
+  }
+  if (!pem.empty()) return pem;
+  return MakeError(Reason::INVALID_CONFIG, "SSL_CERT_FILE and SSL_CERT_DIR lead to no readable CA");
+}
+
 absl::StatusOr<std::vector<Certificate>> LoadAuthorities(const TlsFileTexts& files,
                                                          ClientTls& tls) {
   SSL_CTX_set_verify(tls.context.get(), SSL_VERIFY_PEER, nullptr);
   X509_STORE* store = SSL_CTX_get_cert_store(tls.context.get());
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   if (tls.ca_file.empty()) {
-    SSL_CTX_set_default_verify_paths(tls.context.get());
+    const SystemAuthorities system = SystemAuthorities::Find();
+    system.AddTo(store);
+    VARVE_ASSIGN_OR_RETURN(tls.ca_pem, SystemPemForGrpc(system));
     return std::vector<Certificate>();
   }
   auto authorities = ParseCertificates(files.ca);

@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/system_authorities.h"
 #include "common/http/http_client.h"
 #include "common/http/redaction.h"
 
@@ -49,10 +50,7 @@ class CurlTransfer {
     const bool secure = request_.url.starts_with("https://");
     if (!secure && !request_.url.starts_with("http://")) return Failure("it is not an HTTP URL");
     if (!secure) Set(CURLOPT_PROXY, "");
-    if (!ca_file.empty()) {
-      Set(CURLOPT_CAINFO, ca_file.c_str());
-      Set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
-    }
+    if (secure) SetAuthorities(ca_file);
     if (!request_.certificate_file.empty()) {
       Set(CURLOPT_SSLCERT, request_.certificate_file.c_str());
       Set(CURLOPT_SSLKEY, request_.key_file.c_str());
@@ -92,6 +90,16 @@ class CurlTransfer {
     Set(CURLOPT_SEEKFUNCTION, OnRewind);
     for (const CURLoption data : {CURLOPT_READDATA, CURLOPT_SEEKDATA})
       Set(data, static_cast<void*>(this));
+  }
+
+  // libcurl copies the paths. `ca_file` is for the server alone, and not for an HTTPS proxy.
+  void SetAuthorities(const std::string& ca_file) {
+    const SystemAuthorities system = SystemAuthorities::Find();
+    const char* const bundle = system.bundle.empty() ? nullptr : system.bundle.c_str();
+    Set(CURLOPT_CAINFO, ca_file.empty() ? bundle : ca_file.c_str());
+    Set(CURLOPT_CAPATH, ca_file.empty() ? system.directories.c_str() : nullptr);
+    Set(CURLOPT_PROXY_CAINFO, bundle);
+    Set(CURLOPT_PROXY_CAPATH, system.directories.c_str());
   }
 
   void SetRequest() {

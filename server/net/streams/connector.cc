@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/credentials/system_authorities.h"
 #include "server/net/streams/dialer.h"
 #include "server/net/streams/tls_stream.h"
 #include "server/net/tls/certificates.h"
@@ -26,7 +27,7 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeClientContext(const ClientTls& tls)
   // OpenSSL would ask for the password of an encrypted key on the terminal.
   SSL_CTX_set_default_passwd_cb(raw, [](char*, int, int, void*) { return 0; });
   if (tls.ca_file.empty()) {
-    SSL_CTX_set_default_verify_paths(raw);
+    SystemAuthorities::Find().AddTo(SSL_CTX_get_cert_store(raw));
   } else if (SSL_CTX_load_verify_locations(raw, tls.ca_file.c_str(), nullptr) != 1) {
     return unusable(tls.ca_file);
   }
