@@ -13,6 +13,9 @@ find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
 varve_library(varve_value HOT ${VARVE_QUICK_COLD} FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
 
+# The frames and methods of AMQP 0-9-1, for the broker's listener and for `varve queue move`.
+varve_library(varve_amqp_codec COLD FOLDERS amqp DEPS varve_common)
+
 # Regular expressions as RabbitMQ evaluates them.
 varve_library(varve_pattern ${VARVE_QUICK_COLD} FOLDERS pattern DEPS varve_common PRIVATE_DEPS PkgConfig::PCRE2)
 

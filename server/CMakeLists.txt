@@ -36,8 +36,8 @@ varve_library(varve_kafka COLD FOLDERS listeners/kafka listeners/kafka/quota SOU
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_kafka_listener COLD FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
-# AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server)
+# AMQP 0-9-1 without sockets: sessions and channels.
+varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server varve_amqp_codec)
 varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.

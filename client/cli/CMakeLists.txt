@@ -1,11 +1,6 @@
 # varve: the command line. A library without main, so that its parts are tested; the tests reach the
 # broker through libvarve.so alone, as users do.
 varve_sources_in(cli_sources . core cluster definitions groups mirror move queues records security topics transactions)
-if(RABBITMQ_FOUND)
-  list(REMOVE_ITEM cli_sources move/source_absent.cc)
-else()
-  list(REMOVE_ITEM cli_sources move/source_rabbitmq.cc)
-endif()
 add_library(varve_cli STATIC ${cli_sources})
 varve_group_sources(varve_cli "${cli_sources}" ""
   "(core|records|topics)?" "cluster|groups|mirror|transactions" "definitions|move|queues|security")
@@ -14,7 +9,7 @@ target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client
   PRIVATE varve_build_commit varve_perf varve_demo varve_client_net varve_common varve_definitions varve_value
     nlohmann_json::nlohmann_json yaml-cpp PkgConfig::RE2)
-target_link_libraries(varve_cli PRIVATE varve_http_client $<TARGET_NAME_IF_EXISTS:PkgConfig::RABBITMQ>)
+target_link_libraries(varve_cli PRIVATE varve_http_client varve_amqp_codec)
 target_precompile_headers(varve_cli PRIVATE ${VARVE_SYSTEM_STAMP} <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
   <client/cli/core/command.h> <client/cli/core/command_options.h> <client/cli/core/cluster_output.h>)
 

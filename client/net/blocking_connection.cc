@@ -2,6 +2,8 @@
 
 #include <arpa/inet.h>
 #include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
@@ -59,6 +61,8 @@ absl::Status BlockingConnection::ConnectTo(const addrinfo& address) {
   if (socket_ >= 0) ::close(socket_);
   socket_ = ::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (socket_ < 0) return SocketError(errno);
+  const int on = 1;
+  ::setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   if (::connect(socket_, address.ai_addr, address.ai_addrlen) != 0 && errno != EINPROGRESS)
     return SocketError(errno);
   if (!Await(POLLOUT).ok()) return MakeError(Reason::DEADLINE_EXCEEDED, "the connection timed out");
@@ -168,25 +172,24 @@ absl::StatusOr<std::string> BlockingConnection::Read(size_t count) {
   char chunk[kSocketChunkBytes];
   while (bytes.size() < count) {
     const size_t wanted = std::min(sizeof chunk, count - bytes.size());
-    if (session_ == nullptr) {
-      VARVE_ASSIGN_OR_RETURN(const size_t received, Receive(chunk, wanted));
-      if (received == 0) break;
-      bytes.append(chunk, received);
-      continue;
-    }
-    ERR_clear_error();
-    const int got = SSL_read(session_, chunk, static_cast<int>(wanted));
-    if (got > 0) {
-      bytes.append(chunk, static_cast<size_t>(got));
-      continue;
-    }
-    const int error = SSL_get_error(session_, got);
-    if (error == SSL_ERROR_ZERO_RETURN) break;
-    if (error != SSL_ERROR_WANT_READ) return TlsFailure();
-    VARVE_ASSIGN_OR_RETURN(const bool open, ExchangeTls());
-    if (!open) break;
+    VARVE_ASSIGN_OR_RETURN(const size_t got, ReadSome(chunk, wanted));
+    if (got == 0) break;
+    bytes.append(chunk, got);
   }
   return bytes;
+}
+
+absl::StatusOr<size_t> BlockingConnection::ReadSome(char* buffer, size_t size) {
+  if (session_ == nullptr) return Receive(buffer, size);
+  while (true) {
+    ERR_clear_error();
+    if (size_t got = 0; SSL_read_ex(session_, buffer, size, &got) == 1) return got;
+    const int error = SSL_get_error(session_, 0);
+    if (error == SSL_ERROR_ZERO_RETURN) return size_t{0};
+    if (error != SSL_ERROR_WANT_READ) return TlsFailure();
+    VARVE_ASSIGN_OR_RETURN(const bool open, ExchangeTls());
+    if (!open) return size_t{0};
+  }
 }
 
 bool BlockingConnection::negotiated_http2() const {

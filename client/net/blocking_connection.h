@@ -1,4 +1,4 @@
-// BlockingConnection: one short TCP or TLS conversation, for probes and diagnosis.
+// BlockingConnection: one TCP or TLS conversation, for probes, diagnosis and `varve queue move`.
 #ifndef VARVE_CLIENT_NET_BLOCKING_CONNECTION_H_
 #define VARVE_CLIENT_NET_BLOCKING_CONNECTION_H_
 
@@ -30,6 +30,8 @@ class BlockingConnection {
   BlockingConnection(const BlockingConnection&) = delete;
   BlockingConnection& operator=(const BlockingConnection&) = delete;
 
+  void set_deadline(Deadline deadline) { deadline_ = deadline; }
+
   absl::Status Connect(const HostPort& address);
   // `tls` must outlive the connection. With TLS 1.3, a server's refusal of the client's certificate
   // shows only in the next Read.
@@ -37,6 +39,9 @@ class BlockingConnection {
   absl::Status Write(std::string_view bytes);
   // Returns `count` bytes, or fewer if the server closes the connection first.
   absl::StatusOr<std::string> Read(size_t count);
+  // Waits for at least one byte, and returns 0 if the server has closed the connection. It may be
+  // called again after DEADLINE_EXCEEDED, which loses no input.
+  absl::StatusOr<size_t> ReadSome(char* buffer, size_t size);
 
   // Whether the first byte from the server began a TLS record.
   [[nodiscard]] bool answered_with_tls() const { return first_byte_ == 21 || first_byte_ == 22; }
@@ -51,7 +56,7 @@ class BlockingConnection {
   absl::StatusOr<bool> ExchangeTls();  // false: closed
   [[nodiscard]] absl::Status TlsFailure() const;
 
-  const Deadline deadline_;
+  Deadline deadline_;
   int socket_ = -1;
   int first_byte_ = -1;
   std::string server_name_;

@@ -13,6 +13,7 @@ varve_fuzzer(directory_fuzz SOURCES directory_fuzz.cc DEPS varve_storage_test_su
 varve_fuzzer(packet_fuzz SOURCES packet_fuzz.cc DEPS varve_raft)
 varve_fuzzer(kafka_request_fuzz SOURCES kafka_request_fuzz.cc DEPS varve_kafka)
 varve_fuzzer(amqp_session_fuzz SOURCES amqp_session_fuzz.cc DEPS varve_amqp varve_common_sim)
+varve_fuzzer(amqp_lookup_fuzz SOURCES amqp_lookup_fuzz.cc DEPS varve_amqp)
 varve_fuzzer(queue_link_fuzz SOURCES queue_link_fuzz.cc DEPS varve_queues)
 varve_fuzzer(mark_note_fuzz SOURCES mark_note_fuzz.cc DEPS varve_server)
 varve_fuzzer(login_fuzz SOURCES login_fuzz.cc DEPS varve_server)

@@ -229,7 +229,7 @@ def test_amqp(secured):
                 ("exchange_delete", 'DeleteExchange OK: exchange "x"', "x")]:
             with audit.expects(method.title().replace("_", ""), text):
                 getattr(channel, method)(*arguments)
-    header = (SOURCE / "server/listeners/amqp/methods.h").read_text()
+    header = (SOURCE / "common/amqp/methods.h").read_text()
     methods = re.findall(r"^(?:struct|using) (\w+) [:=] \w*Method<", header, re.M)
     assert audit.covered == {name for name in methods if not AMQP_TRAFFIC.match(name)}
 

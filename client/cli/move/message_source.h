@@ -49,8 +49,8 @@ class MessageSource {
   virtual Status EndRound(const std::vector<MessageFate>& fates) = 0;
 };
 
-// Contacts nobody yet. It fails if this program was built without librabbitmq.
-Result<std::unique_ptr<MessageSource>> OpenMessageSource(const SourceAddress& address);
+// Contacts nobody yet.
+std::unique_ptr<MessageSource> OpenMessageSource(const SourceAddress& address);
 
 }  // namespace varve::cli
 

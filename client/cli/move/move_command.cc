@@ -50,18 +50,15 @@ class MoveRun {
   MoveRun(const GlobalOptions& global, const QueueMoveOptions& options)
       : global_(global), options_(options.move), statistics_age_(options.statistics_age) {}
 
-  Status AddHost(const SourceAddress& address, QueueClient target) {
-    Result<std::unique_ptr<MessageSource>> source = OpenMessageSource(address);
-    if (!source.ok()) return source.status();
+  void AddHost(const SourceAddress& address, QueueClient target) {
     const auto count = [this](uint64_t bytes) {
       ++messages_;
       bytes_ += bytes;
     };
     hosts_.emplace_back(
-        options_, address, *std::move(source), std::move(target),
+        options_, address, OpenMessageSource(address), std::move(target),
         HostMove::Events{count, [this](const Status& why) { return WaitAfter(why); },
                          [this](const Status& why) { Warn(why); }});
-    return {};
   }
 
   // An error concerns the whole source. Those of single queues are in the report.
@@ -261,7 +258,7 @@ CommandEnd MoveQueues(const GlobalOptions& global, const QueueMoveOptions& optio
   for (const std::string& name : *names) {
     address->virtual_host = name;
     const QueueClient target(*client, virtual_host_given ? global.virtual_host : name);
-    if (Status added = run.AddHost(*address, target); !added.ok()) return added;
+    run.AddHost(*address, target);
   }
   CatchInterrupts();
   Status error = run.Run();

@@ -12,13 +12,14 @@
 #include <utility>
 #include <vector>
 
+#include "common/amqp/frame_reader.h"
+#include "common/amqp/frame_writer.h"
 #include "common/env/executor.h"
 #include "server/api/amqp_metrics.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
+#include "server/listeners/amqp/codec.h"
 #include "server/listeners/amqp/flow_control.h"
-#include "server/listeners/amqp/frame_reader.h"
-#include "server/listeners/amqp/frame_writer.h"
 #include "server/listeners/amqp/handshake.h"
 #include "server/listeners/amqp/message_assembler.h"
 #include "server/listeners/amqp/publish_reporter.h"

@@ -1,33 +1,17 @@
-// Decodes methods and their field tables.
+// Decodes the field tables of methods, and reports malformed ones.
 #ifndef VARVE_SERVER_LISTENERS_AMQP_CODEC_H_
 #define VARVE_SERVER_LISTENERS_AMQP_CODEC_H_
 
-#include <string_view>
+#include <optional>
 
+#include "common/amqp/methods.h"
 #include "common/base/error.h"
-#include "server/listeners/amqp/methods.h"
+#include "server/listeners/amqp/protocol.h"
 #include "server/queues/core/field_codec.h"
 
 namespace varve::server::amqp {
 
 namespace pb = ::varve::state::v1;
-using queues::FieldReader;
-using queues::FieldWriter;
-
-// The id at the start of a method frame's payload, or 0 if the payload is too short.
-inline MethodId MethodIdOf(std::string_view payload) {
-  return payload.size() < sizeof(MethodId) ? 0 : LoadBig<MethodId>(payload.data());
-}
-
-// Returns false unless `payload` is exactly one method of this type.
-template <class AnyMethod>
-[[nodiscard]] bool DecodeMethod(std::string_view payload, AnyMethod& method) {
-  FieldReader reader(payload);
-  MethodId id = 0;
-  reader(id);
-  method.Fields(reader);
-  return reader.done() && id == AnyMethod::kId;
-}
 
 inline Failure MalformedMethod(MethodId id) {
   return {ReplyCode::kFrameError, "the fields of the method do not match the size of its frame",

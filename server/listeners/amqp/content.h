@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "common/amqp/frame_writer.h"
 #include "server/listeners/amqp/codec.h"
-#include "server/listeners/amqp/frame_writer.h"
 #include "server/listeners/amqp/protocol.h"
 
 namespace varve::server::amqp {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/listeners/amqp/frame_writer.h"
+#include "common/amqp/frame_writer.h"
 #include "server/listeners/amqp/login.h"
 #include "server/listeners/amqp/protocol.h"
 

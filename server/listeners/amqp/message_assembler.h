@@ -6,10 +6,11 @@
 #include <cstdint>
 #include <string_view>
 
+#include "common/amqp/frame_reader.h"
+#include "common/amqp/methods.h"
 #include "server/api/queue_requests.h"
 #include "server/listeners/amqp/flow_control.h"
-#include "server/listeners/amqp/frame_reader.h"
-#include "server/listeners/amqp/methods.h"
+#include "server/listeners/amqp/protocol.h"
 
 namespace varve::server::amqp {
 

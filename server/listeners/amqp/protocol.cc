@@ -2,48 +2,9 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/queues/core/field_io.h"
 
 namespace varve::server::amqp {
 namespace {
-
-std::string_view NameOf(ReplyCode code) {
-  switch (code) {
-    case ReplyCode::kSuccess:
-      return "REPLY_SUCCESS";
-    case ReplyCode::kNoRoute:
-      return "NO_ROUTE";
-    case ReplyCode::kConnectionForced:
-      return "CONNECTION_FORCED";
-    case ReplyCode::kAccessRefused:
-      return "ACCESS_REFUSED";
-    case ReplyCode::kNotFound:
-      return "NOT_FOUND";
-    case ReplyCode::kResourceLocked:
-      return "RESOURCE_LOCKED";
-    case ReplyCode::kPreconditionFailed:
-      return "PRECONDITION_FAILED";
-    case ReplyCode::kFrameError:
-      return "FRAME_ERROR";
-    case ReplyCode::kSyntaxError:
-      return "SYNTAX_ERROR";
-    case ReplyCode::kCommandInvalid:
-      return "COMMAND_INVALID";
-    case ReplyCode::kChannelError:
-      return "CHANNEL_ERROR";
-    case ReplyCode::kUnexpectedFrame:
-      return "UNEXPECTED_FRAME";
-    case ReplyCode::kResourceError:
-      return "RESOURCE_ERROR";
-    case ReplyCode::kNotAllowed:
-      return "NOT_ALLOWED";
-    case ReplyCode::kNotImplemented:
-      return "NOT_IMPLEMENTED";
-    case ReplyCode::kInternalError:
-      break;
-  }
-  return "INTERNAL_ERROR";
-}
 
 ReplyCode CodeOf(Reason reason) {
   switch (reason) {
@@ -91,9 +52,32 @@ Failure FailureOf(const absl::Status& status, MethodId method) {
   return {CodeOf(ReasonOf(status)), std::string(MessageOf(status)), method};
 }
 
-std::string Failure::ReplyText() const {
-  constexpr size_t kEllipsisBytes = 3;
-  return EscapeText(StrCat(NameOf(code), " - ", text), queues::kMaxShortString - kEllipsisBytes);
+WrongProtocol IdentifyProtocol(std::string_view first_bytes) {
+  const auto sent = [](std::string_view what, std::string_view advice) {
+    return WrongProtocol{kProtocolHeader,
+                         StrCat("the client sent ", what, " to the AMQP port: ", advice)};
+  };
+  const std::string_view start = first_bytes.substr(0, 4);
+  if (start == "AMQP") {
+    const bool one = first_bytes.substr(5, 3) == std::string_view("\1\0\0", 3);
+    return sent(one ? "AMQP 1.0" : "another version of AMQP", "use a client for AMQP 0-9-1");
+  }
+  if (start.starts_with("\x16\x03"))
+    return sent("TLS", "the port is plaintext, so use amqp:// instead of amqps://");
+  if (start == "PRI ") return sent("HTTP/2 or gRPC", "use grpc.address");
+  for (const char* method : {"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"}) {
+    if (start != method) continue;
+    WrongProtocol http = sent("HTTP", "use http.address");
+    http.reply =
+        "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
+        "This is varve's AMQP port. It does not serve HTTP; use http.address.\n";
+    return http;
+  }
+  // A Kafka client starts with the length of a small request and a small API key.
+  if (first_bytes[0] == 0 && first_bytes[1] == 0 && first_bytes[4] == 0)
+    return sent("a Kafka request", "use kafka.address");
+  return sent(QuoteText(first_bytes.substr(0, kProtocolHeader.size())),
+              "use a client for AMQP 0-9-1");
 }
 
 }  // namespace varve::server::amqp

@@ -6,8 +6,9 @@
 #include <optional>
 #include <span>
 
+#include "common/amqp/frame_writer.h"
 #include "server/api/queue_requests.h"
-#include "server/listeners/amqp/frame_writer.h"
+#include "server/listeners/amqp/protocol.h"
 
 namespace varve::server::amqp {
 

@@ -5,8 +5,9 @@
 #include <string>
 #include <string_view>
 
+#include "common/amqp/methods.h"
 #include "server/api/queue_requests.h"
-#include "server/listeners/amqp/methods.h"
+#include "server/listeners/amqp/protocol.h"
 
 namespace varve::server::amqp {
 

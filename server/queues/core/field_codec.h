@@ -7,10 +7,15 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "server/queues/core/field_io.h"
+#include "common/amqp/field_io.h"
 #include "varve/state/v1/queue.pb.h"
 
 namespace varve::server::queues {
+
+using ::varve::amqp::FieldReader;
+using ::varve::amqp::FieldWriter;
+using ::varve::amqp::LongString;
+using ::varve::amqp::TableBytes;
 
 // The values of one table, nested ones included. A value may take one byte on the wire and a
 // hundred in memory, so the size of the input alone is too weak a bound.

@@ -2,7 +2,7 @@
 #ifndef VARVE_SERVER_QUEUES_CORE_PROPERTY_CODEC_H_
 #define VARVE_SERVER_QUEUES_CORE_PROPERTY_CODEC_H_
 
-#include "server/queues/core/field_io.h"
+#include "server/queues/core/field_codec.h"
 #include "varve/state/v1/queue.pb.h"
 
 namespace varve::server::queues {

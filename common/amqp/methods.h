@@ -2,27 +2,39 @@
 //
 // Fields(v) passes the fields to `v` in wire order. The views of a decoded method point into its
 // frame.
-#ifndef VARVE_SERVER_LISTENERS_AMQP_METHODS_H_
-#define VARVE_SERVER_LISTENERS_AMQP_METHODS_H_
+#ifndef VARVE_COMMON_AMQP_METHODS_H_
+#define VARVE_COMMON_AMQP_METHODS_H_
 
 #include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <string_view>
 
-#include "server/listeners/amqp/protocol.h"
-#include "server/queues/core/field_io.h"
+#include "common/amqp/field_io.h"
+#include "common/amqp/protocol.h"
 
-namespace varve::server::amqp {
-
-using queues::LongString;
-using queues::TableBytes;
+namespace varve::amqp {
 
 template <uint32_t kClass, uint32_t kMethod>
 struct Method {
   static constexpr MethodId kId = MakeMethodId(kClass, kMethod);
   void Fields(auto& /*v*/) {}
 };
+
+// The id at the start of a method frame's payload, or 0 if the payload is too short.
+inline MethodId MethodIdOf(std::string_view payload) {
+  return payload.size() < sizeof(MethodId) ? 0 : LoadBig<MethodId>(payload.data());
+}
+
+// Returns false unless `payload` is exactly one method of this type.
+template <class AnyMethod>
+[[nodiscard]] bool DecodeMethod(std::string_view payload, AnyMethod& method) {
+  FieldReader reader(payload);
+  MethodId id = 0;
+  reader(id);
+  method.Fields(reader);
+  return reader.done() && id == AnyMethod::kId;
+}
 
 // Message counts have 32 bits on the wire.
 inline uint32_t WireCount(uint64_t count) {
@@ -295,6 +307,6 @@ using TxRollbackOk = Method<90, 31>;
   X(TxCommit)                         \
   X(TxRollback)
 
-}  // namespace varve::server::amqp
+}  // namespace varve::amqp
 
-#endif  // VARVE_SERVER_LISTENERS_AMQP_METHODS_H_
+#endif  // VARVE_COMMON_AMQP_METHODS_H_

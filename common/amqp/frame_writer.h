@@ -1,6 +1,6 @@
 // FrameWriter: encodes frames and collects them until the socket takes them.
-#ifndef VARVE_SERVER_LISTENERS_AMQP_FRAME_WRITER_H_
-#define VARVE_SERVER_LISTENERS_AMQP_FRAME_WRITER_H_
+#ifndef VARVE_COMMON_AMQP_FRAME_WRITER_H_
+#define VARVE_COMMON_AMQP_FRAME_WRITER_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "common/amqp/field_io.h"
+#include "common/amqp/protocol.h"
 #include "common/base/bytes.h"
-#include "server/listeners/amqp/codec.h"
-#include "server/listeners/amqp/protocol.h"
 
-namespace varve::server::amqp {
+namespace varve::amqp {
 
 // Small frames are encoded next to each other, so that one system call sends many. Large bodies
 // are shared instead of copied. Not thread-safe.
@@ -54,6 +54,6 @@ class FrameWriter {
   std::string tail_;
 };
 
-}  // namespace varve::server::amqp
+}  // namespace varve::amqp
 
-#endif  // VARVE_SERVER_LISTENERS_AMQP_FRAME_WRITER_H_
+#endif  // VARVE_COMMON_AMQP_FRAME_WRITER_H_

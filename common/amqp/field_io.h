@@ -1,7 +1,7 @@
 // Reads and writes the primitive fields of AMQP 0-9-1. A std::string_view is a short string, and
 // consecutive bools share an octet.
-#ifndef VARVE_SERVER_QUEUES_CORE_FIELD_IO_H_
-#define VARVE_SERVER_QUEUES_CORE_FIELD_IO_H_
+#ifndef VARVE_COMMON_AMQP_FIELD_IO_H_
+#define VARVE_COMMON_AMQP_FIELD_IO_H_
 
 #include <concepts>
 #include <cstddef>
@@ -11,7 +11,7 @@
 
 #include "common/base/bytes.h"
 
-namespace varve::server::queues {
+namespace varve::amqp {
 
 inline constexpr size_t kMaxShortString = 255;
 
@@ -124,6 +124,6 @@ class FieldWriter {
   uint8_t next_bit_ = 0;
 };
 
-}  // namespace varve::server::queues
+}  // namespace varve::amqp
 
-#endif  // VARVE_SERVER_QUEUES_CORE_FIELD_IO_H_
+#endif  // VARVE_COMMON_AMQP_FIELD_IO_H_

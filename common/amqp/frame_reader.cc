@@ -1,13 +1,12 @@
-#include "server/listeners/amqp/frame_reader.h"
+#include "common/amqp/frame_reader.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "common/base/bytes.h"
 #include "common/base/strings.h"
-#include "common/base/text.h"
 
-namespace varve::server::amqp {
+namespace varve::amqp {
 namespace {
 
 // A read that did not fill its space may be the last for a long time, so the next one gets little.
@@ -81,32 +80,4 @@ std::optional<Frame> FrameReader::Next(uint32_t max_bytes) {
   return Frame{type, LoadBig<uint16_t>(&bytes[1]), bytes.substr(kFrameHeaderBytes, size)};
 }
 
-WrongProtocol IdentifyProtocol(std::string_view first_bytes) {
-  const auto sent = [](std::string_view what, std::string_view advice) {
-    return WrongProtocol{kProtocolHeader,
-                         StrCat("the client sent ", what, " to the AMQP port: ", advice)};
-  };
-  const std::string_view start = first_bytes.substr(0, 4);
-  if (start == "AMQP") {
-    const bool one = first_bytes.substr(5, 3) == std::string_view("\1\0\0", 3);
-    return sent(one ? "AMQP 1.0" : "another version of AMQP", "use a client for AMQP 0-9-1");
-  }
-  if (start.starts_with("\x16\x03"))
-    return sent("TLS", "the port is plaintext, so use amqp:// instead of amqps://");
-  if (start == "PRI ") return sent("HTTP/2 or gRPC", "use grpc.address");
-  for (const char* method : {"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"}) {
-    if (start != method) continue;
-    WrongProtocol http = sent("HTTP", "use http.address");
-    http.reply =
-        "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
-        "This is varve's AMQP port. It does not serve HTTP; use http.address.\n";
-    return http;
-  }
-  // A Kafka client starts with the length of a small request and a small API key.
-  if (first_bytes[0] == 0 && first_bytes[1] == 0 && first_bytes[4] == 0)
-    return sent("a Kafka request", "use kafka.address");
-  return sent(QuoteText(first_bytes.substr(0, kProtocolHeader.size())),
-              "use a client for AMQP 0-9-1");
-}
-
-}  // namespace varve::server::amqp
+}  // namespace varve::amqp

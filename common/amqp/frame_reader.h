@@ -1,6 +1,6 @@
 // FrameReader: cuts the bytes of a connection into the protocol header and frames.
-#ifndef VARVE_SERVER_LISTENERS_AMQP_FRAME_READER_H_
-#define VARVE_SERVER_LISTENERS_AMQP_FRAME_READER_H_
+#ifndef VARVE_COMMON_AMQP_FRAME_READER_H_
+#define VARVE_COMMON_AMQP_FRAME_READER_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -10,9 +10,9 @@
 #include <string_view>
 #include <vector>
 
-#include "server/listeners/amqp/protocol.h"
+#include "common/amqp/protocol.h"
 
-namespace varve::server::amqp {
+namespace varve::amqp {
 
 struct Frame {
   FrameType type = FrameType::kHeartbeat;
@@ -57,14 +57,6 @@ class FrameReader {
   MaybeFailure failure_;
 };
 
-// What a client that does not start with kProtocolHeader is told, and what the log says.
-struct WrongProtocol {
-  std::string_view reply;
-  std::string explanation;
-};
-// `first_bytes` must be at least as long as kProtocolHeader.
-WrongProtocol IdentifyProtocol(std::string_view first_bytes);
+}  // namespace varve::amqp
 
-}  // namespace varve::server::amqp
-
-#endif  // VARVE_SERVER_LISTENERS_AMQP_FRAME_READER_H_
+#endif  // VARVE_COMMON_AMQP_FRAME_READER_H_

@@ -1,9 +1,9 @@
-#include "server/listeners/amqp/frame_writer.h"
+#include "common/amqp/frame_writer.h"
 
 #include <algorithm>
 #include <utility>
 
-namespace varve::server::amqp {
+namespace varve::amqp {
 namespace {
 
 // Below this size, a copy is cheaper than two more buffers in the system call.
@@ -59,4 +59,4 @@ std::vector<SharedBytes> FrameWriter::Take() {
   return std::exchange(sealed_, {});
 }
 
-}  // namespace varve::server::amqp
+}  // namespace varve::amqp
