@@ -285,7 +285,7 @@ def test_a_body_may_come_in_chunks(api, name):
 
     assert status(b'5;x=1\r\n{"dur\r\nC', b'\r\nable": true}\r', b"\n0\r\nTrailer: 1\r\n\r\n") == 201
     assert api.get(f"queues/%2F/{name}")["durable"]
-    assert [status(part) for part in (b"zz\r\n", b"1\r\n{}\r\n", b"200000\r\n")] == [400, 400, 413]
+    assert [status(part) for part in (b"zz\r\n", b"1\r\n{}\r\n0\r\n\r\n", b"200000\r\n")] == [400, 400, 413]
 
 
 def test_bad_requests_name_their_cause(api):

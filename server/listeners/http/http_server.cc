@@ -284,7 +284,8 @@ void HttpServerImpl::Respond(HttpExchange& exchange) {
   } catch (const std::exception& error) {
     answer = {.status = 500, .body = StrCat("the request failed: ", error.what(), "\n")};
   }
-  if (exchange.awaits_body && std::exchange(exchange.head.expects_continue, false))
+  // It precedes a refusal too, because Java 17's client would otherwise wait for ever.
+  if (std::exchange(exchange.head.expects_continue, false))
     exchange.transfer->Write(std::string(kContinueResponse));
   if (exchange.awaits_body || exchange.deferred != nullptr) return;
   exchange.keep_alive = KeepAlive(exchange);

@@ -12,7 +12,9 @@
 #include <boost/beast/http/string_body.hpp>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/strings.h"
@@ -40,6 +42,14 @@ RequestHead OversizedHead() {
   return RefusedHead(431, StrCat("a request's head may have 8 KiB, and 24 KiB with its "
                                  "Authorization header, in at most ",
                                  kMaxHeaderLines, " headers"));
+}
+
+// Shell scripts send bare line feeds, and spare spaces in the first line. A server may tolerate
+// both (RFC 9112, sections 2.2 and 3), but Beast does not.
+std::string InStrictForm(std::string_view head) {
+  const std::string_view line = head.substr(0, head.find_first_of("\r\n"));
+  return absl::StrJoin(absl::StrSplit(ToAbsl(line), ' ', absl::SkipEmpty()), " ") +
+         absl::StrReplaceAll(ToAbsl(head.substr(line.size())), {{"\r\n", "\r\n"}, {"\n", "\r\n"}});
 }
 
 size_t LoginBytes(const BeastRequest& request) {
@@ -110,12 +120,11 @@ RequestHead ParseRequestHead(std::string_view bytes) {
   if (HeadSize(bytes.substr(0, kMaxHeadBytes)) == 0)
     return bytes.size() >= kMaxHeadBytes ? OversizedHead()
                                          : RefusedHead(400, "the request's head is incomplete");
-  // RFC 9112, section 2.2, tolerates an empty line before a request, and lines that end with a bare
-  // line feed, as shell scripts send them. Beast does not.
+  // An empty line may follow the previous request (RFC 9112, section 2.2).
   if (bytes.starts_with("\r\n")) bytes.remove_prefix(2);
   if (std::cmp_greater(std::ranges::count(bytes, '\n'), kMaxHeaderLines + 2))
     return OversizedHead();
-  const std::string text = absl::StrReplaceAll(ToAbsl(bytes), {{"\r\n", "\r\n"}, {"\n", "\r\n"}});
+  const std::string text = InStrictForm(bytes);
 
   BeastParser parser;
   parser.header_limit(2 * kMaxHeadBytes);

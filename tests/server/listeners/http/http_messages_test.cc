@@ -37,6 +37,13 @@ TEST(HttpHead, AmbiguousHeadersAreRefused) {
     EXPECT_TRUE(HeadWith(headers).refusal) << headers;
 }
 
+TEST(HttpHead, ALooseHeadIsServedAndEndsItsConnection) {
+  for (const char* bytes : {"GET  /a HTTP/1.1 \r\n\r\n", "GET /a HTTP/1.1\nA: b\n\n"}) {
+    EXPECT_EQ(ParseRequestHead(bytes).target, "/a") << bytes;
+    EXPECT_FALSE(ParseRequestHead(bytes).persistent) << bytes;
+  }
+}
+
 TEST(HttpHead, TheNumberOfHeadersIsLimited) {
   const std::string most = RepeatedLines("A: b\r\n", kMaxHeaderLines - 1) + "A: b";
   EXPECT_FALSE(HeadWith(most).refusal);

@@ -331,6 +331,9 @@ TEST_F(HttpKeepAlive, AClientThatExpectsContinueGetsItOnce) {
   client.Send("PUT /app/echo HTTP/1.1\r\nExpect: 100-Continue\r\nContent-Length: 2\r\n\r\n");
   EXPECT_EQ(client.ReadThrough("\r\n\r\n"), "HTTP/1.1 100 Continue\r\n\r\n");
   EXPECT_THAT(Ask(client, "ab"), testing::AllOf(StartsWith("HTTP/1.1 200"), HasSubstr("<|ab>")));
+  EXPECT_THAT(
+      Ask(client, "PUT /app/other HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"),
+      StartsWith("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 401"));
 }
 
 TEST_F(HttpKeepAlive, AnIdleConnectionTimesOut) {
