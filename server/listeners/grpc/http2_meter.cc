@@ -145,7 +145,7 @@ class Http2Meter final : public RelayMeter {
   void CancelCall(uint32_t stream) {
     if (!calls_.contains(stream)) return;
     EndCall(stream);
-    if (const Nanos now = clock_.Now(); now - counting_since_ >= kSecond) {
+    if (const MonoTime now = clock_.Now(); now - counting_since_ >= kSecond) {
       counting_since_ = now;
       cancellations_ = 0;
     }
@@ -189,7 +189,7 @@ class Http2Meter final : public RelayMeter {
   HeaderLimit headers_;
   std::map<uint32_t, OpenCall> calls_;
   uint32_t last_stream_ = 0;
-  Nanos counting_since_ = 0;
+  MonoTime counting_since_ = clock_.Now();
   size_t cancellations_ = 0;
   InputLevel level_;
   ConnectionMemory::Progress progress_;
