@@ -15,7 +15,7 @@
 namespace varve::server::amqp {
 
 // This namespace extends the codec's. varve::server would hide the two names below with its own.
-using namespace ::varve::amqp;
+using namespace ::varve::amqp;  // NOLINT(google-build-using-namespace)
 using ::varve::amqp::AccessRequest;
 using ::varve::amqp::kFrameHeaderBytes;
 
