@@ -1,10 +1,27 @@
 # The libraries that the client library needs. VarveDependencies.cmake adds the others.
 find_package(Threads REQUIRED)
 find_package(absl REQUIRED)
-# Current versions of Protobuf link Abseil, which only their own CMake package knows. Debian 12 lacks that package.
-find_package(Protobuf CONFIG QUIET)
-if(NOT Protobuf_FOUND)
-  find_package(Protobuf MODULE REQUIRED)
+if(TARGET protobuf::libprotobuf)
+  # The parent project has chosen a Protobuf. gRPC's package would load Protobuf's own, which fails if the module
+  # FindProtobuf has defined some of its targets. So it gets an empty package, in varve's directories only.
+  set(Protobuf_DIR ${PROJECT_BINARY_DIR}/parents-protobuf)
+  file(CONFIGURE OUTPUT ${Protobuf_DIR}/protobuf-config.cmake CONTENT "")
+  # Current versions of gRPC also name this target, which the module does not define.
+  if(NOT TARGET protobuf::libupb)
+    add_library(protobuf::libupb INTERFACE IMPORTED)
+    foreach(name upb utf8_range)
+      find_library(VARVE_${name}_LIBRARY ${name})
+      if(VARVE_${name}_LIBRARY)
+        target_link_libraries(protobuf::libupb INTERFACE ${VARVE_${name}_LIBRARY})
+      endif()
+    endforeach()
+  endif()
+else()
+  # Current versions of Protobuf link Abseil, which only their own CMake package knows. Debian 12 lacks that package.
+  find_package(Protobuf CONFIG QUIET)
+  if(NOT Protobuf_FOUND)
+    find_package(Protobuf MODULE REQUIRED)
+  endif()
 endif()
 find_package(ZLIB REQUIRED)
 find_package(OpenSSL REQUIRED)
@@ -17,6 +34,8 @@ find_package(nlohmann_json REQUIRED)
 if(VARVE_GRPC)
   find_package(gRPC REQUIRED)
 endif()
+
+include(VarveLibcxx)
 
 # Without NDEBUG, Abseil's headers call a function that conda-forge's build of Abseil lacks.
 include(CheckCXXSourceCompiles)
@@ -32,6 +51,6 @@ endif()
 
 # Generated files can be compiled together only if their file-local names are known, and those change between
 # versions of protoc.
-if(Protobuf_VERSION VERSION_LESS 4)
+if(Protobuf_VERSION AND Protobuf_VERSION VERSION_LESS 4)
   set(VARVE_PROTO_UNITY ON)
 endif()

@@ -17,8 +17,9 @@ namespace varve::client {
 inline constexpr std::chrono::hours kLongestWait{24 * 365 * 30};
 
 // Every duration of a user must pass through this. Negative ones count as zero.
-template <class Period>
-constexpr Nanos ToNanos(std::chrono::duration<int64_t, Period> span) {
+template <class Count, class Period>
+constexpr Nanos ToNanos(std::chrono::duration<Count, Period> span) {
+  static_assert(sizeof(Count) == sizeof(Nanos));
   using Span = decltype(span);
   return std::chrono::nanoseconds(std::clamp(span, Span::zero(), Span(kLongestWait))).count();
 }

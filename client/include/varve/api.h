@@ -2,7 +2,17 @@
 #ifndef VARVE_API_H_
 #define VARVE_API_H_
 
+#include <version>
+
 #define VARVE_API __attribute__((visibility("default")))
+
+// libc++ and libstdc++ lay out their types differently. This tag on the functions that a program
+// calls first makes a mixed link fail, with the cause in the name of the missing symbol.
+#ifdef _LIBCPP_VERSION
+#define VARVE_ENTRY_POINT __attribute__((abi_tag("needs_a_libvarve_that_is_built_with_libcxx")))
+#else
+#define VARVE_ENTRY_POINT
+#endif
 
 // What the compiler does when a program ignores a Status or a Result:
 //   0  nothing

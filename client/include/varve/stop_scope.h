@@ -2,9 +2,11 @@
 #ifndef VARVE_STOP_SCOPE_H_
 #define VARVE_STOP_SCOPE_H_
 
-#include <stop_token>
-
 #include "varve/api.h"
+
+// Before version 20, libc++ has std::stop_token only with -fexperimental-library.
+#ifdef __cpp_lib_jthread
+#include <stop_token>
 
 namespace varve {
 inline namespace v0 {
@@ -34,4 +36,5 @@ class VARVE_API StopScope {
 }  // namespace v0
 }  // namespace varve
 
+#endif  // __cpp_lib_jthread
 #endif  // VARVE_STOP_SCOPE_H_
