@@ -82,6 +82,7 @@ Consumer::~Consumer() {
 }
 
 Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+Result<int> Consumer::ReadyDescriptor() { return core_->ReadyDescriptor(); }
 void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
   core_->SetCallback(std::move(callback));
 }

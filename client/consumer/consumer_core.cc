@@ -67,8 +67,7 @@ ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions opt
 void ConsumerCore::Start() {
   reader_->OnReady(IfAlive([](ConsumerCore& self) {
     std::lock_guard lock(self.mutex_);
-    self.signalled_ = true;
-    self.changed_.notify_all();
+    self.WakePollers();
     if (self.has_callback_) self.Post([](ConsumerCore& core) { core.Deliver(); });
   }));
   reader_->Start();
@@ -76,6 +75,7 @@ void ConsumerCore::Start() {
   const auto on_trouble = [](ConsumerCore& self, const Status& trouble) {
     std::lock_guard lock(self.mutex_);
     self.trouble_ = trouble;
+    if (!trouble.ok()) self.ready_.Set(true);
   };
   link_ = std::make_shared<CoordinatorLink>(core_, IfAlive(on_trouble));
   Post([](ConsumerCore& self) {
@@ -87,8 +87,7 @@ void ConsumerCore::Start() {
 
 void ConsumerCore::Changed() {
   SyncReader();
-  signalled_ = true;
-  changed_.notify_all();
+  WakePollers();
   if (!std::exchange(work_posted_, true)) Post([](ConsumerCore& self) { self.Work(); });
 }
 
@@ -96,18 +95,26 @@ void ConsumerCore::SyncReader() {
   const std::map<TopicPartition, ConsumerMember::Reading> wanted = member_.Readings();
   for (auto at = reading_.begin(); at != reading_.end();) {
     const auto still = wanted.find(at->first);
-    if (still != wanted.end() && still->second.stay == at->second) {
+    if (still != wanted.end() && still->second.stay == at->second.stay) {
       ++at;
       continue;
     }
     reader_->Remove(at->first);
     at = reading_.erase(at);
   }
+  Partitions pause, resume;
   for (const auto& [partition, reading] : wanted) {
-    if (reading_.emplace(partition, reading.stay).second)
+    const auto [at, added] =
+        reading_.emplace(partition, ConsumerMember::Reading{.stay = reading.stay});
+    if (added)
       reader_->Add(partition, StartPosition::Offset(reading.from, reading.leader_epoch),
                    member_.TopicId(partition));
+    if (std::exchange(at->second.paused, reading.paused) != reading.paused)
+      (reading.paused ? pause : resume).push_back(partition);
   }
+  // Neither can fail, because the reader has all of these partitions.
+  if (!pause.empty()) (void)reader_->Pause(pause, true);
+  if (!resume.empty()) (void)reader_->Pause(resume, false);
 }
 
 // --- Turns
@@ -136,6 +143,8 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
   BeginTurn();
   std::optional<Result<Records>> out;
   while (!(out = Step(lock))) {
+    // Not earlier, because only this turn has marked the records of the previous one as processed.
+    ready_.Set(false);
     const bool woken = WaitFor(changed_, lock, deadline, [this] { return signalled_; });
     signalled_ = false;
     if (woken && !StopRequested()) continue;
@@ -282,52 +291,10 @@ void ConsumerCore::PlanRedelivery(const Records& records) {
 
 // While the member reads, it need not know that nobody coordinates.
 Status ConsumerCore::Trouble() const {
-  if (reading_.empty() || !member_.MayDeliver(core_->Now())) return trouble_;
+  const bool idle =
+      std::ranges::all_of(reading_, [](const auto& one) { return one.second.paused; });
+  if (idle || !member_.MayDeliver(core_->Now())) return trouble_;
   return reader_->inbox().trouble();
-}
-
-void ConsumerCore::SetCallback(Callback callback) {
-  std::lock_guard lock(mutex_);
-  has_callback_ = callback != nullptr;
-  Post([callback = std::move(callback)](ConsumerCore& self) {
-    self.callback_ = callback;
-    self.Deliver();
-  });
-}
-
-// One turn a task, so that a busy consumer leaves the executor to others in between.
-void ConsumerCore::Deliver() {
-  if (!callback_ || std::exchange(delivering_, true)) return;
-  Post([](ConsumerCore& self) { self.RunRecordsCallback(); });
-}
-
-void ConsumerCore::RunRecordsCallback() {
-  delivering_ = false;
-  const Callback callback = callback_;  // it may replace itself
-  // Close waits for this, so it never counts records as processed that the callback has not had.
-  const CallbackGate::Pass pass(reader_->callbacks());
-  std::optional<Result<Records>> out;
-  bool returned = core_->RunCallback("a rebalance listener", [&] {
-    const std::unique_lock turn(turn_mutex_, std::try_to_lock);
-    if (!pass || !callback || !turn.owns_lock()) return;
-    Lock lock(mutex_);
-    BeginTurn();
-    out = Step(lock);
-    EndAsking();
-    if (!fatal_.ok()) callback_ = nullptr;  // there is nothing more to come
-    if (out && !out->ok() && reader_->callbacks().closed()) out.reset();
-  });
-  if (out) {
-    reader_->BeforeReturn(*out);
-    returned = core_->RunCallback("a records callback", [&] { callback(*std::move(out)); });
-    if (returned) return Deliver();
-    const std::lock_guard lock(mutex_);
-    member_.Redeliver();
-    Changed();
-  }
-  if (returned) return;
-  delivering_ = true;
-  After(kPauseAfterException, [](ConsumerCore& self) { self.RunRecordsCallback(); });
 }
 
 // --- What the application asks for

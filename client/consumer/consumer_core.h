@@ -45,6 +45,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
 
   // Thread-safe.
   Result<Records> Poll(std::chrono::milliseconds timeout);
+  Result<int> ReadyDescriptor();
   void SetCallback(Callback callback);
   [[nodiscard]] ReaderCore& reader() const { return *reader_; }
   Status Subscribe(std::vector<std::string> topics, std::string pattern);
@@ -93,6 +94,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   [[nodiscard]] Status Trouble() const;
   // Something of member_ is another: the reader, the coordinator and pollers hear of it.
   void Changed();
+  void WakePollers();
   void SyncReader();
 
   // --- On the executor
@@ -151,7 +153,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   Status subscription_refusal_;  // for the next Poll
   Partitions unannounced_;       // the listener's `assigned` has thrown for them
   RedeliveryDraw redelivery_;
-  std::map<TopicPartition, uint64_t> reading_;  // the stay of each that the reader has
+  std::map<TopicPartition, ConsumerMember::Reading> reading_;  // as the reader has them
+  ReadyFlag ready_;
   ConsumerStats stats_;
   Status fatal_;    // the consumer is over
   Status trouble_;  // of the coordinator

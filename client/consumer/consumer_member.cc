@@ -242,8 +242,8 @@ bool ConsumerMember::Pause(const TopicPartition& partition, bool paused) {
 std::map<TopicPartition, ConsumerMember::Reading> ConsumerMember::Readings() const {
   std::map<TopicPartition, Reading> out;
   for (const auto& [partition, at] : partitions_)
-    if (at.stage == Stage::kOwned && at.position >= 0 && !at.paused)
-      out[partition] = {at.stay, at.position, at.leader_epoch};
+    if (at.stage == Stage::kOwned && at.position >= 0)
+      out[partition] = {at.stay, at.position, at.leader_epoch, at.paused};
   return out;
 }
 

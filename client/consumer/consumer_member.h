@@ -99,6 +99,7 @@ class ConsumerMember {
     uint64_t stay = 0;  // another one after each seek
     int64_t from = 0;
     uint32_t leader_epoch = 0;  // belongs to it
+    bool paused = false;
   };
   // What is to be read now.
   [[nodiscard]] std::map<TopicPartition, Reading> Readings() const;

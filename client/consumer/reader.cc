@@ -109,6 +109,11 @@ Status Reader::Resume(const std::vector<TopicPartition>& partitions) {
 
 Result<Records> Reader::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
 
+Result<int> Reader::ReadyDescriptor() {
+  if (core_->client()->inherited()) return client::InheritedThroughFork();
+  return core_->inbox().ReadyDescriptor();
+}
+
 Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecords(records); }
 
 void Reader::SetCallback(RecordsCallback callback) { core_->SetCallback(std::move(callback)); }

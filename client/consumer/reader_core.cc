@@ -27,6 +27,9 @@ void ReaderCore::Start() {
         [address, bytes, records](ReaderCore& core) { core.TakeBack(address, bytes, records); });
   };
   inbox_ = std::make_unique<ReaderInbox>(options_.poll_bytes, IfAlive(return_credit));
+  inbox_->OnRefetch(IfAlive([](ReaderCore& self, ReadEpoch epoch, const StartPosition& from) {
+    self.Post([epoch, from](ReaderCore& core) { core.Refetch(epoch, from); });
+  }));
   inbox_->OnBadData(IfAlive([](ReaderCore& self, ReadEpoch epoch) {
     self.Post([epoch](ReaderCore& core) {
       if (Subscription* subscription = core.Find(epoch)) core.Detach(*subscription);
@@ -105,7 +108,9 @@ void ReaderCore::Add(const TopicPartition& partition, StartPosition from, std::s
 void ReaderCore::AddLocked(const Assignment& assignment, std::string topic_id) {
   const ReadEpoch epoch = inbox_->Add(assignment.partition, assignment.from);
   Post([assignment, epoch, topic_id = std::move(topic_id)](ReaderCore& self) {
-    if (!self.closed_) self.Begin(assignment, epoch, topic_id);
+    if (self.closed_) return;
+    self.SuspendPaused();
+    self.Begin(assignment, epoch, topic_id);
   });
 }
 
@@ -132,14 +137,15 @@ Status ReaderCore::Seek(const TopicPartition& partition, StartPosition to) {
 Status ReaderCore::Pause(const std::vector<TopicPartition>& partitions, bool paused) {
   const std::lock_guard change(change_mutex_);
   Status status;
+  std::vector<ReadEpoch> epochs;
   for (const TopicPartition& partition : partitions) {
-    const std::optional<NextStay> stay = inbox_->Pause(partition, paused);
-    if (!stay) {
-      if (status.ok()) status = NotAssigned(partition);
-    } else if (stay->new_epoch != stay->old_epoch) {
-      Post([next = *stay](ReaderCore& self) { self.Restart(next); });
+    if (const std::optional<ReadEpoch> epoch = inbox_->Pause(partition, paused)) {
+      epochs.push_back(*epoch);
+    } else if (status.ok()) {
+      status = NotAssigned(partition);
     }
   }
+  Post([epochs = std::move(epochs), paused](ReaderCore& self) { self.OnPaused(epochs, paused); });
   return status;
 }
 

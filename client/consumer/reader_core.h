@@ -84,7 +84,10 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void Begin(const Assignment& assignment, ReadEpoch epoch, std::string topic_id);
   void Replace(const std::vector<Assignment>& assignments, const std::vector<ReadEpoch>& epochs);
   void Restart(const NextStay& stay);
-  // Nothing of it is read until a Restart.
+  void OnPaused(const std::vector<ReadEpoch>& epochs, bool paused);
+  void SuspendPaused();
+  void Refetch(ReadEpoch epoch, const StartPosition& from);
+  // Nothing of it is read until a Restart or a Refetch.
   void Detach(Subscription& subscription);
   // Puts a subscription on a link, or waits for what that needs.
   void Attach(Subscription& subscription);

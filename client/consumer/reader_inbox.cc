@@ -26,7 +26,7 @@ std::vector<ReadEpoch> ReaderInbox::Assign(const std::vector<Assignment>& assign
   }
   stopping_ = false;
   deferred_ = {};
-  changed_.notify_all();
+  Wake();
   return epochs;
 }
 
@@ -58,43 +58,42 @@ std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition,
   Lock lock(mutex_);
   const auto at = Find(partition);
   if (at == places_.end()) return std::nullopt;
-  at->second.MoveTo(to);
-  NextStay stay = BeginNextStay(lock, at->first);
-  stay.from = to;
-  stay.seek = true;
-  return stay;
-}
-
-std::optional<NextStay> ReaderInbox::Pause(const TopicPartition& partition, bool paused) {
-  Lock lock(mutex_);
-  const auto at = Find(partition);
-  if (at == places_.end()) return std::nullopt;
-  if (std::exchange(at->second.paused, paused) == paused)
-    return NextStay{at->first, at->first, std::nullopt, paused};
-  return BeginNextStay(lock, at->first);
-}
-
-NextStay ReaderInbox::BeginNextStay(Lock& lock, ReadEpoch old_epoch) {
-  Drop(lock, old_epoch);
-  auto moved = places_.extract(old_epoch);
-  moved.key() = next_epoch_++;
-  Place& place = moved.mapped();
-  place.failed = false;
-  NextStay stay{old_epoch, moved.key(), std::nullopt, place.paused};
-  if (place.next_offset >= 0)
-    stay.from = StartPosition::Offset(place.next_offset, place.leader_epoch);
+  const NextStay stay{at->first, next_epoch_++, to};
+  Drop(lock, stay.old_epoch);
+  auto moved = places_.extract(at);
+  moved.key() = stay.new_epoch;
+  moved.mapped().MoveTo(to);
+  moved.mapped().failed = false;
+  moved.mapped().held.clear();  // an item that is being decoded no longer finds this place
   places_.insert(std::move(moved));
   return stay;
+}
+
+void ReaderInbox::Wake() {
+  ready_.Set(true);
+  changed_.notify_all();
+}
+
+Result<int> ReaderInbox::ReadyDescriptor() {
+  std::lock_guard lock(mutex_);
+  return ready_.Descriptor();
+}
+
+void ReaderInbox::ReturnCreditOf(const InboxItem& item) {
+  if (!item.batches || item.credit_returned) return;
+  const ReadCredit credit = item.credit();
+  if (const auto at = places_.find(item.epoch); at != places_.end())
+    at->second.held[item.address].Add({-credit.bytes, -credit.records});
+  return_credit_(item.address, credit.bytes, credit.records);
 }
 
 // Removes what an epoch has in the inbox, and gives back its credit.
 void ReaderInbox::Drop(Lock&, ReadEpoch epoch) {
   if (deferred_epoch_ == epoch) deferred_ = {};
+  UnparkAll();
   std::erase_if(items_, [&](const InboxItem& item) {
     if (item.epoch != epoch) return false;
-    if (item.batches) {
-      return_credit_(item.address, static_cast<int64_t>(item.batches->size()), item.records);
-    }
+    ReturnCreditOf(item);
     return true;
   });
 }
@@ -114,7 +113,7 @@ void ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
   for (auto& [epoch, place] : places_) {
     if (*place.partition == partition) place.stop_at = offset;
   }
-  changed_.notify_all();
+  Wake();
 }
 
 bool ReaderInbox::AtStopLocked() const {
@@ -132,17 +131,12 @@ bool ReaderInbox::AtStop() const {
   return AtStopLocked();
 }
 
-bool ReaderInbox::Push(InboxItem item) {
+void ReaderInbox::Push(InboxItem item) {
   std::lock_guard lock(mutex_);
   const bool news_only = item.news_only();
   const auto at = places_.find(item.epoch);
-  const bool paused = at != places_.end() && at->second.paused;
-  if (at == places_.end() || at->second.failed || (paused && !news_only)) {
-    if (item.batches) {
-      return_credit_(item.address, static_cast<int64_t>(item.batches->size()), item.records);
-    }
-    return !paused;
-  }
+  if (at != places_.end() && item.batches) at->second.held[item.address].Add(item.credit());
+  if (at == places_.end() || at->second.failed) return ReturnCreditOf(item);
   // News replaces older news, so that a program that does not poll costs nothing.
   if (news_only && !items_.empty() && items_.back().epoch == item.epoch &&
       items_.back().news_only()) {
@@ -150,8 +144,7 @@ bool ReaderInbox::Push(InboxItem item) {
   } else {
     items_.push_back(std::move(item));
   }
-  changed_.notify_all();
-  return !paused;
+  Wake();
 }
 
 void ReaderInbox::NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start) {
@@ -165,13 +158,15 @@ void ReaderInbox::NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_s
 void ReaderInbox::SetTrouble(Status trouble) {
   std::lock_guard lock(mutex_);
   trouble_ = std::move(trouble);
+  if (!trouble_.ok()) ready_.Set(true);
 }
 
 void ReaderInbox::Close() {
   std::lock_guard lock(mutex_);
   closed_ = true;
+  UnparkAll();
   items_.clear();
-  changed_.notify_all();
+  Wake();
 }
 
 void ReaderInbox::SetMaxRecords(size_t records) {
@@ -235,7 +230,11 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   if (at == places_.end()) return {};
   Place& place = at->second;
   place.answered = true;
-  if (!item.error.ok()) return WithPartition(item.error, *place.partition);
+  if (!item.error.ok()) return item.error;
+  if (item.refetch) {
+    on_refetch_(item.epoch, StartPosition::Offset(place.next_offset, place.leader_epoch));
+    return {};
+  }
   moved_.insert(item.epoch);
   const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();
   if (item.rest != nullptr) {
@@ -248,6 +247,13 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
     place.leader_epoch = item.leader_epoch;
     return {};
   }
+  TakeBatches(lock, item, until, out, bytes);
+  return {};
+}
+
+void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, Records* out,
+                              size_t* bytes) {
+  const Place& place = places_.at(item.epoch);
   const std::shared_ptr<const TopicPartition> partition = place.partition;
   const int64_t from = place.next_offset;
   lock.unlock();  // decoding takes long, and only pollers change positions
@@ -255,13 +261,13 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   const size_t before = out->size();
   const size_t kept_before = RecordsAccess::keep(*out).size();
   const Status status = DecodeBatches(item.batches, partition, from, until, out);
-  return_credit_(item.address, size, item.records);
   if (!status.ok()) on_bad_data_(item.epoch);
   lock.lock();
+  ReturnCreditOf(item);
   const auto again = places_.find(item.epoch);
   if (again == places_.end()) {  // a seek came between
     RecordsAccess::records(*out).resize(before);
-    return {};
+    return;
   }
   *bytes += static_cast<size_t>(size);
   bytes_ += static_cast<uint64_t>(size);
@@ -276,22 +282,25 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
     items_.push_front({.epoch = item.epoch, .error = status});  // after the records before it
   }
   // The limit may have been lowered meanwhile, below the records of earlier items.
-  if (const size_t limit = std::max(max_records_, before); out->size() > limit) {
+  const size_t limit = reached.paused ? before : std::max(max_records_, before);
+  if (out->size() > limit) {
     const int64_t end = std::exchange(reached.next_offset, (*out)[limit].offset);
     PutBack(item, limit, kept_before, end, out);
   }
   records_ += out->size() - before;
-  return {};
 }
 
 std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
   Records out;
   while (true) {
     if (closed_) return Closed("reader");
-    if (!deferred_.ok()) return std::exchange(deferred_, Status());
+    if (!deferred_.ok())
+      return WithPartition(std::exchange(deferred_, Status()),
+                           *places_.at(deferred_epoch_).partition);
     size_t bytes = 0;
     while (!items_.empty() && bytes < poll_bytes_ && out.size() < max_records_ && deferred_.ok() &&
            !closed_) {
+      if (ParkFirst()) continue;
       deferred_epoch_ = items_.front().epoch;
       deferred_ = TakeOne(lock, &out, &bytes);
     }
@@ -306,6 +315,7 @@ Result<Records> ReaderInbox::Poll(std::chrono::milliseconds timeout) {
     std::unique_lock turn(poll_mutex_);
     Lock lock(mutex_);
     if (auto ready = TakeReady(lock)) return *std::move(ready);
+    ready_.Set(false);
     if (AtStopLocked()) return Records();
     turn.unlock();
     const auto more = [&] { return closed_ || !items_.empty() || AtStopLocked(); };

@@ -16,22 +16,35 @@
 #include <string>
 #include <vector>
 
+#include "client/core/ready_flag.h"
 #include "varve/reader.h"
 #include "varve/status.h"
 
 namespace varve::client {
 
-// Names one stay of a partition in the inbox: every assignment, seek, pause and resumption begins
+// Names one stay of a partition in the inbox: every assignment and seek begins
 // another, so that what belongs to an earlier one is recognised and dropped.
 using ReadEpoch = uint64_t;
 
-// How a partition that was there before goes on.
+// How a partition continues after a seek.
 struct NextStay {
   ReadEpoch old_epoch = 0;
-  ReadEpoch new_epoch = 0;            // the old one: nothing has changed
-  std::optional<StartPosition> from;  // the first record that was not returned, if that is known
-  bool paused = false;
-  bool seek = false;  // the application chose `from`
+  ReadEpoch new_epoch = 0;
+  StartPosition from;
+};
+
+// An amount of a broker's receive window.
+struct ReadCredit {
+  int64_t bytes = 0;
+  int64_t records = 0;
+
+  void Add(const ReadCredit& more) {
+    bytes += more.bytes;
+    records += more.records;
+  }
+  [[nodiscard]] bool Reaches(const ReadCredit& limit) const {
+    return bytes >= limit.bytes || records >= limit.records;
+  }
 };
 
 // Something received for one partition, in the order of its stream.
@@ -47,8 +60,13 @@ struct InboxItem {
   // returned their credit.
   std::shared_ptr<const Records> rest = {};
   size_t rest_taken = 0;
+  bool credit_returned = false;  // early, because its partition was suspended
+  bool refetch = false;          // instead of data: the end of what a suspended partition has kept
 
-  [[nodiscard]] bool news_only() const { return !batches && !rest && error.ok(); }
+  [[nodiscard]] bool news_only() const { return !batches && !rest && !refetch && error.ok(); }
+  [[nodiscard]] ReadCredit credit() const {
+    return {batches ? static_cast<int64_t>(batches->size()) : 0, records};
+  }
 };
 
 // The error with the details "topic" and "partition".
@@ -69,15 +87,23 @@ class ReaderInbox {
   std::optional<ReadEpoch> Remove(const TopicPartition& partition);
   // Goes on elsewhere. nullopt when the partition is not assigned.
   std::optional<NextStay> Seek(const TopicPartition& partition, const StartPosition& to);
-  // Keeps where it is: what is here of it and was not returned is to be read again.
-  std::optional<NextStay> Pause(const TopicPartition& partition, bool paused);
+  // A paused partition keeps its items and takes more, but returns none. nullopt when the partition
+  // is not assigned.
+  std::optional<ReadEpoch> Pause(const TopicPartition& partition, bool paused);
+  // All partitions of a broker share one window. If paused ones hold half of it while any other is
+  // being read, this returns their credit, and the caller must take them off their streams. They
+  // keep up to one more window of items for each broker.
+  std::vector<ReadEpoch> SuspendPaused(const ReadCredit& window);
+  // Called when a suspended partition has returned all that it kept, with where to continue. It
+  // must not call the inbox.
+  using Refetch = std::function<void(ReadEpoch, const StartPosition&)>;
+  void OnRefetch(Refetch call) { on_refetch_ = std::move(call); }
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
   // Records at or above an offset are not returned.
   void StopAt(const TopicPartition& partition, int64_t offset);
   [[nodiscard]] bool AtStop() const;
 
-  // False: the partition is paused, and takes no more than news of where it is.
-  bool Push(InboxItem item);
+  void Push(InboxItem item);
   // News that needs no order: what the broker last said of its log.
   void NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start);
   // Why nothing comes at present; an OK status when that is over.
@@ -86,6 +112,7 @@ class ReaderInbox {
 
   void SetMaxRecords(size_t records);
   Result<Records> Poll(std::chrono::milliseconds timeout);
+  Result<int> ReadyDescriptor();
   // What is there now, be it nothing. Says nothing of trouble.
   // `reached`, unless null, gets the partitions that moved on and where they are now: some have no
   // record for readers, as those of aborted transactions.
@@ -107,7 +134,9 @@ class ReaderInbox {
     int64_t log_start = -1;
     bool paused = false;
     bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
-    bool answered = false;  // the broker has accepted or refused the position
+    bool answered = false;                   // the broker has accepted or refused the position
+    std::map<std::string, ReadCredit> held;  // by its items, for each broker
+    InboxItem* last_parked = nullptr;        // its newest item in parked_
     // An offset that is asked for is the position, whether its broker has answered or not.
     void MoveTo(const StartPosition& from) {
       const bool known = from.kind == StartPosition::Kind::kOffset;
@@ -124,12 +153,18 @@ class ReaderInbox {
 
   [[nodiscard]] bool AtStopLocked() const;
   Places::iterator Find(const TopicPartition& partition);
-  NextStay BeginNextStay(Lock& lock, ReadEpoch old_epoch);
+  void Wake();
+  void ReturnCreditOf(const InboxItem& item);
+  // Moves the first item to parked_ if it must wait for its partition to be resumed.
+  bool ParkFirst();
+  void UnparkAll();
+  [[nodiscard]] std::set<ReadEpoch> PausedThatBlockOthers(const ReadCredit& window) const;
   void Drop(Lock& lock, ReadEpoch epoch);
   // Records or an error, if there is anything to return.
   std::optional<Result<Records>> TakeReady(Lock& lock);
   // Takes and decodes one item into *out.
   Status TakeOne(Lock& lock, Records* out, size_t* bytes);
+  void TakeBatches(Lock& lock, const InboxItem& item, int64_t until, Records* out, size_t* bytes);
   // Puts the records of *out beyond the limit back. They are the end of `item`, and point into what
   // *out keeps from index `kept_from` on.
   void PutBack(const InboxItem& item, size_t limit, size_t kept_from, int64_t next_offset,
@@ -139,12 +174,15 @@ class ReaderInbox {
   const size_t poll_bytes_;
   const ReturnCredit return_credit_;
   std::function<void(ReadEpoch)> on_bad_data_;
+  Refetch on_refetch_;
   std::mutex poll_mutex_;  // pollers take turns at decoding; taken before mutex_
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   Places places_;
   std::deque<InboxItem> items_;
+  std::deque<InboxItem> parked_;  // of paused partitions; older than all of items_
+  ReadyFlag ready_;
   std::set<ReadEpoch> moved_;  // since Take began
   ReadEpoch next_epoch_ = 1;
   size_t max_records_ = std::numeric_limits<size_t>::max();

@@ -47,24 +47,49 @@ void ReaderCore::Restart(const NextStay& stay) {
   Subscription& subscription = *moved;
   subscriptions_[stay.new_epoch] = std::move(moved);
   subscription.epoch = stay.new_epoch;
-  if (stay.from) subscription.from = *stay.from;
+  subscription.from = stay.from;
   // An offset refers to the topic that was read so far, unless the application knows it is gone.
-  if (stay.seek && (std::exchange(subscription.topic_deleted, false) ||
-                    subscription.from.kind != StartPosition::Kind::kOffset))
+  if (std::exchange(subscription.topic_deleted, false) ||
+      subscription.from.kind != StartPosition::Kind::kOffset)
     subscription.topic_id.clear();
   subscription.next_offset = -1;
   subscription.ended = false;
   subscription.waiting = false;  // what it waited for was for the old epoch
-  // Unless it is known where the partition goes on, a paused one asks its broker that, and no more:
-  // from the end on, it is to miss none of the records that come meanwhile.
-  const bool known = subscription.from.kind == StartPosition::Kind::kOffset;
-  if (stay.paused && known) {
-    inbox_->SetTrouble(Status());  // perhaps this partition's; that of others is soon told again
-    return Detach(subscription);
-  }
   if (subscription.link == nullptr) return Attach(subscription);
-  // A broker that has been asked, and has not answered yet, is not asked again.
-  if (stay.from || known) subscription.link->Seek(subscription);
+  if (!subscription.NeedsLink()) return subscription.link->Remove(subscription);
+  subscription.link->Seek(subscription);
+}
+
+void ReaderCore::OnPaused(const std::vector<ReadEpoch>& epochs, bool paused) {
+  bool resumed = false;
+  for (const ReadEpoch epoch : epochs) {
+    Subscription* subscription = Find(epoch);
+    if (subscription == nullptr || std::exchange(subscription->paused, paused) == paused) continue;
+    if (paused) {
+      inbox_->SetTrouble(Status());  // perhaps this partition's; that of others is soon told again
+    } else {
+      resumed = true;
+      Attach(*subscription);
+    }
+  }
+  SuspendPaused();
+  if (resumed) Deliver();
+}
+
+void ReaderCore::SuspendPaused() {
+  const std::lock_guard change(change_mutex_);  // a call that pauses all partitions counts whole
+  const ReadCredit window{static_cast<int64_t>(options_.window_bytes), options_.window_records};
+  for (const ReadEpoch epoch : inbox_->SuspendPaused(window))
+    if (Subscription* subscription = Find(epoch)) Detach(*subscription);
+}
+
+void ReaderCore::Refetch(ReadEpoch epoch, const StartPosition& from) {
+  Subscription* subscription = Find(epoch);
+  if (subscription == nullptr) return;
+  subscription->from = from;
+  subscription->next_offset = -1;
+  subscription->ended = false;
+  Attach(*subscription);
 }
 
 void ReaderCore::Detach(Subscription& subscription) {
@@ -73,7 +98,7 @@ void ReaderCore::Detach(Subscription& subscription) {
 }
 
 void ReaderCore::Attach(Subscription& subscription) {
-  if (subscription.link != nullptr || subscription.waiting || subscription.ended) return;
+  if (subscription.link != nullptr || subscription.waiting || !subscription.NeedsLink()) return;
   const auto info = core_->metadata().Find(subscription.partition.topic);
   const uint32_t number = subscription.partition.partition;
   if (info == nullptr || number >= info->leaders.size() || info->leaders[number].empty()) {
@@ -122,6 +147,7 @@ void ReaderCore::LookUpTopic(Subscription& subscription, const Status& refusal) 
         Subscription* found = self ? self->Find(epoch) : nullptr;
         if (found == nullptr) return;
         found->waiting = false;
+        if (!found->NeedsLink()) return;
         self->inbox_->SetTrouble(status);
         if (!status.ok())
           return status.retryable() ? self->SeekLeader(*found) : self->Fail(*found, status);
@@ -163,7 +189,9 @@ void ReaderCore::OnReceived(SubscribeLink& link, Subscription& subscription, Inb
   }
   inbox_->SetTrouble(Status());
   inbox_->NoteLog(subscription.epoch, high_watermark, log_start);
-  if (!inbox_->Push(std::move(item))) Detach(subscription);
+  const bool takes_credit = item.batches != nullptr;
+  inbox_->Push(std::move(item));
+  if (subscription.paused && takes_credit) SuspendPaused();
   Deliver();
 }
 
@@ -185,6 +213,7 @@ void ReaderCore::TakeBack(const std::string& address, int64_t bytes, int64_t rec
 }
 
 void ReaderCore::OnEnded(Subscription& subscription, const Status& status) {
+  if (!subscription.NeedsLink()) return;  // Resume asks again, and the cause may be gone by then
   // The offset may have been refused because it belongs to an earlier topic with this name.
   if (!subscription.topic_id.empty() &&
       (status.reason() == "OFFSET_OUT_OF_RANGE" || status.reason() == "LOG_DIVERGED"))
@@ -208,7 +237,7 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
   ++reconnects_;
   core_->Log(LogLevel::kWarning, StrCat("subscribe stream to ", std::string_view(link.address()),
                                         " ended: ", status.message()));
-  if (!left.empty()) inbox_->SetTrouble(status);
+  if (std::ranges::any_of(left, &Subscription::NeedsLink)) inbox_->SetTrouble(status);
   Route& route = routes_[link.address()];
   if (route.link.get() == &link) {
     route.link = nullptr;
@@ -217,6 +246,7 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
   for (Subscription* subscription : left) {
     core_->metadata().ForgetLeader(subscription->partition.topic,
                                    subscription->partition.partition);
+    if (!subscription->NeedsLink()) continue;
     // A broker that refuses the whole stream for good refuses its partitions.
     if (!status.retryable() && status.reason() != "INTERNAL") {
       Fail(*subscription, status);

@@ -40,10 +40,15 @@ struct Subscription {
   uint64_t generation = 0;  // of the newest seek on this handle
   uint32_t failures = 0;    // since data last came
   bool waiting = false;     // for a leader or the end of a pause
-  bool ended = false;       // until a seek
+  bool ended = false;       // until a seek or a refetch
+  bool paused = false;
 
   [[nodiscard]] StartPosition Resume() const {
     return next_offset >= 0 ? StartPosition::Offset(next_offset, leader_epoch) : from;
+  }
+  // A paused partition stays on its link, but looks for a new one only to learn where it begins.
+  [[nodiscard]] bool NeedsLink() const {
+    return !ended && !(paused && Resume().kind == StartPosition::Kind::kOffset);
   }
 };
 

@@ -1,5 +1,7 @@
 #include "client/producer/memory_budget.h"
 
+#include <algorithm>
+
 #include "client/core/waiting.h"
 
 namespace varve::client {
@@ -29,9 +31,22 @@ bool MemoryBudget::Take(size_t bytes, std::chrono::milliseconds timeout) {
 
 void MemoryBudget::Release(size_t bytes) {
   used_.fetch_sub(bytes);
-  if (waiting_ == 0) return;
+  if (waiting_ == 0 && requested_ == 0) return;
   std::lock_guard lock(mutex_);
   changed_.notify_all();
+  ReportSpace();
+}
+
+void MemoryBudget::RequestSpace(size_t bytes) {
+  std::lock_guard lock(mutex_);
+  requested_ = std::max({requested_.load(), limit_ / 2, std::min(bytes, limit_)});
+  ReportSpace();  // the last release may have come before the request
+}
+
+void MemoryBudget::ReportSpace() {
+  if (requested_ == 0 || used_ > limit_ - requested_) return;
+  requested_ = 0;
+  on_space_();
 }
 
 void MemoryBudget::Close() {

@@ -101,6 +101,10 @@ Status Producer::Send(const ProducerRecord& record, DeliveryCallback callback) {
   return core_->Send(record, std::move(callback));
 }
 
+void Producer::SetSpaceCallback(std::function<void()> callback) {
+  core_->SetSpaceCallback(std::move(callback));
+}
+
 Result<Delivery> Producer::SendSync(const ProducerRecord& record) {
   return client::SendAndWait(
       *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });

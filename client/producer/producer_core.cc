@@ -38,7 +38,7 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       hooks_(std::move(hooks)),
       transactional_id_(std::move(transactional_id)),
       delivery_timeout_(ToNanos(options_.delivery_timeout)),
-      budget_(options_.buffer_bytes),
+      budget_(options_.buffer_bytes, [this] { Post(&ProducerCore::RunSpaceCallback); }),
       topics_(options_, hooks_.partitioner),
       reports_(*core_, [this](const DeliveryReports::Group& group) {
         Finished(group.records, group.charged, group.report.status.ok());
@@ -57,8 +57,18 @@ Status ProducerCore::Reserve(size_t bytes) {
   }
   if (closed_) return Closed("producer");
   if (MayBlock() && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
+  budget_.RequestSpace(bytes);
   return Error(Reason::OVERLOADED, "the producer's ", options_.buffer_bytes,
                " bytes of buffer are full");
+}
+
+void ProducerCore::SetSpaceCallback(std::function<void()> callback) {
+  Post([callback = std::move(callback)](ProducerCore& self) { self.space_callback_ = callback; });
+}
+
+void ProducerCore::RunSpaceCallback() {
+  const CallbackGate::Pass pass(*callbacks_);
+  if (pass && space_callback_) core_->RunCallback("the space callback", space_callback_);
 }
 
 Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callback) {

@@ -34,6 +34,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
                std::string transactional_id = {});
 
   Status Send(const ProducerRecord& record, DeliveryCallback callback);
+  void SetSpaceCallback(std::function<void()> callback);
   Status Flush(std::chrono::milliseconds timeout);
   // The same without the report of failed records.
   Status AwaitReports(std::chrono::milliseconds timeout);
@@ -79,6 +80,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   Status SendThroughHook(const ProducerRecord& record, DeliveryCallback callback);
   Status Accept(const ProducerRecord& record, DeliveryCallback callback);
   Status Reserve(size_t bytes);
+  void RunSpaceCallback();
   [[nodiscard]] bool MayBlock() const;
   // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
   Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback);
@@ -144,7 +146,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
 
   TopicTable topics_;
   DeliveryReports reports_;
-  // The hooks within Send, and the callbacks of FlushAsync.
+  // The hooks within Send, the space callback, and the callbacks of FlushAsync.
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
   mutable std::mutex done_mutex_;
@@ -165,6 +167,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   Status transaction_failure_;  // under done_mutex_
 
   // Executor only.
+  std::function<void()> space_callback_;
   std::map<std::string, Route> routes_;
   std::vector<std::shared_ptr<ProduceLink>> draining_;  // moved, not yet closed
   std::vector<ProducerPartition*> lingering_;

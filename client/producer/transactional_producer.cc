@@ -81,6 +81,9 @@ Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
 Status TransactionalProducer::Send(const ProducerRecord& record, DeliveryCallback callback) {
   return session_->Send(record, std::move(callback));
 }
+void TransactionalProducer::SetSpaceCallback(std::function<void()> callback) {
+  session_->producer().SetSpaceCallback(std::move(callback));
+}
 Result<Delivery> TransactionalProducer::SendSync(const ProducerRecord& record) {
   return client::SendAndWait(session_->producer(), [&](DeliveryCallback callback) {
     return session_->Send(record, std::move(callback));

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/core/admin_call.h"
 #include "client/core/blocking.h"
 #include "client/core/client_access.h"
 #include "client/queue/queue_consumer_core.h"
@@ -22,6 +23,13 @@ Status AwaitConsumer(const std::shared_ptr<QueueConsumerCore>& core,
     core->client().executor().Post(
         [core, step = std::move(step), done = std::move(done)] { step(*core, done); });
   });
+}
+
+std::vector<std::string> DeliveryReceipts(const std::vector<QueueDelivery>& deliveries) {
+  std::vector<std::string> receipts;
+  receipts.reserve(deliveries.size());
+  for (const QueueDelivery& delivery : deliveries) receipts.push_back(delivery.receipt);
+  return receipts;
 }
 
 Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
@@ -88,6 +96,11 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
   return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
 }
 
+Result<int> QueueConsumer::ReadyDescriptor() {
+  if (core_->client().inherited()) return client::InheritedThroughFork();
+  return core_->inbox().ReadyDescriptor();
+}
+
 Status QueueConsumer::Acknowledge(const QueueDelivery& delivery) {
   return client::SettleReceipts(core_, {delivery.receipt}, {QueueSettlement::Action::kAcknowledge});
 }
@@ -104,10 +117,20 @@ Status QueueConsumer::Reject(const QueueDelivery& delivery) {
 
 Status QueueConsumer::Settle(const std::vector<QueueDelivery>& deliveries,
                              const QueueSettlement& settlement) {
-  std::vector<std::string> receipts;
-  receipts.reserve(deliveries.size());
-  for (const QueueDelivery& delivery : deliveries) receipts.push_back(delivery.receipt);
-  return client::SettleReceipts(core_, std::move(receipts), settlement);
+  return client::SettleReceipts(core_, client::DeliveryReceipts(deliveries), settlement);
+}
+
+void QueueConsumer::SettleAsync(const std::vector<QueueDelivery>& deliveries,
+                                const QueueSettlement& settlement,
+                                std::function<void(const Status&)> done) {
+  client::ClientCore& owner = core_->client();
+  const auto report = [&owner, done = std::move(done)](const Status& status) {
+    if (done) owner.RunCallback("the callback of SettleAsync", [&] { done(status); });
+  };
+  if (owner.inherited()) return report(client::InheritedThroughFork());
+  auto once = client::TellOnce<Status>(owner, core_->callbacks().Track(report));
+  owner.executor().Post([core = core_, receipts = client::DeliveryReceipts(deliveries), settlement,
+                         once = std::move(once)] { core->Settle(receipts, settlement, once); });
 }
 
 void QueueConsumer::Close() {
@@ -119,6 +142,9 @@ void QueueConsumer::Close() {
       [](client::QueueConsumerCore& core, const auto& done) { core.Close(done); });
   // The second call cancels a stream that the broker has not ended.
   if (!closed.ok()) core_->client().executor().Post([core = core_] { core->Close(nullptr); });
+  const std::shared_ptr<client::QueueConsumerCore> kept = core_;  // a callback may drop the handle
+  kept->callbacks().Finish(client::Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+  if (!kept->client().executor().InExecutor()) kept->callbacks().Wait();
 }
 
 }  // namespace v0

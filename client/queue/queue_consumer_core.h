@@ -17,8 +17,8 @@
 
 namespace varve::client {
 
-// Except for the constructor, client() and inbox(), use it on the client's executor. Its tasks and
-// its stream hold it weakly.
+// Except for the constructor, client(), inbox() and callbacks(), use it on the client's executor.
+// Its tasks and its stream hold it weakly.
 class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore> {
  public:
   using Done = std::function<void(Status)>;
@@ -29,6 +29,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   ClientCore& client() { return *client_; }
   const std::shared_ptr<ClientCore>& shared_client() { return client_; }
   QueueInbox& inbox() { return inbox_; }
+  CallbackGate& callbacks() { return *callbacks_; }
 
   // `opened` runs when the first stream is open, or when the consumer has given up.
   void Start(Done opened);
@@ -52,6 +53,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   const std::shared_ptr<ClientCore> client_;
   const QueueConsumerOptions options_;
   QueueInbox inbox_;
+  const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
   std::string broker_;  // of the current or last stream
   std::shared_ptr<RpcStream> stream_;

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/core/ready_flag.h"
 #include "client/core/waiting.h"
 #include "varve/queue_types.h"
 #include "varve/status.h"
@@ -26,6 +27,7 @@ class QueueInbox {
     const std::lock_guard lock(mutex_);
     if (ended_) return;
     std::ranges::move(deliveries, std::back_inserter(waiting_));
+    ready_.Set(true);
     changed_.notify_all();
   }
   // Drops the deliveries whose leases have ended.
@@ -39,12 +41,14 @@ class QueueInbox {
     const std::lock_guard lock(mutex_);
     waiting_.clear();
     if (!ended_) trouble_ = std::move(trouble);
+    ready_.Set(!trouble_.ok());
   }
   // Take fails from now on, with the error of the first call.
   void End(Status why) {
     const std::lock_guard lock(mutex_);
     waiting_.clear();
     if (!std::exchange(ended_, true)) trouble_ = std::move(why);
+    ready_.Set(true);
     changed_.notify_all();
   }
 
@@ -53,6 +57,7 @@ class QueueInbox {
     const bool ready = WaitFor(changed_, lock, DeadlineAfter(timeout),
                                [&] { return ended_ || !waiting_.empty(); });
     if (!ready && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
+    ready_.Set(ended_ || waiting_.size() > most);
     if (!trouble_.ok()) return trouble_;
     const auto end = waiting_.begin() + static_cast<ptrdiff_t>(std::min(most, waiting_.size()));
     std::vector<QueueDelivery> taken(std::make_move_iterator(waiting_.begin()),
@@ -60,11 +65,16 @@ class QueueInbox {
     waiting_.erase(waiting_.begin(), end);
     return taken;
   }
+  Result<int> ReadyDescriptor() {
+    const std::lock_guard lock(mutex_);
+    return ready_.Descriptor();
+  }
 
  private:
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<QueueDelivery> waiting_;
+  ReadyFlag ready_;
   Status trouble_;
   bool ended_ = false;
 };

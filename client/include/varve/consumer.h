@@ -136,6 +136,9 @@ class VARVE_API Consumer {
   //   INVALID_REQUEST: the group refuses the subscription;
   //   UNAVAILABLE and its like: nothing came because of the connection, which is being retried.
   Result<Records> Poll(std::chrono::milliseconds timeout);
+  // As Reader::ReadyDescriptor. It also becomes readable for rebalances and after each heartbeat,
+  // so an idle loop that polls only then stays within the progress timeout.
+  Result<int> ReadyDescriptor();
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
   // block. Records count as processed when it returns. An empty function ends it. If it throws, it
   // gets the same records again a second later.
@@ -164,6 +167,7 @@ class VARVE_API Consumer {
   // returned after it, and the group's offset follows. Of a partition that is being revoked, an
   // offset says where the next member begins.
   Status Seek(const TopicPartition& partition, StartPosition to);
+  // Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);
 

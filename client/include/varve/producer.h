@@ -132,6 +132,10 @@ class VARVE_API Producer {
   // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN
   // (closed).
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
+  // For event loops, with WhenFull::kFail. After Send has failed with OVERLOADED, `callback` runs
+  // once on the client's thread, when half of the buffer is free and the refused record fits. It
+  // must not block, and may send. An empty function ends it.
+  void SetSpaceCallback(std::function<void()> callback);
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
   // Sends what lingers and waits until every accepted record has been reported. DEADLINE_EXCEEDED

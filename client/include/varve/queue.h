@@ -135,8 +135,8 @@ struct VARVE_API QueueConsumerOptions {
 // broker fails, it continues at another one. The deliveries that it held then return to the queue,
 // and settling them fails with UNKNOWN_DELIVERY.
 //
-// Thread-safe: several threads may take and settle deliveries. No method may be called from a
-// callback of the client.
+// Thread-safe: several threads may take and settle deliveries. Only SettleAsync may be called from
+// a callback of the client.
 class VARVE_API QueueConsumer {
  public:
   // Returns when the consumer is registered, or with an error such as UNKNOWN_QUEUE.
@@ -150,6 +150,8 @@ class VARVE_API QueueConsumer {
   // final, such as UNKNOWN_QUEUE after the queue was deleted.
   Result<std::vector<QueueDelivery>> Poll(std::chrono::milliseconds timeout,
                                           size_t max_messages = 1);
+  // For event loops, as Reader::ReadyDescriptor.
+  Result<int> ReadyDescriptor();
 
   // These return when the settlement is durable, or after request_timeout.
   Status Acknowledge(const QueueDelivery& delivery);
@@ -160,6 +162,10 @@ class VARVE_API QueueConsumer {
   Status Reject(const QueueDelivery& delivery);
   // Settles many in one round trip, and returns the first error.
   Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
+  // The same without waiting. `done` may be empty. It runs once: on the client's thread, or within
+  // Close with OUTCOME_UNKNOWN.
+  void SettleAsync(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement,
+                   std::function<void(const Status&)> done);
 
   // Unsettled deliveries return to the queue. Poll fails with CANCELLED afterwards.
   void Close();

@@ -111,7 +111,7 @@ class VARVE_API Reader {
   // Paused partitions keep their positions, and nothing of them is returned, errors included, until
   // Resume: then reading goes on with the first record that Poll has not returned. A seek does not
   // end a pause, and Assign does. INVALID_REQUEST when one is not assigned; the others are paused,
-  // or resumed, all the same.
+  // or resumed, all the same. Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);
 
@@ -124,6 +124,11 @@ class VARVE_API Reader {
   // LOG_DIVERGED: records that were read are gone, after a loss of most brokers. Others have their
   // offsets, from "divergent_offset" of the details on, if it is there: Seek to it.
   Result<Records> Poll(std::chrono::milliseconds timeout);
+  // For event loops: a file descriptor that is readable while Poll with a timeout of zero has
+  // something to do. That Poll may still return no records. Only wait for the descriptor; do not
+  // read or close it. It is valid until the reader is destroyed. OVERLOADED if the process has no
+  // descriptor left.
+  Result<int> ReadyDescriptor();
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
   // block. An empty function ends it. If it throws, it gets the same records again a second later.
   using RecordsCallback = std::function<void(Result<Records>)>;

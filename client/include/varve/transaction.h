@@ -4,6 +4,7 @@
 #define VARVE_TRANSACTION_H_
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -85,6 +86,8 @@ class VARVE_API TransactionalProducer {
   // As Producer::Send, within a transaction. A record that is not accepted is no part of it, and
   // does it no harm. One whose report is a success is durable, and visible after Commit.
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
+  // As Producer::SetSpaceCallback.
+  void SetSpaceCallback(std::function<void()> callback);
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
 

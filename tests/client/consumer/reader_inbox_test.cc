@@ -208,6 +208,41 @@ TEST_F(ReaderInboxTest, ASeekDropsTheRestOfABatch) {
   EXPECT_TRUE(Poll()->empty());
 }
 
+TEST_F(ReaderInboxTest, APauseOfEverythingKeepsTheItemsAndTheirCredit) {
+  Opened(0);
+  Push(Batch(0, 10), 10);
+  inbox_.Pause(kFirstPartition, true);
+  Push(Batch(10, 10), 20);
+  Opened(21);
+  EXPECT_TRUE(inbox_.SuspendPaused({1 << 20, 20}).empty());
+  EXPECT_TRUE(Poll()->empty());
+  EXPECT_EQ(inbox_.positions()[0].next_offset, 0);
+  EXPECT_EQ(returned_bytes_, 0);
+  inbox_.Pause(kFirstPartition, false);
+  EXPECT_EQ(Poll()->size(), 20u);
+  EXPECT_EQ(inbox_.positions()[0].next_offset, 21);
+}
+
+TEST_F(ReaderInboxTest, ASuspendedPartitionKeepsOneWindowAndFetchesTheRestAgain) {
+  int64_t refetch_from = -1;
+  inbox_.OnRefetch([&](ReadEpoch, const StartPosition& from) { refetch_from = from.value; });
+  inbox_.Add({"t", 1}, StartPosition::Start());
+  inbox_.Pause(kFirstPartition, true);
+  Opened(10);
+  for (const int64_t base : {10, 20, 30}) Push(Batch(base, 10), base + 10);
+  Opened(41);
+  const auto received = static_cast<int64_t>(3 * Batch(10, 10).size());
+  EXPECT_TRUE(inbox_.SuspendPaused({1 << 20, 100}).empty());
+  EXPECT_EQ(inbox_.SuspendPaused({1 << 20, 20}), std::vector{epoch_});
+  EXPECT_EQ(returned_bytes_, received);
+  EXPECT_TRUE(Poll()->empty());
+  EXPECT_EQ(refetch_from, -1);
+  inbox_.Pause(kFirstPartition, false);
+  EXPECT_EQ(Poll()->size(), 20u);
+  EXPECT_EQ(refetch_from, 30);
+  EXPECT_EQ(returned_bytes_, received);
+}
+
 TEST_F(ReaderInboxTest, AClosedInboxSaysSo) {
   inbox_.Close();
   EXPECT_EQ(inbox_.Poll(std::chrono::seconds(20)).status().reason(), "SHUTTING_DOWN");

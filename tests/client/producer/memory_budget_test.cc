@@ -45,6 +45,22 @@ TEST(MemoryBudgetTest, AReleaseWakesWhoWaits) {
   EXPECT_EQ(budget.used(), 5u);
 }
 
+TEST(MemoryBudgetTest, SpaceIsReportedOnceWhenHalfIsFreeAndTheRequestFits) {
+  int reports = 0;
+  MemoryBudget budget(100, [&] { ++reports; });
+  ASSERT_TRUE(budget.TryTake(100));
+  budget.RequestSpace(1);
+  budget.Release(49);
+  budget.RequestSpace(70);
+  budget.Release(20);
+  EXPECT_EQ(reports, 0);
+  budget.Release(1);
+  budget.Release(30);
+  EXPECT_EQ(reports, 1);
+  budget.RequestSpace(500);
+  EXPECT_EQ(reports, 2);
+}
+
 TEST(MemoryBudgetTest, ClosingEndsAllWaiting) {
   MemoryBudget budget(10);
   ASSERT_TRUE(budget.TryTake(10));
