@@ -52,12 +52,13 @@ if(VARVE_PROTO_UNITY)
 endif()
 varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
 set_target_properties(varve_client_wire PROPERTIES UNITY_BUILD OFF)
-varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES core/grpc_connector.cc)
-target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
+set(grpc_sources core/grpc_connector.cc core/library_conflict.cc)
+varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES ${grpc_sources})
+target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++ ${CMAKE_DL_LIBS})
 varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue TOGETHER .*)
 add_dependencies(varve_client_admin varve_client_wire)
 target_compile_definitions(varve_client_admin PRIVATE VARVE_STATUS_CHECKS=2)
-varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer EXCEPT core/grpc_connector.cc
+varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer EXCEPT ${grpc_sources}
   TOGETHER "core|producer")
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
@@ -66,6 +67,8 @@ target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} <client/core/cl
 
 add_library(varve_client SHARED)
 add_library(varve::client ALIAS varve_client)
+include(VarvePrivateGrpc)
+varve_link_private_grpc(varve_client)
 target_link_libraries(varve_client PRIVATE varve_client_common varve_client_wire varve_client_rpc varve_client_core
   varve_client_admin gRPC::grpc++ protobuf::libprotobuf-lite ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy ${client_deps})
 set_target_properties(varve_client PROPERTIES OUTPUT_NAME varve VERSION ${PROJECT_VERSION} SOVERSION 0
@@ -112,6 +115,9 @@ foreach(name produce read admin consume_group process_once queue_worker secure t
   target_compile_options(varve_example_${name} PRIVATE -Wmissing-field-initializers -Wunused-parameter)
   target_compile_definitions(varve_example_${name} PRIVATE VARVE_STATUS_CHECKS=2)
 endforeach()
+add_executable(varve_example_event_loop examples/event-loop/main.cc)
+target_include_directories(varve_example_event_loop PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(varve_example_event_loop PRIVATE varve::client prometheus-cpp::pull)
 add_executable(varve_example_test_cluster examples/test_cluster.cc)
 target_link_libraries(varve_example_test_cluster PRIVATE varve::testing)
 

@@ -7,8 +7,10 @@
 #include "absl/strings/str_split.h"
 #include "client/core/client_core.h"
 #include "client/core/credentials.h"
+#include "client/core/library_conflict.h"
 #include "client/core/status_mapping.h"
 #include "common/base/limits.h"
+#include "common/env/posix_signals.h"
 
 namespace varve {
 namespace client {
@@ -71,6 +73,7 @@ Result<Client> Client::Create(ClientOptions options, const SecurityOptions& secu
 
 Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security,
                               const TokenOptions& tokens) {
+  if (Status status = client::CheckLoadedLibraries(); !status.ok()) return status;
   if (Status status = options.Validate(); !status.ok()) return status;
   for (auto* span : {&options.request_timeout, &options.retry_backoff, &options.retry_backoff_max})
     *span = client::RestoreMax(*span);
@@ -87,8 +90,10 @@ Result<Client> Client::Create(ClientOptions options, const SecurityOptions& secu
   const auto take_down = [](client::ClientCore* core) {
     if (core->inherited()) return;  // its threads are in the parent process
     if (!core->executor().InExecutor()) return delete core;
+    const BlockedSignals blocked;
     std::thread([core] { delete core; }).detach();
   };
+  const BlockedSignals blocked;
   return Client(std::shared_ptr<client::ClientCore>(
       new client::ClientCore(std::move(options), *credentials), take_down));
 }

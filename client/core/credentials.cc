@@ -8,6 +8,7 @@
 #include "client/net/token_source.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
+#include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
@@ -70,7 +71,7 @@ Status Credentials::UseTokens(const TokenOptions& options) {
   if (options.empty()) return {};
   if (!user_.empty()) return BadSecurityOption("a user name and a token exclude each other");
   token_source_ = std::make_shared<TokenSource>(options);
-  return RenewToken();
+  return RunWithBlockedSignals([this] { return RenewToken(); });  // curl starts a resolver thread
 }
 
 Status Credentials::RenewToken() {

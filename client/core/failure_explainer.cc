@@ -5,6 +5,7 @@
 #include "client/core/status_mapping.h"
 #include "client/net/grpc_diagnosis.h"
 #include "client/net/handshake_failure.h"
+#include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
@@ -72,6 +73,7 @@ void FailureExplainer::Explain(const std::string& address, RpcStatus status, Don
   diagnosis.waiting.emplace_back(std::move(status), std::move(done));
   if (std::exchange(diagnosis.running, true)) return;
   ++running_;
+  const BlockedSignals blocked;
   // Detached, because a callback that it runs may drop the last reference to the client.
   std::thread(&FailureExplainer::Diagnose, shared_from_this(), address, *port).detach();
 }

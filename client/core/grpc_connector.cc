@@ -1,4 +1,4 @@
-// The transport over gRPC's callback API. The only file of the library that includes gRPC.
+// The transport over gRPC's callback API. No other file of the library makes gRPC calls.
 #include <google/protobuf/message_lite.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
@@ -19,6 +19,7 @@
 #include "client/core/rpc.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
+#include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
@@ -273,17 +274,20 @@ class Connector : public RpcConnector {
     auto closing = std::make_shared<Closing>();
     closing->calls = calls_;
     closing->destinations.swap(destinations_);
-    std::thread([closing] {
-      // Channels with calls that do not end are left alone rather than destroyed under them.
-      if (closing->calls->CancelAndWait(kCloseTimeout)) {
-        closing->destinations.clear();
-      } else {
-        static_cast<void>(new Destinations(std::move(closing->destinations)));
-      }
-      std::lock_guard lock(closing->mutex);
-      closing->done = true;
-      closing->changed.notify_all();
-    }).detach();
+    {
+      const BlockedSignals blocked;
+      std::thread([closing] {
+        // Channels with calls that do not end are left alone rather than destroyed under them.
+        if (closing->calls->CancelAndWait(kCloseTimeout)) {
+          closing->destinations.clear();
+        } else {
+          static_cast<void>(new Destinations(std::move(closing->destinations)));
+        }
+        std::lock_guard lock(closing->mutex);
+        closing->done = true;
+        closing->changed.notify_all();
+      }).detach();
+    }
     std::unique_lock lock(closing->mutex);
     closing->changed.wait_for(lock, kCloseTimeout, [&] { return closing->done; });
   }
@@ -291,6 +295,8 @@ class Connector : public RpcConnector {
   void Call(const std::string& address, const std::string& method, const MessageLite& request,
             std::shared_ptr<MessageLite> reply, Nanos timeout,
             std::function<void(RpcStatus)> done) override {
+    // gRPC starts its threads on demand, and this may be a thread of the program.
+    const BlockedSignals blocked;
     auto call = std::make_shared<UnaryCall>(calls_);
     Identify(*call->context);
     call->context->set_deadline(std::chrono::system_clock::now() +
@@ -305,6 +311,7 @@ class Connector : public RpcConnector {
 
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
                                         std::shared_ptr<RpcStreamListener> listener) override {
+    const BlockedSignals blocked;
     auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener));
     Identify(stream->context());
     stream->Start(*StubOf(address), method, stream);

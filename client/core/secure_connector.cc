@@ -8,6 +8,7 @@
 #include "client/core/credentials.h"
 #include "client/core/failure_explainer.h"
 #include "client/core/fork_guard.h"
+#include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
@@ -74,6 +75,7 @@ class SecuredConnector final : public RpcConnector {
     Status refusal = GrpcUse::CheckUsable();
     if (refusal.ok()) refusal = credentials_->CheckDestination(address);
     if (refusal.ok()) return false;
+    const BlockedSignals blocked;
     std::thread(done, FailedLocally(std::move(refusal))).detach();
     return true;
   }

@@ -3,6 +3,7 @@
 add_library(varve_testing SHARED local_broker.cc local_cluster.cc test_cluster.cc)
 varve_cold_target(varve_testing)
 add_library(varve::testing ALIAS varve_testing)
+varve_link_private_grpc(varve_testing)
 target_link_libraries(varve_testing PUBLIC varve::client PRIVATE varve_server_process)
 set_target_properties(varve_testing PROPERTIES OUTPUT_NAME varve-testing VERSION ${PROJECT_VERSION} SOVERSION 0
   EXPORT_NAME testing INSTALL_RPATH $ORIGIN)

@@ -2,7 +2,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/posix_signals.h"
 #include "server/testing/local_cluster.h"
+#include "varve/client.h"
 #include "varve/testing.h"
 
 namespace varve {
@@ -35,15 +37,21 @@ TestCluster& TestCluster::operator=(TestCluster&&) noexcept = default;
 TestCluster::~TestCluster() = default;
 
 Result<TestCluster> TestCluster::Start(TestClusterOptions options) {
-  auto cluster =
-      server::LocalCluster::Start(options.brokers, std::move(options.directory), options.log_level);
+  // The brokers use the same Protobuf as the client, which reports a conflict with the program's.
+  if (const Result<Client> client = Client::Create(); !client.ok()) return client.status();
+  auto cluster = RunWithBlockedSignals([&] {
+    return server::LocalCluster::Start(options.brokers, std::move(options.directory),
+                                       options.log_level);
+  });
   if (!cluster.ok()) return StatusOf(cluster.status());
   return TestCluster(*std::move(cluster));
 }
 
 const std::vector<std::string>& TestCluster::bootstrap() const { return cluster_->addresses(); }
 Status TestCluster::StopBroker(int broker) { return StatusOf(cluster_->StopBroker(broker)); }
-Status TestCluster::StartBroker(int broker) { return StatusOf(cluster_->StartBroker(broker)); }
+Status TestCluster::StartBroker(int broker) {
+  return StatusOf(RunWithBlockedSignals([&] { return cluster_->StartBroker(broker); }));
+}
 Status TestCluster::KillBroker(int broker) {
   return StatusOf(cluster_->StopBroker(broker, /*abruptly=*/true));
 }

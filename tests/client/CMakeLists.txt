@@ -16,6 +16,10 @@ varve_test(client_test
 varve_script_test(varve_client_install_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS compile)
 varve_pytest(client.released_programs_test released_programs_test.py PROGRAMS varve_client LABELS compile)
+varve_pytest(client.embedding.library_conflict_test embedding/library_conflict_test.py PROGRAMS varve_client
+  LABELS compile)
+varve_pytest(client.embedding.event_loop_example_test embedding/event_loop_example_test.py
+  PROGRAMS varve_example_event_loop)
 
 # The security commands as a user types them.
 add_executable(varve_rotating_client security/rotating_client.cc)

@@ -14,6 +14,8 @@ varve_pytest(deploy.compiler_launcher_test compiler_launcher_test.py LABELS comp
 # Packages, the image and the chart. Most of the slow tests need root, Debian's archive or conda-forge.
 varve_pytest(deploy.environment_test environment_test.py TIMEOUT 60)
 varve_pytest(deploy.fetch_content_test fetch_content_test.py TIMEOUT 180)
+varve_pytest(deploy.other_builds_test other_builds_test.py PROGRAMS varve_client varve_testing LABELS process slow
+  TIMEOUT 3600)
 varve_pytest(deploy.local_cluster_test local_cluster_test.py TIMEOUT 120)
 varve_pytest(deploy.package_contents_test package_contents_test.py LABELS process slow TIMEOUT 600)
 varve_pytest(deploy.clean_install_test clean_install_test.py LABELS process slow TIMEOUT 3600)

@@ -55,7 +55,7 @@ def test_packages_and_programs_have_the_same_version(packages):
 
 def test_clients_do_not_depend_on_the_libraries_of_the_broker(packages):
     assert "librocksdb" in field(packages["varve-server"], "Depends")
-    assert "libgrpc" in field(packages["libvarve0"], "Depends")
+    assert "libprotobuf-lite" in field(packages["libvarve0"], "Depends")
     for name in ("libvarve0", "libvarve-dev", "varve-cli"):
         assert not re.search("rocksdb|varve-server|testing", field(packages[name], "Depends")), name
 

@@ -61,18 +61,21 @@ struct Latency {
 };
 
 // Thread-safe; copies share the same connections. Contacts nobody until something is asked of it.
-// One thread for timers and callbacks, besides those of gRPC. Ends when the last copy and
-// everything made from it is gone.
+// One thread for timers and callbacks, besides those of gRPC; all block signals. Ends when the last
+// copy and everything made from it is gone.
 class VARVE_API Client {
  public:
-  // INVALID_CONFIG when the options do not validate.
-  static Result<Client> Create(ClientOptions options = {});
+  // INVALID_CONFIG when the options do not validate, or when the process has loaded a Protobuf or
+  // gRPC that conflicts with the library's.
+  VARVE_ENTRY_POINT static Result<Client> Create(ClientOptions options = {});
   // The same with TLS or a login. INVALID_CONFIG also for a file that cannot be read or used.
-  static Result<Client> Create(ClientOptions options, const SecurityOptions& security);
+  VARVE_ENTRY_POINT static Result<Client> Create(ClientOptions options,
+                                                 const SecurityOptions& security);
   // The same with a token as the login. It waits for the first token, for up to 20 s, and fails
   // with UNAUTHENTICATED if the provider refuses, or UNAVAILABLE if it cannot be reached.
-  static Result<Client> Create(ClientOptions options, const SecurityOptions& security,
-                               const TokenOptions& tokens);
+  VARVE_ENTRY_POINT static Result<Client> Create(ClientOptions options,
+                                                 const SecurityOptions& security,
+                                                 const TokenOptions& tokens);
 
   Client(const Client&);
   Client& operator=(const Client&);

@@ -37,14 +37,14 @@ struct VARVE_API TestClusterOptions {
 // tests faster. Listens on free ports of 127.0.0.1, without authentication: whoever is on this
 // machine may connect.
 //
-// In the process, SIGPIPE is ignored from the first start on, and the limit of open files is
+// The brokers' threads block signals. The process's limit of open files is
 // raised to what the system allows. A program that contains generated code of varve's own .proto
 // files cannot link this library: Protobuf ends a process that has the same file twice.
 class VARVE_API TestCluster {
  public:
   // Returns when clients are served. INVALID_REQUEST for options that are not allowed, else what
   // varved would say: NO_SPACE, PERMISSION_DENIED, ...; DEADLINE_EXCEEDED after a minute.
-  static Result<TestCluster> Start(TestClusterOptions options = {});
+  VARVE_ENTRY_POINT static Result<TestCluster> Start(TestClusterOptions options = {});
   TestCluster(TestCluster&&) noexcept;
   TestCluster& operator=(TestCluster&&) noexcept;
   // Stops the brokers. Clients may outlive it.
