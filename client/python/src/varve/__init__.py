@@ -1,0 +1,41 @@
+"""The client of varve, a distributed log and work queue. `varve.aio` has the same interface for asyncio.
+
+    with varve.Client("localhost:9640") as client:
+        with client.producer() as producer:
+            producer.send("orders", b"tea", key=b"anna")
+        for record in client.consumer("orders", group="kitchen"):
+            print(record.offset, record.value)
+"""
+
+import pkgutil
+
+from . import aio
+from ._admin import PartitionLag, QueueInfo, TopicInfo
+from ._blocking import Client, Consumer, Message, Producer, Worker
+from ._formats import Format
+from ._futures import SendFuture, Stored
+from ._records import Record, TopicPartition
+from ._security import Tls
+from .errors import (
+    AccessError,
+    AlreadyExistsError,
+    DecodeError,
+    DeliveryError,
+    FencedError,
+    GapError,
+    NotFoundError,
+    TransactionAbortedError,
+    UnavailableError,
+    UnreadableError,
+    VarveError,
+)
+
+__version__ = "0.5.0"
+__all__ = [
+    "AccessError", "AlreadyExistsError", "Client", "Consumer", "DecodeError", "DeliveryError", "FencedError", "Format",
+    "GapError", "Message", "NotFoundError", "PartitionLag", "Producer", "QueueInfo", "Record", "SendFuture", "Stored",
+    "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError", "UnavailableError", "UnreadableError",
+    "VarveError", "Worker", "aio",
+]
+# protoc writes a folder named varve as well, which this package would otherwise hide.
+__path__ = pkgutil.extend_path(__path__, __name__)

@@ -1,0 +1,166 @@
+"""The blocking interface. Each class runs the methods of its namesake in `varve.aio` on the calling thread."""
+
+import contextlib
+import functools
+import inspect
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+
+from . import _arguments, aio
+from ._futures import SendFuture
+from ._records import Headers, Record
+from ._security import Tls
+from ._waiting import block, mode
+from ._worker import MessageContent
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Inner = TypeVar("Inner", bound=contextlib.AbstractAsyncContextManager[Any])
+
+
+def _delegate(method: Callable[Concatenate[Any, P], Any], convert: Callable[[Any], T]) -> Any:
+    @functools.wraps(method)
+    def call(self: Any, /, *arguments: P.args, **options: P.kwargs) -> T:
+        return convert(method(self._inner, *arguments, **options))
+
+    return call
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    return _delegate(method, block)
+
+
+def _direct(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
+    return _delegate(method, lambda result: result)
+
+
+def _factory(method: Callable[Concatenate[Any, P], Any], wrapper: type[T]) -> Callable[Concatenate[Any, P], T]:
+    return _delegate(method, wrapper)
+
+
+class _Wrapper(Generic[Inner]):
+    def __init__(self, inner: Inner) -> None:
+        self._inner = inner
+        block(inner.__aenter__())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: Any) -> None:
+        block(self._inner.__aexit__(*exception))
+
+
+class Consumer(_Wrapper[aio.Consumer]):
+    __doc__ = aio.Consumer.__doc__
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Record:
+        if record := self._inner._step():
+            return record
+        if records := self.poll(max_records=1):
+            return records[0]
+        raise StopIteration
+
+    def batches(self, max_records: int = 500) -> Iterator[list[Record]]:
+        """Yields lists of records until `stop`."""
+        return iter(lambda: self.poll(max_records=max_records), [])
+
+    poll = _blocking(aio.Consumer.poll)
+    commit = _blocking(aio.Consumer.commit)
+    seek = _blocking(aio.Consumer.seek)
+    close = _blocking(aio.Consumer.close)
+    skip = _direct(aio.Consumer.skip)
+    assignment = _direct(aio.Consumer.assignment)
+    pause = _direct(aio.Consumer.pause)
+    resume = _direct(aio.Consumer.resume)
+    stop = _direct(aio.Consumer.stop)
+
+
+class Producer(_Wrapper[aio.Producer]):
+    __doc__ = aio.Producer.__doc__
+
+    def send(self, topic: str, value: Any, *, key: Any = None, headers: Headers | None = None,
+             partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
+        """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
+        buffer = self._inner._buffer
+        if buffer.free <= 0:
+            block(buffer.wait_for_space())
+        return buffer.append(topic, value, key, headers, partition, timestamp_ms)
+
+    @contextlib.contextmanager
+    def transaction(self, consumer: Consumer | None = None) -> Iterator[None]:
+        """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
+
+        The commit includes the offsets of all records that `consumer` has returned. An abort rewinds the consumer.
+        """
+        with _Wrapper(self._inner.transaction(consumer._inner if isinstance(consumer, Consumer) else consumer)):
+            yield
+
+    flush = _blocking(aio.Producer.flush)
+    close = _blocking(aio.Producer.close)
+
+
+class Message(MessageContent, _Wrapper[aio.Message]):
+    __doc__ = aio.Message.__doc__
+
+    def __init__(self, inner: aio.Message) -> None:
+        MessageContent.__init__(self, inner._delivery, inner._format)
+        _Wrapper.__init__(self, inner)
+
+    ack = _blocking(aio.Message.ack)
+    retry = _blocking(aio.Message.retry)
+    reject = _blocking(aio.Message.reject)
+
+
+class Worker(_Wrapper[aio.Worker]):
+    __doc__ = aio.Worker.__doc__
+
+    def __iter__(self) -> Iterator[Message]:
+        return iter(self.receive, None)
+
+    def receive(self, timeout: float | None = None) -> Message | None:
+        """Returns None after the timeout or `stop`. No message comes while `prefetch` of them are unsettled."""
+        message = block(self._inner.receive(timeout))
+        return Message(message) if message else None
+
+    def run(self, handler: Callable[[Message], object]) -> None:
+        """Handles each message and acknowledges it, until `stop`. An exception is logged, and its message retried."""
+        async def handle(message: aio.Message) -> None:
+            mode.blocking = False  # The handler may run an event loop of its own.
+            try:
+                if inspect.iscoroutine(handler(Message(message))):
+                    raise TypeError("the handler has returned a coroutine, which only varve.aio would run")
+            finally:
+                mode.blocking = True
+
+        _arguments.function("handler", handler)
+        block(self._inner.run(handle))
+
+    stop = _direct(aio.Worker.stop)
+    close = _blocking(aio.Worker.close)
+
+
+class Client(_Wrapper[aio.Client]):
+    __doc__ = aio.Client.__doc__
+
+    def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
+                 password: str | None = None, token: str | Callable[[], str] | None = None, timeout: float = 60,
+                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+        super().__init__(aio.Client(address, tls=tls, user=user, password=password, token=token, timeout=timeout,
+                                    client_id=client_id, virtual_host=virtual_host))
+
+    producer = _factory(aio.Client.producer, Producer)
+    consumer = _factory(aio.Client.consumer, Consumer)
+    worker = _factory(aio.Client.worker, Worker)
+    enqueue = _blocking(aio.Client.enqueue)
+    create_topic = _blocking(aio.Client.create_topic)
+    list_topics = _blocking(aio.Client.list_topics)
+    topic_settings = _blocking(aio.Client.topic_settings)
+    delete_topic = _blocking(aio.Client.delete_topic)
+    create_queue = _blocking(aio.Client.create_queue)
+    list_queues = _blocking(aio.Client.list_queues)
+    delete_queue = _blocking(aio.Client.delete_queue)
+    lag = _blocking(aio.Client.lag)
+    close = _blocking(aio.Client.close)

@@ -1,0 +1,155 @@
+"""The client, which checks the options of producers, consumers and workers, and owns them."""
+
+import atexit
+import uuid
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Self, TypeVar
+
+from . import _arguments
+from ._admin import Admin
+from ._closing import Closable
+from ._connection import Connection, log
+from ._consumer import Consumer
+from ._formats import FormatChoice, resolve
+from ._leases import Leases
+from ._member import Member
+from ._producer import Producer
+from ._queue_values import encode_table
+from ._records import Start, encode_position
+from ._security import Security, Tls
+from ._send_buffer import SendBuffer
+from ._transactions import TransactionSession
+from ._waiting import Deadline, block
+from ._wire import pb, result_errors
+from ._worker import Worker
+from .errors import UnavailableError, UnreadableError, VarveError
+
+Child = TypeVar("Child", bound=Closable)
+
+
+class Client(Admin, Closable):
+    """A connection to a cluster, from the address of one broker or of several. Threads and tasks may share it.
+
+    `token` may be a function, which is called for every request and from any thread, so it must cache its token.
+    `timeout` is how many seconds a request is repeated.
+    """
+
+    def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
+                 password: str | None = None, token: str | Callable[[], str] | None = None, timeout: float = 60,
+                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+        super().__init__(Connection(address, Security(tls, user, password, token), client_id, timeout), virtual_host)
+        self._children: set[Closable] = set()
+        atexit.register(self._close_at_exit)
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self._connection.call("GetFeatures", required_features=["partition_by_key", "consumer_control"])
+        except BaseException:
+            await self.close(0)
+            raise
+        return self
+
+    def _adopt(self, child: Child) -> Child:
+        self._connection.check_open()
+        self._children.add(child)
+        return child
+
+    async def _drain_producers(self, deadline: Deadline) -> None:
+        """Precedes each commit. Otherwise a crash would lose the buffered results of records that are committed."""
+        for child in self._children.copy():
+            if isinstance(child, Producer) and not await child._buffer.drain(deadline.left()):
+                raise UnavailableError("DEADLINE_EXCEEDED", "the commit waits for records that this client has sent",
+                                       retryable=True)
+
+    def producer(self, *, value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
+                 buffer_bytes: int = 32 << 20, delivery_timeout: float = 120, transactional_id: str | None = None,
+                 transaction_timeout: float | None = None) -> Producer:
+        """Returns a producer. With a `transactional_id`, it fences the earlier producers of that id."""
+        buffer = SendBuffer(self._connection, resolve(key_format), resolve(value_format),
+                            _arguments.integer("buffer_bytes", buffer_bytes, 1),
+                            _arguments.seconds("delivery_timeout", delivery_timeout))
+        session = None
+        if transactional_id is not None:
+            name = _arguments.name("transactional_id", transactional_id)
+            timeout_ms = _arguments.milliseconds("transaction_timeout", transaction_timeout, 1, 900)
+            session = TransactionSession(self._connection, buffer, name, timeout_ms)
+        elif transaction_timeout is not None:
+            raise ValueError("transaction_timeout needs a transactional_id")
+        return self._adopt(Producer(self._connection, buffer, session, self._children.discard))
+
+    def consumer(self, *topics: str, group: str, pattern: str | None = None, start: Start = "start",
+                 value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", auto_commit: bool = True,
+                 on_unreadable: Callable[[UnreadableError], object] | None = None, read_uncommitted: bool = False,
+                 member: str | None = None, progress_timeout: float = 300, buffer_bytes: int = 8 << 20) -> Consumer:
+        """Returns a member of a consumer group. `start` applies to partitions without a committed offset."""
+        if not topics and pattern is None:
+            raise ValueError("a consumer needs a topic or a pattern")
+        if not isinstance(start, str | datetime):
+            raise TypeError('start must be "start", "end" or a datetime; use seek for an offset')
+        if on_unreadable is not None:
+            _arguments.function("on_unreadable", on_unreadable)
+        # The broker would time whole replies. The member sees each record, so it applies the progress timeout itself.
+        subscription = pb.Subscription(topics=[_arguments.name("topic", topic) for topic in topics],
+                                       pattern=None if pattern is None else _arguments.name("pattern", pattern),
+                                       progress_timeout_ms=1000 * _arguments.DAY)
+        options = pb.ConsumeGroupOpen(
+            group=_arguments.name("group", group), subscription=subscription, start=encode_position(start),
+            member=None if member is None else _arguments.name("member", member),
+            isolation="ISOLATION_READ_UNCOMMITTED" if read_uncommitted else "ISOLATION_READ_COMMITTED",
+            credit={"records": 20_000, "bytes": _arguments.integer("buffer_bytes", buffer_bytes, 1024, 64 << 20)},
+            skip_unreadable=True, client_commits=True, confirm_revocations=True, required_features=["consumer_control"])
+        membership = Member(self._connection, options, auto_commit,
+                            _arguments.seconds("progress_timeout", progress_timeout, 1), self._drain_producers)
+        return self._adopt(Consumer(membership, resolve(key_format), resolve(value_format), on_unreadable,
+                                    self._children.discard))
+
+    def worker(self, queue: str, *, value_format: FormatChoice = "bytes", prefetch: int = 1,
+               lease: float = 30) -> Worker:
+        """Returns a consumer of a queue, which holds at most `prefetch` unsettled messages."""
+        request = pb.ConsumeQueueRequest(open={
+            "prefetch": _arguments.integer("prefetch", prefetch, 1, 10_000),
+            "lease_ms": round(1000 * _arguments.seconds("lease", lease, 1, 43_200)), **self._queue(queue)})
+        leases = Leases(self._connection, request.open)
+        return self._adopt(Worker(leases, resolve(value_format), self._children.discard))
+
+    async def enqueue(self, queue: str, value: Any, *, value_format: FormatChoice = "bytes",
+                      headers: Mapping[str, Any] | None = None, message_id: str | None = None, priority: int = 0,
+                      delay: float = 0, ttl: float | None = None, correlation_id: str = "", reply_to: str = "") -> None:
+        """Sends a message, and returns when it is durable. A retry can duplicate it, unless the queue deduplicates."""
+        chosen = resolve(value_format)
+        message = pb.QueueMessage(
+            body=chosen.encode(value), content_type=chosen.content_type, headers=encode_table(headers or {}),
+            message_id=uuid.uuid4().hex if message_id is None else _arguments.name("message_id", message_id),
+            priority=_arguments.integer("priority", priority, 0, 255), correlation_id=correlation_id, reply_to=reply_to,
+            delay_ms=_arguments.milliseconds("delay", delay), ttl_ms=_arguments.milliseconds("ttl", ttl))
+        reply = await self._connection.call("Send", messages=[message], **self._queue(queue))
+        if errors := result_errors(reply.results):
+            raise errors[0]
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Closes the consumers and workers, then the producers, and raises the first failure."""
+        if self._connection.forked:
+            return
+        deadline = None if timeout is None else Deadline(timeout)
+        failures: list[BaseException] = []
+        for child in sorted(self._children, key=lambda each: isinstance(each, Producer)):
+            try:
+                await child.close(deadline.left() if deadline else None)
+            except Exception as error:
+                if failures:
+                    log.error("closing has failed: %s", error)
+                failures.append(error)
+            except BaseException as interruption:
+                failures.insert(0, interruption)
+                deadline = Deadline(0)
+        self._connection.close()
+        atexit.unregister(self._close_at_exit)
+        if failures:
+            raise failures[0]
+
+    def _close_at_exit(self) -> None:
+        try:
+            block(self.close(2))
+        except VarveError as error:
+            log.error("the program has ended without closing its client: %s", error)

@@ -1,0 +1,231 @@
+"""Chooses a broker, and repeats unary calls. Any broker serves any call, so the client needs only one at a time."""
+
+import logging
+import os
+import random
+import re
+import threading
+import weakref
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import grpc
+
+from . import _arguments
+from ._security import Security, metadata_value
+from ._waiting import Deadline, Signal, unary
+from ._wire import METHODS, call_error, pb, result_errors
+from .errors import AccessError, UnavailableError, VarveError
+
+log = logging.getLogger("varve")
+
+_PROBE_SECONDS = 5.0
+_FIRST_ATTEMPT_SECONDS = 5.0
+_FORKED = ("this process was forked while a varve client was open, and gRPC does not survive that; create clients only "
+           'after the fork, or use the start method "spawn" of multiprocessing')
+_open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
+_inherited: list["Connection"] = []  # A child must not even destroy the channels of its parent.
+
+
+def _after_fork() -> None:
+    for connection in _open:
+        connection.forked = True
+        _inherited.append(connection)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+def _parse_addresses(addresses: str | Sequence[str]) -> list[str]:
+    if not isinstance(addresses, list | tuple) or not addresses:
+        addresses = _arguments.name("address", addresses).split(",")
+    parsed = []
+    for address in addresses:
+        match = re.fullmatch(r"([\w.-]+|\[[\w:.%]+\])(?::(\d{1,5}))?", _arguments.name("address", address).strip())
+        if not match or not 0 < int(match[2] or 1) < 65536:
+            raise ValueError(f'an address must be HOST or HOST:PORT, such as "localhost:9640", not {address!r}')
+        parsed.append(f"{match[1]}:{match[2] or 9640}")
+    return parsed
+
+
+class Broker(NamedTuple):
+    address: str
+    channel: Any
+
+
+class Connection:
+    """The channels of one client. It is thread-safe."""
+
+    def __init__(self, addresses: str | Sequence[str], security: Security, client_id: str, timeout: float) -> None:
+        if _inherited:
+            raise RuntimeError(_FORKED)
+        self.timeout = _arguments.seconds("timeout", timeout)
+        self.forked = False
+        self._given = _parse_addresses(addresses)
+        if not all(map(security.allows, self._given)):
+            raise ValueError("a password or token needs tls=varve.Tls(...), unless the address is a loopback address")
+        self._security = security
+        self._metadata = [("varve-forward", "true"), ("varve-heartbeats", "true"),
+                          ("varve-client-id", metadata_value("client_id", client_id))]
+        self._closing = Signal()
+        self._lock = threading.RLock()  # It guards the fields below.
+        self._closed = False
+        self._candidates = list(self._given)  # The address that failed last is at the end.
+        self._brokers: dict[str, Broker] = {}
+        self._current: Broker | None = None
+        self._cluster_id: bytes | None = None
+        _open.add(self)
+
+    def check_process(self) -> None:
+        """Must precede the use of any lock, which another thread may have held at a fork."""
+        if self.forked:
+            raise RuntimeError(_FORKED)
+
+    def check_open(self) -> None:
+        self.check_process()
+        if self._closed:
+            raise RuntimeError("the client is closed")
+
+    def metadata(self) -> list[tuple[str, str]]:
+        return self._metadata + self._security.metadata()
+
+    async def broker(self, deadline: Deadline) -> Broker:
+        """Returns the current broker, or else the first one that answers."""
+        self.check_open()
+        if current := self._current:
+            return current
+        problems = []
+        for address in list(self._candidates):
+            try:
+                return await self._probe(address, min(_PROBE_SECONDS, deadline.left()))
+            except VarveError as error:
+                if isinstance(error, AccessError) and address in self._given:
+                    raise
+                problems.append(error.message)
+            if not deadline.left():
+                break
+        # An address that has never worked is probably wrong, so the caller learns of it at once.
+        raise UnavailableError("UNAVAILABLE", "no broker answers: " + "; ".join(problems),
+                               retryable=self._cluster_id is not None,
+                               details={"advice": "Check that varved runs, the address of its gRPC port, and TLS."})
+
+    async def _probe(self, address: str, seconds: float) -> Broker:
+        with self._lock:
+            self.check_open()
+            if address not in self._brokers:
+                self._brokers[address] = Broker(address, self._security.open_channel(address))
+            broker = self._brokers[address]
+        try:
+            cluster = await self.call_once(broker, "GetCluster", pb.GetClusterRequest(), seconds)
+            # Behind NAT or a tunnel, an advertised address can lead to another cluster.
+            if address not in self._given and cluster.cluster_id != self._cluster_id:
+                raise UnavailableError("FOREIGN_CLUSTER", f"{address} belongs to another cluster")
+        except UnavailableError:
+            self.disconnect(broker)
+            raise
+        advertised = [each.address for each in cluster.brokers if each.address and self._security.allows(each.address)]
+        with self._lock:
+            if advertised or not self._cluster_id:  # A broker that is starting may not know its cluster yet.
+                known = self._given + advertised
+                self._candidates = [each for each in dict.fromkeys(self._candidates + known) if each in known]
+                self._cluster_id = cluster.cluster_id
+            self._current = broker
+        log.debug("using the broker at %s", address)
+        return broker
+
+    def avoid(self, broker: Broker) -> None:
+        """Makes the next call try the other brokers first."""
+        with self._lock:
+            self._candidates = sorted(self._candidates, key=lambda address: address == broker.address)
+            if self._current is broker:
+                self._current = None
+
+    def disconnect(self, broker: Broker) -> None:
+        """Also ends all calls at that broker."""
+        with self._lock:
+            self.avoid(broker)
+            if self._brokers.get(broker.address) is broker:
+                del self._brokers[broker.address]
+        broker.channel.close()
+
+    async def call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
+        try:
+            return await unary(METHODS[method].bind(broker.channel), request, timeout=seconds, metadata=self.metadata())
+        except grpc.RpcError as error:
+            raise call_error(error, broker.address) from None
+        except ValueError as error:  # Another thread has closed the channel.
+            raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
+
+    async def call(self, method: str, timeout: float | None = None, /, **fields: Any) -> Any:
+        """Repeats a call until neither it nor one of its results has a retryable error."""
+        request = METHODS[method].request(**fields)
+        attempts = Attempts(self, Deadline(self.timeout if timeout is None else timeout))
+        while True:
+            try:
+                reply = await attempts.call(method, request)
+                errors = [each for each in result_errors(getattr(reply, "results", ())).values() if each.retryable]
+            except VarveError as error:
+                errors = [error]
+            if not errors:
+                return reply
+            if not await attempts.should_repeat(errors):
+                raise errors[0]
+
+    async def pause(self, seconds: float) -> None:
+        await self._closing.until(lambda: self._closed, seconds)
+
+    def close(self) -> None:
+        with self._lock:
+            self._closed = True
+            brokers = list(self._brokers.values())
+        self._closing.notify()
+        for broker in brokers:
+            self.disconnect(broker)
+        _open.discard(self)
+
+
+def backoff(failures: int) -> float:
+    """Returns the pause after so many failures in a row, which grows from about 50 ms to 1 s."""
+    return min(0.025 * 2 ** min(failures, 6), 1) * random.uniform(0.7, 1)
+
+
+class Attempts:
+    """The attempts of one request. The first is short, so that a frozen broker does not use up the whole timeout."""
+
+    def __init__(self, connection: Connection, deadline: Deadline) -> None:
+        self._connection = connection
+        self._deadline = deadline
+        self._seconds = _FIRST_ATTEMPT_SECONDS
+        self._failures = 0
+        self._maybe_applied = False
+        self._broker: Broker | None = None
+
+    async def call(self, method: str, request: Any) -> Any:
+        self._broker = await self._connection.broker(self._deadline)
+        seconds = min(self._seconds, self._deadline.left())
+        return await self._connection.call_once(self._broker, method, request, seconds)
+
+    async def should_repeat(self, errors: Sequence[VarveError]) -> bool:
+        """Takes the errors of an attempt, and pauses before the next one.
+
+        A refusal says nothing about an earlier attempt whose reply was lost, so it then gets the outcome UNKNOWN.
+        """
+        if self._maybe_applied:
+            for error in errors:
+                error.outcome = "UNKNOWN"
+        self._maybe_applied = any(error.outcome != "NOT_APPLIED" for error in errors)
+        cause = next((error for error in errors if error.retryable), None)
+        if cause is None:
+            return False
+        if self._broker and (isinstance(cause, UnavailableError) or cause.reason == "NOT_LEADER"):
+            self._connection.avoid(self._broker)
+        if cause.reason in ("DEADLINE_EXCEEDED", "QUOTA_EXCEEDED"):
+            self._seconds *= 1.5
+        self._failures += 1
+        pause = backoff(self._failures)
+        if self._deadline.left() <= 2 * pause:  # An attempt without time would hide the cause behind a timeout.
+            return False
+        log.log(logging.WARNING if self._failures % 10 == 0 else logging.INFO, "repeating a call after %s", cause)
+        await self._connection.pause(pause)
+        return True

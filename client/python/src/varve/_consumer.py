@@ -1,0 +1,203 @@
+"""The consumer."""
+
+import functools
+from collections.abc import AsyncIterator, Callable
+from typing import Self
+
+from . import _arguments
+from ._closing import Closable
+from ._formats import BYTES, Format
+from ._inbox import Chunk
+from ._member import Member
+from ._records import Record, Start, TopicPartition, decode, encode_position
+from ._waiting import Deadline, Turns
+from .errors import UnavailableError, UnreadableError, VarveError
+
+
+class Consumer(Closable):
+    """Reads topics as a member of a group, which it joins when it is first asked for records.
+
+    Records count as finished when the program asks for more, or calls `commit`. Nothing else is ever committed.
+    Therefore only one thread or task may read from it; any may call `stop`, `pause` and `resume`.
+    """
+
+    def __init__(self, member: Member, key_format: Format, value_format: Format,
+                 on_unreadable: Callable[[UnreadableError], object] | None,
+                 on_close: Callable[[Closable], None]) -> None:
+        self._member = member
+        self._decode: Callable[[Record], Record] | None = None
+        if (key_format, value_format) != (BYTES, BYTES):
+            self._decode = functools.partial(decode, key_format=key_format, value_format=value_format)
+        self._on_unreadable = on_unreadable
+        self._on_close = on_close
+        self._unreadable: Chunk | None = None
+        self._stopped = False
+        self._turns = Turns()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Record:
+        await self._turns.share()
+        if record := self._step():
+            return record
+        if records := await self.poll(max_records=1):
+            return records[0]
+        raise StopAsyncIteration
+
+    async def batches(self, max_records: int = 500) -> AsyncIterator[list[Record]]:
+        """Yields lists of records until `stop`."""
+        while records := await self.poll(max_records=max_records):
+            yield records
+
+    async def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record]:
+        """Waits for records. Returns an empty list after the timeout or `stop`."""
+        member, deadline = self._member, Deadline(timeout)
+        _arguments.integer("max_records", max_records, 1)
+        member.connection.check_process()
+        await self._turns.share()
+        while not (records := self._take(max_records)) and not self._stopped:
+            try:
+                member.waiting = True
+                await member.changed.until(lambda: member.inbox.ready or member.failure or self._stopped,
+                                           deadline.left())
+            finally:
+                member.waiting = False
+            if not deadline.left():
+                return self._take(max_records)
+        return records
+
+    def _step(self) -> Record | None:
+        member = self._member
+        if self._stopped or member.connection.forked:
+            return None
+        member.asked = True
+        with member.lock:
+            return member.inbox.step(self._decode)
+
+    def _take(self, limit: int) -> list[Record]:
+        """Finishes the records that were returned before, and returns buffered ones without waiting."""
+        member = self._member
+        member.asked = True
+        if not self._stopped:
+            member.want()
+        try:
+            with member.lock:
+                return self._take_locked(limit)
+        except UnreadableError as error:
+            if not self._on_unreadable:
+                raise
+            self._on_unreadable(error)
+        if self._unreadable:
+            self.skip()
+        return self._take(0)
+
+    def _take_locked(self, limit: int) -> list[Record]:
+        member, inbox = self._member, self._member.inbox
+        if member.waiting:
+            raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
+        inbox.finish()
+        self._unreadable = None
+        try:
+            records = [] if self._stopped else inbox.take(limit, self._decode)
+        except UnreadableError:
+            self._unreadable = inbox.ready[0]
+            raise
+        except BaseException:  # After Ctrl-C, positions may have passed records that the program will never get.
+            member.end_call()
+            raise
+        else:
+            if not records:
+                inbox.finish()
+            return records
+        finally:
+            member.catch_up()
+
+    def skip(self) -> None:
+        """Passes the record or the gap for which the last read has raised an UnreadableError."""
+        self._member.check()
+        with self._member.lock:
+            chunk, self._unreadable = self._unreadable, None
+            if chunk is None:
+                raise RuntimeError("there is nothing to skip, because the last read has raised no UnreadableError")
+            if chunk in self._member.inbox.ready:
+                self._member.inbox.advance(chunk, 1 if chunk.records else 0)
+
+    async def commit(self, timeout: float | None = None) -> bool:
+        """Commits all records returned so far. False means that a partition has moved, so that some come again."""
+        return await self._member.commit_returned(timeout)
+
+    def assignment(self) -> list[TopicPartition]:
+        """Returns the partitions that this member holds now."""
+        self._member.check()
+        with self._member.lock:
+            return sorted(self._member.inbox.held)
+
+    def pause(self, topic: str, partition: int | None = None) -> None:
+        """Holds back the records of a partition or a whole topic, also through rebalances. Keep polling meanwhile."""
+        self._set_paused(topic, partition, True)
+
+    def resume(self, topic: str, partition: int | None = None) -> None:
+        """Ends the pause of a partition, or all pauses of a topic."""
+        self._set_paused(topic, partition, False)
+
+    def _set_paused(self, topic: str, partition: int | None, paused: bool) -> None:
+        member = self._member
+        member.check()
+        _arguments.name("topic", topic)
+        if partition is not None:
+            _arguments.integer("partition", partition)
+        with member.lock:
+            if paused:
+                member.paused.add((topic, partition))
+            elif partition is None:
+                member.paused = {each for each in member.paused if each[0] != topic}
+            elif (topic, None) in member.paused:
+                raise ValueError(f"topic {topic!r} was paused as a whole, and can only be resumed as a whole")
+            else:
+                member.paused.discard((topic, partition))
+            member.inbox.apply_pauses()
+            member.send_pauses()
+        member.changed.notify()
+
+    async def seek(self, topic: str, partition: int, position: int | Start, timeout: float | None = None) -> None:
+        """Reads on from an offset, "start", "end" or a time. It first waits for the partition to be assigned."""
+        member, target = self._member, encode_position(position)
+        key = TopicPartition(_arguments.name("topic", topic), _arguments.integer("partition", partition))
+        deadline = Deadline(member.connection.timeout if timeout is None else timeout)
+        member.want()
+        await member.changed.until(lambda: key in member.inbox.held or member.is_over(), deadline.left())
+        with member.lock:
+            member.check()
+            inbox = member.inbox
+            if key not in inbox.held:
+                raise VarveError("PARTITION_NOT_HELD", f"the {member.name} does not hold partition {partition} of "
+                                 f"topic {topic!r}")
+            seek = inbox.seek(key, target)
+        await member.changed.until(lambda: seek.answered or member.inbox is not inbox, deadline.left())
+        if not seek.answered:
+            raise UnavailableError("UNAVAILABLE", "the seek got no answer", outcome="UNKNOWN", retryable=True)
+        if seek.error:
+            raise seek.error
+        await member.commit_finished(deadline.left())
+
+    def stop(self) -> None:
+        """Ends the program's loop after the current record. A signal handler may call it."""
+        self._member.connection.check_process()
+        self._stopped = True
+        self._member.changed.notify()
+
+    async def close(self, timeout: float | None = None) -> None:
+        """With auto_commit, commits the finished records. Then it leaves the group."""
+        member = self._member
+        if member.connection.forked or member.closed:
+            return
+        deadline = Deadline(member.connection.timeout if timeout is None else timeout)
+        self.stop()
+        try:
+            if not member.failure:
+                await member.commit_finished(deadline.left())
+            await member.close(deadline.left())
+        finally:
+            await member.close(0)
+            self._on_close(self)

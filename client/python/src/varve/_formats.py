@@ -1,0 +1,60 @@
+"""The formats of keys, values and message bodies."""
+
+import functools
+import json
+from collections.abc import Callable
+from typing import Any, Literal, NamedTuple, TypeAlias
+
+
+class Format(NamedTuple):
+    """A format of your own, such as `Format(Order.SerializeToString, Order.FromString)`."""
+
+    encode: Callable[[Any], bytes]
+    decode: Callable[[bytes], Any]
+    content_type: str = ""  # of queue messages
+
+
+FormatChoice: TypeAlias = Literal["bytes", "text", "json", "msgpack"] | Format
+
+
+def _encode_bytes(value: object) -> bytes:
+    if type(value) is bytes:
+        return value
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    raise TypeError(f'expected bytes, not {type(value).__name__}; encode it, or choose a value_format or key_format '
+                    'such as "text" or "json"')
+
+
+def _encode_text(value: object) -> bytes:
+    if not isinstance(value, str):
+        raise TypeError(f'the format "text" takes a str, not {type(value).__name__}')
+    return value.encode()
+
+
+def _msgpack() -> Format:
+    try:
+        import msgpack
+    except ImportError as error:
+        raise ImportError('the format "msgpack" needs the package msgpack: pip install msgpack') from error
+    return Format(msgpack.packb, functools.partial(msgpack.unpackb, strict_map_key=False), "application/msgpack")
+
+
+BYTES = Format(_encode_bytes, bytes)
+_JSON_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+_BUILT_IN = {
+    "bytes": BYTES,
+    "text": Format(_encode_text, bytes.decode, "text/plain"),
+    "json": Format(lambda value: _JSON_ENCODER.encode(value).encode(), json.loads, "application/json"),
+}
+
+
+def resolve(choice: FormatChoice) -> Format:
+    if isinstance(choice, Format):
+        encode = choice.encode  # If it returned None, the record would become a tombstone.
+        return choice._replace(encode=lambda value: _encode_bytes(encode(value)))
+    if choice == "msgpack":
+        return _msgpack()
+    if choice not in _BUILT_IN:
+        raise ValueError(f'a format must be "bytes", "text", "json", "msgpack" or a varve.Format, not {choice!r}')
+    return _BUILT_IN[choice]

@@ -1,0 +1,154 @@
+"""The results of sent records. The records of a batch share one `Outcome`, which keeps a future cheap."""
+
+import collections
+import copy
+import threading
+from collections.abc import Callable, Generator
+from typing import Any, NamedTuple
+
+from . import _arguments
+from ._connection import Connection, log
+from ._waiting import Signal, block
+from .errors import DeliveryError, VarveError
+
+
+class Stored(NamedTuple):
+    """Where a record is in the log."""
+
+    topic: str
+    partition: int
+    offset: int
+
+
+class _Callbacks(threading.local):
+    running = False
+
+    def forbid_waiting(self) -> None:
+        if self.running:
+            raise RuntimeError("a future's callback must not wait for other records, because it holds them up")
+
+
+callbacks = _Callbacks()
+
+
+def delivery_error(count: int, cause: VarveError) -> DeliveryError:
+    error = DeliveryError(cause.reason, f"{count} record{'s' if count > 1 else ''} failed: {cause.message}",
+                          outcome=cause.outcome, retryable=cause.retryable, details=cause.details)
+    error.count, error.__cause__ = count, cause
+    return error
+
+
+class Failures:
+    """Counts the failed records since the last flush. It keeps one error of each kind, so it stays small."""
+
+    def __init__(self) -> None:
+        self._unseen: collections.Counter[tuple[str, str, str]] = collections.Counter()
+        self._examples: dict[tuple[str, str, str], VarveError] = {}
+
+    def add(self, topic: str, error: VarveError, count: int = 1) -> None:
+        kind = (topic, error.reason, error.outcome)
+        self._unseen[kind] += count
+        self._examples.setdefault(kind, error)
+
+    def raise_any(self) -> None:
+        errors = [self._examples[kind] for kind in +self._unseen]
+        if errors:
+            error = delivery_error(self._unseen.total(), min(errors, key=lambda each: each.retryable))
+            if any(each.outcome != error.outcome for each in errors):
+                error.outcome = "UNKNOWN"
+            raise error
+
+
+class Outcome:
+    """What became of the records of one batch, by their index. `lock` is the producer's."""
+
+    def __init__(self, topic: str, connection: Connection, lock: threading.RLock) -> None:
+        self.topic = topic
+        self.connection = connection
+        self.lock = lock
+        self.finished = Signal()
+        self.done = False
+        self.results: Any = {}  # a sequence or a dict of ProduceResult
+        self.errors: dict[int, VarveError] = {}
+        self.seen: set[int] = set()
+        self.counted_in = Failures()
+        self.callbacks: list[tuple[Callable[[SendFuture], object], SendFuture]] = []
+
+    def announce(self) -> None:
+        """Wakes the waiters and runs the callbacks. The caller has set `done`, and does not hold the lock."""
+        self.finished.notify()
+        before, callbacks.running = callbacks.running, True
+        try:
+            for callback, future in self.callbacks:
+                self._run(callback, future)
+        finally:
+            callbacks.running = before
+            self.callbacks = []
+
+    def _run(self, callback: "Callable[[SendFuture], object]", future: "SendFuture") -> None:
+        try:
+            callback(future)
+        except (Exception, SystemExit):
+            log.exception("the callback of a record for topic %r has failed", self.topic)
+            self.set_seen(future._index, False)  # The callback has not dealt with the record's error.
+
+    def set_seen(self, index: int, seen: bool) -> None:
+        with self.lock:
+            if index in self.errors and seen != (index in self.seen):
+                self.seen ^= {index}
+                self.counted_in.add(self.topic, self.errors[index], -1 if seen else 1)
+
+
+class SendFuture:
+    """The result of one `send`. Call `result`, or await it. Any thread may use it.
+
+    Once the program has got a record's error from its future, `flush` and `close` no longer raise for that record.
+    """
+
+    __slots__ = ("_outcome", "_index")
+
+    def __init__(self, outcome: Outcome, index: int) -> None:
+        self._outcome = outcome
+        self._index = index
+
+    def done(self) -> bool:
+        return self._outcome.done
+
+    def result(self, timeout: float | None = None) -> Stored:
+        """Blocks until the record is durable, or raises its error. After TimeoutError the record is still pending."""
+        return block(self._result(timeout))
+
+    def exception(self, timeout: float | None = None) -> VarveError | None:
+        """Like `result`, but returns the error, or None."""
+        return block(self._exception(timeout))
+
+    def add_done_callback(self, callback: "Callable[[SendFuture], object]") -> None:
+        """Calls back on a thread of the producer before `flush` returns, or at once if the future is done."""
+        _arguments.function("callback", callback)
+        self._outcome.connection.check_process()
+        with self._outcome.lock:
+            if not self._outcome.done:
+                self._outcome.callbacks.append((callback, self))
+                return
+        callback(self)
+
+    def __await__(self) -> Generator[Any, None, Stored]:
+        return self._result(None).__await__()
+
+    async def _exception(self, timeout: float | None) -> VarveError | None:
+        outcome = self._outcome
+        outcome.connection.check_process()
+        if not outcome.done:
+            callbacks.forbid_waiting()
+            if not await outcome.finished.until(self.done, timeout):
+                raise TimeoutError(f"the record is still pending after {timeout} s")
+        if self._index not in outcome.errors:
+            return None
+        outcome.set_seen(self._index, True)
+        return copy.copy(outcome.errors[self._index])  # Records share errors, and each raise extends a traceback.
+
+    async def _result(self, timeout: float | None) -> Stored:
+        if error := await self._exception(timeout):
+            raise error
+        result = self._outcome.results[self._index]
+        return Stored(self._outcome.topic, result.partition, result.base_offset)

@@ -1,0 +1,203 @@
+"""The records that one ConsumeGroup call has delivered, and how far the program has got with them. It does no I/O.
+
+With `client_commits`, reporting a reply only returns its credit. What keeps a partition from moving before its offset
+is committed is the `revoking` reply, which is reported last.
+"""
+
+import collections
+import copy
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._records import SKIP_ADVICE, Record, TopicPartition, records_of
+from ._wire import status_error
+from .errors import DecodeError, GapError, VarveError
+
+# An offset, and the OffsetToCommit of the reply that it is in, which has the topic's id and the leader epoch.
+Position = tuple[int, Any]
+
+
+@dataclass(eq=False)
+class Partition:
+    """One ownership of a partition. A position moves from `returned` to `finished` to `committed`."""
+
+    key: TopicPartition
+    returned: Position | None = None
+    finished: Position | None = None
+    committed: Position | None = None
+    has_uncommitted_records: bool = False  # A position also moves without records, past aborted ones.
+    revoking_id: int = 0
+
+
+@dataclass(eq=False)
+class Chunk:
+    """One reply. Its `id` is 0 once it has been reported."""
+
+    id: int
+    partition: Partition
+    records: list[Record]
+    end: Any
+    gap: Any
+    taken: int = 0
+
+
+@dataclass
+class Seek:
+    answered: bool = False
+    error: VarveError | None = None
+
+
+@dataclass(eq=False)
+class Inbox:
+    """The caller holds the member's lock. `send` takes the fields of a request."""
+
+    send: Callable[..., None]
+    is_paused: Callable[[TopicPartition], bool]
+    held: dict[TopicPartition, Partition] = field(default_factory=dict)
+    leaving: list[Partition] = field(default_factory=list)
+    ready: collections.deque[Chunk] = field(default_factory=collections.deque)
+    parked: list[Chunk] = field(default_factory=list)  # of paused partitions
+    in_progress: set[Partition] = field(default_factory=set)
+    seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
+    current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
+    membership: Any = None  # the newest CommitOffsetsRequest
+
+    def partitions(self) -> list[Partition]:
+        return [*self.held.values(), *self.leaving]
+
+    def add(self, reply: Any) -> None:
+        key = TopicPartition(reply.topic, reply.partition)
+        if reply.HasField("commit"):
+            self.membership = copy.deepcopy(reply.commit)  # A part of a message would keep all of it in memory.
+        if reply.HasField("assignment"):
+            keys = [TopicPartition(each.topic, number) for each in reply.assignment.topics
+                    for number in each.partitions]
+            self.held = {each: self.held.get(each) or Partition(each) for each in keys}
+        elif reply.revoking:
+            partition = self.held.pop(key, None) or Partition(key)
+            partition.revoking_id = reply.id
+            self.leaving.append(partition)
+            self._drop(key)
+        elif reply.sought:
+            self._answer_seek(key, reply)
+        elif reply.id and not self.seeks.get(key):
+            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), records_of(reply),
+                              self.membership.offsets[0], reply.gap if reply.HasField("gap") else None))
+
+    def _queue(self, chunk: Chunk) -> None:
+        if self.is_paused(chunk.partition.key):
+            self._report(chunk)  # Otherwise it would keep credit from the other partitions.
+            self.parked.append(chunk)
+        else:
+            self.ready.append(chunk)
+
+    def _report(self, chunk: Chunk) -> None:
+        if chunk.id:
+            self.send(processed=[chunk.id])
+            chunk.id = 0
+
+    def _drop(self, key: TopicPartition | None) -> None:
+        self.current = None
+        chunks = [*self.parked, *self.ready]
+        self.parked, self.ready = [], collections.deque()
+        for chunk in chunks:
+            if chunk.partition.key == key:
+                self._report(chunk)
+            else:
+                self._queue(chunk)
+
+    def apply_pauses(self) -> None:
+        self._drop(None)
+
+    def backlogged(self) -> set[TopicPartition]:
+        """Returns the resumed partitions that still have records which no credit covers."""
+        return {chunk.partition.key for chunk in self.ready if not chunk.id}
+
+    def seek(self, key: TopicPartition, position: Any) -> Seek:
+        seek = Seek()
+        self.seeks.setdefault(key, []).append(seek)
+        self.send(seeks=[{"topic": key.topic, "partition": key.partition, "position": position}])
+        self._drop(key)
+        partition = self.held[key]
+        partition.returned = partition.finished  # A program that seeks back to a record has not finished it.
+        return seek
+
+    def _answer_seek(self, key: TopicPartition, reply: Any) -> None:
+        seek = self.seeks[key].pop(0)
+        if reply.HasField("warning"):
+            seek.error = status_error(reply.warning)
+        elif reply.HasField("commit") and key in self.held:
+            partition = self.held[key]
+            partition.returned = partition.finished = (reply.next_offset, self.membership.offsets[0])
+        seek.answered = True
+
+    def finish(self) -> None:
+        """Notes that the program is done with everything that it has got."""
+        self.current = None
+        while self.in_progress:
+            partition = self.in_progress.pop()
+            partition.finished = partition.returned
+
+    def take(self, limit: int, decode: Callable[[Record], Record] | None) -> list[Record]:
+        """Returns the next records up to an unreadable one. It raises only if there are none before that."""
+        records: list[Record] = []
+        while self.ready and len(records) < limit:
+            chunk = self.ready[0]
+            if chunk.gap is not None:
+                if records:
+                    break
+                raise _gap_error(chunk)
+            raw = chunk.records[chunk.taken:chunk.taken + limit - len(records)]
+            before = len(records)
+            try:
+                records.extend(map(decode, raw) if decode else raw)
+            except DecodeError:
+                if not records:
+                    raise
+                limit = len(records)
+            self.advance(chunk, len(records) - before)
+        if records and len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
+            self.current = self.ready[0]
+        return records
+
+    def step(self, decode: Callable[[Record], Record] | None) -> Record | None:
+        """A quicker `finish` and `take(1)` in the middle of a chunk. Anywhere else it does nothing."""
+        chunk = self.current
+        if chunk is None or (following := chunk.taken + 1) >= len(chunk.records):
+            return None
+        record, partition = chunk.records[chunk.taken], chunk.partition
+        if decode:
+            try:
+                record = decode(record)
+            except DecodeError:
+                return None
+        partition.finished, partition.returned = partition.returned, (chunk.records[following].offset, chunk.end)
+        chunk.taken = following
+        return record
+
+    def advance(self, chunk: Chunk, count: int) -> None:
+        """Moves past so many records of a chunk that is ready, and past its end if no more follow."""
+        partition = chunk.partition
+        chunk.taken += count
+        if chunk.taken < len(chunk.records):
+            partition.returned = (chunk.records[chunk.taken].offset, chunk.end)
+        else:
+            partition.returned = (chunk.end.offset, chunk.end)
+            self.ready.remove(chunk)
+            self._report(chunk)
+        if count:
+            partition.has_uncommitted_records = True
+        self.in_progress.add(partition)
+
+    def release(self, partition: Partition) -> None:
+        self.leaving.remove(partition)
+        self.send(processed=[partition.revoking_id])
+
+
+def _gap_error(chunk: Chunk) -> GapError:
+    cause, (topic, partition) = status_error(chunk.gap), chunk.partition.key
+    error = GapError(cause.reason, f"partition {partition} of topic {topic!r} continues at offset {chunk.end.offset}: "
+                     f"{cause.message}", details=cause.details | {"advice": SKIP_ADVICE})
+    error.topic, error.partition, error.offset = topic, partition, chunk.end.offset
+    return error

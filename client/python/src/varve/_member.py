@@ -1,0 +1,215 @@
+"""A consumer's membership in its group: commits, pauses, and giving up partitions."""
+
+import itertools
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from ._connection import Connection, log
+from ._inbox import Inbox, Partition, Position
+from ._records import TopicPartition
+from ._stream import Subscription
+from ._waiting import Deadline, Signal, block
+from ._wire import pb, result_errors
+from .errors import VarveError
+
+_COMMIT_SECONDS = 1.0
+_HEARTBEAT_SECONDS = 3.0
+_NO_LONGER_HELD = {"PARTITION_NOT_HELD", "UNKNOWN_MEMBER", "UNKNOWN_GROUP", "UNKNOWN_TOPIC"}
+
+Offsets = dict[Partition, Position]
+
+
+class Member(Subscription):
+    """Each call is a new membership with a new inbox, and reads from the group's committed offsets."""
+
+    def __init__(self, connection: Connection, options: Any, auto_commit: bool, progress_timeout: float,
+                 drain_producers: Callable[[Deadline], Awaitable[None]]) -> None:
+        super().__init__(connection, "ConsumeGroup", f"consumer of group {options.group!r}", _HEARTBEAT_SECONDS)
+        self.auto_commit = auto_commit
+        self.paused: set[tuple[str, int | None]] = set()
+        self.inbox = Inbox(self.send, self._is_paused)
+        self.waiting = False  # The program is waiting for records.
+        self.asked = False  # The program has asked for records since the last check of its progress.
+        self._options = options
+        self._progress_timeout = progress_timeout
+        self._drain_producers = drain_producers
+        self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
+        self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
+        self._in_transaction = False
+        self._paused_at_broker: set[tuple[str, int | None]] = set()
+        self._commit_now = Signal()
+        # The coordinator refuses a commit that a later one has overtaken. These numbers are above the broker's own.
+        self._numbers = itertools.count(1 << 48)
+
+    def start_threads(self) -> None:
+        super().start_threads()
+        self.spawn(self._maintain)
+
+    def heartbeat(self) -> Any:
+        return pb.ConsumeGroupRequest()
+
+    def on_open(self) -> None:
+        self.send(open=self._options)
+        self._paused_at_broker = set()
+        self.send_pauses()
+
+    def on_reply(self, reply: Any) -> None:
+        self.inbox.add(reply)
+        if reply.HasField("warning") and not reply.sought:
+            log.warning("the %s: %s", self.name, reply.warning.message)
+        if reply.HasField("assignment"):
+            log.info("the %s holds %s", self.name, [tuple(key) for key in self.inbox.held])
+        self.catch_up()
+
+    def on_end(self) -> None:
+        self._lost_records |= any(each.has_uncommitted_records for each in self.inbox.partitions())
+        if self.auto_commit and self.inbox.membership:
+            self._former = self.inbox
+        self.inbox = Inbox(self.send, self._is_paused)
+        self._commit_now.notify()
+
+    def _is_paused(self, key: TopicPartition) -> bool:
+        return key in self.paused or (key.topic, None) in self.paused
+
+    def send_pauses(self) -> None:
+        """A partition resumes at the broker only when its backlog is gone, or each pause would add to the memory."""
+        paused = self.paused | self.inbox.backlogged()
+        if paused != self._paused_at_broker:
+            self._paused_at_broker = paused
+            topics: dict[str, list[int | None]] = {}
+            for topic, number in paused:
+                topics.setdefault(topic, []).append(number)
+            message = pb.HeldPartitions()
+            for topic, numbers in topics.items():
+                message.topics.add(topic=topic, partitions=[] if None in numbers else numbers)
+            self.send(paused=message)
+
+    def catch_up(self) -> None:
+        """Resumes and releases the partitions that were waiting for the program. The caller holds the lock."""
+        if self._paused_at_broker:
+            self.send_pauses()
+        for partition in self.inbox.leaving[:]:
+            if partition in self.inbox.in_progress:
+                continue
+            uncommitted = partition.finished is not partition.committed
+            if uncommitted and self.auto_commit:
+                self._commit_now.notify()
+            elif not (uncommitted and self._in_transaction):
+                self._lost_records |= partition.has_uncommitted_records
+                self.inbox.release(partition)
+
+    def _is_commit_urgent(self) -> bool:
+        with self.lock:
+            leaving = self.auto_commit and any(each.finished is not each.committed for each in self.inbox.leaving)
+            return leaving or self._former is not None or self.is_over()
+
+    def _maintain(self) -> None:
+        progress = time.monotonic()
+        while True:
+            block(self._commit_now.until(self._is_commit_urgent, _COMMIT_SECONDS))
+            if self.is_over():
+                return
+            try:
+                block(self.commit_finished())
+            except VarveError as error:
+                if not error.retryable:
+                    raise
+                log.warning("the %s could not commit, and keeps trying: %s", self.name, error)
+            with self.lock:
+                if self.asked or self.waiting or not self.wanted:
+                    self.asked, progress = False, time.monotonic()
+                elif time.monotonic() - progress > self._progress_timeout:
+                    log.warning("the %s gives up its partitions, because the program has not asked for records within "
+                                "progress_timeout (%s s)", self.name, self._progress_timeout)
+                    self.wanted = False
+                    self.end_call()
+
+    async def commit_finished(self, timeout: float | None = None) -> None:
+        """Makes the automatic commit. A membership outlasts a failed broker by some seconds, so it is tried as well."""
+        if not self.auto_commit:
+            return
+        with self.lock:
+            inboxes, self._former = [self._former, self.inbox], None
+        for inbox in inboxes:
+            if inbox:
+                offsets, _ = await self._commit(inbox, timeout, {})
+                self.mark_committed(offsets)
+
+    def _finish_returned(self) -> tuple[Inbox, bool]:
+        self.check()
+        with self.lock:
+            self.inbox.finish()
+            lost, self._lost_records = self._lost_records, False
+            return self.inbox, lost
+
+    async def commit_returned(self, timeout: float | None) -> bool:
+        if self._in_transaction:
+            raise RuntimeError("the open transaction commits this consumer's offsets")
+        self.set_in_transaction(True)  # A partition must not be released while its commit is in flight.
+        try:
+            inbox, lost = self._finish_returned()
+            offsets, accepted = await self._commit(inbox, timeout, {})
+            self.mark_committed(offsets)
+        finally:
+            self.set_in_transaction(False)
+        if lost or not accepted:
+            log.warning("the %s has lost partitions before its commit, so records are delivered again", self.name)
+        return accepted and not lost
+
+    async def commit_in_transaction(self, transaction: dict[str, Any]) -> Offsets:
+        inbox, lost = self._finish_returned()
+        if not lost:
+            offsets, accepted = await self._commit(inbox, None, transaction)
+            if accepted:
+                return offsets
+        raise VarveError("PARTITION_NOT_HELD", f"the {self.name} has lost a partition whose records it had returned")
+
+    async def _commit(self, inbox: Inbox, timeout: float | None, transaction: dict[str, Any]) -> tuple[Offsets, bool]:
+        """Sends the finished offsets. Returns them, and whether the member still held all their partitions."""
+        with self.lock:
+            offsets = {each: each.finished for each in inbox.partitions()
+                       if each.finished and each.finished is not each.committed}
+            member, number = inbox.membership, next(self._numbers)
+        if not offsets:
+            return offsets, True
+        items = [{"topic": end.topic, "topic_id": end.topic_id, "partition": end.partition, "offset": offset,
+                  "leader_epoch": end.leader_epoch} for offset, end in offsets.values()]
+        deadline = Deadline(self.connection.timeout if timeout is None else timeout)
+        await self._drain_producers(deadline)
+        try:
+            reply = await self.connection.call(
+                "CommitOffsets", deadline.left(), group=member.group, member=member.member, session=member.session,
+                epoch=member.epoch, number=number, offsets=items, **transaction)
+            errors = [each for each in result_errors(reply.results).values()
+                      if transaction or each.reason != "STALE_COMMIT"]
+        except VarveError as error:
+            errors = [error]
+        with self.lock:
+            for each in errors:
+                replaced_itself = each.reason == "MEMBER_FENCED" and inbox is not self.inbox
+                if each.reason not in _NO_LONGER_HELD and not replaced_itself:
+                    raise each
+            if inbox is self.inbox and any(each.reason == "UNKNOWN_MEMBER" for each in errors):
+                self.end_call()  # The call's broker may be frozen, and so unable to tell.
+        return offsets, not errors
+
+    def mark_committed(self, offsets: Offsets) -> None:
+        with self.lock:
+            for partition, position in offsets.items():
+                partition.committed = position
+                if partition.returned is position:
+                    partition.has_uncommitted_records = False
+            self.catch_up()
+
+    def set_in_transaction(self, value: bool) -> None:
+        self.connection.check_process()
+        with self.lock:
+            self._in_transaction = value
+            self.catch_up()
+
+    def rewind(self) -> None:
+        """Reads on from the committed offsets. A new call does that also if a transaction's outcome is unknown."""
+        with self.lock:
+            self.end_call()
+            self._lost_records = False

@@ -1,0 +1,77 @@
+"""The producer."""
+
+import contextlib
+from collections.abc import Callable
+from typing import Any, Self
+
+from ._closing import Closable
+from ._connection import Connection
+from ._consumer import Consumer
+from ._futures import SendFuture, callbacks
+from ._records import Headers
+from ._send_buffer import SendBuffer
+from ._transactions import Transaction, TransactionSession
+from ._waiting import Deadline, Turns
+
+
+class Producer(Closable):
+    """Stores each record once, and those of a partition in the order of the calls. Threads and tasks may share it."""
+
+    def __init__(self, connection: Connection, buffer: SendBuffer, session: TransactionSession | None,
+                 on_close: Callable[[Closable], None]) -> None:
+        self._connection = connection
+        self._buffer = buffer
+        self._session = session
+        self._on_close = on_close
+        self._turns = Turns()
+
+    async def __aenter__(self) -> Self:
+        if self._session:  # Consumers wait for the offsets of an earlier instance's transaction, which this aborts.
+            await self._session.identity()
+        return self
+
+    async def send(self, topic: str, value: Any, *, key: Any = None, headers: Headers | None = None,
+                   partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
+        """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
+        await self._turns.share()
+        if self._buffer.free <= 0:
+            await self._buffer.wait_for_space()
+        return self._buffer.append(topic, value, key, headers, partition, timestamp_ms)
+
+    async def flush(self, timeout: float | None = None) -> None:
+        """Waits for the records sent so far. Raises DeliveryError, once, for failures that no future has reported."""
+        self._connection.check_process()
+        if not await self._buffer.drain(timeout):
+            raise TimeoutError(f"records are still pending after {timeout} s")
+        self._buffer.raise_unseen_failures()
+
+    def transaction(self, consumer: Consumer | None = None) -> contextlib.AbstractAsyncContextManager[None]:
+        """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
+
+        The commit includes the offsets of all records that `consumer` has returned. An abort rewinds the consumer.
+        """
+        if not self._session:
+            raise RuntimeError("a transaction needs a producer with a transactional_id")
+        if consumer is not None and not isinstance(consumer, Consumer):
+            raise TypeError(f"consumer must be a Consumer, not {type(consumer).__name__}")
+        if consumer and consumer._member.auto_commit:
+            raise ValueError("a transaction needs a consumer with auto_commit=False")
+        return Transaction(self._session, consumer._member if consumer else None)
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Flushes. Records that are still pending after the timeout fail."""
+        if self._connection.forked:
+            return
+        callbacks.forbid_waiting()
+        deadline = Deadline(timeout)
+        if self._session:
+            self._session.closed = True
+        try:
+            await self._buffer.drain(deadline.left())  # Callbacks may still send meanwhile.
+            self._buffer.refuse("the producer is closed")
+            await self._buffer.drain(deadline.left())
+        finally:
+            self._buffer.refuse("the producer is closed")
+            self._buffer.abandon("CANCELLED", "the producer was closed before the record was acknowledged")
+            self._on_close(self)
+        self._buffer.raise_unseen_failures()

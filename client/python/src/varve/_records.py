@@ -1,0 +1,81 @@
+"""Records and positions, and their forms on the wire."""
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from typing import Any, Literal, NamedTuple, TypeAlias
+
+from . import _arguments
+from ._formats import Format
+from ._wire import pb
+from .errors import DecodeError
+
+Headers: TypeAlias = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
+Start: TypeAlias = Literal["start", "end"] | datetime
+SKIP_ADVICE = "To go on, call skip() on the consumer, or give it an on_unreadable function."
+
+
+class TopicPartition(NamedTuple):
+    topic: str
+    partition: int
+
+
+class Record(NamedTuple):
+    """A record that a consumer has read. A missing key is None, and so is the value of a tombstone."""
+
+    topic: str
+    partition: int
+    offset: int
+    key: Any
+    value: Any
+    timestamp_ms: int
+    headers: tuple[tuple[str, bytes | None], ...]
+
+
+def encode_headers(headers: Headers) -> list[Any]:
+    encoded = []
+    for header in headers.items() if isinstance(headers, Mapping) else headers:
+        match header:
+            case (str(name), str(text)):
+                encoded.append(pb.RecordHeader(key=name, value=text.encode()))
+            case (str(name), bytes() | None as value):
+                encoded.append(pb.RecordHeader(key=name, value=value))
+            case _:
+                raise TypeError(f"a header needs a str as its name, and bytes, a str or None as its value: {header!r}")
+    return encoded
+
+
+def _headers_of(record: Any) -> tuple[tuple[str, bytes | None], ...]:
+    return tuple((each.key, each.value if each.HasField("value") else None) for each in record.headers)
+
+
+def records_of(reply: Any) -> list[Record]:
+    """This loop is most of a consumer's CPU time, so it bypasses the constructor of Record."""
+    topic, partition = reply.topic, reply.partition
+    new: Any = tuple.__new__
+    return [new(Record, (topic, partition, each.offset,
+                         each.key or (b"" if each.HasField("key") else None),
+                         each.value or (b"" if each.HasField("value") else None),
+                         each.timestamp_ms, _headers_of(each) if each.headers else ()))
+            for each in reply.records]
+
+
+def decode(record: Record, key_format: Format, value_format: Format) -> Record:
+    topic, partition, offset, key, value, timestamp_ms, headers = record
+    try:
+        return Record(topic, partition, offset, None if key is None else key_format.decode(key),
+                      None if value is None else value_format.decode(value), timestamp_ms, headers)
+    except Exception as cause:
+        error = DecodeError("INVALID_VALUE", f"the record at offset {offset} in partition {partition} of topic "
+                            f"{topic!r} does not decode: {cause}", details={"advice": SKIP_ADVICE})
+        error.topic, error.partition, error.offset, error.key, error.value = topic, partition, offset, key, value
+        raise error from cause
+
+
+def encode_position(position: int | Start) -> Any:
+    if isinstance(position, datetime):
+        return pb.Position(append_time_ms=max(round(position.timestamp() * 1000), 0))
+    if not isinstance(position, str):
+        return pb.Position(offset=_arguments.integer("an offset", position, 0, _arguments.INT64_MAX))
+    if position not in ("start", "end"):
+        raise ValueError(f'a named position must be "start" or "end", not {position!r}')
+    return pb.Position(**{position: True})

@@ -1,0 +1,104 @@
+"""TLS and logins, and the channels that use them."""
+
+import base64
+import ipaddress
+import os
+import re
+import ssl
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import grpc
+
+from . import _arguments
+from .errors import AccessError
+
+_CHANNEL_OPTIONS = {
+    "grpc.keepalive_time_ms": 20_000,
+    "grpc.keepalive_timeout_ms": 20_000,
+    "grpc.http2.ping_timeout_ms": 20_000,
+    "grpc.http2.max_pings_without_data": 0,
+    "grpc.max_receive_message_length": 80 << 20,
+    "grpc.use_local_subchannel_pool": 1,  # A new channel must not inherit a dead connection or its back-off.
+}
+
+
+@dataclass(frozen=True)
+class Tls:
+    """The paths of PEM files. Without `ca`, the system's CAs are trusted. `cert` and `key` identify the client."""
+
+    ca: str | os.PathLike[str] | None = None
+    cert: str | os.PathLike[str] | None = None
+    key: str | os.PathLike[str] | None = None
+
+
+def _read_pem(path: str | os.PathLike[str] | None) -> bytes | None:
+    if path is None:
+        return None
+    content = Path(path).read_bytes()
+    if b"-----BEGIN " not in content:
+        raise ValueError(f"{path} is not a PEM file")
+    return content
+
+
+def _credentials(tls: Tls) -> Any:
+    if not isinstance(tls, Tls):
+        raise TypeError(f"tls must be a varve.Tls, not {type(tls).__name__}")
+    if (tls.cert is None) != (tls.key is None):
+        raise ValueError("a client certificate needs both cert and key")
+    ca = ssl.get_default_verify_paths().cafile if tls.ca is None else tls.ca
+    return grpc.ssl_channel_credentials(_read_pem(ca), _read_pem(tls.key), _read_pem(tls.cert))
+
+
+def _is_loopback(address: str) -> bool:
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def metadata_value(what: str, value: object) -> str:
+    text = _arguments.name(what, value).strip()
+    if not re.fullmatch(r"[ -~]+", text):
+        raise ValueError(f"{what} must consist of printable ASCII characters")
+    return text
+
+
+class Security:
+    def __init__(self, tls: Tls | None, user: str | None, password: str | None,
+                 token: str | Callable[[], str] | None) -> None:
+        if (user is None) != (password is None):
+            raise ValueError("a login needs both user and password")
+        if user is not None and token is not None:
+            raise ValueError("give either a user and a password, or a token")
+        self._credentials = None if tls is None else _credentials(tls)
+        self._get_token = token if callable(token) else None
+        self._authorization = ""
+        if user is not None:
+            login = f"{_arguments.name('user', user)}:{_arguments.name('password', password)}"
+            self._authorization = "Basic " + base64.b64encode(login.encode()).decode()
+        elif token is not None and not callable(token):
+            self._authorization = "Bearer " + metadata_value("token", token)
+
+    def allows(self, address: str) -> bool:
+        """A secret never leaves the machine in plaintext."""
+        return bool(self._credentials) or _is_loopback(address) or not (self._authorization or self._get_token)
+
+    def open_channel(self, address: str) -> Any:
+        options = list(_CHANNEL_OPTIONS.items())
+        if _is_loopback(address):
+            options.append(("grpc.enable_http_proxy", 0))
+        if self._credentials:
+            return grpc.secure_channel(address, self._credentials, options)
+        return grpc.insecure_channel(address, options)
+
+    def metadata(self) -> list[tuple[str, str]]:
+        if not self._get_token:
+            return [("authorization", self._authorization)] if self._authorization else []
+        try:
+            return [("authorization", "Bearer " + metadata_value("token", self._get_token()))]
+        except Exception as error:
+            raise AccessError("UNAUTHENTICATED", f"the token function has failed: {error!r}", retryable=True) from error

@@ -1,0 +1,195 @@
+"""Collects a producer's records into batches, and runs the threads that send them."""
+
+import collections
+import threading
+import time
+from typing import Any
+
+from . import _arguments
+from ._connection import Connection, log
+from ._formats import Format
+from ._futures import Failures, Outcome, SendFuture, callbacks
+from ._records import Headers, encode_headers
+from ._topic_writer import RECORD_OVERHEAD, Batch, Identity, TopicWriter
+from ._waiting import Deadline, Signal, block
+from .errors import VarveError
+
+_BATCH_BYTES = 1_000_000
+_BATCH_RECORDS = 10_000
+_MAX_RECORD_BYTES = 32 << 20
+_BATCH_MEMORY = 2048  # What an empty batch counts against the buffer.
+_IDLE_SECONDS = 0.2
+
+
+class _TopicQueue:
+    def __init__(self, writer: TopicWriter) -> None:
+        self.writer = writer
+        self.batches: collections.deque[Batch] = collections.deque()
+        self.added = Signal()
+        self.thread: threading.Thread | None = None
+
+
+class SendBuffer:
+    """A batch grows while the previous one is in flight, so there is no delay to tune. It is thread-safe.
+
+    A topic has a thread while it has records. That thread is no daemon, so a program that ends without closing its
+    producer still sends them.
+    """
+
+    def __init__(self, connection: Connection, key_format: Format, value_format: Format, limit: int,
+                 delivery_timeout: float) -> None:
+        self._connection = connection
+        self._encode_key, self._encode_value = key_format.encode, value_format.encode
+        self._delivery_timeout = delivery_timeout
+        self._finished = Signal()
+        self._lock = threading.RLock()  # It guards the fields below, the queues, and the batches that have not started.
+        self._queues: dict[str, _TopicQueue] = {}
+        self._pending: set[Batch] = set()
+        self._failures = Failures()
+        self._transaction: Identity | None = None
+        self._refusal = ""
+        self.free = limit
+
+    def accept(self, transaction: Identity) -> None:
+        with self._lock:
+            self._transaction, self._refusal = transaction, ""
+
+    def refuse(self, why: str) -> None:
+        """Makes `append` raise."""
+        with self._lock:
+            self._refusal = why
+
+    async def wait_for_space(self) -> None:
+        self._connection.check_process()
+        if not callbacks.running:  # A callback would wait for its own thread.
+            await self._finished.until(lambda: self.free > 0)
+
+    def append(self, topic: str, value: Any, key: Any, headers: Headers | None, partition: int | None,
+               timestamp_ms: int | None) -> SendFuture:
+        """Checks everything first, because protobuf leaves half a record behind when it refuses a field."""
+        if self._connection.forked:
+            self._connection.check_process()
+        size, wire_headers = RECORD_OVERHEAD, None
+        if key is not None:
+            key = self._encode_key(key)
+            size += len(key)
+        if value is not None:
+            value = self._encode_value(value)
+            size += len(value)
+        if headers:
+            wire_headers = encode_headers(headers)
+            size += sum(header.ByteSize() + 8 for header in wire_headers)
+        if size > _MAX_RECORD_BYTES:
+            raise ValueError(f"a record can have at most 32 MiB, but this one has {size} bytes")
+        if partition is not None:
+            _arguments.integer("partition", partition)
+        if timestamp_ms is None:
+            timestamp_ms = time.time_ns() // 1_000_000
+        else:
+            _arguments.integer("timestamp_ms", timestamp_ms, -1, _arguments.INT64_MAX)
+        with self._lock:
+            batch = self._batch_for(topic, partition is None, size)
+            index = len(batch.records)
+            if partition is not None:
+                batch.partitions[index] = partition
+            batch.size += size
+            self.free -= size
+            if wire_headers:
+                batch.records.add(key=key, value=value, timestamp_ms=timestamp_ms, headers=wire_headers)
+            else:
+                batch.records.add(key=key, value=value, timestamp_ms=timestamp_ms)
+        return SendFuture(batch.outcome, index)
+
+    def _batch_for(self, topic: str, by_key: bool, size: int) -> Batch:
+        if self._refusal:
+            raise RuntimeError(self._refusal)
+        queue = self._queues.get(topic)
+        if queue is None:
+            queue = self._queues[topic] = _TopicQueue(TopicWriter(self._connection, _arguments.name("topic", topic)))
+        if queue.batches:
+            last = queue.batches[-1]
+            if last.by_key is by_key and last.size + size <= _BATCH_BYTES and len(last.records) < _BATCH_RECORDS:
+                return last
+        if not queue.thread or not queue.thread.is_alive():
+            queue.thread = threading.Thread(target=self._run, args=[queue], name=f"varve-send-{topic}", daemon=False)
+            queue.thread.start()
+        outcome = Outcome(topic, self._connection, self._lock)
+        batch = Batch(outcome, by_key, self._transaction, Deadline(self._delivery_timeout))
+        self.free -= _BATCH_MEMORY
+        self._pending.add(batch)
+        queue.batches.append(batch)
+        queue.added.notify()
+        return batch
+
+    def _run(self, queue: _TopicQueue) -> None:
+        while True:
+            block(queue.added.until(lambda: queue.batches, _IDLE_SECONDS))
+            with self._lock:
+                if queue.thread is not threading.current_thread():  # Ctrl-C interrupted its start.
+                    return
+                if not queue.batches:
+                    queue.thread = None
+                    return
+                batch = queue.batches.popleft()
+                batch.started = True
+            try:
+                block(queue.writer.write(batch))
+            except Exception as error:
+                self._fail(batch, VarveError("INTERNAL", f"sending has failed: {error!r}", outcome="UNKNOWN"))
+            else:
+                self._finish(batch, batch.errors)
+
+    def _fail(self, batch: Batch, error: VarveError) -> None:
+        self._finish(batch, dict.fromkeys(range(len(batch.records)), error))
+
+    def _finish(self, batch: Batch, errors: dict[int, VarveError]) -> None:
+        outcome = batch.outcome
+        with self._lock:
+            if outcome.done:
+                return
+            for error in errors.values():
+                self._failures.add(outcome.topic, error)
+                if batch.transaction:
+                    batch.transaction.failures.add(outcome.topic, error)
+            outcome.results, outcome.errors, outcome.counted_in = batch.results, errors, self._failures
+            outcome.done = True
+        try:
+            if errors and not batch.transaction:
+                log.error("%d of the records for topic %r failed: %s", len(errors), outcome.topic, errors[min(errors)])
+            outcome.announce()
+        finally:
+            with self._lock:
+                self._pending.remove(batch)
+                self.free += batch.size + _BATCH_MEMORY
+            self._finished.notify()
+
+    async def drain(self, timeout: float | None) -> bool:
+        """Returns whether the records that are pending now have got their outcomes in time."""
+        callbacks.forbid_waiting()
+        with self._lock:
+            awaited = list(self._pending)
+
+        def drained() -> bool:
+            while awaited and awaited[-1] not in self._pending:
+                awaited.pop()
+            return not awaited
+
+        return await self._finished.until(drained, timeout)
+
+    def abandon(self, reason: str, message: str) -> None:
+        """Fails all pending records."""
+        with self._lock:
+            batches = list(self._pending)
+            for queue in self._queues.values():
+                queue.batches.clear()
+        for batch in batches:
+            self._fail(batch, VarveError(reason, message, outcome="UNKNOWN" if batch.started else "NOT_APPLIED"))
+
+    def forget_failures(self) -> None:
+        with self._lock:
+            self._failures = Failures()
+
+    def raise_unseen_failures(self) -> None:
+        with self._lock:
+            failures, self._failures = self._failures, Failures()
+            failures.raise_any()

@@ -1,0 +1,205 @@
+"""Keeps the streaming call of a consumer or a worker alive, on threads that the program's work does not hold up."""
+
+import abc
+import contextlib
+import copy
+import queue
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import grpc
+
+from ._connection import Broker, Connection, backoff, log
+from ._waiting import Deadline, Signal, block
+from ._wire import METHODS, call_error
+from .errors import UnavailableError, VarveError
+
+_SILENCE_SECONDS = 15  # The broker sends a reply at least every 10 s.
+
+
+class Stream:
+    """One call. gRPC's sending thread also sends its heartbeats, and cancels it when the broker falls silent."""
+
+    def __init__(self, heartbeat: Callable[[], Any], interval: float) -> None:
+        self.answered = False
+        self._heartbeat = heartbeat
+        self._interval = interval
+        self._outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self._silent_intervals = 0  # Unlike a clock, this count does not blame the broker for a pause of this process.
+        self._call: Any = None
+        self._cancelled = False
+
+    def send(self, request: Any) -> None:
+        self._outbox.put(request)
+
+    def half_close(self) -> None:
+        self._outbox.put(None)
+
+    def cancel(self) -> None:
+        self._cancelled = True
+        if self._call is not None:
+            self._call.cancel()
+        self.half_close()
+
+    def _is_silent(self) -> bool:
+        return (self._silent_intervals - 1) * self._interval >= _SILENCE_SECONDS
+
+    def _requests(self) -> Iterator[Any]:
+        while not self._is_silent():
+            heartbeat = Deadline(self._interval)
+            with contextlib.suppress(queue.Empty):
+                while heartbeat.left():
+                    if (request := self._outbox.get(timeout=heartbeat.left())) is None:
+                        return
+                    yield request
+            self._silent_intervals += 1
+            self.send(self._heartbeat())
+        self.cancel()
+
+    def replies(self, connection: Connection, broker: Broker, method: str) -> Iterator[Any]:
+        try:
+            self._call = METHODS[method].bind(broker.channel)(self._requests(), metadata=connection.metadata())
+            if self._cancelled:
+                return
+            for reply in self._call:
+                self.answered, self._silent_intervals = True, 0
+                yield reply
+        except grpc.RpcError as error:
+            if self._is_silent():
+                connection.disconnect(broker)
+                raise UnavailableError("UNAVAILABLE", f"{broker.address} has sent nothing for {_SILENCE_SECONDS} s",
+                                       retryable=True) from None
+            if not self._cancelled:
+                raise call_error(error, broker.address) from None
+        except ValueError as error:  # Another thread has closed the channel.
+            raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
+
+
+class Subscription(abc.ABC):
+    """Makes one call after another while it is wanted, until it is closed or fails permanently.
+
+    `lock` guards all state, also that of subclasses, and is held in the abstract methods.
+    """
+
+    def __init__(self, connection: Connection, method: str, name: str, heartbeat_interval: float) -> None:
+        self.connection = connection
+        self.name = name
+        self.lock = threading.RLock()
+        self.changed = Signal()
+        self.stream: Stream | None = None
+        self.failure: VarveError | None = None
+        self.closed = False
+        self.wanted = False
+        self._method = method
+        self._heartbeat_interval = heartbeat_interval
+        self._started = False
+
+    @abc.abstractmethod
+    def on_open(self) -> None:
+        """Sends the first request."""
+
+    @abc.abstractmethod
+    def on_reply(self, reply: Any) -> None: ...
+
+    @abc.abstractmethod
+    def on_end(self) -> None:
+        """Drops what the call has delivered, because others may get it now."""
+
+    @abc.abstractmethod
+    def heartbeat(self) -> Any:
+        """Returns a request. It is the one method that is called without the lock."""
+
+    def check(self) -> None:
+        self.connection.check_process()
+        if self.closed:
+            raise RuntimeError(f"the {self.name} is closed")
+        if self.failure:
+            raise copy.copy(self.failure)
+
+    def want(self) -> None:
+        self.check()
+        if not self.wanted:
+            with self.lock:
+                self.wanted = True
+                if not self._started:
+                    self._started = True
+                    self.start_threads()
+            self.changed.notify()
+
+    def start_threads(self) -> None:
+        self.spawn(self._run)
+
+    def spawn(self, work: Callable[[], None]) -> None:
+        """Runs a thread whose failure the program gets from its next call."""
+        def run() -> None:
+            try:
+                work()
+            except Exception as error:
+                if not self.closed:
+                    log.error("the %s has failed: %s", self.name, error, exc_info=not isinstance(error, VarveError))
+                    self.failure = error if isinstance(error, VarveError) else VarveError("INTERNAL", repr(error))
+                self.end_call()
+
+        threading.Thread(target=run, name=f"varve {self.name}", daemon=True).start()
+
+    def send(self, **fields: Any) -> None:
+        if self.stream:
+            self.stream.send(METHODS[self._method].request(**fields))
+
+    def end_call(self) -> None:
+        with self.lock:
+            stream, self.stream = self.stream, None
+            if stream:
+                self.on_end()
+                stream.cancel()
+        self.changed.notify()
+
+    def is_over(self) -> bool:
+        return self.closed or self.failure is not None
+
+    def _run(self) -> None:
+        failures = 0
+        while block(self.changed.until(lambda: self.wanted or self.is_over())) and not self.is_over():
+            stream = Stream(self.heartbeat, self._heartbeat_interval)
+            try:
+                self._read(stream)
+            except VarveError as error:
+                login_expired = stream.answered and error.reason == "UNAUTHENTICATED"
+                if not error.retryable and not login_expired:
+                    raise
+                if not self.closed and (stream.answered or failures % 10 == 0):
+                    log.warning("the %s reconnects after %s", self.name, error)
+            self.end_call()
+            failures = 1 if stream.answered else failures + 1
+            block(self.changed.until(self.is_over, backoff(failures)))
+
+    def _read(self, stream: Stream) -> None:
+        broker = block(self.connection.broker(Deadline(None)))
+        with self.lock:
+            if self.is_over() or not self.wanted:
+                return
+            self.stream = stream
+            self.on_open()
+        try:
+            for reply in stream.replies(self.connection, broker, self._method):
+                with self.lock:
+                    if self.stream is stream:
+                        self.on_reply(reply)
+                self.changed.notify()
+        except UnavailableError:
+            self.connection.avoid(broker)
+            raise
+        finally:
+            stream.cancel()
+
+    async def close(self, timeout: float) -> None:
+        """Lets the broker end the call, so that others get its partitions or messages at once."""
+        with self.lock:
+            self.closed = True
+            if self.stream:
+                self.stream.half_close()
+        try:
+            await self.changed.until(lambda: not self.stream, min(timeout, 5))
+        finally:
+            self.end_call()

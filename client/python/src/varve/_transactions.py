@@ -1,0 +1,142 @@
+"""Transactions: the state of a transactional id, and the block that commits or aborts."""
+
+import threading
+
+from ._closing import cleanup_timeout
+from ._connection import Connection, log
+from ._member import Member
+from ._send_buffer import SendBuffer
+from ._topic_writer import Identity
+from .errors import DeliveryError, FencedError, TransactionAbortedError, VarveError
+
+_OUTSIDE = "a producer with a transactional_id sends only inside `with producer.transaction():`"
+# A partition also answers PRODUCER_FENCED after a timeout. Only the coordinator knows whether there is a new instance.
+_TEMPORARY = {"TRANSACTION_ABORTED", "PARTITION_NOT_HELD", "PRODUCER_FENCED"}
+
+
+class TransactionSession:
+    """One instance of a transactional id. It calls InitProducer only once, so it never fences its successor."""
+
+    def __init__(self, connection: Connection, buffer: SendBuffer, name: str, timeout_ms: int | None) -> None:
+        self.connection = connection
+        self.buffer = buffer
+        self.in_use = threading.Lock()
+        self.closed = False
+        self._name = name
+        self._timeout_ms = timeout_ms
+        self._identity: Identity | None = None
+        self._unfinished = False
+        buffer.refuse(_OUTSIDE)
+
+    async def identity(self) -> Identity:
+        if not self._identity:
+            reply = await self.connection.call("InitProducer", transactional_id=self._name,
+                                               transaction_timeout_ms=self._timeout_ms)
+            self._identity = Identity(reply.producer_id, reply.producer_epoch, self._name)
+        return self._identity
+
+    async def begin(self) -> None:
+        if self._unfinished:
+            await self.resolve()
+        identity = await self.identity()
+        if self.closed:
+            raise RuntimeError("the producer is closed")
+        self._unfinished = True
+        self.buffer.accept(identity)
+
+    async def end(self, commit: bool, timeout: float | None = None) -> None:
+        identity = await self.identity()
+        reply = await self.connection.call("EndTransaction", timeout, commit=commit, **identity.fields())
+        self._identity, self._unfinished = Identity(reply.producer_id, reply.producer_epoch, self._name), False
+
+    async def resolve(self, timeout: float | None = None) -> None:
+        """Aborts the transaction, unless a commit whose reply was lost has succeeded."""
+        try:
+            await self.end(False, timeout)
+        except VarveError as error:
+            if error.reason != "TRANSACTION_COMMITTED":
+                raise
+            await self.end(True, timeout)
+
+
+class Transaction:
+    """Every way out but a confirmed commit rewinds the consumer, because its next commit would pass the records."""
+
+    def __init__(self, session: TransactionSession, member: Member | None) -> None:
+        self._session = session
+        self._member = member
+        self._commit_sent = False
+
+    async def __aenter__(self) -> None:
+        self._session.connection.check_open()
+        if not self._session.in_use.acquire(blocking=False):
+            raise RuntimeError("the producer already has an open transaction")
+        try:
+            if self._member:
+                self._member.set_in_transaction(True)
+            await self._session.begin()
+        except BaseException:
+            if self._member:
+                self._member.rewind()
+            self._release()
+            raise
+
+    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        self._session.connection.check_process()
+        try:
+            self._session.buffer.refuse(_OUTSIDE)
+            if error is None:
+                await self._commit()
+        except BaseException as failure:
+            await self._abort(failure)
+            self._raise_if_repeatable(failure)
+            raise
+        else:
+            if error is not None:
+                await self._abort(error)
+            if isinstance(error, DeliveryError):  # The block has called flush.
+                self._raise_if_repeatable(error)
+        finally:
+            self._release()
+
+    async def _commit(self) -> None:
+        identity = await self._session.identity()
+        await self._session.buffer.drain(None)
+        identity.failures.raise_any()
+        offsets = await self._member.commit_in_transaction(identity.fields()) if self._member else {}
+        self._commit_sent = True
+        await self._session.end(True)
+        if self._member:
+            self._member.mark_committed(offsets)
+
+    async def _abort(self, cause: BaseException) -> None:
+        if self._member:
+            self._member.rewind()
+        self._session.buffer.abandon("TRANSACTION_ABORTED", "the record's transaction was aborted")
+        self._session.buffer.forget_failures()  # The block raises in their place.
+        try:
+            await self._session.resolve(cleanup_timeout(cause))
+        except VarveError as error:
+            if isinstance(error, FencedError) and isinstance(cause, VarveError):
+                if self._commit_sent:
+                    error.outcome = cause.outcome
+                raise error from cause
+            log.warning("the abort of a transaction was not confirmed: %s", error)
+
+    def _raise_if_repeatable(self, cause: BaseException) -> None:
+        if not isinstance(cause, VarveError):
+            return
+        if self._commit_sent:
+            repeatable = cause.reason == "TRANSACTION_ABORTED"
+        else:
+            repeatable = cause.retryable or cause.reason in _TEMPORARY
+        if repeatable:
+            log.warning("a transaction was aborted: %s", cause.message)
+            raise TransactionAbortedError(cause.reason, f"the transaction was aborted: {cause.message}",
+                                          retryable=True) from cause
+
+    def _release(self) -> None:
+        self._commit_sent = False
+        if self._member:
+            self._member.set_in_transaction(False)
+        self._session.in_use.release()

@@ -1,0 +1,87 @@
+"""The messages and methods of the gRPC API, and the translation of its errors.
+
+The messages live in a private descriptor pool. The default pool holds only one version of each file, and the program
+may have loaded stubs of another release into it.
+"""
+
+import importlib.resources
+from types import SimpleNamespace
+from typing import Any, NamedTuple
+
+import grpc
+from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, message_factory  # type: ignore[import]
+
+from .errors import AccessError, AlreadyExistsError, FencedError, NotFoundError, UnavailableError, VarveError
+
+FILES = descriptor_pb2.FileDescriptorSet.FromString(
+    (importlib.resources.files(__package__) / "v1" / "descriptors.binpb").read_bytes()).file
+
+
+class Method(NamedTuple):
+    path: str
+    kind: str  # such as "unary_unary"
+    request: Any
+    reply: Any
+
+    def bind(self, channel: Any) -> Any:
+        return getattr(channel, self.kind)(self.path, self.request.SerializeToString, self.reply.FromString)
+
+
+def _load() -> tuple[SimpleNamespace, dict[str, Method]]:
+    pool = descriptor_pool.DescriptorPool()
+    pool.AddSerializedFile(any_pb2.DESCRIPTOR.serialized_pb)
+    # GetMessageClass replaced GetPrototype in protobuf 4.22.
+    class_of = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(pool).GetPrototype
+    messages, methods = {}, {}
+    for file in FILES:
+        pool.AddSerializedFile(file.SerializeToString())
+        for name, descriptor in pool.FindFileByName(file.name).message_types_by_name.items():
+            messages[name] = class_of(descriptor)
+        for service in file.service:
+            for each in service.method:
+                sides = ["stream" if streams else "unary" for streams in (each.client_streaming, each.server_streaming)]
+                request, reply = (messages[name.rpartition(".")[2]] for name in (each.input_type, each.output_type))
+                methods[each.name] = Method(f"/varve.v1.{service.name}/{each.name}", "_".join(sides), request, reply)
+    return SimpleNamespace(**messages), methods
+
+
+pb, METHODS = _load()
+
+_CODE_NAMES = {code.value[0]: code.name for code in grpc.StatusCode}
+_CLASS_OF_CODE: dict[str, type[VarveError]] = {
+    "NOT_FOUND": NotFoundError,
+    "ALREADY_EXISTS": AlreadyExistsError,
+    "UNAUTHENTICATED": AccessError,
+    "PERMISSION_DENIED": AccessError,
+    "UNAVAILABLE": UnavailableError,
+    "DEADLINE_EXCEEDED": UnavailableError,
+    "CANCELLED": UnavailableError,
+}
+# gRPC and proxies report a broken connection with any of these codes.
+_TRANSPORT_CODES = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"}
+
+
+def status_error(status: Any) -> VarveError:
+    """Returns the exception for a Status message."""
+    info = pb.ErrorInfo.FromString(status.details[0].value if status.details else b"")
+    code, details = _CODE_NAMES.get(status.code, "UNKNOWN"), dict(info.metadata)
+    fenced = info.reason in ("PRODUCER_FENCED", "MEMBER_FENCED")
+    kind: type[VarveError] = FencedError if fenced else _CLASS_OF_CODE.get(code, VarveError)
+    outcome, retryable = details.pop("outcome", "UNKNOWN"), details.pop("retryable", "") == "true"
+    return kind(info.reason or code, status.message, outcome=outcome, retryable=retryable, details=details)
+
+
+def call_error(call: Any, address: str) -> VarveError:
+    """Returns the exception for a failed call."""
+    if status := dict(call.trailing_metadata() or ()).get("grpc-status-details-bin"):
+        return status_error(pb.Status.FromString(status))
+    code, message = call.code().name, f"{address}: {call.details()}"
+    if code in _TRANSPORT_CODES:
+        reason = code if code == "DEADLINE_EXCEEDED" else "UNAVAILABLE"
+        return UnavailableError(reason, message, outcome="UNKNOWN", retryable=True)
+    return _CLASS_OF_CODE.get(code, VarveError)(code, message, outcome="UNKNOWN")
+
+
+def result_errors(results: Any) -> dict[int, VarveError]:
+    """Returns the errors of a reply's results, by their index."""
+    return {index: status_error(result.error) for index, result in enumerate(results) if result.HasField("error")}

@@ -1,0 +1,134 @@
+"""The worker of a queue, and its messages."""
+
+import functools
+from collections.abc import Awaitable, Callable
+from typing import Any, Self
+
+from . import _arguments
+from ._closing import Closable, cleanup_timeout
+from ._connection import log
+from ._formats import Format
+from ._leases import Leases
+from ._queue_values import decode_table
+from ._waiting import Deadline
+from ._wire import pb
+from .errors import VarveError
+
+
+class MessageContent:
+    """The attributes of a message in both interfaces."""
+
+    def __init__(self, delivery: Any, value_format: Format) -> None:
+        self._delivery = delivery
+        self._format = value_format
+        message = delivery.message
+        self.body: bytes = message.body
+        self.headers = decode_table(message.headers)
+        self.message_id: str = message.message_id
+        self.content_type: str = message.content_type
+        self.correlation_id: str = message.correlation_id
+        self.reply_to: str = message.reply_to
+        self.routing_key: str = message.routing_key
+        self.priority: int = message.priority
+        self.attempt: int = delivery.earlier_deliveries + 1
+
+    @functools.cached_property
+    def value(self) -> Any:
+        """The body in the worker's format. It is decoded here, so a malformed message fails like any other job."""
+        try:
+            return self._format.decode(self.body)
+        except Exception as cause:
+            raise VarveError("INVALID_VALUE", f"the message {self.message_id!r} does not decode: {cause}") from cause
+
+
+class Message(MessageContent):
+    """A delivery, which any thread or task may settle once. As a block, it is acknowledged or on an exception retried.
+
+    A settlement returns True when it is durable. False means that the message may be delivered again.
+    """
+
+    def __init__(self, delivery: Any, value_format: Format, leases: Leases) -> None:
+        super().__init__(delivery, value_format)
+        self._leases = leases
+        self._stream = leases.stream
+        self._settled = False
+
+    async def ack(self) -> bool:
+        """Removes the message from the queue."""
+        return await self._settle("ACKNOWLEDGE")
+
+    async def retry(self, delay: float | None = None) -> bool:
+        """Returns the message to the queue after so many seconds, by default after the queue's back-off."""
+        return await self._settle("RELEASE", _arguments.milliseconds("delay", delay))
+
+    async def reject(self) -> bool:
+        """Makes the message a dead letter. A queue without a target for dead letters drops it."""
+        return await self._settle("REJECT")
+
+    async def _settle(self, action: str, delay_ms: int | None = None, timeout: float | None = None) -> bool:
+        self._leases.connection.check_process()
+        if self._settled:
+            raise RuntimeError("the message is already settled")
+        self._settled = True
+        settlement = pb.QueueSettlement(receipt=self._delivery.receipt, action=action, delay_ms=delay_ms)
+        return await self._leases.settle(self._stream, settlement, timeout)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        if not self._settled:
+            await self._settle("ACKNOWLEDGE" if error is None else "RELEASE", timeout=cleanup_timeout(error))
+
+
+class Worker(Closable):
+    """Receives the messages of a queue, and renews their leases. Threads and tasks may share it."""
+
+    def __init__(self, leases: Leases, value_format: Format, on_close: Callable[[Closable], None]) -> None:
+        self._leases = leases
+        self._format = value_format
+        self._on_close = on_close
+        self._stopped = False
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message:
+        if message := await self.receive():
+            return message
+        raise StopAsyncIteration
+
+    async def receive(self, timeout: float | None = None) -> Message | None:
+        """Returns None after the timeout or `stop`. No message comes while `prefetch` of them are unsettled."""
+        leases, deadline = self._leases, Deadline(timeout)
+        leases.connection.check_process()
+        while not self._stopped:
+            leases.want()
+            with leases.lock:
+                if leases.ready:
+                    return Message(leases.ready.popleft(), self._format, leases)
+            if not await leases.changed.until(lambda: leases.ready or leases.failure or self._stopped, deadline.left()):
+                break
+        return None
+
+    async def run(self, handler: Callable[[Message], Awaitable[object]]) -> None:
+        """Handles each message and acknowledges it, until `stop`. An exception is logged, and its message retried."""
+        _arguments.function("handler", handler, asynchronous=True)
+        async for message in self:
+            try:
+                async with message:
+                    await handler(message)
+            except Exception:
+                log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
+
+    def stop(self) -> None:
+        """Ends the program's loop after the current message. A signal handler may call it."""
+        self._stopped = True
+        self._leases.changed.notify()
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Returns the unsettled messages to the queue."""
+        if not self._leases.connection.forked:
+            self.stop()
+            self._on_close(self)
+            await self._leases.close(Deadline(timeout).left())

@@ -1,0 +1,15 @@
+"""The asyncio interface. Records, futures, options and exceptions are those of `varve`.
+
+    async with varve.aio.Client("localhost:9640") as client:
+        async with client.producer() as producer:
+            await producer.send("orders", b"tea", key=b"anna")
+        async for record in client.consumer("orders", group="kitchen"):
+            print(record.offset, record.value)
+"""
+
+from ._client import Client
+from ._consumer import Consumer
+from ._producer import Producer
+from ._worker import Message, Worker
+
+__all__ = ["Client", "Consumer", "Message", "Producer", "Worker"]

@@ -1,0 +1,73 @@
+"""The exceptions. Wrong arguments raise TypeError or ValueError instead, and calls in a wrong state RuntimeError."""
+
+from collections.abc import Mapping
+
+
+class VarveError(Exception):
+    """A failure that a broker or the client has reported.
+
+    `reason` is a stable name such as "UNKNOWN_TOPIC". `outcome` tells whether the request took effect: "NOT_APPLIED",
+    "APPLIED" or "UNKNOWN". `retryable` tells whether it may succeed later. `details` has the broker's other metadata.
+    """
+
+    def __init__(self, reason: str, message: str, *, outcome: str = "NOT_APPLIED", retryable: bool = False,
+                 details: Mapping[str, str] | None = None) -> None:
+        super().__init__(reason, message)
+        self.reason = reason
+        self.message = message
+        self.outcome = outcome
+        self.retryable = retryable
+        self.details = dict(details or {})
+
+    def __str__(self) -> str:
+        advice = self.details.get("advice")
+        return f"{self.reason}: {self.message}" + (f". {advice}" if advice else "")
+
+
+class UnavailableError(VarveError):
+    """No broker has served the request in time."""
+
+
+class AccessError(VarveError):
+    """The login has failed, or the user lacks a right."""
+
+
+class NotFoundError(VarveError):
+    """The topic, partition, group or queue does not exist."""
+
+
+class AlreadyExistsError(VarveError):
+    """The topic exists, or the queue exists with other settings."""
+
+
+class FencedError(VarveError):
+    """A newer instance uses this transactional id or member name, so this one must stop."""
+
+
+class DeliveryError(VarveError):
+    """`count` records have failed. The reason and `__cause__` are those of one of them."""
+
+    count: int
+
+
+class TransactionAbortedError(VarveError):
+    """A temporary failure, such as a rebalance, has aborted the transaction. Its work can be repeated."""
+
+
+class UnreadableError(VarveError):
+    """The consumer cannot return the next record of a partition. It raises this again until `skip` or `seek`."""
+
+    topic: str
+    partition: int
+    offset: int
+
+
+class DecodeError(UnreadableError):
+    """The record at `offset` does not have the consumer's format. `key` and `value` are its bytes."""
+
+    key: bytes | None
+    value: bytes | None
+
+
+class GapError(UnreadableError):
+    """Records are missing, for example because retention has deleted them. Reading can continue at `offset`."""

@@ -1,0 +1,78 @@
+"""Writes or reads keyed records with one Python client: python_load.py CLIENT write|read ADDRESS TOPIC COUNT
+
+It prints the seconds and CPU seconds. Writers are idempotent, and wait for all replicas; their clock starts when a
+first record is stored. Readers are members of a group, and get one record at a time. Their clock starts with the first
+record, and their CPU time includes what they fetched before it.
+"""
+
+import importlib
+import itertools
+import json
+import random
+import sys
+import time
+from collections.abc import Callable, Iterator
+
+VALUE_BYTES = 300
+Writer = tuple[Callable[..., object], Callable[[], object]]
+
+
+def open_writer(client: str, address: str) -> Writer:
+    """Returns the functions that send and flush."""
+    if client == "varve":
+        import varve
+        producer = varve.Client(address).producer()
+        return producer.send, producer.flush
+    if client == "kafka-python":
+        import kafka
+        pure = kafka.KafkaProducer(bootstrap_servers=address, acks="all", enable_idempotence=True, linger_ms=5,
+                                   batch_size=128 << 10)
+        return pure.send, pure.flush
+    import confluent_kafka
+    native = confluent_kafka.Producer({"bootstrap.servers": address, "enable.idempotence": True,
+                                       "queue.buffering.max.messages": 0})
+    return native.produce, native.flush
+
+
+def values(client: str, address: str, topic: str) -> Iterator[bytes]:
+    if client == "varve":
+        import varve
+        yield from (record.value for record in varve.Client(address).consumer(topic, group=topic))
+    elif client == "kafka-python":
+        import kafka
+        pure = kafka.KafkaConsumer(topic, bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest")
+        yield from (record.value for record in pure)
+    else:
+        import confluent_kafka
+        # By default, librdkafka stops fetching for a whole second when its queue is full.
+        native = confluent_kafka.Consumer({"bootstrap.servers": address, "group.id": topic,
+                                           "auto.offset.reset": "earliest", "fetch.queue.backoff.ms": 10})
+        native.subscribe([topic])
+        yield from (message.value() for message in iter(native.poll, None))
+
+
+def write(client: str, address: str, topic: str, count: int) -> tuple[float, float]:
+    send, flush = open_writer(client, address)
+    value, keys = random.Random(1).randbytes(VALUE_BYTES), [b"key-%d" % number for number in range(count)]
+    send(topic, value, key=b"first")
+    flush()
+    began, cpu = time.monotonic(), time.process_time()
+    for key in keys:
+        send(topic, value, key=key)
+    flush()
+    return time.monotonic() - began, time.process_time() - cpu
+
+
+def read(client: str, address: str, topic: str, count: int) -> tuple[float, float]:
+    importlib.import_module({"kafka-python": "kafka"}.get(client, client.replace("-", "_")))
+    cpu, source = time.process_time(), values(client, address, topic)
+    next(source)
+    began = time.monotonic()
+    if sum(map(len, itertools.islice(source, count))) != count * VALUE_BYTES:
+        sys.exit(f"{client} has read other records than it wrote")
+    return time.monotonic() - began, time.process_time() - cpu
+
+
+if __name__ == "__main__":
+    action = {"write": write, "read": read}[sys.argv[2]]
+    print(json.dumps(action(sys.argv[1], sys.argv[3], sys.argv[4], int(sys.argv[5]))))

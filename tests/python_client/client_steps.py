@@ -1,0 +1,89 @@
+"""Steps that the tests of the Python package share."""
+import contextlib
+import shutil
+import threading
+from unittest import mock
+
+import varve
+from varve._connection import Connection
+from varve_harness import SOURCE
+
+
+def numbers(*bounds):
+    return [b"%d" % number for number in range(*bounds)]
+
+
+def fill(client, topic, values, **options):
+    with client.producer() as producer:
+        for value in values:
+            producer.send(topic, value, **options)
+
+
+def take(consumer, count):
+    records = []
+    while len(records) < count:
+        more = consumer.poll(60, max_records=count - len(records))
+        assert more, f"only {len(records)} of {count} records have come"
+        records += more
+    return records
+
+
+def values(records):
+    return [record.value for record in records]
+
+
+def stored(client, topic):
+    """The committed values of a topic with one partition."""
+    fill(client, topic, [None])
+    with client.consumer(topic, group=f"check-{topic}") as consumer:
+        return list(iter(lambda: take(consumer, 1)[0].value, None))
+
+
+def committed(client, group):
+    return [each.committed for each in client.lag(group) if each.committed is not None]
+
+
+@contextlib.contextmanager
+def intercepted(method, before=lambda: None, after=lambda: None):
+    """Runs functions around each attempt of a unary method."""
+    original = Connection.call_once
+
+    async def call_once(connection, broker, called, *arguments):
+        if called == method:
+            before()
+        reply = await original(connection, broker, called, *arguments)
+        if called == method:
+            after()
+        return reply
+
+    with mock.patch.object(Connection, "call_once", call_once):
+        yield
+
+
+def lost_replies(method, count=1, retryable=True):
+    """The broker handles the next calls, but the client does not learn of it."""
+    errors = [varve.UnavailableError("UNAVAILABLE", "lost", outcome="UNKNOWN", retryable=retryable)] * count
+
+    def lose():
+        if errors:
+            raise errors.pop()
+
+    return intercepted(method, after=lose)
+
+
+@contextlib.contextmanager
+def held_back(method):
+    released = threading.Event()
+    with intercepted(method, before=released.wait):
+        try:
+            yield
+        finally:
+            released.set()
+
+
+def copy_of_package(directory):
+    """A build leaves files in its source folder."""
+    shutil.copytree(SOURCE / "client/python", directory / "client/python", symlinks=True,
+                    ignore=shutil.ignore_patterns("build", "*.egg-info", "__pycache__"))
+    shutil.copy(SOURCE / "LICENSE", directory)
+    return directory / "client/python"

@@ -1,0 +1,132 @@
+"""The installed package copies exactly once over TLS, while brokers and workers are stopped, killed and frozen."""
+import collections
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import varve
+from client_steps import committed, copy_of_package, fill, take
+from varve_harness import SOURCE, run, wait_for
+
+KEYS = 20
+
+
+@pytest.fixture(scope="module")
+def installed(work):
+    """The interpreter of a new environment with the wheel, which pip has built from a git URL and with git alone."""
+    run([sys.executable, "-m", "venv", work / "venv"])
+    pip = [work / "venv/bin/pip", "--retries=1", "--disable-pip-version-check"]
+    if subprocess.run([*pip, "install", "-c", SOURCE / "tests/python_client/requirements.txt", "grpcio"]).returncode:
+        pytest.skip("needs a registry (PyPI)")
+    copy_of_package(work / "repository")
+    for command in ["init"], ["add", "."], ["-c", "user.name=test", "-c", "user.email=test@invalid", "commit", "-mall"]:
+        run(["git", "-C", work / "repository", *command])
+    (work / "venv/bin/git").symlink_to(shutil.which("git"))
+    run([*pip, "wheel", "--no-deps", "--wheel-dir", work, f"git+file://{work}/repository#subdirectory=client/python"],
+        environment=os.environ | {"PATH": str(work / "venv/bin")})
+    run([*pip, "install", *work.glob("varve-*.whl")])
+    return work / "venv/bin/python"
+
+
+class Copy:
+    """A steady stream into the topic "in", and two workers that copy it to "out". Each has one broker's address."""
+
+    def __init__(self, cluster, client, python):
+        self.cluster, self.client, self.python = cluster, client, python
+        self.program = shutil.copy(SOURCE / "client/python/examples/copy_topic.py", cluster.directory)
+        self.sent, self.enough = 0, threading.Event()
+        self.workers = [self.start_worker(number) for number in range(2)]
+
+    def start_worker(self, number):
+        return self.cluster.spawn([self.python, "-I", self.program, self.cluster[number + 1].grpc, "in", "out", "copy",
+                                   f"worker-{number}", self.cluster.authority.cert], cwd=self.cluster.directory)
+
+    def produce(self):
+        with self.client.producer(delivery_timeout=600) as producer:
+            while not self.enough.wait(0.1):
+                for key in range(KEYS):
+                    producer.send("in", b"%d" % self.sent, key=b"%d" % key)
+                    self.sent += 1
+
+    def await_copied(self, more=200):
+        """Waits for all records so far and some more. No partition can stand still meanwhile."""
+        before, goal = committed(self.client, "copy"), self.sent + more
+
+        def copied():
+            assert [worker.poll() for worker in self.workers] == [None, None]
+            now = committed(self.client, "copy")
+            return sum(now) >= goal and (not more or all(old < new for old, new in zip(before, now, strict=False)))
+
+        wait_for(copied, f"{goal} records to be copied", seconds=240, pause=0.5)
+
+    def await_both_workers(self):
+        wait_for(lambda: len({each.member for each in self.client.lag("copy")} - {None}) == 2, "two members", pause=0.5)
+        self.await_copied()
+
+    def disturb_worker(self, how, number):
+        worker = self.workers[number]
+        worker.send_signal(how)
+        if how == signal.SIGSTOP:
+            self.await_copied(1000)
+            worker.send_signal(signal.SIGCONT)
+        else:
+            worker.wait(60)
+            self.workers[number] = self.start_worker(number)
+
+    def disturb_broker(self, how, node):
+        broker = self.cluster[node]
+        getattr(broker, how)()
+        self.await_copied()
+        (broker.thaw if how == "freeze" else broker.start)()
+        self.cluster.await_healthy(180)
+
+    def check(self):
+        fill(self.client, "out", [None], partition=0)
+        fill(self.client, "out", [None], partition=1)
+        found = collections.defaultdict(list)
+        for record in take(self.client.consumer("out", group="check"), self.sent + 2):
+            found[record.key].append(record.value)
+        assert found.pop(None) == [None, None]
+        assert found == {b"%d" % key: [b"%d" % each for each in range(key, self.sent, KEYS)] for key in range(KEYS)}
+
+
+def test_the_copy_is_exact(make_cluster, installed, cleanup):
+    cleanup.callback(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+    cluster, seed = make_cluster(3, tls=True), int(os.environ.get("VARVE_SEED", "1"))
+    cluster.create_topic("in", partitions=4, replicas=3)
+    cluster.create_topic("out", partitions=2, replicas=3)
+    faults = [(Copy.disturb_broker, how, node) for how in ("stop", "kill", "freeze") for node in (1, 2, 3)]
+    faults += [(Copy.disturb_worker, how, number) for how in (signal.SIGINT, signal.SIGKILL, signal.SIGSTOP)
+               for number in (0, 1)]
+    random.Random(seed).shuffle(faults)
+    with varve.Client(cluster[3].grpc, tls=varve.Tls(cluster.authority.cert)) as client, ThreadPoolExecutor() as pool:
+        copy = Copy(cluster, client, installed)
+        cluster.cli.await_success("group", "describe", "copy")
+        producing = pool.submit(copy.produce)
+        try:
+            for disturb, how, target in faults:
+                copy.await_both_workers()
+                print(f"seed {seed}: {disturb.__name__} {target}, {how!r}, after {copy.sent} records", flush=True)
+                disturb(copy, how, target)
+            copy.await_both_workers()
+        finally:
+            copy.enough.set()
+        producing.result()
+        copy.await_copied(0)
+        copy.check()
+        print(copy.sent, "records were copied once through", len(faults), "faults")
+
+
+def test_heartbeats_keep_the_partitions_during_slow_work(client, topic):
+    """A broker ends a call after 35 s without a heartbeat."""
+    fill(client, topic, [b"slow"])
+    slow = client.consumer(topic, group=topic)
+    take(slow, 1)
+    assert client.consumer(topic, group=topic).poll(40) == []
+    assert slow.commit()

@@ -1,0 +1,60 @@
+"""TLS, passwords, client certificates and tokens."""
+import pytest
+import varve
+from client_steps import fill, take, values
+from varve._security import Security
+from varve_harness import ADMIN_PASSWORD
+from varve_harness.identity_provider import IdentityProvider
+
+
+@pytest.fixture(scope="module")
+def provider():
+    with IdentityProvider() as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def secure(make_shared_cluster, provider):
+    cluster = make_shared_cluster(1, provider.settings, tls=True, login=True)
+    cluster.create_topic("orders")
+    return cluster
+
+
+def connect(cluster, **login):
+    return varve.Client(cluster.servers, tls=varve.Tls(cluster.authority.cert), **login)
+
+
+def test_a_password_logs_in(secure):
+    with connect(secure, user="admin", password=ADMIN_PASSWORD) as client:
+        assert [each.name for each in client.list_topics()] == ["orders"]
+    for login in {}, {"user": "admin", "password": "wrong"}, {"token": "wrong"}:
+        with pytest.raises(varve.AccessError):
+            connect(secure, **login)
+
+
+def test_a_certificate_logs_in(secure):
+    pair = secure.authority.client("admin")
+    with varve.Client(secure.servers, tls=varve.Tls(secure.authority.cert, pair.cert, pair.key)) as client:
+        assert [each.name for each in client.list_topics()] == ["orders"]
+
+
+def test_a_token_needs_only_the_rights_to_its_topic_and_group(secure, provider):
+    secure.varve("acl", "allow", "oidc:ann", "--topic", "orders", "--group", "kitchen", "--read", "--write")
+    with connect(secure, token=provider.token) as client:
+        fill(client, "orders", [b"tea"])
+        consumer = client.consumer("orders", group="kitchen")
+        assert values(take(consumer, 1)) == [b"tea"] and consumer.commit()
+        with pytest.raises(varve.AccessError, match="PERMISSION_DENIED"):
+            client.consumer("orders", group="office").poll(60)
+
+
+@pytest.mark.parametrize("tls", [None, varve.Tls()])
+def test_wrong_tls_settings_fail_without_retries(secure, tls):
+    with pytest.raises(varve.VarveError, match="TLS"):
+        varve.Client(secure.servers, tls=tls, timeout=3600)
+
+
+def test_a_secret_goes_in_plaintext_only_to_loopback():
+    security = Security(None, "ann", "secret", None)
+    assert all(map(security.allows, ["localhost:1", "127.0.0.2:1", "[::1]:1"]))
+    assert not any(map(security.allows, ["localhost.example:1", "192.0.2.1:1"]))

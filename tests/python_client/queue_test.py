@@ -1,0 +1,73 @@
+"""A message leaves its queue only when a worker has acknowledged or rejected it."""
+import asyncio
+from datetime import UTC, datetime
+
+import pytest
+import varve
+
+
+def test_a_message_comes_back_as_it_was_sent(client, name):
+    headers = {"a": [1, 2.5, True, None, b"\xff", []], "b": {"c": "ä", "d": {}}, "e": datetime(2020, 1, 1, tzinfo=UTC)}
+    client.create_queue(name, dedup_window=600)
+    for _ in range(2):
+        client.enqueue(name, {"size": 17}, value_format="json", headers=headers, message_id="m", reply_to="r")
+    with client.worker(name, value_format="json").receive(60) as message:
+        assert (message.value, message.headers, message.reply_to, message.attempt) == ({"size": 17}, headers, "r", 1)
+    assert [(each.ready, each.unacknowledged) for each in client.list_queues() if each.name == name] == [(0, 0)]
+    with pytest.raises(RuntimeError, match="already settled"):
+        message.ack()
+
+
+def test_a_failing_job_is_retried_and_then_a_dead_letter(client, name, caplog):
+    def handle(message):
+        attempts.append(message.attempt)
+        if message.attempt == 3:
+            worker.stop()
+        return message.value
+
+    client.create_queue(name, delivery_limit=2, backoff=0.01, dead_letter_queue=f"{name}.dead")
+    client.enqueue(name, b"{")
+    worker, attempts = client.worker(name, value_format="json"), []
+    worker.run(handle)
+    assert attempts == [1, 2, 3] and "does not decode" in caplog.text
+    client.enqueue(name, b"rejected")
+    worker.close()
+    assert client.worker(name).receive(60).reject()
+    dead = client.worker(f"{name}.dead", prefetch=2)
+    assert {dead.receive(60).body for _ in range(2)} == {b"{", b"rejected"}
+
+
+def test_a_lease_is_renewed_while_the_event_loop_is_blocked(shared_cluster, client, name):
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as other:
+            message = await other.worker(name, lease=4).receive(60)
+            assert client.worker(name).receive(5) is None
+            assert await message.ack()
+
+    client.create_queue(name)
+    client.enqueue(name, b"")
+    asyncio.run(main())
+
+
+def test_an_unsettled_message_returns_when_its_worker_closes(client, name):
+    client.create_queue(name)
+    client.enqueue(name, b"")
+    with client.worker(name) as worker:
+        message = worker.receive(60)
+    assert not message.ack()
+    assert client.worker(name).receive(60).attempt == 2
+
+
+def test_a_blocking_worker_refuses_a_handler_that_it_would_not_await(client, name):
+    with pytest.raises(TypeError, match="plain function"):
+        client.worker(name).run(asyncio.wait)
+
+
+def test_a_deleted_queue_is_an_error(client, name):
+    client.create_queue(name)
+    with pytest.raises(varve.AlreadyExistsError, match="QUEUE_MISMATCH"):
+        client.create_queue(name, delivery_limit=1)
+    client.delete_queue(name)
+    for call in lambda: client.enqueue(name, b""), client.worker(name).receive, lambda: client.delete_queue(name):
+        with pytest.raises(varve.NotFoundError, match="UNKNOWN_QUEUE"):
+            call()
