@@ -120,9 +120,9 @@ def test_a_malformed_value_stops_the_consumer_until_it_is_skipped(client, topic)
     fill(client, topic, [b"0", b"{", b"2"])
     consumer = client.consumer(topic, group=topic, value_format="json")
     assert values(consumer.poll()) == [0]
-    for _ in range(2):
+    for read in next, varve.Consumer.poll:
         with pytest.raises(varve.DecodeError, match="offset 1 in partition 0") as raised:
-            consumer.poll()
+            read(consumer)
     assert (raised.value.offset, raised.value.value) == (1, b"{")
     assert consumer.commit() and committed(client, topic) == [1]
     consumer.skip()
@@ -137,8 +137,8 @@ def test_deleted_and_malformed_records_go_to_on_unreadable(shared_cluster, clien
     with pytest.raises(varve.GapError, match="OFFSET_OUT_OF_RANGE"), client.consumer(topic, group=topic) as consumer:
         consumer.poll()
     errors = []
-    assert values(take(client.consumer(topic, group=topic, value_format="json", on_unreadable=errors.append), 2)) == [
-        4, 6]
+    consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=errors.append)
+    assert values(take(consumer, 2)) == [4, 6]
     assert [(type(error), error.offset) for error in errors] == [(varve.GapError, 4), (varve.DecodeError, 5)]
 
 

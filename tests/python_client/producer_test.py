@@ -28,6 +28,31 @@ def test_futures_name_the_places_of_keyed_and_placed_records_although_replies_ar
     assert [future.result().partition for future in futures[51:54]] == [0, 1, 2]
 
 
+def test_a_key_goes_where_the_broker_would_put_it(shared_cluster, client, name):
+    client.create_topic(name, 7)
+    keys = [random.Random(length).randbytes(length) for length in range(70)]
+    reply = shared_cluster.api.call("Produce", topic=name, partition_by_key=True,
+                                    items=[{"records": {"records": [{"key": key} for key in keys]}}])
+    with client.producer() as producer:
+        futures = [producer.send(name, b"", key=key) for key in keys]
+        assert {producer.send(name, b"").result().partition for _ in range(7)} == set(range(7))
+    assert [future.result().partition for future in futures] == [result.partition for result in reply.results]
+
+
+def test_records_fail_after_the_delivery_timeout_or_outlast_the_outage(cluster):
+    cluster.create_topic("orders")
+    with varve.Client(cluster.servers) as client:
+        patient = client.producer()
+        patient.send("orders", b"0").result()
+        cluster.kill()
+        patient.send("orders", b"1")
+        error = client.producer(delivery_timeout=0.5).send("orders", b"late").exception()
+        assert (type(error), error.outcome) == (varve.UnavailableError, "NOT_APPLIED")
+        cluster.start()
+        patient.flush()
+        assert stored(client, "orders") == numbers(2)
+
+
 def test_threads_share_a_producer_with_a_small_buffer(client, topic):
     def send(first):
         for value in numbers(first, 24_000, 2):
@@ -112,8 +137,10 @@ def test_wrong_arguments_raise_at_once_and_send_nothing(client, topic):
                       {"partition": -1}, {"timestamp_ms": 1.5}, {"value": bytes(33 << 20)}):
             with pytest.raises((TypeError, ValueError)):
                 producer.send(**{"topic": topic, "value": b"", **wrong})
-        assert producer.send(topic, b"", partition=9).exception().reason == "UNKNOWN_PARTITION"
-    assert stored(client, topic) == []
+        with held_back("Produce"):
+            futures = [producer.send(topic, b"valid", partition=partition) for partition in (9, 8, 7, 0)]
+        assert {future.exception().reason for future in futures[:3]} == {"UNKNOWN_PARTITION"}
+    assert stored(client, topic) == [b"valid"]
 
 
 def test_a_record_may_exceed_the_buffers(client, name):

@@ -2,6 +2,7 @@
 
 import collections
 import copy
+import functools
 import threading
 from collections.abc import Callable, Generator
 from typing import Any, NamedTuple
@@ -68,11 +69,16 @@ class Outcome:
         self.lock = lock
         self.finished = Signal()
         self.done = False
-        self.results: Any = {}  # a sequence or a dict of ProduceResult
+        self.stored: list[tuple[list[int], int, int]] = []  # indexes, their partition, and the offset of the first
         self.errors: dict[int, VarveError] = {}
         self.seen: set[int] = set()
         self.counted_in = Failures()
         self.callbacks: list[tuple[Callable[[SendFuture], object], SendFuture]] = []
+
+    @functools.cached_property
+    def results(self) -> dict[int, Stored]:
+        return {index: Stored(self.topic, partition, offset) for indexes, partition, first in self.stored
+                for offset, index in enumerate(indexes, first)}
 
     def announce(self) -> None:
         """Wakes the waiters and runs the callbacks. The caller has set `done`, and does not hold the lock."""
@@ -150,5 +156,4 @@ class SendFuture:
     async def _result(self, timeout: float | None) -> Stored:
         if error := await self._exception(timeout):
             raise error
-        result = self._outcome.results[self._index]
-        return Stored(self._outcome.topic, result.partition, result.base_offset)
+        return self._outcome.results[self._index]

@@ -9,15 +9,19 @@ from . import _arguments
 from ._connection import Connection, log
 from ._formats import Format
 from ._futures import Failures, Outcome, SendFuture, callbacks
+from ._murmur2 import key_hash
 from ._records import Headers, encode_headers
-from ._topic_writer import RECORD_OVERHEAD, Batch, Identity, TopicWriter
+from ._topic_writer import Batch, Identity, TopicWriter
 from ._waiting import Deadline, Signal, block
+from ._wire import pb
 from .errors import VarveError
 
-_BATCH_BYTES = 1_000_000
+_BATCH_BYTES = 4 << 20
 _BATCH_RECORDS = 10_000
 _MAX_RECORD_BYTES = 32 << 20
-_BATCH_MEMORY = 2048  # What an empty batch counts against the buffer.
+# The memory of Python's objects, which counts against the buffer besides the encoded records.
+_BATCH_MEMORY = 2048
+_RECORD_MEMORY = 140
 _IDLE_SECONDS = 0.2
 
 
@@ -66,41 +70,35 @@ class SendBuffer:
 
     def append(self, topic: str, value: Any, key: Any, headers: Headers | None, partition: int | None,
                timestamp_ms: int | None) -> SendFuture:
-        """Checks everything first, because protobuf leaves half a record behind when it refuses a field."""
         if self._connection.forked:
             self._connection.check_process()
-        size, wire_headers = RECORD_OVERHEAD, None
         if key is not None:
             key = self._encode_key(key)
-            size += len(key)
         if value is not None:
             value = self._encode_value(value)
-            size += len(value)
-        if headers:
-            wire_headers = encode_headers(headers)
-            size += sum(header.ByteSize() + 8 for header in wire_headers)
-        if size > _MAX_RECORD_BYTES:
-            raise ValueError(f"a record can have at most 32 MiB, but this one has {size} bytes")
         if partition is not None:
             _arguments.integer("partition", partition)
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
             _arguments.integer("timestamp_ms", timestamp_ms, -1, _arguments.INT64_MAX)
+        message = pb.PlainRecords()
+        record = message.records.add(key=key, value=value, timestamp_ms=timestamp_ms)
+        if headers:
+            record.headers.extend(encode_headers(headers))
+        encoded = message.SerializeToString()
+        if len(encoded) > _MAX_RECORD_BYTES:
+            raise ValueError(f"a record can have at most 32 MiB, but this one has {len(encoded)} bytes")
+        entry = (encoded, partition, key_hash(key) if partition is None and key is not None else None)
+        size = len(encoded) + _RECORD_MEMORY
         with self._lock:
-            batch = self._batch_for(topic, partition is None, size)
-            index = len(batch.records)
-            if partition is not None:
-                batch.partitions[index] = partition
+            batch = self._batch_for(topic, size)
             batch.size += size
             self.free -= size
-            if wire_headers:
-                batch.records.add(key=key, value=value, timestamp_ms=timestamp_ms, headers=wire_headers)
-            else:
-                batch.records.add(key=key, value=value, timestamp_ms=timestamp_ms)
-        return SendFuture(batch.outcome, index)
+            batch.entries.append(entry)
+            return SendFuture(batch.outcome, len(batch.entries) - 1)
 
-    def _batch_for(self, topic: str, by_key: bool, size: int) -> Batch:
+    def _batch_for(self, topic: str, size: int) -> Batch:
         if self._refusal:
             raise RuntimeError(self._refusal)
         queue = self._queues.get(topic)
@@ -108,13 +106,13 @@ class SendBuffer:
             queue = self._queues[topic] = _TopicQueue(TopicWriter(self._connection, _arguments.name("topic", topic)))
         if queue.batches:
             last = queue.batches[-1]
-            if last.by_key is by_key and last.size + size <= _BATCH_BYTES and len(last.records) < _BATCH_RECORDS:
+            if last.size + size <= _BATCH_BYTES and len(last.entries) < _BATCH_RECORDS:
                 return last
         if not queue.thread or not queue.thread.is_alive():
             queue.thread = threading.Thread(target=self._run, args=[queue], name=f"varve-send-{topic}", daemon=False)
             queue.thread.start()
         outcome = Outcome(topic, self._connection, self._lock)
-        batch = Batch(outcome, by_key, self._transaction, Deadline(self._delivery_timeout))
+        batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
         self.free -= _BATCH_MEMORY
         self._pending.add(batch)
         queue.batches.append(batch)
@@ -140,7 +138,7 @@ class SendBuffer:
                 self._finish(batch, batch.errors)
 
     def _fail(self, batch: Batch, error: VarveError) -> None:
-        self._finish(batch, dict.fromkeys(range(len(batch.records)), error))
+        self._finish(batch, dict.fromkeys(range(len(batch.entries)), error))
 
     def _finish(self, batch: Batch, errors: dict[int, VarveError]) -> None:
         outcome = batch.outcome
@@ -151,7 +149,7 @@ class SendBuffer:
                 self._failures.add(outcome.topic, error)
                 if batch.transaction:
                     batch.transaction.failures.add(outcome.topic, error)
-            outcome.results, outcome.errors, outcome.counted_in = batch.results, errors, self._failures
+            outcome.errors, outcome.counted_in = errors, self._failures
             outcome.done = True
         try:
             if errors and not batch.transaction:
