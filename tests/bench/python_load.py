@@ -37,18 +37,21 @@ def open_writer(client: str, address: str) -> Writer:
 def values(client: str, address: str, topic: str) -> Iterator[bytes]:
     if client == "varve":
         import varve
-        yield from (record.value for record in varve.Client(address).consumer(topic, group=topic))
+        for record in varve.Client(address).consumer(topic, group=topic):
+            yield record.value
     elif client == "kafka-python":
         import kafka
         pure = kafka.KafkaConsumer(topic, bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest")
-        yield from (record.value for record in pure)
+        for message in pure:
+            yield message.value
     else:
         import confluent_kafka
         # By default, librdkafka stops fetching for a whole second when its queue is full.
         native = confluent_kafka.Consumer({"bootstrap.servers": address, "group.id": topic,
                                            "auto.offset.reset": "earliest", "fetch.queue.backoff.ms": 10})
         native.subscribe([topic])
-        yield from (message.value() for message in iter(native.poll, None))
+        while True:
+            yield native.poll().value()
 
 
 def write(client: str, address: str, topic: str, count: int) -> tuple[float, float]:

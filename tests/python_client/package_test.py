@@ -38,7 +38,7 @@ def test_both_interfaces_have_the_same_methods_and_the_reference_names_them():
         for method, parameters in methods(getattr(varve, kind)).items():
             names |= {method, *(each[0] for each in parameters)}
     page = (SOURCE / "docs/reference/python.md").read_text()
-    assert names - set(re.findall(r"\w+", page)) == {"self", "__init__"}
+    assert not names - {"self", "__init__", *re.findall(r"\w+", page)}
 
 
 def test_the_wheel_works_outside_the_checkout(shared_cluster, client, topic, tmp_path):

@@ -7,15 +7,17 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from . import _arguments, aio
+from ._closing import Closable
 from ._futures import SendFuture
 from ._records import Headers, Record
 from ._security import Tls
+from ._transactions import Transaction
 from ._waiting import block, mode
 from ._worker import MessageContent
 
 P = ParamSpec("P")
 T = TypeVar("T")
-Inner = TypeVar("Inner", bound=contextlib.AbstractAsyncContextManager[Any])
+Inner = TypeVar("Inner", bound=Closable | Transaction | aio.Message)
 
 
 def _delegate(method: Callable[Concatenate[Any, P], Any], convert: Callable[[Any], T]) -> Any:
@@ -41,7 +43,8 @@ def _factory(method: Callable[Concatenate[Any, P], Any], wrapper: type[T]) -> Ca
 class _Wrapper(Generic[Inner]):
     def __init__(self, inner: Inner) -> None:
         self._inner = inner
-        block(inner.__aenter__())
+        entering: Coroutine[Any, Any, object] = inner.__aenter__()
+        block(entering)
 
     def __enter__(self) -> Self:
         return self

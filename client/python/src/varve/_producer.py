@@ -1,6 +1,5 @@
 """The producer."""
 
-import contextlib
 from collections.abc import Callable
 from typing import Any, Self
 
@@ -45,7 +44,7 @@ class Producer(Closable):
             raise TimeoutError(f"records are still pending after {timeout} s")
         self._buffer.raise_unseen_failures()
 
-    def transaction(self, consumer: Consumer | None = None) -> contextlib.AbstractAsyncContextManager[None]:
+    def transaction(self, consumer: Consumer | None = None) -> Transaction:
         """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
 
         The commit includes the offsets of all records that `consumer` has returned. An abort rewinds the consumer.

@@ -65,8 +65,9 @@ def status_error(status: Any) -> VarveError:
     """Returns the exception for a Status message."""
     info = pb.ErrorInfo.FromString(status.details[0].value if status.details else b"")
     code, details = _CODE_NAMES.get(status.code, "UNKNOWN"), dict(info.metadata)
-    fenced = info.reason in ("PRODUCER_FENCED", "MEMBER_FENCED")
-    kind: type[VarveError] = FencedError if fenced else _CLASS_OF_CODE.get(code, VarveError)
+    kind = _CLASS_OF_CODE.get(code, VarveError)
+    if info.reason in ("PRODUCER_FENCED", "MEMBER_FENCED"):
+        kind = FencedError
     outcome, retryable = details.pop("outcome", "UNKNOWN"), details.pop("retryable", "") == "true"
     return kind(info.reason or code, status.message, outcome=outcome, retryable=retryable, details=details)
 
