@@ -15,8 +15,9 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from check_base import Problem, Unavailable
+from check_base import Problem
 from check_layers import INCLUDE, resolve
+from check_versions import versioned_tool
 
 PLACE = re.compile(r"^(?P<path>[^:\n]+):(?P<line>\d+):\d+: (?:fatal )?(?:error|warning): (?P<text>.*)$",
                    re.MULTILINE)
@@ -31,14 +32,6 @@ def tool(name):
     found = shutil.which(name)
     if not found:
         raise MissingTool(f"{name} is not installed; run scripts/install-packages check")
-    return found
-
-
-def versioned_tool(name: str) -> str:
-    """Finds a tool of which only some distributions have the right version."""
-    found = shutil.which(name)
-    if not found:
-        raise Unavailable(f"needs {name}, which Debian 12 and conda-forge have; other versions give other results")
     return found
 
 

@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from check_base import Problem, Tree, Unavailable
-from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, tool, versioned_tool
+from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, tool
 from check_sizes import language
+from check_versions import versioned_tool
 
 # Older versions also search the system's headers, which takes four times as long.
 CLANG_TIDY = "clang-tidy-22"

@@ -1,13 +1,14 @@
 """The versions of the formatters and linters whose findings fail a check.
 
 Each version of such a tool has findings of its own. The code is kept clean for one, so the findings of any other are
-only advice. clang-format, clang-tidy and ruff are absent here, because the checks call them by their version.
+only advice. clang-format, clang-tidy and ruff are not in the table, because the checks call them by version.
 """
 
 import re
+import shutil
 import subprocess
 
-from check_console import MODULES
+from check_base import Unavailable
 
 # For each check: the command that prints its tool's version, and the major and minor version that counts.
 REFERENCE = {
@@ -16,9 +17,17 @@ REFERENCE = {
     "checkstyle": (["checkstyle", "--version"], "8.36"),
     "gofmt": (["go", "version"], "1.26"),
     "go-vet": (["go", "version"], "1.26"),
-    "tsc": (["node", "--print", f"require('{MODULES}/typescript/package.json').version"], "4.8"),
-    "eslint": (["node", "--print", f"require('{MODULES}/eslint/package.json').version"], "6.4"),
+    "tsc": (["node", "--print", "require('/usr/share/nodejs/typescript/package.json').version"], "4.8"),
+    "eslint": (["node", "--print", "require('/usr/share/nodejs/eslint/package.json').version"], "6.4"),
 }
+
+
+def versioned_tool(name: str) -> str:
+    """Finds a tool of which only some distributions have the right version."""
+    found = shutil.which(name)
+    if not found:
+        raise Unavailable(f"needs {name}, which Debian 12 and conda-forge have; other versions give other results")
+    return found
 
 
 def other_version(check: str) -> str | None:
