@@ -23,7 +23,7 @@ def replies(method: Any, first: Any, heartbeat: Any = None) -> Iterator[tuple[An
                 unanswered.cancel()
                 yield reply, requests.put
         except grpc.RpcError as error:
-            if not call.cancelled() and error.code().name not in ("UNAVAILABLE", "INTERNAL", "ABORTED"):
+            if error.code().name not in ("UNAVAILABLE", "INTERNAL", "ABORTED", "CANCELLED"):
                 raise
             print("calling again:", "no reply in 25 s" if call.cancelled() else error.details(), file=sys.stderr)
         finally:

@@ -10,6 +10,11 @@ import (
 	"time"
 )
 
+// Brokers up to 0.4.0 may answer Canceled while they stop.
+func transient(c codes.Code) bool {
+	return c == codes.Unavailable || c == codes.DeadlineExceeded || c == codes.Internal || c == codes.Canceled
+}
+
 // Call has any broker take a request, and repeats it while the broker behind the address fails.
 func Call[Q, R any](method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) R {
 	for attempt := 0; ; attempt++ {
@@ -17,7 +22,7 @@ func Call[Q, R any](method func(context.Context, Q, ...grpc.CallOption) (R, erro
 		reply, err := method(metadata.AppendToOutgoingContext(ctx, "varve-forward", "true"), request)
 		if cancel(); err == nil {
 			return reply
-		} else if c := status.Code(err); attempt == 60 || c != codes.Unavailable && c != codes.DeadlineExceeded && c != codes.Internal {
+		} else if attempt == 60 || !transient(status.Code(err)) {
 			log.Fatal(err)
 		}
 		time.Sleep(time.Second / 2)

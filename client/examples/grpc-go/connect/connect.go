@@ -1,4 +1,4 @@
-// Package connect holds what the examples share: a connection, and a stream that survives failures.
+// Package connect holds what the examples share: a connection, and a producer and a stream that survive failures.
 package connect
 
 import (

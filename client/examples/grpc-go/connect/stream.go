@@ -18,7 +18,7 @@ type method[Q, R any] = func(context.Context, ...grpc.CallOption) (grpc.BidiStre
 func Stream[Q, R any](call method[Q, R], first, heartbeat *Q, handle func(reply *R, send func(*Q))) error {
 	for ; ; time.Sleep(time.Second / 2) {
 		err := streamOnce(call, first, heartbeat, handle)
-		if c := status.Code(err); c != codes.Unavailable && c != codes.Internal && c != codes.Aborted {
+		if c := status.Code(err); !transient(c) && c != codes.Aborted {
 			return err
 		}
 		log.Println("calling again:", err)
