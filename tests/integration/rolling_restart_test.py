@@ -20,15 +20,18 @@ MOST_HAND_OVER = 15      # seconds until a broker that drains leads nothing
 MOST_RETURN = 80         # seconds until its leaders are back; each election postpones that
 
 
-class IdleClient:
-    """An HTTP/2 connection whose owner does nothing, as a blocking client between two calls. It does
-    not hear a broker's farewell, and keeps its door open for many seconds."""
+class StalledClient:
+    """An HTTP/2 connection with a stream that takes no replies. A stopping broker waits 10 s for it."""
 
     def __init__(self, address):
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)))
-        settings = bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
-        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + settings)
+        no_window = bytes([0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0])  # SETTINGS_INITIAL_WINDOW_SIZE is 0.
+        fields = {b":method": b"POST", b":scheme": b"http", b":path": b"/varve.v1.LogService/ProduceStream",
+                  b":authority": b"broker", b"content-type": b"application/grpc", b"te": b"trailers"}
+        block = b"".join(bytes([0, len(name), *name, len(value), *value]) for name, value in fields.items())
+        headers = bytes([0, 0, len(block), 1, 4, 0, 0, 0, 1]) + block
+        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + no_window + headers)
         assert self.socket.recv(1), "refused"
 
 
@@ -52,13 +55,13 @@ def await_balance(cluster):
 
 def restart(cluster, node):
     broker = cluster[node]
-    idle = IdleClient(cluster[node].grpc)
+    stalled = StalledClient(cluster[node].grpc)
     broker.send_signal(signal.SIGTERM)
     await_led(cluster, node, "its leaders move away", lambda led: led == 0, MOST_HAND_OVER)
     await_leaders(cluster, "leaders move before the door is closed",
                   lambda led: led[node - 1] == 0 and sum(led) == PARTITIONS, MOST_HAND_OVER)
-    assert broker.alive(), "the idle client did not keep it"
-    idle.socket.close()
+    assert broker.alive(), "the stalled client did not keep it"
+    stalled.socket.close()
     assert broker.await_exit() == 0
     broker.start()
     await_led(cluster, node, "its leaders return", lambda led: led >= PARTITIONS / len(NODES), MOST_RETURN)

@@ -105,6 +105,14 @@ def test_consumers_and_workers_may_finish_their_work(one):
     assert one.api.call("Receive", queue="q", wait_ms=20_000).deliveries[0].message.body == b"second"
 
 
+def test_an_idle_client_does_not_notice_a_restart(cluster):
+    with rpc.open_channel(cluster[1].grpc, None) as channel:
+        before = rpc.call(channel, "GetFeatures", {}, {}, 60)
+        cluster[1].stop()
+        cluster[1].start()
+        assert rpc.call(channel, "GetFeatures", {}, {}, 60) == before
+
+
 @pytest.mark.parametrize("one", ["direct"], indirect=True)
 def test_streams_whose_clients_do_nothing_end_too(one):
     one.api.call("Send", queue="q", messages=[{"body": b"never settled"}])

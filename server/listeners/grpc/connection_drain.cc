@@ -3,15 +3,17 @@
 #include <chrono>
 #include <thread>
 
-#include "server/net/end_input.h"
+#include "server/net/end_output.h"
 
 namespace varve::server {
 namespace {
 
 constexpr std::chrono::milliseconds kDrainPollInterval{10};
-// The last reply must reach the client first, because a later request would reset the connection.
-constexpr Nanos kIdleBeforeClose = 50 * kMillisecond;
-constexpr Nanos kIdleBeforeReset = kSecond;
+// The last reply must have passed the relay first.
+constexpr Nanos kIdleBeforeClose = 200 * kMillisecond;
+// Between calls, a blocking client reads its socket only every 5 s. If the broker were back before
+// that, the client's next call would fail on the old connection.
+constexpr Nanos kIdleBeforeReset = 6 * kSecond;
 // A stream that is still open after this time waits for a client that does not read.
 constexpr Nanos kLongestWaitForReaders = 2 * kStreamDrainTime;
 
@@ -43,7 +45,7 @@ bool ConnectionDrain::CloseIdle(MonoTime now, bool waits_for_readers) {
     if (busy.contains(ClientPortIn(traffic->address)) ||
         (waits_for_readers && traffic->unsent_bytes > 0))
       idle_since = now;
-    if (now - idle_since >= kIdleBeforeClose) EndInputOf(socket);
+    if (now - idle_since >= kIdleBeforeClose) EndOutputOf(socket);
     waits = waits || now - idle_since < kIdleBeforeReset;
   }
   return waits;

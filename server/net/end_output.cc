@@ -1,4 +1,4 @@
-#include "server/net/end_input.h"
+#include "server/net/end_output.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -7,11 +7,11 @@
 
 namespace varve::server {
 
-void EndInputOf(const AcceptedSocket& socket) {
+void EndOutputOf(const AcceptedSocket& socket) {
   if (SocketInode(socket.descriptor) != socket.inode) return;
   // The copy cannot turn into another connection between the check and the shutdown.
   const UniqueFd copy(::fcntl(socket.descriptor, F_DUPFD_CLOEXEC, 0));
-  if (copy.valid() && SocketInode(copy.get()) == socket.inode) ::shutdown(copy.get(), SHUT_RD);
+  if (copy.valid() && SocketInode(copy.get()) == socket.inode) ::shutdown(copy.get(), SHUT_WR);
 }
 
 }  // namespace varve::server
