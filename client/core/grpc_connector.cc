@@ -299,8 +299,9 @@ class Connector : public RpcConnector {
     const BlockedSignals blocked;
     auto call = std::make_shared<UnaryCall>(calls_);
     Identify(*call->context);
-    call->context->set_deadline(std::chrono::system_clock::now() +
-                                std::chrono::nanoseconds(timeout));
+    call->context->set_deadline(
+        std::chrono::system_clock::now() +
+        std::chrono::ceil<std::chrono::microseconds>(std::chrono::nanoseconds(timeout)));
     call->request = ToBuffer({request.SerializeAsString(), nullptr});
     call->reply = std::move(reply);
     call->done = std::move(done);
