@@ -1,0 +1,40 @@
+"""Makes the Debian packages."""
+
+import email.utils  # check-allow(vocabulary): a module of Python
+import getpass
+import os
+import platform
+import shutil
+import socket
+from pathlib import Path
+
+from .builds import Build, release_time
+from .commands import SOURCE, run
+from .licences import describe_libraries
+
+
+def distribution() -> str:
+    """Returns a name such as "debian12" or "ubuntu24.04"."""
+    system = platform.freedesktop_os_release()
+    return system["ID"] + system.get("VERSION_ID", "")
+
+
+def default_maintainer() -> str:
+    user = getpass.getuser()
+    return f"{os.environ.get('DEBFULLNAME', user)} <{os.environ.get('DEBEMAIL', f'{user}@{socket.gethostname()}')}>"
+
+
+def make_debs(build: Build, work: Path, maintainer: str, revision: str) -> list[Path]:
+    """Lets debhelper divide an installation into packages, as deploy/debian says."""
+    debian = work / "varve/debian"
+    shutil.copytree(SOURCE / "deploy/debian", debian)
+    control = debian / "control"
+    control.write_text(control.read_text().replace("@maintainer@", maintainer))
+    (debian / "changelog").write_text(
+        f"varve ({build.version}-{revision}) unstable; urgency=medium\n\n"
+        "  * CHANGELOG.md in varve-server lists the changes.\n\n"
+        f" -- {maintainer}  {email.utils.formatdate(release_time())}\n")
+    describe_libraries(build, build.install(work / "varve/installed", "/usr"), bundled=[])
+    run("make", "-f", "debian/rules", "binary", directory=debian.parent,
+        variables={"VARVE_LIBDIR": build.libdir, "DEB_RULES_REQUIRES_ROOT": "no"})
+    return sorted(work.glob("*.deb"))
