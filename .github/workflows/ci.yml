@@ -1,4 +1,4 @@
-# Tests every change, and builds the packages and the image for a tag such as v0.3.0. It publishes nothing.
+# Tests every change, and publishes a release for a tag such as v0.5.0; see docs/development/releasing.md.
 name: CI
 
 on:
@@ -6,6 +6,7 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  workflow_dispatch: # Makes and tests the files of a release, and publishes nothing.
 
 permissions:
   contents: read
@@ -14,12 +15,24 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  DEBIAN_FRONTEND: noninteractive
+
 jobs:
   test:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: debian12, image: "debian:12", runner: ubuntu-24.04}
+          - {name: debian13, image: "debian:13", runner: ubuntu-24.04}
+          - {name: debian13-arm64, image: "debian:13", runner: ubuntu-24.04-arm}
+          - {name: ubuntu24.04, image: "ubuntu:24.04", runner: ubuntu-24.04}
+    name: test (${{ matrix.name }})
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     container:
-      image: debian:12
+      image: ${{ matrix.image }}
       options: --init # Tests kill brokers, and process 1 must reap their orphans.
     env:
       CCACHE_DIR: /var/cache/varve-ccache
@@ -37,10 +50,12 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: ${{ env.CCACHE_DIR }}
-          key: ccache-${{ github.sha }}
-          restore-keys: ccache-
+          key: ccache/${{ matrix.name }}/${{ github.sha }}
+          restore-keys: ccache/${{ matrix.name }}/
       - run: scripts/docs
+        if: matrix.name == 'debian12'
       - uses: actions/upload-artifact@v7
+        if: matrix.name == 'debian12'
         with:
           name: manual
           path: build/docs
@@ -49,15 +64,34 @@ jobs:
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
-          name: test-reports
+          name: test-reports-${{ matrix.name }}
           path: build/ci/reports
 
-  packages:
-    if: github.ref_type == 'tag'
-    needs: test
+  version:
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: scripts/release check "$GITHUB_REF_NAME"
+        if: github.ref_type == 'tag'
+
+  packages:
+    needs: version
+    strategy:
+      matrix:
+        image: ["debian:12", "debian:13", "ubuntu:24.04"]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    container: debian:12
+    container:
+      image: ${{ matrix.image }}
+      options: --init
+    env:
+      DEBFULLNAME: ${{ github.repository_owner }}
+      DEBEMAIL: ${{ github.repository_owner }}@users.noreply.github.com
     steps:
       - name: Install git, so that the programs know their commit
         run: |
@@ -68,34 +102,62 @@ jobs:
         with:
           persist-credentials: false
       - run: scripts/install-packages build package
-      - run: scripts/package
-      - name: Check that the tag names this version
-        run: test -e "build/packages/varve-${GITHUB_REF_NAME#v}-linux-x86_64.tar.gz"
+      - run: scripts/package --only deb --name-distribution
+      - run: apt-get install --yes --no-install-recommends ./build/packages/*.deb
+      - run: scripts/test --smoke --programs /usr
       - uses: actions/upload-artifact@v7
         with:
-          name: packages
+          name: release-packages-${{ strategy.job-index }}
           path: build/packages
           if-no-files-found: error
 
-  image:
-    needs: packages
+  tarball:
+    needs: version
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - name: Run scripts/package in the Dockerfile's first stage
+        run: |
+          docker build --file deploy/docker/Dockerfile --target packages --output build/packages \
+            --build-arg VARVE_COMMIT="${GITHUB_SHA::10}" --build-arg SOURCE_DATE_EPOCH="$(git log -1 --format=%ct)" .
+      - run: tar -xf build/packages/varve-*.tar.gz -C build
+      - run: scripts/test --smoke --programs build/varve-*
+      - run: sudo apt-get update && sudo apt-get install --yes podman
+      - run: scripts/release image
+      - uses: actions/upload-artifact@v7
+        with:
+          name: release-tarball-${{ runner.arch }}
+          path: build/packages
+          if-no-files-found: error
+
+  publish:
+    if: github.event_name == 'push'
+    needs: [test, packages, tarball]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: actions/download-artifact@v8
         with:
-          name: packages
+          pattern: release-*
+          merge-multiple: true
           path: build/packages
-      - name: Build the image from the packages
+      - name: Publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+          REGISTRY: ghcr.io
         run: |
-          image="varve:${GITHUB_REF_NAME#v}"
-          docker build -f deploy/docker/Dockerfile --build-context packages=build/packages -t "$image" .
-          docker run --rm --network none "$image" --version
-          docker save --output varve-image.tar "$image"
-      - uses: actions/upload-artifact@v7
-        with:
-          name: image
-          path: varve-image.tar
+          podman login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          scripts/release publish "$GITHUB_REF_NAME" --registry "$REGISTRY/$GITHUB_REPOSITORY_OWNER" --github "$GITHUB_REPOSITORY"

@@ -1,33 +1,42 @@
 # The image of the broker and the command line; see docs/operations/containers.md. From the repository's root:
 #   docker build -f deploy/docker/Dockerfile -t varve:0.5.0 .
-# Add --build-context packages=build/packages to use the output of scripts/package instead of compiling.
+# Add --build-context packages=build/packages to use the tarball of scripts/package instead of compiling.
 
-FROM debian:12-slim AS build
+FROM docker.io/library/debian:13-slim AS build
+COPY --from=docker.io/mambaorg/micromamba:2.3.2 /bin/micromamba /usr/local/bin/
 WORKDIR /varve
 COPY scripts/install-packages scripts/
 RUN scripts/install-packages build package
 COPY . .
-# The commit that --version prints, because the build context has no git history.
+# The commit that --version prints and the time of the files, because the build context has no git history.
 ARG VARVE_COMMIT
-RUN scripts/package --only deb --out /packages
+ARG SOURCE_DATE_EPOCH
+RUN scripts/package --only tar --libraries conda-forge --out /packages
 
 FROM scratch AS packages
 COPY --from=build /packages/ /
 
-FROM debian:12-slim
+FROM docker.io/library/debian:13-slim
 LABEL org.opencontainers.image.title="varve" org.opencontainers.image.licenses="Apache-2.0"
-# The user gets a fixed id before the package would choose one, so that volumes outlive the image.
-# The libraries come from apt, where vulnerability scanners find them.
+# The user has a fixed id, so that volumes outlive the image.
 # hadolint ignore=DL3008
-RUN --mount=type=bind,from=packages,target=/packages \
-    groupadd --gid 10001 varve \
+RUN groupadd --gid 10001 varve \
  && useradd --uid 10001 --gid 10001 --home-dir /var/lib/varve --shell /usr/sbin/nologin --no-log-init varve \
  && install -d -o varve -g varve -m 0700 /var/lib/varve \
  && apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends curl systemd-standalone-sysusers \
-      /packages/varve-server_*.deb /packages/varve-cli_*.deb /packages/libvarve0_*.deb \
+ && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates curl \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/*
+# The files get the same paths as in the Debian packages.
+RUN --mount=type=bind,from=packages,target=/packages \
+    set -- /packages/varve-*-linux-"$(uname -m)".tar.gz \
+ && if [ $# != 1 ] || [ ! -f "$1" ]; then \
+      echo "the context 'packages' must hold one tarball for $(uname -m); run scripts/package --only tar" >&2; exit 1; \
+    fi \
+ && tar --extract --file "$1" --directory /usr --strip-components 1 --exclude 'libvarve-testing*' \
+      --exclude include --exclude cmake --exclude pkgconfig --exclude systemd \
+ && mv /usr/LICENSE /usr/share/doc/varve/ \
+ && install -D -m 0644 /usr/share/varve/varved.yaml /etc/varve/varved.yaml
 COPY deploy/docker/healthcheck.sh /usr/local/bin/varve-healthcheck
 
 # With these addresses the broker starts only if it requires logins or VARVE_SECURITY_ALLOW_ANONYMOUS is true.
