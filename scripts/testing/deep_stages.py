@@ -180,6 +180,13 @@ def differential(run: Run) -> None:
         run.ctest("ci", ["differential"], jobs=1)
 
 
+def containers(run: Run) -> None:
+    """If the container engine cannot be installed, the tests skip and say so."""
+    run.call(["scripts/install-packages", "containers"])
+    if run.build("ci", ["varved", "varve", "varve_testing"]):
+        run.ctest("ci", ["containers"], jobs=1)
+
+
 def large(run: Run) -> None:
     if run.build("ci", PROGRAMS):
         run.ctest("ci", ["large"], jobs=1)

@@ -41,6 +41,7 @@ DEEP_STAGES = {
     "seeds": (5, deep_stages.seeds),
     "clients": (12, deep_stages.clients),
     "differential": (8, deep_stages.differential),
+    "containers": (8, deep_stages.containers),
     "large": (3, deep_stages.large),
     "benchmarks": (8, deep_stages.benchmarks),
     "upgrade": (12, deep_stages.upgrade),

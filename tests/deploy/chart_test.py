@@ -39,7 +39,7 @@ SERVICE_MONITORS = {
 def empty_cluster(work):
     require("kcat", "curl", "openssl")
     tools = conda_environment("kubernetes", "kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd")
-    image = Image.of_build_under_test(work)
+    image = Image(work)
     isolate_network()
     with ControlPlane(work, tools) as api, Kubelet(work, api, image, "varve") as kubelet:
         api.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", SERVICE_MONITORS)

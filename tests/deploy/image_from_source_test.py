@@ -1,40 +1,37 @@
-"""Runs every stage of the Dockerfile in clean roots, including the one that compiles a release."""
+"""Runs every stage of the Dockerfile under podman, including the one that compiles a release."""
 
 import os
 import re
-from pathlib import Path
+import shutil
 
-from support.cases import run
-from support.image import Image, read_stages
-from varve_harness import BUILD
-
-
-def packages_of_included_headers():
-    """Returns the Debian packages whose headers the build under test has read outside of its tests."""
-    headers = set()
-    for unit in run("ninja", "-C", BUILD, "-t", "deps").split("\n\n"):
-        if re.match(r"(proto|common|storage|raft|server|client)/|CMakeFiles/varve_(cold_)?pch", unit):
-            headers.update(map(os.path.normpath, unit.split()))
-    return {listing.stem.partition(":")[0] for listing in Path("/var/lib/dpkg/info").glob("*.list")
-            if any(path.startswith("/usr/include/") and path in headers for path in listing.read_text().splitlines())}
+from support.cases import require, run
+from support.image import DOCKERFILE
+from support.podman import import_base_image, import_directory, podman, private_engine
+from varve_harness import BUILD, SOURCE
 
 
-def test_the_build_stage_installs_what_a_release_needs(work):
-    """It stops before the compiler runs, so it takes minutes instead of half an hour."""
-    assert read_stages()["build"][-1][1].startswith("scripts/package ")
-    (work / "configured").mkdir()
-    image = Image(work / "configured", {}, "build", steps=slice(-1))
-    image.root.shell("""cmake --preset release -DVARVE_TESTS=OFF -DVARVE_BENCH=OFF -B build/package
-        ninja -C build/package $(ninja -C build/package -t targets all | sed -n 's/: CUSTOM_COMMAND$//p' |
-                                 grep -E '^[^/].*[.](cc|h)$')
-        command -v dh patchelf""", directory=image.settings["WORKDIR"])
-    needed = packages_of_included_headers()
-    missing = needed - set(image.root.shell("dpkg-query --show --showformat='${Package} '").split())
-    assert "librocksdb-dev" in needed and not missing, (needed, missing)
+def import_micromamba(work):
+    """This machine's program stands in for the image from which the Dockerfile copies it."""
+    (work / "micromamba/bin").mkdir(parents=True)
+    shutil.copy(shutil.which("micromamba"), work / "micromamba/bin")
+    import_directory(work / "micromamba", re.search(r"--from=(\S+/micromamba:\S+)", DOCKERFILE.read_text())[1])
+
+
+def trust_of_this_machine(work):
+    """Returns options with which micromamba trusts the same CAs in the build, such as that of a proxy."""
+    settings = work / "mambarc"
+    settings.write_text("ssl_verify: /run/authorities.pem\n")
+    authorities = os.environ.get("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt")
+    return f"--volume={authorities}:/run/authorities.pem:ro", f"--volume={settings}:/root/.mambarc:ro"
 
 
 def test_the_dockerfile_builds_from_the_source_alone(work):
-    image = Image(work, {})
-    version = image.root.shell("varved --version", user="varve")
+    require("micromamba")
+    with private_engine(work):
+        import_base_image(work)
+        import_micromamba(work)
+        podman("build", "--format=docker", "--pull-never", "--network=host", *trust_of_this_machine(work),
+               "--build-arg=VARVE_COMMIT=0123456789", "--file", DOCKERFILE, "--tag=varve", SOURCE, timeout=3 * 3600)
+        version = podman("run", "--rm", "--network=none", "localhost/varve", "--version")
     assert version.split()[:2] == run(BUILD / "server/varved", "--version").split()[:2]
-    assert not image.place("/usr/bin/c++").exists()
+    assert "0123456789" in version

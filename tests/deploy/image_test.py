@@ -1,8 +1,7 @@
-"""The image and the compose file, without a container engine. The stage "packages" is the build under test."""
+"""Runs the image and the brokers of the compose file under podman."""
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -14,12 +13,15 @@ from pathlib import Path
 import pytest
 import yaml
 from support.cases import CACHE, attempt, conda_environment, require, run, wait_for
-from support.image import DIES_WITH_TEST, DOCKERFILE, Container, Image
-from support.network import Network, PublishedPort, make_bridge, with_hosts
+from support.image import DIES_WITH_TEST, DOCKERFILE, build_image
+from support.network import with_hosts
+from support.podman import docker_api, podman, private_engine
 from varve_harness import BUILD, SOURCE, Skip, isolate_network
 
 COMPOSE = SOURCE / "deploy/docker/compose.yaml"
-ANONYMOUS = {"VARVE_SECURITY_ALLOW_ANONYMOUS": "true"}
+ANONYMOUS = "--env=VARVE_SECURITY_ALLOW_ANONYMOUS=true"
+BROKERS = ("varve-1", "varve-2", "varve-3")
+VARVE = BUILD / "client/cli/varve"
 HADOLINT_VERSION = "2.15.1"
 
 
@@ -37,78 +39,99 @@ def installed_hadolint():
 @pytest.fixture(scope="module", name="test")
 def built_image(work):
     compose, hadolint = conda_environment("docker", "docker-compose") / "bin/docker-compose", installed_hadolint()
-    image = Image.of_build_under_test(work)
-    isolate_network()
-    return types.SimpleNamespace(work=work, image=image, compose=compose, hadolint=hadolint)
+    with private_engine(work) as state:
+        image = build_image(work)
+        isolate_network()  # podman's bridges and firewall rules stay in this namespace.
+        with docker_api(state) as variables:
+            yield types.SimpleNamespace(
+                work=work, image=image, hadolint=hadolint,
+                compose=lambda *arguments: run(compose, "--file", COMPOSE, *arguments, env=variables))
 
 
 @contextlib.contextmanager
-def started(test, name, mounts=(), **options):
-    """Runs a container with the volume `name`, which a container engine fills from the image at first."""
-    volume, target = test.work / name, test.image.settings["VOLUME"]
-    if not volume.exists():
-        run("cp", "--archive", test.image.place(target), volume)
-    container = Container(test.image, test.work / f"{name}.log", mounts=[(volume, target, "rw"), *mounts], **options)
+def started(test, *options, flags=()):
+    container = podman("run", "--detach", "--read-only", "--read-only-tmpfs=false", "--cap-drop=ALL", *options,
+                       test.image, *flags).strip()
     try:
         yield container
     finally:
-        container.stop(signal.SIGKILL)
+        print(log_of(container)[-3000:])
+        podman("rm", "--force", "--time=0", container)
 
 
-def check_health(test, container):
-    return container.execute(*json.loads(test.image.settings["HEALTHCHECK"].partition(" CMD ")[2]))
+def log_of(container):
+    return attempt("podman", "logs", container).stderr
 
 
-def wait_until_healthy(test, container):
-    wait_for(lambda: check_health(test, container).returncode == 0, "the health check")
+def stop(container):
+    """Returns the exit code."""
+    podman("stop", "--time=90", container)
+    return int(podman("wait", container))
+
+
+def is_healthy(container):
+    return attempt("podman", "healthcheck", "run", container).returncode == 0
+
+
+def wait_until_healthy(container):
+    wait_for(lambda: is_healthy(container), "the health check")
 
 
 def test_the_dockerfile_passes_hadolint(test):
     run(test.hadolint, DOCKERFILE)
 
 
-def test_the_image_keeps_the_licences_and_has_no_compiler(test):
-    assert test.image.place("/usr/share/doc/varve/licences/libasio-dev/copyright").is_file()
-    assert not test.image.place("/usr/bin/cc").exists()
-    print("size:", run("du", "--summarize", "--human-readable", test.image.directory).split()[0])
+def test_the_image_keeps_its_paths_and_licences_and_has_no_compiler(test):
+    listing = podman("run", "--rm", "--entrypoint=sh", test.image, "-ec", """
+        ls /usr/bin/varved /usr/bin/varve /usr/lib/libvarve.so.0 /etc/varve/varved.yaml /usr/share/varve/prometheus
+        test ! -e /usr/bin/cc
+        ls /usr/share/doc/varve/licences/*/copyright""")
+    assert "grpc" in listing and "node-react" in listing
+    print("size:", podman("images", "--format={{.Size}}", test.image))
 
 
 def test_without_settings_the_broker_refuses_to_be_open(test):
-    with started(test, "refused") as container:
-        assert container.process.wait(60) == 78
-        assert "VARVE_SECURITY_ALLOW_ANONYMOUS=true" in container.log.read_text()
+    with started(test) as container:
+        assert int(podman("wait", container, timeout=60)) == 78
+        assert "VARVE_SECURITY_ALLOW_ANONYMOUS=true" in log_of(container)
 
 
-def test_a_broker_runs_without_root_and_keeps_its_volume(test):
-    with started(test, "alone", variables=ANONYMOUS) as container:
-        wait_until_healthy(test, container)
-        assert os.stat(f"/proc/{container.pid()}").st_uid == 10001
-        container.output("varve", "topic", "create", "kept")
-        container.output("varve", "produce", "kept", "record")
-        assert container.stop() == 0
-    with started(test, "alone", variables=ANONYMOUS) as container:
-        wait_until_healthy(test, container)
-        assert container.output("varve", "consume", "kept", "-e") == "record\n"
+def test_the_manuals_broker_runs_without_root_and_keeps_its_volume(test):
+    page = (SOURCE / "docs/operations/containers.md").read_text()
+    *options, image = page.partition("docker run -d")[2].partition("```")[0].replace("\\\n", "").split()
+    assert test.image == f"localhost/{image}"
+    with started(test, *options) as container:
+        wait_until_healthy(container)
+        assert podman("exec", container, "stat", "--format=%u:%g", "/proc/1") == "10001:10001\n"
+        podman("exec", container, "varve", "topic", "create", "kept")
+        run(VARVE, "produce", "kept", "record")
+        assert "React" in run("curl", "--fail", "http://127.0.0.1:9644/console/app.js")
+        assert stop(container) == 0
+    with started(test, *options) as container:
+        wait_until_healthy(container)
+        assert podman("exec", container, "varve", "consume", "kept", "-e") == "record\n"
 
 
 def test_the_health_check_follows_flags_and_tls(test):
     secrets = test.work / "secrets"
-    run(BUILD / "client/cli/varve", "tls", "init", "broker", "--dir", secrets)
-    run("chown", "--recursive", test.image.settings["USER"], secrets)
-    command = ["varved", "--http.address", "[::]:7000", "--tls.cert=/tls/broker.crt", "--tls.key=/tls/broker.key"]
-    with started(test, "secure", [(secrets, "/tls", "ro")], command=command, variables=ANONYMOUS) as container:
-        wait_until_healthy(test, container)
+    run(VARVE, "tls", "init", "broker", "--dir", secrets)
+    run("chown", "--recursive", "10001:10001", secrets)
+    flags = ["--http.address", "[::]:7000", "--tls.cert=/tls/broker.crt", "--tls.key=/tls/broker.key"]
+    with started(test, ANONYMOUS, f"--volume={secrets}:/tls:ro", flags=flags) as container:
+        wait_until_healthy(container)
 
 
 def compose_services(test):
-    return json.loads(run(test.compose, "--file", COMPOSE, "config", "--format", "json"))["services"]
+    return json.loads(test.compose("config", "--format", "json"))["services"]
 
 
 def test_a_broker_that_waits_for_others_is_unhealthy_and_stops(test):
-    with started(test, "waiting", variables=compose_services(test)["varve-1"]["environment"]) as container:
-        wait_for(lambda: "starting" in check_health(test, container).stdout, "the answer 503")
-        assert check_health(test, container).returncode == 1
-        assert container.stop() == 128 + signal.SIGTERM
+    variables = compose_services(test)["varve-1"]["environment"]
+    with started(test, "--network=none", *(f"--env={name}={value}" for name, value in variables.items())) as container:
+        wait_for(lambda: "starting" in attempt("podman", "exec", container, "varve-healthcheck").stdout,
+                 "the answer 503")
+        assert not is_healthy(container)
+        assert stop(container) == 128 + signal.SIGTERM
 
 
 @contextlib.contextmanager
@@ -134,40 +157,43 @@ def brokers_that_prometheus_sees():
         return len(json.load(page)["data"]["result"])
 
 
-def start_brokers(test, services, hosts, stack):
-    """Gives each broker a network namespace, its name in the file `hosts`, and its published ports."""
-    make_bridge()
-    networks = {name: Network() for name in ("varve-1", "varve-2", "varve-3")}
-    hosts.write_text("".join(f"{network.address} {name}\n" for name, network in networks.items()))
-    for name, network in networks.items():
-        stack.callback(network.close)
-        for port in services[name]["ports"]:
-            assert port["host_ip"] == "127.0.0.1"
-            target = (network.address, port["target"])
-            stack.callback(PublishedPort(("127.0.0.1", int(port["published"])), target).close)
-        yield stack.enter_context(started(test, name, [(hosts, "/etc/hosts", "ro")], network=network.holder.pid,
-                                          variables=services[name]["environment"]))
+@pytest.fixture(scope="module", name="brokers")
+def brokers_of_the_compose_file(test):
+    test.compose("up", "--detach", "--no-build", *BROKERS)
+    containers = [test.compose("ps", "--quiet", name).strip() for name in BROKERS]
+    for container in containers:
+        wait_until_healthy(container)
+    return containers
 
 
-def test_the_compose_file_makes_a_monitored_cluster(test):
-    require("kcat", "prometheus")
-    services, hosts = compose_services(test), test.work / "hosts"
-    varve = BUILD / "client/cli/varve"
-    with contextlib.ExitStack() as stack:
-        brokers = list(start_brokers(test, services, hosts, stack))
-        stack.enter_context(prometheus_of(test, services["prometheus"], hosts))
-        for broker in brokers:
-            wait_until_healthy(test, broker)
-        brokers[0].output("varve", "topic", "create", "orders", "--partitions", "3", "--replication", "3")
+def test_prometheus_scrapes_the_compose_files_brokers(test, brokers):
+    require("prometheus")
+    addresses = podman("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", *brokers).split()
+    hosts = test.work / "hosts"
+    hosts.write_text("".join(f"{address} {name}\n" for address, name in zip(addresses, BROKERS, strict=True)))
+    with prometheus_of(test, compose_services(test)["prometheus"], hosts):
         wait_for(lambda: brokers_that_prometheus_sees() == 3, "three targets")
-        # The containers' names do not resolve on the host, and the published ports do not exist in a container.
-        wait_for(lambda: attempt(varve, "doctor").returncode == 0, "doctor on the host")
-        wait_for(lambda: brokers[1].execute("varve", "doctor").returncode == 0, "doctor in a container")
-        assert "varve_build_info" in run("curl", "--fail", "http://127.0.0.1:9654/metrics")
-        assert brokers[0].stop() == 0
-        run("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", input="record\n")
-        assert run(varve, "consume", "orders", "-e", "--server", "127.0.0.1:9660") == "record\n"
-        assert brokers[2].output("varve", "consume", "orders", "-e") == "record\n"
+    assert "varve_build_info" in run("curl", "--fail", "http://127.0.0.1:9654/metrics")
+
+
+def test_the_compose_files_cluster_survives_a_kill(brokers):
+    require("kcat")
+    records = [f"{number:04}\n" for number in range(2000)]
+    podman("exec", brokers[0], "varve", "topic", "create", "orders", "--partitions", "3", "--replication", "3")
+    run(VARVE, "produce", "orders", input="".join(records[:1000]))
+    podman("kill", brokers[0])
+    assert int(podman("wait", brokers[0])) == 128 + signal.SIGKILL
+    run("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", "-X", "enable.idempotence=true",
+        input="".join(records[1000:]))
+    assert sorted(run(VARVE, "consume", "orders", "-e", "--server", "127.0.0.1:9660").splitlines(True)) == records
+
+    podman("start", brokers[0])  # It may get another address, which the others must look up.
+    wait_until_healthy(brokers[0])
+    # The containers' names do not resolve on the host, and the published ports do not exist in a container.
+    wait_for(lambda: attempt(VARVE, "doctor").returncode == 0, "doctor on the host")
+    wait_for(lambda: attempt("podman", "exec", brokers[1], "varve", "doctor").returncode == 0, "doctor in a container")
+    assert stop(brokers[1]) == 0
+    assert sorted(podman("exec", brokers[0], "varve", "consume", "orders", "-e").splitlines(True)) == records
 
 
 def test_grafana_is_given_the_dashboard_and_prometheus(test):

@@ -1,6 +1,7 @@
-"""A minimal Debian 12 in a directory."""
+"""A minimal Debian in a directory."""
 
 import fcntl
+import platform
 import shutil
 from pathlib import Path
 
@@ -11,17 +12,17 @@ from .cases import CACHE, attempt, require, require_namespaces, run
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def bootstrapped():
+def bootstrapped(suite):
     """Returns the result of debootstrap, which is made once and must not be changed."""
     require_namespaces()
     require("debootstrap")
     CACHE.mkdir(parents=True, exist_ok=True)
-    root, unfinished = CACHE / "bookworm", CACHE / "bookworm.unfinished"
-    with open(CACHE / "bookworm.lock", "w") as lock:
+    root, unfinished = CACHE / suite, CACHE / f"{suite}.unfinished"
+    with open(CACHE / f"{suite}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not root.exists():
             shutil.rmtree(unfinished, ignore_errors=True)
-            done = attempt("unshare", "--mount", "debootstrap", "--variant=minbase", "bookworm", unfinished,
+            done = attempt("unshare", "--mount", "debootstrap", "--variant=minbase", suite, unfinished,
                            timeout=1800)
             if done.returncode != 0:
                 raise Skip("debootstrap failed: " + " ".join((done.stdout + done.stderr).split())[-300:])
@@ -33,9 +34,11 @@ def bootstrapped():
 class CleanRoot:
     """A copy of the minimal Debian. Its commands see none of this machine's files, processes or variables."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, suite=None):
+        """Without a suite it is this machine's release, for which the build under test was compiled."""
+        self.suite = suite or platform.freedesktop_os_release()["VERSION_CODENAME"]
         self.directory = directory
-        run("cp", "--archive", "--reflink=auto", bootstrapped(), directory)
+        run("cp", "--archive", "--reflink=auto", bootstrapped(self.suite), directory)
         # apt reaches Debian's archive in the way that this machine does.
         for name in ("/etc/hosts", "/etc/resolv.conf"):
             shutil.copyfile(name, self / name)
@@ -46,8 +49,8 @@ class CleanRoot:
 
     def require_archive(self):
         archive = (self / "/etc/apt/sources.list").read_text().split()[1]
-        answer = self.shell(f"/usr/lib/apt/apt-helper download-file {archive}/dists/bookworm/InRelease /tmp/probe >&2 "
-                            "&& rm /tmp/probe || echo failed", network=True)
+        answer = self.shell(f"/usr/lib/apt/apt-helper download-file {archive}/dists/{self.suite}/InRelease /tmp/probe "
+                            ">&2 && rm /tmp/probe || echo failed", network=True)
         if answer:
             raise Skip(f"cannot reach {archive}")
 
