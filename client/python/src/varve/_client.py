@@ -17,6 +17,7 @@ from ._member import Member
 from ._producer import Producer
 from ._queue_values import encode_table
 from ._records import Start, encode_position
+from ._results import Results
 from ._security import Security, Tls
 from ._send_buffer import SendBuffer
 from ._transactions import TransactionSession
@@ -40,6 +41,7 @@ class Client(Admin, Closable):
                  client_id: str = "varve-python", virtual_host: str = "/") -> None:
         super().__init__(Connection(address, Security(tls, user, password, token), client_id, timeout), virtual_host)
         self._children: set[Closable] = set()
+        self._results = Results(self._drain_producers)
         atexit.register(self._close_at_exit)
 
     async def __aenter__(self) -> Self:
@@ -56,7 +58,7 @@ class Client(Admin, Closable):
         return child
 
     async def _drain_producers(self, deadline: Deadline) -> None:
-        """Precedes each commit. Otherwise a crash would lose the buffered results of records that are committed."""
+        """Precedes each commit and acknowledgement. Otherwise a crash would lose the buffered results."""
         for child in self._children.copy():
             if isinstance(child, Producer) and not await child._buffer.drain(deadline.left()):
                 raise UnavailableError("DEADLINE_EXCEEDED", "the commit waits for records that this client has sent",
@@ -68,7 +70,7 @@ class Client(Admin, Closable):
         """Returns a producer. With a `transactional_id`, it fences the earlier producers of that id."""
         buffer = SendBuffer(self._connection, resolve(key_format), resolve(value_format),
                             _arguments.integer("buffer_bytes", buffer_bytes, 1),
-                            _arguments.seconds("delivery_timeout", delivery_timeout))
+                            _arguments.seconds("delivery_timeout", delivery_timeout), self._results)
         session = None
         if transactional_id is not None:
             name = _arguments.name("transactional_id", transactional_id)
@@ -100,7 +102,7 @@ class Client(Admin, Closable):
             credit={"records": 20_000, "bytes": _arguments.integer("buffer_bytes", buffer_bytes, 1024, 64 << 20)},
             skip_unreadable=True, client_commits=True, confirm_revocations=True, required_features=["consumer_control"])
         membership = Member(self._connection, options, auto_commit,
-                            _arguments.seconds("progress_timeout", progress_timeout, 1), self._drain_producers)
+                            _arguments.seconds("progress_timeout", progress_timeout, 1), self._results.watch())
         return self._adopt(Consumer(membership, resolve(key_format), resolve(value_format), on_unreadable,
                                     self._children.discard))
 
@@ -111,7 +113,7 @@ class Client(Admin, Closable):
             "prefetch": _arguments.integer("prefetch", prefetch, 1, 10_000),
             "lease_ms": round(1000 * _arguments.seconds("lease", lease, 1, 43_200)), **self._queue(queue)})
         leases = Leases(self._connection, request.open)
-        return self._adopt(Worker(leases, resolve(value_format), self._children.discard))
+        return self._adopt(Worker(leases, resolve(value_format), self._results, self._children.discard))
 
     async def enqueue(self, queue: str, value: Any, *, value_format: FormatChoice = "bytes",
                       headers: Mapping[str, Any] | None = None, message_id: str | None = None, priority: int = 0,

@@ -6,6 +6,7 @@ from typing import Self
 
 from . import _arguments
 from ._closing import Closable
+from ._connection import log
 from ._formats import BYTES, Format
 from ._inbox import Chunk
 from ._member import Member
@@ -59,17 +60,20 @@ class Consumer(Closable):
         while not (records := self._take(max_records)) and not self._stopped:
             try:
                 member.waiting = True
-                await member.changed.until(lambda: member.inbox.ready or member.failure or self._stopped,
-                                           deadline.left())
+                await member.changed.until(self._has_news, deadline.left())
             finally:
                 member.waiting = False
             if not deadline.left():
                 return self._take(max_records)
         return records
 
+    def _has_news(self) -> bool:
+        member = self._member
+        return bool(member.inbox.ready or member.failure or self._stopped or member.is_held_back())
+
     def _step(self) -> Record | None:
         member = self._member
-        if self._stopped or member.connection.forked:
+        if self._stopped or member.connection.forked or member.results.failed:
             return None
         member.asked = True
         with member.lock:
@@ -96,6 +100,12 @@ class Consumer(Closable):
         member, inbox = self._member, self._member.inbox
         if member.waiting:
             raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
+        if member.is_held_back():
+            member.results.accept()
+        if count := inbox.unreached():
+            if self._stopped:
+                return []
+            log.warning("the %s passes %d records that the loop over its last batch did not reach", member.name, count)
         inbox.finish()
         self._unreadable = None
         try:

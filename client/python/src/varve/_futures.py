@@ -45,6 +45,7 @@ class Failures:
     def __init__(self) -> None:
         self._unseen: collections.Counter[tuple[str, str, str]] = collections.Counter()
         self._examples: dict[tuple[str, str, str], VarveError] = {}
+        self.reported = False  # A flush has raised them.
 
     def add(self, topic: str, error: VarveError, count: int = 1) -> None:
         kind = (topic, error.reason, error.outcome)
@@ -72,7 +73,8 @@ class Outcome:
         self.stored: list[tuple[list[int], int, int]] = []  # indexes, their partition, and the offset of the first
         self.errors: dict[int, VarveError] = {}
         self.seen: set[int] = set()
-        self.counted_in = Failures()
+        self.awaited: list[int] = []
+        self.counted_in: list[Failures] = []  # The producer's count is the first.
         self.callbacks: list[tuple[Callable[[SendFuture], object], SendFuture]] = []
 
     @functools.cached_property
@@ -102,7 +104,27 @@ class Outcome:
         with self.lock:
             if index in self.errors and seen != (index in self.seen):
                 self.seen ^= {index}
-                self.counted_in.add(self.topic, self.errors[index], -1 if seen else 1)
+                for failures in self.counted_in:
+                    failures.add(self.topic, self.errors[index], -1 if seen else 1)
+
+    def count_in(self, failures: Failures) -> None:
+        """Adds the errors until the program sees them. The caller holds the lock."""
+        self.counted_in.append(failures)
+        for index, error in self.errors.items():
+            failures.add(self.topic, error, 0 if index in self.seen else 1)
+
+    async def wait(self, index: int, timeout: float | None) -> None:
+        """An awaited error counts as seen at once, or a consumer might raise it before the waiter wakes up."""
+        with self.lock:
+            self.awaited.append(index)
+        try:
+            if not await self.finished.until(lambda: self.done, timeout):
+                raise TimeoutError(f"the record is still pending after {timeout} s")
+        except BaseException:
+            with self.lock:
+                self.awaited.remove(index)
+                self.set_seen(index, False)
+            raise
 
 
 class SendFuture:
@@ -146,8 +168,7 @@ class SendFuture:
         outcome.connection.check_process()
         if not outcome.done:
             callbacks.forbid_waiting()
-            if not await outcome.finished.until(self.done, timeout):
-                raise TimeoutError(f"the record is still pending after {timeout} s")
+            await outcome.wait(self._index, timeout)
         if self._index not in outcome.errors:
             return None
         outcome.set_seen(self._index, True)

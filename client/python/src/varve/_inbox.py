@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from ._polled import Polled
 from ._records import SKIP_ADVICE, Record, TopicPartition, records_of
 from ._wire import status_error
 from .errors import DecodeError, GapError, VarveError
@@ -62,6 +63,10 @@ class Inbox:
     seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
     current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
     membership: Any = None  # the newest CommitOffsetsRequest
+    polled: Polled | None = None  # the records in progress, if there are several
+
+    def unreached(self) -> int:
+        return self.polled.unreached() if self.polled else 0
 
     def partitions(self) -> list[Partition]:
         return [*self.held.values(), *self.leaving]
@@ -134,7 +139,7 @@ class Inbox:
 
     def finish(self) -> None:
         """Notes that the program is done with everything that it has got."""
-        self.current = None
+        self.current = self.polled = None
         while self.in_progress:
             partition = self.in_progress.pop()
             partition.finished = partition.returned
@@ -157,8 +162,10 @@ class Inbox:
                     raise
                 limit = len(records)
             self.advance(chunk, len(records) - before)
-        if records and len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
+        if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
             self.current = self.ready[0]
+        if len(records) > 1:
+            records = self.polled = Polled(records)
         return records
 
     def step(self, decode: Callable[[Record], Record] | None) -> Record | None:

@@ -2,12 +2,12 @@
 
 import itertools
 import time
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ._connection import Connection, log
 from ._inbox import Inbox, Partition, Position
 from ._records import TopicPartition
+from ._results import ResultWatch
 from ._stream import Subscription
 from ._waiting import Deadline, Signal, block
 from ._wire import pb, result_errors
@@ -24,7 +24,7 @@ class Member(Subscription):
     """Each call is a new membership with a new inbox, and reads from the group's committed offsets."""
 
     def __init__(self, connection: Connection, options: Any, auto_commit: bool, progress_timeout: float,
-                 drain_producers: Callable[[Deadline], Awaitable[None]]) -> None:
+                 results: ResultWatch) -> None:
         super().__init__(connection, "ConsumeGroup", f"consumer of group {options.group!r}", _HEARTBEAT_SECONDS)
         self.auto_commit = auto_commit
         self.paused: set[tuple[str, int | None]] = set()
@@ -33,7 +33,7 @@ class Member(Subscription):
         self.asked = False  # The program has asked for records since the last check of its progress.
         self._options = options
         self._progress_timeout = progress_timeout
-        self._drain_producers = drain_producers
+        self.results = results
         self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
         self._in_transaction = False
@@ -99,10 +99,14 @@ class Member(Subscription):
                 self._lost_records |= partition.has_uncommitted_records
                 self.inbox.release(partition)
 
+    def is_held_back(self) -> bool:
+        """After a record of this client has failed, automatic commits wait until the program knows and reads on."""
+        return self.auto_commit and self.results.failed
+
     def _is_commit_urgent(self) -> bool:
         with self.lock:
             leaving = self.auto_commit and any(each.finished is not each.committed for each in self.inbox.leaving)
-            return leaving or self._former is not None or self.is_over()
+            return (leaving and not self.is_held_back()) or self._former is not None or self.is_over()
 
     def _maintain(self) -> None:
         progress = time.monotonic()
@@ -116,6 +120,8 @@ class Member(Subscription):
                 if not error.retryable:
                     raise
                 log.warning("the %s could not commit, and keeps trying: %s", self.name, error)
+            if self.is_held_back():
+                self.changed.notify()
             with self.lock:
                 if self.asked or self.waiting or not self.wanted:
                     self.asked, progress = False, time.monotonic()
@@ -133,12 +139,15 @@ class Member(Subscription):
             inboxes, self._former = [self._former, self.inbox], None
         for inbox in inboxes:
             if inbox:
-                offsets, _ = await self._commit(inbox, timeout, {})
+                offsets, _ = await self._commit(inbox, timeout, {}, automatic=True)
                 self.mark_committed(offsets)
 
     def _finish_returned(self) -> tuple[Inbox, bool]:
         self.check()
         with self.lock:
+            if count := self.inbox.unreached():
+                raise RuntimeError(f"the commit would pass {count} records that the loop over the batch has not "
+                                   "reached; commit after the whole batch, or iterate over the consumer itself")
             self.inbox.finish()
             lost, self._lost_records = self._lost_records, False
             return self.inbox, lost
@@ -165,7 +174,8 @@ class Member(Subscription):
                 return offsets
         raise VarveError("PARTITION_NOT_HELD", f"the {self.name} has lost a partition whose records it had returned")
 
-    async def _commit(self, inbox: Inbox, timeout: float | None, transaction: dict[str, Any]) -> tuple[Offsets, bool]:
+    async def _commit(self, inbox: Inbox, timeout: float | None, transaction: dict[str, Any],
+                      automatic: bool = False) -> tuple[Offsets, bool]:
         """Sends the finished offsets. Returns them, and whether the member still held all their partitions."""
         with self.lock:
             offsets = {each: each.finished for each in inbox.partitions()
@@ -176,7 +186,11 @@ class Member(Subscription):
         items = [{"topic": end.topic, "topic_id": end.topic_id, "partition": end.partition, "offset": offset,
                   "leader_epoch": end.leader_epoch} for offset, end in offsets.values()]
         deadline = Deadline(self.connection.timeout if timeout is None else timeout)
-        await self._drain_producers(deadline)
+        await self.results.drain(deadline)
+        if not automatic:
+            self.results.accept()
+        elif self.is_held_back():
+            return {}, True
         try:
             reply = await self.connection.call(
                 "CommitOffsets", deadline.left(), group=member.group, member=member.member, session=member.session,

@@ -11,6 +11,7 @@ from ._formats import Format
 from ._futures import Failures, Outcome, SendFuture, callbacks
 from ._murmur2 import key_hash
 from ._records import Headers, encode_headers
+from ._results import Results
 from ._topic_writer import Batch, Identity, TopicWriter
 from ._waiting import Deadline, Signal, block
 from ._wire import pb
@@ -41,7 +42,8 @@ class SendBuffer:
     """
 
     def __init__(self, connection: Connection, key_format: Format, value_format: Format, limit: int,
-                 delivery_timeout: float) -> None:
+                 delivery_timeout: float, results: Results) -> None:
+        self._results = results
         self._connection = connection
         self._encode_key, self._encode_value = key_format.encode, value_format.encode
         self._delivery_timeout = delivery_timeout
@@ -145,11 +147,11 @@ class SendBuffer:
         with self._lock:
             if outcome.done:
                 return
-            for error in errors.values():
-                self._failures.add(outcome.topic, error)
-                if batch.transaction:
+            if batch.transaction:
+                for error in errors.values():
                     batch.transaction.failures.add(outcome.topic, error)
-            outcome.errors, outcome.counted_in = errors, self._failures
+            outcome.errors, outcome.seen = errors, errors.keys() & outcome.awaited
+            outcome.count_in(self._failures)
             outcome.done = True
         try:
             if errors and not batch.transaction:
@@ -157,6 +159,8 @@ class SendBuffer:
             outcome.announce()
         finally:
             with self._lock:
+                if len(errors) > len(outcome.seen) and not batch.transaction:
+                    self._results.note(outcome)
                 self._pending.remove(batch)
                 self.free += batch.size + _BATCH_MEMORY
             self._finished.notify()
@@ -190,4 +194,5 @@ class SendBuffer:
     def raise_unseen_failures(self) -> None:
         with self._lock:
             failures, self._failures = self._failures, Failures()
+            failures.reported = True
             failures.raise_any()

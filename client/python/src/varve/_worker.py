@@ -8,8 +8,10 @@ from . import _arguments
 from ._closing import Closable, cleanup_timeout
 from ._connection import log
 from ._formats import Format
+from ._futures import callbacks
 from ._leases import Leases
 from ._queue_values import decode_table
+from ._results import Results, ResultWatch
 from ._waiting import Deadline
 from ._wire import pb
 from .errors import VarveError
@@ -47,14 +49,23 @@ class Message(MessageContent):
     A settlement returns True when it is durable. False means that the message may be delivered again.
     """
 
-    def __init__(self, delivery: Any, value_format: Format, leases: Leases) -> None:
+    def __init__(self, delivery: Any, value_format: Format, leases: Leases, results: ResultWatch) -> None:
         super().__init__(delivery, value_format)
         self._leases = leases
+        self._results = results
         self._stream = leases.stream
         self._settled = False
 
     async def ack(self) -> bool:
-        """Removes the message from the queue."""
+        """Removes the message from the queue. If a record that the client has sent fails, it retries and raises."""
+        self._leases.connection.check_process()
+        try:
+            if not callbacks.running:  # A callback would wait for its own thread.
+                await self._results.drain(Deadline(None))
+            self._results.accept()
+        except BaseException as error:
+            await self._settle("RELEASE", timeout=cleanup_timeout(error))
+            raise
         return await self._settle("ACKNOWLEDGE")
 
     async def retry(self, delay: float | None = None) -> bool:
@@ -77,14 +88,20 @@ class Message(MessageContent):
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        if not self._settled:
-            await self._settle("ACKNOWLEDGE" if error is None else "RELEASE", timeout=cleanup_timeout(error))
+        if self._settled:
+            return
+        if error is None:
+            await self.ack()
+        else:
+            await self._settle("RELEASE", timeout=cleanup_timeout(error))
 
 
 class Worker(Closable):
     """Receives the messages of a queue, and renews their leases. Threads and tasks may share it."""
 
-    def __init__(self, leases: Leases, value_format: Format, on_close: Callable[[Closable], None]) -> None:
+    def __init__(self, leases: Leases, value_format: Format, results: Results,
+                 on_close: Callable[[Closable], None]) -> None:
+        self._results = results
         self._leases = leases
         self._format = value_format
         self._on_close = on_close
@@ -106,7 +123,7 @@ class Worker(Closable):
             leases.want()
             with leases.lock:
                 if leases.ready:
-                    return Message(leases.ready.popleft(), self._format, leases)
+                    return Message(leases.ready.popleft(), self._format, leases, self._results.watch())
             if not await leases.changed.until(lambda: leases.ready or leases.failure or self._stopped, deadline.left()):
                 break
         return None

@@ -1,0 +1,29 @@
+"""The list that `poll` returns."""
+
+import operator
+from collections.abc import Iterator
+from typing import Any
+
+from ._records import Record
+
+
+class Polled(list[Record]):
+    """Knows how far the program's loops have got, because a commit would also pass the records after that."""
+
+    def __init__(self, records: list[Record]) -> None:
+        super().__init__(records)
+        self._loops: list[Iterator[Record]] = []
+
+    def __iter__(self) -> Iterator[Record]:
+        if self._loops and not self.unreached():
+            return super().__iter__()
+        loop = iter(self.copy())  # An iterator of the list itself would make a reference cycle.
+        self._loops.append(loop)
+        return loop
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return list, (list(self),)
+
+    def unreached(self) -> int:
+        """Counts the records after the furthest loop. Without any loop, the program has used the list as a whole."""
+        return min(map(operator.length_hint, self._loops), default=0)

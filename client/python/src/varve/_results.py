@@ -1,0 +1,58 @@
+"""Keeps a client from committing or acknowledging input whose results it has not stored.
+
+The client cannot tell which input a record was made from, so every failure concerns all its consumers and jobs.
+"""
+
+import threading
+import weakref
+from collections.abc import Awaitable, Callable
+
+from ._futures import Failures, Outcome
+from ._waiting import Deadline
+
+Drain = Callable[[Deadline], Awaitable[None]]
+
+
+class ResultWatch:
+    """The failures since a consumer was created or a message received. `drain` waits for the pending records."""
+
+    def __init__(self, drain: Drain) -> None:
+        self.drain = drain
+        self.failed = False
+        self._lock = threading.Lock()
+        self._failures: dict[Failures, Failures] = {}  # This watch's share of what each producer has counted.
+
+    def note(self, outcome: Outcome) -> None:
+        with self._lock:
+            self._failures = {whole: share for whole, share in self._failures.items() if not whole.reported}
+            outcome.count_in(self._failures.setdefault(outcome.counted_in[0], Failures()))
+            self.failed = True
+
+    def accept(self) -> None:
+        """Raises once for failures that the program has not seen. `failed` lasts until a call does not raise."""
+        with self._lock:
+            while self._failures:
+                whole, share = self._failures.popitem()
+                if not whole.reported:
+                    share.raise_any()
+            self.failed = False
+
+
+class Results:
+    """Passes the failures of a client's producers to all watches."""
+
+    def __init__(self, drain: Drain) -> None:
+        self._drain = drain
+        self._lock = threading.Lock()
+        self._watches: weakref.WeakSet[ResultWatch] = weakref.WeakSet()
+
+    def watch(self) -> ResultWatch:
+        watch = ResultWatch(self._drain)
+        with self._lock:
+            self._watches.add(watch)
+        return watch
+
+    def note(self, outcome: Outcome) -> None:
+        with self._lock:
+            for watch in self._watches:
+                watch.note(outcome)
