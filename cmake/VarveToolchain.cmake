@@ -66,6 +66,7 @@ if(VARVE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
 endif()
 if(needs_werror_flag)
   add_compile_options(-Werror -Wno-error=invalid-pch)  # a target with other flags just compiles slower
+  add_compile_options(-Wno-error=deprecated-declarations)  # as in compiler-launcher
 endif()
 find_program(VARVE_MOLD mold)
 if(VARVE_MOLD)

@@ -33,7 +33,7 @@ Result<char> TakeEscape(std::string_view text, size_t& at) {
       if (at + 2 <= text.size() && absl::ascii_isxdigit(text[at]) &&
           absl::ascii_isxdigit(text[at + 1])) {
         at += 2;
-        return absl::HexStringToBytes(ToAbsl(text.substr(at - 2, 2))).front();
+        return static_cast<char>(std::stoi(std::string(text.substr(at - 2, 2)), nullptr, 16));
       }
       break;
     default:

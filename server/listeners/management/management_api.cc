@@ -27,7 +27,7 @@ absl::StatusOr<std::string> DecodeSegment(std::string_view segment) {
     if (digits.size() < 2 ||
         digits.find_first_not_of("0123456789abcdefABCDEF") != std::string_view::npos)
       return MakeError(Reason::INVALID_REQUEST, "the path has a % without two hexadecimal digits");
-    text += absl::HexStringToBytes(ToAbsl(digits));
+    text += static_cast<char>(std::stoi(std::string(digits), nullptr, 16));
     i += 2;
   }
   if (!IsUtf8(text)) return MakeError(Reason::INVALID_REQUEST, "the path is not UTF-8");
