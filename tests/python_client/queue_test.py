@@ -71,3 +71,19 @@ def test_a_deleted_queue_is_an_error(client, name):
     for call in lambda: client.enqueue(name, b""), client.worker(name).receive, lambda: client.delete_queue(name):
         with pytest.raises(varve.NotFoundError, match="UNKNOWN_QUEUE"):
             call()
+
+
+def test_a_dead_letter_queue_brings_a_delivery_limit(client, name):
+    client.create_queue(name, dead_letter_queue=f"{name}.dead")
+    client.enqueue(name, b"failing")
+    worker = client.worker(name)
+    for _ in range(21):
+        worker.receive(60).retry()
+    assert client.worker(f"{name}.dead").receive(20).body == b"failing"
+
+
+@pytest.mark.parametrize("options, limit", [({"delivery_limit": 0}, 0), ({"delivery_limit": -1}, -1),
+                                            ({"arguments": {"x-delivery-limit": 7}}, 7)])
+def test_a_given_delivery_limit_replaces_the_default(client, name, options, limit):
+    client.create_queue(name, dead_letter_queue=f"{name}.dead", **options)
+    assert [each.arguments.get("x-delivery-limit", -1) for each in client.list_queues() if each.name == name] == [limit]

@@ -8,6 +8,8 @@ from ._connection import Connection
 from ._queue_values import decode_table, encode_table
 from .errors import AlreadyExistsError, NotFoundError
 
+_DELIVERY_LIMIT = 20  # The brokers give the same to a quorum queue with a dead-letter exchange.
+
 
 class TopicInfo(NamedTuple):
     name: str
@@ -91,6 +93,8 @@ class Admin:
                            dead_letter_queue: str | None = None, dedup_window: float | None = None,
                            arguments: Mapping[str, Any] | None = None) -> None:
         """Creates a queue unless an equivalent one exists, and its dead-letter queue if that is missing."""
+        if dead_letter_queue is not None and delivery_limit is None and "x-delivery-limit" not in (arguments or {}):
+            delivery_limit = _DELIVERY_LIMIT
         options = {
             "x-delivery-limit": delivery_limit,
             "x-varve-backoff-ms": _arguments.milliseconds("backoff", backoff),
