@@ -153,3 +153,15 @@ def test_a_program_that_closes_nothing_still_sends(shared_cluster, client, topic
     text = "varve.Client(sys.argv[1]).producer().send(sys.argv[2], b'last words')"
     assert start_program(text, shared_cluster.servers, topic).wait(60) == 0
     assert stored(client, topic) == [b"last words"]
+
+
+def test_a_producer_follows_a_topic_that_was_recreated_with_fewer_partitions(client, name):
+    client.create_topic(name, 4)
+    with client.producer() as producer:
+        producer.send(name, b"old").result()
+        client.delete_topic(name)
+        client.create_topic(name)
+        futures = [producer.send(name, value, key=value[-1:]) for value in numbers(40)]
+    log = stored(client, name)
+    assert len(log) == 40 and [log[future.result().offset] for future in futures] == numbers(40)
+    assert all(first.result() < second.result() for first, second in zip(futures, futures[10:], strict=False))

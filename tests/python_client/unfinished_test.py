@@ -1,5 +1,9 @@
 """Input is not committed or acknowledged if its result has failed, or if the program has not reached it."""
+import asyncio
+import contextlib
+import itertools
 import pickle
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
@@ -106,3 +110,118 @@ def test_reading_on_from_the_middle_of_a_batch_is_logged(client, source, caplog)
     fill(client, source, [b"next"])
     assert values(take(consumer, 1)) == [b"next"]
     assert "2 records" in caplog.text
+
+
+@pytest.mark.parametrize("failing", range(3))
+def test_a_new_loop_starts_with_the_record_that_has_raised(client, source, failing):
+    fill(client, source, [b"last"])
+    consumer = client.consumer(source, group=source)
+    with contextlib.suppress(OSError):
+        for record in consumer:
+            if record.offset == failing:
+                raise OSError
+    assert next(iter(consumer)).offset == failing
+    assert next(consumer).offset == failing + 1
+
+
+@pytest.mark.parametrize("loop", [aiter, lambda consumer: consumer.batches(2)], ids=["records", "batches"])
+def test_a_new_loop_starts_with_what_a_cancelled_one_has_left(shared_cluster, source, loop):
+    async def work(consumer):
+        async for item in loop(consumer):
+            items.append(item)
+            asyncio.current_task().cancel()
+            await asyncio.Event().wait()
+
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as client:
+            consumer = client.consumer(source, group=source)
+            for _ in range(2):
+                await asyncio.wait([asyncio.create_task(work(consumer))])
+
+    items = []
+    asyncio.run(main())
+    assert items[0] == items[1]
+
+
+def test_a_new_loop_repeats_nothing_else(client, topic):
+    fill(client, topic, numbers(9))
+    consumer = client.consumer(topic, group=topic, auto_commit=False)
+    assert next(consumer).offset == 0
+    loop = iter(consumer)
+    assert [record.offset for _ in range(2) for record in itertools.islice(loop, 1)] == [1, 2]
+    consumer.commit()
+    assert next(iter(consumer)).offset == 3
+    consumer.seek(topic, 0, 5)
+    assert next(iter(consumer)).offset == 5
+    with client.producer(transactional_id=topic).transaction(consumer):
+        assert next(iter(consumer)).offset == 6
+
+
+def test_a_flush_of_another_thread_hides_no_failure(client, name):
+    client.create_queue(name)
+    client.enqueue(name, b"job")
+    producer, message = client.producer(), client.worker(name).receive(60)
+    producer.send("nowhere", message.body)
+    with ThreadPoolExecutor() as pool:
+        assert isinstance(pool.submit(producer.flush).exception(), varve.DeliveryError)
+    for call in message.ack, producer.flush:
+        with pytest.raises(varve.DeliveryError):
+            call()
+    producer.flush()
+
+
+def test_a_flush_of_another_task_hides_no_failure(shared_cluster):
+    async def request(producer):
+        await producer.send("nowhere", b"")
+        await sent.wait()
+        with pytest.raises(varve.DeliveryError):
+            await producer.flush()
+
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as client, client.producer() as producer:
+            await asyncio.gather(request(producer), request(producer))
+
+    sent = asyncio.Barrier(2)
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("flushed_by", ["sender", "reader"])
+def test_a_flush_of_the_sender_or_the_reader_lets_the_commit_pass(client, source, flushed_by):
+    producer, consumer = client.producer(), client.consumer(source, group=source)
+    take(consumer, 3)
+    with ThreadPoolExecutor(1) as pool, pytest.raises(varve.DeliveryError):
+        pool.submit(producer.send, "nowhere", b"").result()
+        (pool.submit(producer.flush).result if flushed_by == "sender" else producer.flush)()
+    assert consumer.commit()
+
+
+def test_a_program_that_ends_on_an_earlier_future_gets_its_input_again(client, source):
+    with pytest.raises(varve.NotFoundError), client.consumer(source, group=source) as consumer:
+        send_and_read_on(client.producer(), consumer).result()
+    assert committed(client, source) == []
+
+
+def test_steady_failures_that_the_program_handles_do_not_stop_commits(client, source):
+    def read_and_fail():
+        consumer.poll(0)
+        producer.send("nowhere", b"")
+        with pytest.raises(varve.DeliveryError):
+            producer.flush()
+        return committed(client, source) == [3]
+
+    producer, consumer = client.producer(), client.consumer(source, group=source)
+    take(consumer, 3)
+    wait_for(read_and_fail, "the automatic commit", 20)
+
+
+def test_a_loop_that_its_own_read_has_ended_leaves_nothing_unfinished(client, source):
+    producer, consumer = client.producer(), client.consumer(source, group=source)
+    with pytest.raises(varve.DeliveryError):
+        for _ in consumer:
+            producer.send("nowhere", b"")
+            with ThreadPoolExecutor() as pool:
+                pool.submit(producer.flush)
+    assert next(iter(consumer)).offset == 1
+    producer.send("nowhere", b"")
+    with pytest.raises(varve.DeliveryError, match="2 records"):
+        producer.flush()

@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import inspect
+import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
@@ -56,19 +57,24 @@ class _Wrapper(Generic[Inner]):
 class Consumer(_Wrapper[aio.Consumer]):
     __doc__ = aio.Consumer.__doc__
 
-    def __iter__(self) -> Self:
-        return self
+    def __iter__(self) -> Iterator[Record]:
+        self._inner._start_loop()
+        return iter(self._next, None)
 
     def __next__(self) -> Record:
-        if record := self._inner._step():
+        return self._next(in_loop=False)
+
+    def _next(self, in_loop: bool = True) -> Record:
+        if record := self._inner._step(in_loop):
             return record
-        if records := self.poll(max_records=1):
+        if records := block(self._inner._read(None, 1, in_loop)):
             return records[0]
         raise StopIteration
 
     def batches(self, max_records: int = 500) -> Iterator[list[Record]]:
         """Yields lists of records until `stop`."""
-        return iter(lambda: self.poll(max_records=max_records), [])
+        self._inner._start_loop()
+        return iter(lambda: block(self._inner._read(None, max_records, in_loop=True)), [])
 
     poll = _blocking(aio.Consumer.poll)
     commit = _blocking(aio.Consumer.commit)
@@ -90,7 +96,7 @@ class Producer(_Wrapper[aio.Producer]):
         buffer = self._inner._buffer
         if buffer.free <= 0:
             block(buffer.wait_for_space())
-        return buffer.append(topic, value, key, headers, partition, timestamp_ms)
+        return buffer.append(topic, value, key, headers, partition, timestamp_ms, threading.current_thread())
 
     @contextlib.contextmanager
     def transaction(self, consumer: Consumer | None = None) -> Iterator[None]:

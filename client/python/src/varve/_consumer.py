@@ -1,8 +1,8 @@
 """The consumer."""
 
 import functools
-from collections.abc import AsyncIterator, Callable
-from typing import Self
+from collections.abc import AsyncIterator, Callable, Coroutine
+from typing import Any, Self
 
 from . import _arguments
 from ._closing import Closable
@@ -33,30 +33,45 @@ class Consumer(Closable):
         self._on_close = on_close
         self._unreadable: Chunk | None = None
         self._stopped = False
+        self._in_loop = False  # The last read gave its records to a loop, not to a call of `poll` or `next`.
         self._turns = Turns()
 
-    def __aiter__(self) -> Self:
-        return self
+    def __aiter__(self) -> AsyncIterator[Record]:
+        self._start_loop()
+        return _Loop(self)
 
     async def __anext__(self) -> Record:
+        return await self._next(in_loop=False)
+
+    def _start_loop(self) -> None:
+        """An exception or a cancellation may have ended the last loop in the middle of its work."""
+        if self._in_loop:
+            self._member.put_back()
+
+    async def _next(self, in_loop: bool) -> Record:
         await self._turns.share()
-        if record := self._step():
+        if record := self._step(in_loop):
             return record
-        if records := await self.poll(max_records=1):
+        if records := await self._read(None, 1, in_loop):
             return records[0]
         raise StopAsyncIteration
 
     async def batches(self, max_records: int = 500) -> AsyncIterator[list[Record]]:
         """Yields lists of records until `stop`."""
-        while records := await self.poll(max_records=max_records):
+        self._start_loop()
+        while records := await self._read(None, max_records, in_loop=True):
             yield records
 
     async def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record]:
         """Waits for records. Returns an empty list after the timeout or `stop`."""
+        return await self._read(timeout, max_records, in_loop=False)
+
+    async def _read(self, timeout: float | None, max_records: int, in_loop: bool) -> list[Record]:
         member, deadline = self._member, Deadline(timeout)
         _arguments.integer("max_records", max_records, 1)
         member.connection.check_process()
         await self._turns.share()
+        self._in_loop = False
         while not (records := self._take(max_records)) and not self._stopped:
             try:
                 member.waiting = True
@@ -65,17 +80,19 @@ class Consumer(Closable):
                 member.waiting = False
             if not deadline.left():
                 return self._take(max_records)
+        self._in_loop = in_loop
         return records
 
     def _has_news(self) -> bool:
         member = self._member
         return bool(member.inbox.ready or member.failure or self._stopped or member.is_held_back())
 
-    def _step(self) -> Record | None:
+    def _step(self, in_loop: bool) -> Record | None:
         member = self._member
         if self._stopped or member.connection.forked or member.results.failed:
             return None
         member.asked = True
+        self._in_loop = in_loop
         with member.lock:
             return member.inbox.step(self._decode)
 
@@ -101,7 +118,7 @@ class Consumer(Closable):
         if member.waiting:
             raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
         if member.is_held_back():
-            member.results.accept()
+            member.accept_failures()
         if count := inbox.unreached():
             if self._stopped:
                 return []
@@ -211,3 +228,16 @@ class Consumer(Closable):
         finally:
             await member.close(0)
             self._on_close(self)
+
+
+class _Loop:
+    """Unlike a generator, it can go on after a read has raised or was cancelled."""
+
+    def __init__(self, consumer: Consumer) -> None:
+        self._consumer = consumer
+
+    def __aiter__(self) -> Self:
+        return self
+
+    def __anext__(self) -> Coroutine[Any, Any, Record]:
+        return self._consumer._next(in_loop=True)

@@ -4,6 +4,7 @@ import collections
 import copy
 import functools
 import threading
+import weakref
 from collections.abc import Callable, Generator
 from typing import Any, NamedTuple
 
@@ -45,12 +46,31 @@ class Failures:
     def __init__(self) -> None:
         self._unseen: collections.Counter[tuple[str, str, str]] = collections.Counter()
         self._examples: dict[tuple[str, str, str], VarveError] = {}
-        self.reported = False  # A flush has raised them.
+        self.senders: weakref.WeakSet[object] = weakref.WeakSet()  # the threads and tasks that sent the records
+        self.told: weakref.WeakSet[object] = weakref.WeakSet()  # those whose flush has raised the failures
+        self.untold_senders = 0  # It includes those that have ended.
+
+    def add_sender(self, sender: object) -> None:
+        if sender not in self.senders:
+            self.senders.add(sender)
+            self.untold_senders += 1
+
+    def tell(self, listener: object) -> None:
+        self.told.add(listener)
+        if listener in self.senders:
+            self.untold_senders -= 1
 
     def add(self, topic: str, error: VarveError, count: int = 1) -> None:
         kind = (topic, error.reason, error.outcome)
         self._unseen[kind] += count
         self._examples.setdefault(kind, error)
+
+    def include(self, other: "Failures") -> None:
+        self._unseen += other._unseen
+        self._examples = other._examples | self._examples
+
+    def has_unseen(self) -> bool:
+        return self._unseen.total() > 0
 
     def raise_any(self) -> None:
         errors = [self._examples[kind] for kind in +self._unseen]

@@ -29,6 +29,9 @@ class Partition:
     committed: Position | None = None
     has_uncommitted_records: bool = False  # A position also moves without records, past aborted ones.
     revoking_id: int = 0
+    # While failed records hold commits back, a finished position takes two more steps.
+    drained: Position | None = None  # The records that were sent before it have their outcomes.
+    accepted: Position | None = None  # The program has read on since then.
 
 
 @dataclass(eq=False)
@@ -64,6 +67,7 @@ class Inbox:
     current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
     membership: Any = None  # the newest CommitOffsetsRequest
     polled: Polled | None = None  # the records in progress, if there are several
+    unfinished: dict[Chunk, int] = field(default_factory=dict)  # where the records in progress start in their chunks
 
     def unreached(self) -> int:
         return self.polled.unreached() if self.polled else 0
@@ -126,6 +130,7 @@ class Inbox:
         self._drop(key)
         partition = self.held[key]
         partition.returned = partition.finished  # A program that seeks back to a record has not finished it.
+        self.unfinished = {chunk: start for chunk, start in self.unfinished.items() if chunk.partition is not partition}
         return seek
 
     def _answer_seek(self, key: TopicPartition, reply: Any) -> None:
@@ -140,9 +145,24 @@ class Inbox:
     def finish(self) -> None:
         """Notes that the program is done with everything that it has got."""
         self.current = self.polled = None
+        self.unfinished.clear()
         while self.in_progress:
             partition = self.in_progress.pop()
             partition.finished = partition.returned
+
+    def put_back(self) -> int:
+        """Makes the records in progress the next ones, unless their partition is moving. Returns their number."""
+        count = 0
+        for chunk, start in reversed(self.unfinished.items()):
+            count += chunk.taken - start
+            chunk.taken = start
+            partition = chunk.partition
+            partition.returned = partition.finished
+            if self.held.get(partition.key) is partition and chunk not in self.ready and chunk not in self.parked:
+                self.parked.insert(0, chunk)
+        self.finish()
+        self.apply_pauses()
+        return count
 
     def take(self, limit: int, decode: Callable[[Record], Record] | None) -> list[Record]:
         """Returns the next records up to an unreadable one. It raises only if there are none before that."""
@@ -161,6 +181,8 @@ class Inbox:
                 if not records:
                     raise
                 limit = len(records)
+            if len(records) > before:
+                self.unfinished[chunk] = chunk.taken
             self.advance(chunk, len(records) - before)
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
             self.current = self.ready[0]
@@ -180,6 +202,7 @@ class Inbox:
             except DecodeError:
                 return None
         partition.finished, partition.returned = partition.returned, (chunk.records[following].offset, chunk.end)
+        self.unfinished = {chunk: chunk.taken}
         chunk.taken = following
         return record
 

@@ -103,6 +103,26 @@ class Member(Subscription):
         """After a record of this client has failed, automatic commits wait until the program knows and reads on."""
         return self.auto_commit and self.results.failed
 
+    def accept_failures(self) -> None:
+        """Notes that the program reads on, or raises if it has not seen them. The caller holds the lock."""
+        self.results.accept()
+        for partition in self.inbox.partitions():
+            partition.accepted = partition.drained
+
+    def _hold_back(self, offsets: Offsets) -> Offsets:
+        """Returns earlier offsets that are safe, because steady failures would otherwise prevent every commit."""
+        with self.lock:
+            for partition, position in offsets.items():
+                partition.drained = position
+            return {each: each.accepted for each in offsets if each.accepted}
+
+    def put_back(self) -> None:
+        """Repeats the records in progress. An open transaction has their results, and its abort repeats them anyway."""
+        self.connection.check_process()
+        with self.lock:
+            if not self._in_transaction and (count := self.inbox.put_back()):
+                log.warning("the %s repeats what its last loop has left unfinished: %d record(s)", self.name, count)
+
     def _is_commit_urgent(self) -> bool:
         with self.lock:
             leaving = self.auto_commit and any(each.finished is not each.committed for each in self.inbox.leaving)
@@ -183,14 +203,14 @@ class Member(Subscription):
             member, number = inbox.membership, next(self._numbers)
         if not offsets:
             return offsets, True
-        items = [{"topic": end.topic, "topic_id": end.topic_id, "partition": end.partition, "offset": offset,
-                  "leader_epoch": end.leader_epoch} for offset, end in offsets.values()]
         deadline = Deadline(self.connection.timeout if timeout is None else timeout)
         await self.results.drain(deadline)
         if not automatic:
             self.results.accept()
-        elif self.is_held_back():
-            return {}, True
+        elif self.is_held_back() and not (offsets := self._hold_back(offsets)):
+            return offsets, True
+        items = [{"topic": end.topic, "topic_id": end.topic_id, "partition": end.partition, "offset": offset,
+                  "leader_epoch": end.leader_epoch} for offset, end in offsets.values()]
         try:
             reply = await self.connection.call(
                 "CommitOffsets", deadline.left(), group=member.group, member=member.member, session=member.session,
@@ -212,6 +232,7 @@ class Member(Subscription):
         with self.lock:
             for partition, position in offsets.items():
                 partition.committed = position
+                partition.drained = partition.accepted = None
                 if partition.returned is position:
                     partition.has_uncommitted_records = False
             self.catch_up()

@@ -10,7 +10,7 @@ from ._futures import SendFuture, callbacks
 from ._records import Headers
 from ._send_buffer import SendBuffer
 from ._transactions import Transaction, TransactionSession
-from ._waiting import Deadline, Turns
+from ._waiting import Deadline, Turns, caller
 
 
 class Producer(Closable):
@@ -35,10 +35,10 @@ class Producer(Closable):
         await self._turns.share()
         if self._buffer.free <= 0:
             await self._buffer.wait_for_space()
-        return self._buffer.append(topic, value, key, headers, partition, timestamp_ms)
+        return self._buffer.append(topic, value, key, headers, partition, timestamp_ms, caller())
 
     async def flush(self, timeout: float | None = None) -> None:
-        """Waits for the records sent so far. Raises DeliveryError, once, for failures that no future has reported."""
+        """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported."""
         self._connection.check_process()
         if not await self._buffer.drain(timeout):
             raise TimeoutError(f"records are still pending after {timeout} s")

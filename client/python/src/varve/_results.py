@@ -8,7 +8,7 @@ import weakref
 from collections.abc import Awaitable, Callable
 
 from ._futures import Failures, Outcome
-from ._waiting import Deadline
+from ._waiting import Deadline, caller
 
 Drain = Callable[[Deadline], Awaitable[None]]
 
@@ -24,7 +24,7 @@ class ResultWatch:
 
     def note(self, outcome: Outcome) -> None:
         with self._lock:
-            self._failures = {whole: share for whole, share in self._failures.items() if not whole.reported}
+            self._failures = {whole: share for whole, share in self._failures.items() if whole.untold_senders}
             outcome.count_in(self._failures.setdefault(outcome.counted_in[0], Failures()))
             self.failed = True
 
@@ -33,7 +33,7 @@ class ResultWatch:
         with self._lock:
             while self._failures:
                 whole, share = self._failures.popitem()
-                if not whole.reported:
+                if whole.untold_senders and caller() not in whole.told:
                     share.raise_any()
             self.failed = False
 
@@ -56,3 +56,9 @@ class Results:
         with self._lock:
             for watch in self._watches:
                 watch.note(outcome)
+
+    def hold_back(self) -> None:
+        """Precedes an error that the program is waiting for, and that may end it."""
+        with self._lock:
+            for watch in self._watches:
+                watch.failed = True

@@ -3,6 +3,7 @@
 import collections
 import threading
 import time
+import weakref
 from typing import Any
 
 from . import _arguments
@@ -13,7 +14,7 @@ from ._murmur2 import key_hash
 from ._records import Headers, encode_headers
 from ._results import Results
 from ._topic_writer import Batch, Identity, TopicWriter
-from ._waiting import Deadline, Signal, block
+from ._waiting import Deadline, Signal, block, caller
 from ._wire import pb
 from .errors import VarveError
 
@@ -24,6 +25,7 @@ _MAX_RECORD_BYTES = 32 << 20
 _BATCH_MEMORY = 2048
 _RECORD_MEMORY = 140
 _IDLE_SECONDS = 0.2
+_UNTOLD_FLUSHES = 16  # It bounds the memory for a sender that never flushes.
 
 
 class _TopicQueue:
@@ -52,6 +54,8 @@ class SendBuffer:
         self._queues: dict[str, _TopicQueue] = {}
         self._pending: set[Batch] = set()
         self._failures = Failures()
+        # For each thread or task, the failures of its records that only another one's flush has raised.
+        self._untold: weakref.WeakKeyDictionary[object, list[Failures]] = weakref.WeakKeyDictionary()
         self._transaction: Identity | None = None
         self._refusal = ""
         self.free = limit
@@ -71,7 +75,7 @@ class SendBuffer:
             await self._finished.until(lambda: self.free > 0)
 
     def append(self, topic: str, value: Any, key: Any, headers: Headers | None, partition: int | None,
-               timestamp_ms: int | None) -> SendFuture:
+               timestamp_ms: int | None, sender: object) -> SendFuture:
         if self._connection.forked:
             self._connection.check_process()
         if key is not None:
@@ -91,7 +95,7 @@ class SendBuffer:
         encoded = message.SerializeToString()
         if len(encoded) > _MAX_RECORD_BYTES:
             raise ValueError(f"a record can have at most 32 MiB, but this one has {len(encoded)} bytes")
-        entry = (encoded, partition, key_hash(key) if partition is None and key is not None else None)
+        entry = (encoded, partition, key_hash(key) if partition is None and key is not None else None, sender)
         size = len(encoded) + _RECORD_MEMORY
         with self._lock:
             batch = self._batch_for(topic, size)
@@ -152,6 +156,10 @@ class SendBuffer:
                     batch.transaction.failures.add(outcome.topic, error)
             outcome.errors, outcome.seen = errors, errors.keys() & outcome.awaited
             outcome.count_in(self._failures)
+            for sender in {batch.entries[index][3] for index in errors}:
+                self._failures.add_sender(sender)
+            if outcome.seen and not batch.transaction:
+                self._results.hold_back()
             outcome.done = True
         try:
             if errors and not batch.transaction:
@@ -190,9 +198,23 @@ class SendBuffer:
     def forget_failures(self) -> None:
         with self._lock:
             self._failures = Failures()
+            self._untold.clear()
 
     def raise_unseen_failures(self) -> None:
+        """Raises each failure to the first caller, and to its record's sender, who would otherwise assume success."""
+        listener = caller()
         with self._lock:
-            failures, self._failures = self._failures, Failures()
-            failures.reported = True
-            failures.raise_any()
+            newest, self._failures = self._failures, Failures()
+            own = self._untold.pop(listener, [])
+            for sender in newest.senders:
+                if sender is not listener:
+                    self._remember(sender, newest)
+            total = Failures()
+            for failures in (*own, newest):
+                failures.tell(listener)
+                total.include(failures)
+            total.raise_any()
+
+    def _remember(self, sender: object, failures: Failures) -> None:
+        unseen = [each for each in (*self._untold.get(sender, []), failures) if each.has_unseen()]
+        self._untold[sender] = unseen[-_UNTOLD_FLUSHES:]

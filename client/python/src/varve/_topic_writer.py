@@ -7,6 +7,7 @@ one sequence counter for the topic, and never uses a sequence again, whatever be
 import collections
 import itertools
 import random
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,8 +18,9 @@ from ._waiting import Deadline
 from ._wire import pb, status_error
 from .errors import UnavailableError, VarveError
 
-# A serialized PlainRecords with one record, its partition if the program has chosen one, and the hash of its key.
-Entry = tuple[bytes, int | None, int | None]
+# A serialized PlainRecords with one record, its partition if the program has chosen one, the hash of its key, and
+# the thread or task that sent it.
+Entry = tuple[bytes, int | None, int | None, object]
 
 _METADATA_SECONDS = 10
 _RECORD_OVERHEAD = 16  # A record can be so much larger in a stored batch than in a request.
@@ -71,13 +73,23 @@ class TopicWriter:
 
     async def write(self, batch: Batch) -> None:
         """Gives every record of the batch a result or an error, unless the batch is abandoned meanwhile."""
+        await self._write(batch, range(len(batch.entries)))
+        misplaced = sorted(index for index, error in batch.errors.items()
+                           if (error.reason, error.outcome) == ("UNKNOWN_PARTITION", "NOT_APPLIED"))
+        if misplaced:  # The topic may have been recreated with fewer partitions.
+            for index in misplaced:
+                del batch.errors[index]
+            await self._write(batch, misplaced)
+
+    async def _write(self, batch: Batch, indexes: Sequence[int]) -> None:
         try:
             identity = await self._prepare(batch)
         except VarveError as error:
             error.outcome = "NOT_APPLIED"
-            batch.errors = dict.fromkeys(range(len(batch.entries)), error)
+            batch.errors.update(dict.fromkeys(indexes, error))
             return
-        waiting = {partition: self._cut_to_size(batch, part) for partition, part in self._divide(batch).items()}
+        waiting = {partition: self._cut_to_size(batch, part)
+                   for partition, part in self._divide(batch, indexes).items()}
         while waiting and not batch.outcome.done:
             parts = {partition: queue.pop(0) for partition, queue in waiting.items()}
             for partition, refusal in (await self._send(batch, parts, identity)).items():
@@ -99,10 +111,11 @@ class TopicWriter:
             self._identity = Identity(reply.producer_id, reply.producer_epoch)
         return self._identity
 
-    def _divide(self, batch: Batch) -> dict[int, list[int]]:
+    def _divide(self, batch: Batch, indexes: Sequence[int]) -> dict[int, list[int]]:
         count, without_key = self._partition_count, next(self._rotation)
         parts = collections.defaultdict(list)
-        for index, (_, partition, key_hash) in enumerate(batch.entries):
+        for index in indexes:
+            _, partition, key_hash, _ = batch.entries[index]
             if partition is None:
                 partition = (without_key if key_hash is None else key_hash) % count
             parts[partition].append(index)

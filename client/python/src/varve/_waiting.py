@@ -38,6 +38,11 @@ def block(operation: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a blocking operation has suspended itself")
 
 
+def caller() -> object:
+    """Returns the thread or task that runs the current coroutine."""
+    return threading.current_thread() if mode.blocking else asyncio.current_task()
+
+
 class Deadline:
     """The end of a timeout in seconds. None never ends."""
 
