@@ -67,7 +67,8 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
     {.name = "compression.type", .type = Type::kString, .words = kCompressionTypes,
      .default_value = 0, .broker_name = "compression.type",
      .description = "The leader recompresses a batch that arrives in another codec. The batch "
-                    "must fit `max.message.bytes` before and after that."},
+                    "must fit `max.message.bytes` before and after that. Plain records of the "
+                    "gRPC API must fit only after it."},
     {.name = "compression.zstd.level", .type = Type::kInt, .default_value = 3, .least = -131072,
      .acts_to = kMaxZstdLevel, .broker_name = "compression.zstd.level",
      .description = "The level at which the leader recompresses with zstd."},
