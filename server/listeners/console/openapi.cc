@@ -103,14 +103,14 @@ class OpenApiWriter {
       if (const std::string comment = CommentOf(*type.value(i)); !comment.empty())
         text += StrCat("\n- ", type.value(i)->name(), ": ", comment);
     }
-    schemas_[SchemaName(type.full_name())] = Described(schema, text);
-    return Reference("schemas", SchemaName(type.full_name()));
+    schemas_[SchemaName(std::string(type.full_name()))] = Described(schema, text);
+    return Reference("schemas", SchemaName(std::string(type.full_name())));
   }
 
   Json SchemaOf(const google::protobuf::Descriptor& type) {
     if (type.full_name() == "google.protobuf.Any")  // Only Status.details has this type.
       return SchemaOf(*pool_.FindMessageTypeByName("varve.v1.ErrorInfo"));
-    const std::string name = SchemaName(type.full_name());
+    const std::string name = SchemaName(std::string(type.full_name()));
     if (!schemas_.contains(name)) {
       schemas_[name] =
           Described({{"type", "object"}, {"properties", Json::object()}}, CommentOf(type));
