@@ -64,7 +64,8 @@ class SecureCluster(Cluster):
         signed = ["-CA", self.directory / f"{issuer}.pem", "-CAkey", self.directory / f"{issuer}.key",
                   "-addext", "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1"]
         run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "90",
-             "-subj", f"{unit}/CN={name}", "-out", cert, "-keyout", key, *(signed if issuer else [])])
+             "-subj", f"{unit}/CN={name}", "-out", cert, "-keyout", key,
+             *(signed if issuer else ["-addext", "keyUsage=critical,keyCertSign,cRLSign"])])
         return cert, key
 
     def tls_context(self):

@@ -32,7 +32,9 @@ class Authority(Pair):
         super().__init__(directory / name)
         self.issued = 0
         signer = ("-CA", parent.cert, "-CAkey", parent.key) if parent else ()
-        self.request("/CN=" + name, "-x509", "-days", days, "-out", self.cert, *signer)
+        # Python 3.13 refuses a CA that does not name the use of its key.
+        self.request("/CN=" + name, "-x509", "-days", days, "-out", self.cert, *signer,
+                     "-addext", "keyUsage=critical,keyCertSign,cRLSign")
 
     def issue(self, subject: str, extensions: Sequence[str], days: int) -> Pair:
         self.issued += 1
