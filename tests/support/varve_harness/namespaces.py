@@ -19,8 +19,11 @@ def isolate_network() -> None:
     if not _unshare(CLONE_NEWNET):
         if not _unshare(CLONE_NEWUSER | CLONE_NEWNET):
             raise Skip("needs namespaces")
-        for name, text in ("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1"):
-            pathlib.Path("/proc/self", name).write_text(text)
+        try:
+            for name, text in ("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1"):
+                pathlib.Path("/proc/self", name).write_text(text)
+        except PermissionError as error:  # Ubuntu's AppArmor grants the namespace, but no rights in it.
+            raise Skip("needs namespaces") from error
     run(["ip", "link", "set", "lo", "up"])
 
 
