@@ -147,6 +147,7 @@ rocksdb::Options StoreOptions() {
   options.max_bytes_for_level_base = 32 * limits::kMiB;
   options.compression = rocksdb::kLZ4Compression;
   rocksdb::BlockBasedTableOptions table;
+  table.format_version = 5;  // Debian 12's RocksDB reads no later one.
   table.block_cache = rocksdb::NewLRUCache(8 * limits::kMiB, 1);
   table.cache_index_and_filter_blocks = true;
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
