@@ -11,6 +11,14 @@ def openssl(*arguments: object, stdin: bytes | None = None) -> bytes:
     return subprocess.run(["openssl", *map(str, arguments)], input=stdin, capture_output=True, check=True).stdout
 
 
+def _validity(days: int) -> list[object]:
+    """From version 3.4 on, OpenSSL takes dates, and refuses a negative number of days."""
+    version = [int(part) for part in openssl("version").split()[1].split(b".")[:2]] if days < 0 else []
+    if version >= [3, 4]:
+        return ["-not_before", "20200101000000Z", "-not_after", "20200102000000Z"]
+    return ["-days", days]
+
+
 class Pair:
     """The files of a certificate and its key."""
 
@@ -40,7 +48,7 @@ class Authority(Pair):
         self.issued += 1
         pair = Pair(self.cert.with_name(f"{self.cert.stem}-{self.issued}"))
         request = pair.request(subject, *[word for extension in extensions for word in ("-addext", extension)])
-        openssl("x509", "-req", "-CA", self.cert, "-CAkey", self.key, "-days", days, "-copy_extensions", "copy",
+        openssl("x509", "-req", "-CA", self.cert, "-CAkey", self.key, *_validity(days), "-copy_extensions", "copy",
                 "-out", pair.cert, stdin=request)
         return pair
 
