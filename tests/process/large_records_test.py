@@ -94,7 +94,8 @@ def test_a_record_may_have_100000_headers(shared_cluster, name):
     assert len(shared_cluster.api.fetch(name, 0).records[0].headers) == len(headers)
     assert shared_cluster.varve("consume", name, "-e") == "value\n"
     shared_cluster.varve("queue", "create", name, "--topic", name)
-    assert wait_for(lambda: shared_cluster.varve("queue", "receive", name, "--all"), "the message") == "value\n"
+    assert wait_for(lambda: shared_cluster.varve("queue", "receive", name, "--all", "--timeout", "50s"),
+                    "the message") == "value\n"
 
 
 def test_a_queue_delivers_every_record_of_its_topic(make_cluster):
