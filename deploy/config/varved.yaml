@@ -26,6 +26,8 @@ http:
   console: true
   # Further host names, separated by commas, under which browsers may open this listener without TLS.
   allowed_hosts: ""
+  # An idle connection is closed after this time. Make it longer than a load balancer keeps its connections.
+  idle_timeout: 75s
 kafka:
   # The listener for Kafka clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:9092
