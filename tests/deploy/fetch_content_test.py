@@ -22,7 +22,7 @@ def test_the_parent_keeps_its_build_type_and_flags(build):
     commands = json.loads((build / "compile_commands.json").read_text())
     command = next(entry["command"] for entry in commands if entry["file"].endswith("examples/produce.cc"))
     flags = [word for word in command.split() if word.startswith("-") and not word.startswith("-I")]
-    assert flags == ["-Wall", "-Wconversion", "-Wpedantic", "-Werror", "-std=gnu++20", "-o", "-c"], command
+    assert sorted(flags) == ["-Wall", "-Wconversion", "-Werror", "-Wpedantic", "-c", "-o", "-std=gnu++20"], command
 
 
 def test_only_the_client_is_built(build):

@@ -194,9 +194,11 @@ def listing(queue, first=None, tls=None):
 
     class Api(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
+            body = json.dumps([older.pop() if older else queue]).encode()
             self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
             self.end_headers()
-            self.wfile.write(json.dumps([older.pop() if older else queue]).encode())
+            self.wfile.write(body)
 
     return serving(Api, tls)
 

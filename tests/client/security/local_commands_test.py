@@ -30,7 +30,8 @@ def mode(shell, name):
 
 def verify(shell, name, *checks):
     openssl("verify", "-x509_strict", "-CAfile", shell.directory / "tls/ca.crt", *checks, shell.directory / name)
-    return openssl("x509", "-noout", "-subject", "-ext", "extendedKeyUsage", "-in", shell.directory / name).decode()
+    return openssl("x509", "-noout", "-subject", "-nameopt", "oneline", "-ext", "extendedKeyUsage",
+                   "-in", shell.directory / name).decode()
 
 
 def contents(shell):
