@@ -35,6 +35,9 @@ def _after_fork() -> None:
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
+if grpc.__version__.startswith("1.51."):
+    # Debian 13's build has this experiment on. Its poller never stops, so a fork would hang in the parent.
+    os.environ.setdefault("GRPC_EXPERIMENTS", "-posix_event_engine_enable_polling")
 
 
 def _parse_addresses(addresses: str | Sequence[str]) -> list[str]:
