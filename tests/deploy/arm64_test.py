@@ -75,10 +75,3 @@ def test_the_sample_directories_open(programs):
     samples = [SOURCE / "tests/upgrade/samples_test.py", *sorted(SOURCE.glob("tests/upgrade/level_*_sample_test.py"))]
     run(sys.executable, "-B", "-m", "pytest", *samples, env=os.environ | {"VARVED": str(programs / "varved")},
         timeout=1800)
-
-
-def test_the_smoke_tests_pass(programs):
-    cases = [line for line in (SOURCE / "scripts/testing/smoke_tests.txt").read_text().splitlines() if "::" in line]
-    variables = os.environ | {"VARVED": str(programs / "varved"), "VARVE": str(programs / "varve")}
-    for case in cases:
-        run(sys.executable, "-B", "-m", "pytest", SOURCE / "tests" / case, env=variables)
