@@ -8,6 +8,7 @@
 #include <sstream>
 
 #include "common/base/strings.h"
+#include "tests/support/source_path.h"
 
 namespace varve {
 namespace {
@@ -25,7 +26,7 @@ TEST(ConditionTest, EachHasARowOfItsOwn) {
 
 // docs/reference/conditions.md has the same rows, in the same order.
 TEST(ConditionTest, TheDocumentHasTheTable) {
-  std::ifstream file(VARVE_SOURCE_DIR "/docs/reference/conditions.md");
+  std::ifstream file(SourcePath("docs/reference/conditions.md"));
   std::stringstream text;
   text << file.rdbuf();
   std::string table;

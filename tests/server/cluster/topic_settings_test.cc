@@ -13,6 +13,7 @@
 #include "common/base/error.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server {
 namespace {
@@ -166,7 +167,7 @@ std::map<std::string, std::string> TablesOnPage() {
 }
 
 TEST(KafkaTopicSettingsTest, TheReferencePageIsGeneratedFromTheTable) {
-  const char* const path = VARVE_SOURCE_DIR "/docs/reference/topic-settings.md";
+  const std::string path = SourcePath("docs/reference/topic-settings.md");
   std::ifstream file(path);
   const std::string page(std::istreambuf_iterator<char>(file), {});
   std::string expected = page;

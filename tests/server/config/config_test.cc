@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "common/base/error.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server {
 namespace {
@@ -251,7 +252,7 @@ TEST(Config, ValuesFromFlagsAndVariablesNameTheirSource) {
 }
 
 TEST(Config, CommittedDocumentIsWhatTheTableSays) {
-  std::ifstream file(VARVE_SOURCE_DIR "/docs/reference/configuration.md");
+  std::ifstream file(SourcePath("docs/reference/configuration.md"));
   std::stringstream committed;
   committed << file.rdbuf();
   EXPECT_EQ(committed.str(), FormatConfigDocs())
@@ -259,7 +260,7 @@ TEST(Config, CommittedDocumentIsWhatTheTableSays) {
 }
 
 TEST(Config, AnnotatedExampleIsValidAndNamesEverySetting) {
-  std::ifstream file(VARVE_SOURCE_DIR "/deploy/config/varved.yaml");
+  std::ifstream file(SourcePath("deploy/config/varved.yaml"));
   std::stringstream text;
   text << file.rdbuf();
   const auto config = Resolve(text.str());

@@ -9,6 +9,7 @@
 
 #include "server/listeners/kafka/wire/all.h"
 #include "tests/support/server/kafka_connection.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -16,7 +17,7 @@ namespace {
 template <class Message>
 void ExpectSameBytesAsJava(std::string_view file_name) {
   const ApiInfo& api = Message::kApi;
-  std::ifstream file(StrCat(VARVE_SOURCE_DIR, "/tests/fuzz/corpus/kafka_request_fuzz/", file_name),
+  std::ifstream file(StrCat(SourcePath("tests/fuzz/corpus/kafka_request_fuzz/"), file_name),
                      std::ios::binary);
   const SharedBytes all = SharedBytes::Take({std::istreambuf_iterator<char>(file), {}});
   int last_version = -1;

@@ -13,6 +13,7 @@
 #include "server/cluster/topic_settings.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/partition/log/archive_edits.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server {
 namespace {
@@ -130,7 +131,7 @@ TEST(ArchiveKeysTest, NameTheirUploadAndNothingElseDoes) {
 }
 
 std::string Sample(std::string_view name) {
-  std::ifstream in(StrCat(VARVE_SOURCE_DIR "/tests/server/object_storage/archive/golden/", name),
+  std::ifstream in(StrCat(SourcePath("tests/server/object_storage/archive/golden/"), name),
                    std::ios::binary);
   return {std::istreambuf_iterator<char>(in), {}};
 }

@@ -11,6 +11,7 @@
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server {
 namespace {
@@ -411,8 +412,7 @@ TEST_F(BackupClusterTest, NoticesPlantedDefects) {
 
 // The sample is a directory store that varved wrote. Never change it; add another one.
 TEST(BackupFormatTest, RestoresTheStoredSample) {
-  const std::filesystem::path root =
-      VARVE_SOURCE_DIR "/tests/server/object_storage/backup/golden/v1";
+  const std::filesystem::path root = SourcePath("tests/server/object_storage/backup/golden/v1");
   StoredObjects objects;
   for (const auto& file : std::filesystem::recursive_directory_iterator(root)) {
     std::ifstream in(file.path(), std::ios::binary);

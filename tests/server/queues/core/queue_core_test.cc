@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "server/queues/core/queue_limits.h"
 #include "tests/server/queues/core/queue_host.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server::queues {
 namespace {
@@ -463,7 +464,7 @@ TEST_F(QueueCoreTest, APurgeTakesEffectAtOnceAndANewLeaderFinishesIt) {
 
 // The sample has a record of each kind. It was written at feature level 4 and must never change.
 TEST_F(QueueCoreTest, TheStoredFormatStaysReadable) {
-  std::ifstream sample(VARVE_SOURCE_DIR "/tests/server/queues/core/feature_level_4.txt");
+  std::ifstream sample(SourcePath("tests/server/queues/core/feature_level_4.txt"));
   for (std::string key, value; sample >> key >> value;)
     host_.Apply(absl::HexStringToBytes(key), absl::HexStringToBytes(value.substr(1)));
   FailOver();

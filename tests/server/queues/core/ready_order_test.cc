@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "server/queues/core/queue_limits.h"
 #include "tests/server/queues/core/queue_host.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server::queues::ready_order_test {
 
@@ -166,7 +167,7 @@ TEST_F(ReadyOrderTest, DeliveriesCarryTheConsumerTimeout) {
 
 // The sample was written at feature level 7 and must never change.
 TEST_F(ReadyOrderTest, TheStoredFormatStaysReadable) {
-  std::ifstream sample(VARVE_SOURCE_DIR "/tests/server/queues/core/delivery_order_level_7.txt");
+  std::ifstream sample(SourcePath("tests/server/queues/core/delivery_order_level_7.txt"));
   for (std::string key, value; sample >> key >> value;)
     host_.Apply(absl::HexStringToBytes(key), absl::HexStringToBytes(value.substr(1)));
   FailOver();

@@ -9,6 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "server/queues/core/stored_keys.h"
 #include "tests/server/queues/core/queue_host.h"
+#include "tests/support/source_path.h"
 
 namespace varve::server::queues::shared_chunks_test {
 namespace {
@@ -125,7 +126,7 @@ TEST_F(SharedChunksTest, ARepeatOfNothingIsRefused) {
 
 // The sample is in the format of feature level 7, and must never change.
 TEST_F(SharedChunksTest, TheStoredFormatStaysReadable) {
-  std::ifstream sample(VARVE_SOURCE_DIR "/tests/server/queues/core/shared_chunks_level_7.txt");
+  std::ifstream sample(SourcePath("tests/server/queues/core/shared_chunks_level_7.txt"));
   for (std::string key, value; sample >> key >> value;)
     host_.Apply(absl::HexStringToBytes(key), absl::HexStringToBytes(value.substr(1)));
   FailOver();
