@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel10;
+const uint32_t kMaxFeatureLevel = kFeatureLevel11;
 
 }  // namespace varve::server

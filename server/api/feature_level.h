@@ -34,6 +34,8 @@ inline constexpr uint32_t kFeatureLevel8 = 8;
 inline constexpr uint32_t kFeatureLevel9 = 9;
 // Adds maintenance, the control of rebalancing, retired directories and more metadata learners.
 inline constexpr uint32_t kFeatureLevel10 = 10;
+// Adds the formats that the formats page lists for this level.
+inline constexpr uint32_t kFeatureLevel11 = 11;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 
