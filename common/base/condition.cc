@@ -44,6 +44,7 @@ std::optional<ConditionCode> ConditionNamed(std::string_view name) {
 }
 
 std::string_view NameOf(Severity severity) {
+  if (severity == kNote) return "note";
   return severity == kCritical ? "critical" : "warning";
 }
 

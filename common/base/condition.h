@@ -70,6 +70,9 @@ enum class ConditionCode : uint8_t {
 enum class Severity : uint8_t {
   kCritical,  // something does not work
   kWarning,   // less is left than wanted
+  // Worth knowing, but the cluster is healthy and no alert fires. A broker states a note like any
+  // other condition. DescribeBroker returns it in `notes`, which older clients ignore.
+  kNote,
 };
 
 struct ConditionInfo {
@@ -83,7 +86,7 @@ struct ConditionInfo {
 const ConditionInfo& InfoOf(ConditionCode code);
 std::span<const ConditionInfo> AllConditions();
 std::optional<ConditionCode> ConditionNamed(std::string_view name);
-// "critical" or "warning".
+// "critical", "warning" or "note".
 std::string_view NameOf(Severity severity);
 
 }  // namespace varve
