@@ -104,12 +104,39 @@ def test_stop_does_not_finish_a_batch_that_the_program_has_left(client, source):
     assert pickle.loads(pickle.dumps(records)) == records
 
 
-def test_reading_on_from_the_middle_of_a_batch_is_logged(client, source, caplog):
+def test_a_poll_after_an_exception_returns_the_records_that_were_not_reached(client, source, caplog):
+    with client.consumer(source, group=source) as consumer:
+        with contextlib.suppress(OSError):
+            for _ in consumer.poll(60):
+                raise OSError
+        assert values(consumer.poll(0)) == numbers(3)[1:]
+    assert committed(client, source) == [1]
+    assert "2 record" in caplog.text
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_loops_that_always_end_early_get_each_record_once(client, name, reverse):
+    client.create_topic(name, partitions=2)
+    with client.producer() as producer:
+        for number, value in enumerate(numbers(12)):
+            producer.send(name, value, partition=number % 2).result()
+    seen = []
+    with client.consumer(name, group=name) as consumer:
+        while len(seen) < 12:
+            assert (records := consumer.poll(20, max_records=8))
+            records.sort(key=lambda record: record.offset, reverse=reverse)
+            seen += values(itertools.islice(records, 2))
+        assert not consumer.poll(0)
+    assert sorted(seen) == sorted(numbers(12))
+    assert committed(client, name) == [6, 6]
+
+
+def test_a_list_that_the_program_has_overwritten_comes_again_by_position(client, source):
     consumer = client.consumer(source, group=source)
-    assert any(consumer.poll(60))
-    fill(client, source, [b"next"])
-    assert values(take(consumer, 1)) == [b"next"]
-    assert "2 records" in caplog.text
+    records = consumer.poll(60)
+    records[:] = "abc"
+    assert any(records)
+    assert values(consumer.poll(0)) == numbers(3)[1:]
 
 
 @pytest.mark.parametrize("failing", range(3))

@@ -119,10 +119,12 @@ class Consumer(Closable):
             raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
         if member.is_held_back():
             member.accept_failures()
-        if count := inbox.unreached():
+        if inbox.unreached():
             if self._stopped:
                 return []
-            log.warning("the %s passes %d records that the loop over its last batch did not reach", member.name, count)
+            if count := inbox.put_back_unreached():
+                log.warning("the %s repeats %d record(s) that the loop over its last batch did not reach", member.name,
+                            count)
         inbox.finish()
         self._unreadable = None
         try:

@@ -156,13 +156,37 @@ class Inbox:
         for chunk, start in reversed(self.unfinished.items()):
             count += chunk.taken - start
             chunk.taken = start
-            partition = chunk.partition
-            partition.returned = partition.finished
-            if self.held.get(partition.key) is partition and chunk not in self.ready and chunk not in self.parked:
-                self.parked.insert(0, chunk)
+            chunk.partition.returned = chunk.partition.finished
+            self._requeue(chunk)
         self.finish()
         self.apply_pauses()
         return count
+
+    def put_back_unreached(self) -> int:
+        """Makes the unreached records the next ones, and moves the positions back to them. Returns their number."""
+        rest, count = self.polled.rest() if self.polled else set(), 0
+        rewound: set[Partition] = set()
+        repeated = []
+        for chunk, start in self.unfinished.items():
+            partition = chunk.partition
+            kept = [each for each in chunk.records[start:chunk.taken] if (*partition.key, each.offset) in rest]
+            if kept and partition not in rewound:
+                partition.returned = (kept[0].offset, chunk.end)
+                rewound.add(partition)
+            if partition in rewound:  # Even an empty chunk is needed to move the position to its end again.
+                chunk.records[start:chunk.taken] = kept
+                chunk.taken = start
+                repeated.append(chunk)
+                count += len(kept)
+        for chunk in reversed(repeated):
+            self._requeue(chunk)
+        self.apply_pauses()
+        return count
+
+    def _requeue(self, chunk: Chunk) -> None:
+        partition = chunk.partition
+        if self.held.get(partition.key) is partition and chunk not in self.ready and chunk not in self.parked:
+            self.parked.insert(0, chunk)
 
     def take(self, limit: int, decode: Callable[[Record], Record] | None) -> list[Record]:
         """Returns the next records up to an unreadable one. It raises only if there are none before that."""
@@ -181,7 +205,7 @@ class Inbox:
                 if not records:
                     raise
                 limit = len(records)
-            if len(records) > before:
+            if len(records) > before or chunk.partition in self.in_progress:
                 self.unfinished[chunk] = chunk.taken
             self.advance(chunk, len(records) - before)
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:

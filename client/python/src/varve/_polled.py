@@ -1,5 +1,6 @@
 """The list that `poll` returns."""
 
+import copy
 import operator
 from collections.abc import Iterator
 from typing import Any
@@ -12,6 +13,7 @@ class Polled(list[Record]):
 
     def __init__(self, records: list[Record]) -> None:
         super().__init__(records)
+        self._original = records
         self._loops: list[Iterator[Record]] = []
 
     def __iter__(self) -> Iterator[Record]:
@@ -27,3 +29,10 @@ class Polled(list[Record]):
     def unreached(self) -> int:
         """Counts the records after the furthest loop. Without any loop, the program has used the list as a whole."""
         return min(map(operator.length_hint, self._loops), default=0)
+
+    def rest(self) -> set[tuple[str, int, int]]:
+        """Returns the topic, partition and offset of each unreached record, also if the program has sorted the list."""
+        records = list(copy.copy(min(self._loops, key=operator.length_hint)))
+        if not all(isinstance(each, Record) for each in records):
+            records = self._original[-len(records):]
+        return {(each.topic, each.partition, each.offset) for each in records}
