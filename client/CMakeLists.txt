@@ -58,8 +58,8 @@ target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++ ${CMAKE_DL_LIBS})
 varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue TOGETHER .*)
 add_dependencies(varve_client_admin varve_client_wire)
 target_compile_definitions(varve_client_admin PRIVATE VARVE_STATUS_CHECKS=2)
-varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer EXCEPT ${grpc_sources}
-  TOGETHER "core|producer")
+varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer
+  EXCEPT ${grpc_sources} core/load_time_check.cc TOGETHER "core|producer")
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
 target_compile_definitions(varve_client_core PRIVATE VARVE_STATUS_CHECKS=2)
@@ -79,6 +79,15 @@ target_include_directories(varve_client INTERFACE
 target_link_options(varve_client PRIVATE -Wl,-Bsymbolic
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/varve.map)
 set_property(TARGET varve_client APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/varve.map)
+# This file runs while the loader relocates the library, so it can use no instrumentation and no lazily bound call.
+# A build within another project has that project's libraries, and needs no check.
+include(CheckCXXSymbolExists)
+check_cxx_symbol_exists(__GLIBC__ features.h VARVE_HAS_GLIBC)
+if(PROJECT_IS_TOP_LEVEL AND VARVE_HAS_GLIBC AND NOT VARVE_SANITIZE)
+  target_sources(varve_client PRIVATE core/load_time_check.cc)
+  set_source_files_properties(core/load_time_check.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+    COMPILE_OPTIONS "-fno-plt;-fno-builtin;-fno-sanitize=all;-fno-lto")
+endif()
 
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)  # check-allow(vocabulary): the name of a module of CMake

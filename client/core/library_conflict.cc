@@ -5,7 +5,9 @@
 #include <grpc/grpc.h>
 #include <link.h>
 
+#include <cstdio>
 #include <cstring>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -83,6 +85,18 @@ Status LibraryConflict(const char* name, const std::string& own, const std::stri
       "against the program's libraries with CMake's FetchContent.");
 }
 
+// A statically linked copy tells no version, and the same version works, so this is no error.
+void WarnOfUnknownVersion(const char* name, const std::string& own, const std::string& used) {
+  static std::once_flag once;
+  std::call_once(once, [&] {
+    (void)std::fprintf(stderr,
+                       "libvarve: the copy of %s in %s replaces %s, which can crash this process "
+                       "if their versions differ. Link it with -Wl,--exclude-libs,ALL, or use the "
+                       "libvarve of varve's tarball.\n",
+                       name, used.c_str(), own.c_str());
+  });
+}
+
 Status CheckLibrary(const LibraryProbe& probe) {
   Dl_info bound{};
   // A copy that is linked into libvarve has no dynamic symbols, so nothing can replace it.
@@ -93,6 +107,8 @@ Status CheckLibrary(const LibraryProbe& probe) {
   const std::string used = FileAt(probe.stable);
   if (AreDifferentVersions(own, used) || FileAt(probe.changing) != used)
     return LibraryConflict(probe.name, own, used);
+  if (used != own && SharedLibraryVersion(used).empty())
+    WarnOfUnknownVersion(probe.name, own, used);
   // If libvarve's version is global, it replaces the functions of any that was loaded after it.
   if (FileDefining(bound.dli_sname, nullptr) != own) return {};
   for (const std::string& file : LoadedFiles()) {
