@@ -144,8 +144,10 @@ void LogCleaner::ReviewRetention() {
   ages_count_ = clock_watch_.Check().empty();
   const WallTime now = clock_watch_.stamp_clock().Wall();
   const bool rolls = appender_.segment_under_way();
-  if (!rolls && RollIsDue(now))
+  if (!rolls && RollIsDue(now, ages_count_))
     return appender_.WantSegment();  // The new segment triggers another check.
+  // A roll would put a doubtful time into an idle log, so it waits for the next record.
+  if (!rolls && !ages_count_ && RollIsDue(now, /*ages_count=*/true)) appender_.CountSegmentAsFull();
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
     const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
@@ -155,14 +157,14 @@ void LogCleaner::ReviewRetention() {
 }
 
 // An active segment without records never rolls because of its age.
-bool LogCleaner::RollIsDue(WallTime now) const {
+bool LogCleaner::RollIsDue(WallTime now, bool ages_count) const {
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   if (segments.empty()) return false;
   const storage::SegmentSpan& active = segments.back();
   if (replica_.log().end().next_offset <= active.base_offset) return false;
   if (replica_.log().end().next_offset <= replica_.log().start().offset)
     return true;  // Lets the file be deleted.
-  const int64_t longest = LongestSegmentMs(policy_, ages_count_);
+  const int64_t longest = LongestSegmentMs(policy_, ages_count);
   return longest != kUnbounded && now - active.begin_time >= longest;
 }
 

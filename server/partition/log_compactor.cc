@@ -238,6 +238,8 @@ void LogCompactor::SetCompactionTimes(storage::CompactionOptions* options) const
   const WallTime newest = replica_.log().ends().front().append_time;
   const WallTime now = std::min(newest, clock_watch_.BestWall());
   options->now = std::min(now, clock_watch_.TimeForLimit(policy_.delete_retention_ms));
+  if (policy_.delete_retention_ms > 0 && !clock_watch_.Check().empty())
+    options->now = WallTime{};  // No tombstone expires while the clock is in doubt.
   // Tombstones that are marked in this pass get their full time from `now` on.
   options->delete_retention_ms =
       std::min(policy_.delete_retention_ms, kLatestClockReading.value()) + (now - options->now);
@@ -267,9 +269,10 @@ void LogCompactor::ReviewCompaction() {
   storage::CompactionOptions options;
   options.through =
       std::min({replica_.core().compaction_floor(), dispensable_index(), state.folded()});
-  // Tombstones expire by time, so compaction pauses while the clock is not trusted.
-  if ((options.through <= replica_.log().compacted_through() && !again) ||
-      !clock_watch_.Check().empty() || !state.current())
+  // Only with a minimum lag does it depend on age whether a replaced record may go.
+  const bool waits_for_clock = policy_.min_compaction_lag_ms > 0 && !clock_watch_.Check().empty();
+  if ((options.through <= replica_.log().compacted_through() && !again) || waits_for_clock ||
+      !state.current())
     return ArmCompaction();
   if (replica_.log().commit_index() < options.through)
     TellLogOfCommit(replica_.log(), options.through);

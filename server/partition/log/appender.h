@@ -89,6 +89,8 @@ class Appender {
   }
   // A new segment begins as soon as the state before it is known.
   void WantSegment();
+  // Makes the next batch begin a new segment.
+  void CountSegmentAsFull() { bytes_in_segment_ = segment_bytes_; }
   // One is wanted, or under way.
   [[nodiscard]] bool segment_under_way() const { return segment_wanted_ || roll_; }
   [[nodiscard]] bool disk_is_full() const { return !parts_.directory.AdmitData().ok(); }

@@ -214,6 +214,18 @@ TEST(WrongClockTest, OverdueRecordsAreReportedAndOneCommandReleasesThem) {
   EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
 }
 
+TEST(WrongClockTest, AnEmptyQueueFreesItsSpaceDuringThePause) {
+  WrongClockWorld world(1, 1);
+  world.Restart(0, 1, /*reboot=*/true, kFiveDaysMs);
+  SimQueueClient client(world.cluster, 0);
+  client.Declare("q", {{"x-max-length", "1"}});
+  for (int i = 0; i < 100; ++i) client.Publish("", "q", std::string(100'000, 'x'));
+  world.Pass(60);
+  ASSERT_TRUE(world.Reports(ConditionCode::kDeletionPaused));
+  const auto broker = world.cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  EXPECT_LT(broker.value().data_bytes, 2'000'000U);
+}
+
 TEST(WrongClockTest, ABrokerWhoseClockIsOffReleasesNothing) {
   WrongClockWorld world(1, 3);
   world.SetError(0, kThirtyDaysMs);

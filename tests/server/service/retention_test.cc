@@ -194,6 +194,20 @@ TEST_F(RetentionTest, AClockThatJumpsDeletesNothingUntilConfirmed) {
   EXPECT_EQ(Start(), Offset{11});
 }
 
+TEST_F(RetentionTest, ARecordThatIsWrittenDuringThePauseKeepsNoOverdueRecords) {
+  Create({{"retention.ms", "86400000"}});
+  Append(10, 100);
+  broker.scheduler.StepWall(4 * kDayMs);
+  broker.broker().NoteConditions();
+  broker.scheduler.RunFor(kSecond);
+  Append(1, 100);
+  EXPECT_EQ(Start(), Offset{0});
+  EXPECT_TRUE(broker.broker().partitions().clock_watch().Confirm(/*count_as_age=*/true));
+  broker.broker().NoteConditions();
+  broker.scheduler.RunFor(kSecond);
+  EXPECT_EQ(Start(), Offset{10});
+}
+
 // A paused virtual machine misses the night on its monotonic clock, and so do its timers.
 TEST_F(RetentionTest, SmallStepsCountAsAge) {
   Create({{"retention.ms", "172800000"}});
