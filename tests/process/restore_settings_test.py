@@ -123,3 +123,21 @@ def test_the_commands_reach_an_earlier_generation_until_it_is_dropped(make_clust
     assert not [path for path in tmp_path.glob(f"store/*/{earlier['id']}/**/*") if path.is_file()]
     assert cluster.cli.json("backup", "list")["other_generations"] == []
     assert values(make_cluster(1, {"restore": url})) == ["good", "bad"]
+
+
+def test_the_advice_for_a_topic_that_was_created_again_loses_no_record(make_cluster, tmp_path):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    cluster.create_topic("orders")
+    cluster.api.produce("orders", ["old"])
+    cluster.varve("backup", "now")
+    cluster.varve("topic", "delete", "orders", "--yes")
+    cluster.kcat("-P", "-t", "orders", stdin="new\n")
+    cluster.varve("backup", "now")
+    advice = cluster.cli.attempt("topic", "restore", "orders").stderr
+    assert "first stop all its clients" in advice
+    save, delete, point, append = (command.split() for command in advice.split("'")[1::2])
+    saved = cluster.varve(*save[1:-2])
+    cluster.varve(*delete[1:], "--yes")
+    cluster.varve("topic", "restore", "orders", *point)
+    cluster.varve(*append[1:-2], stdin=saved)
+    assert values(cluster) == ["old", "new"]

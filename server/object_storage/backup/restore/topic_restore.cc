@@ -26,6 +26,20 @@ Term ControllerTerm(const ClusterView& view) {
   return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
 }
 
+// Running clients create a deleted topic again at once, and their new records exist only there.
+std::string AdviceForTakenName(const stored::BackupCall& call, const Manifest& point) {
+  const std::string& name = call.new_name();
+  if (name != call.topic()) return "Choose another name with --as.";
+  return StrCat(
+      "Restore it under another name with --as. To get its name back, first stop all its clients, "
+      "which would create it again, and wait until its transactions have ended. Save its present "
+      "records with 'varve consume ",
+      name, " -e -o jsonl > new.jsonl'. Then run 'varve topic delete ", name,
+      "', repeat this command with '--point ", FormatPointTime(WallTime(point.time_ms())),
+      "', and append the saved records with 'varve produce ", name,
+      " --records jsonl --file new.jsonl'.");
+}
+
 }  // namespace
 
 TopicRestore::TopicRestore(const BackupParts& parts, CallBroker call_broker,
@@ -279,12 +293,9 @@ void TopicRestore::Finish(const absl::Status& status) {
   if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
     for (const GroupId group : created_)
       parts_.host.Remove(group, ReplicaEpoch(UINT32_MAX), [](const absl::Status&) {});
-  std::exchange(reply_, nullptr)(
-      ReasonOf(status) == Reason::TOPIC_EXISTS
-          ? WithAdvice(status,
-                       "Restore it under another name with --as. To replace it instead, delete it "
-                       "and name the time that you want with --point.")
-          : PointSource::Explain(status));
+  std::exchange(reply_, nullptr)(ReasonOf(status) == Reason::TOPIC_EXISTS
+                                     ? WithAdvice(status, AdviceForTakenName(call_, point_))
+                                     : PointSource::Explain(status));
 }
 
 }  // namespace varve::server
