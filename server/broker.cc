@@ -10,6 +10,7 @@
 #include "server/broker_readiness.h"
 #include "server/broker_sight.h"
 #include "server/cluster/clock_file.h"
+#include "server/cluster/event_history.h"
 #include "server/cluster/relay/relay_calls.h"
 #include "server/cluster/relay/relay_queue_link.h"
 #include "server/cluster/relay/relay_transport.h"
@@ -49,7 +50,11 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       random_(random),
       options_(std::move(options)),
       executors_(std::move(executors)),
+      events_(std::make_unique<EventHistory>(clock, catalogue_, *options_.event_log)),
+      view_(*events_),
       gate_(clock) {
+  options_.directory.events = events_.get();
+  gate_.SetEvents(*events_);
   security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
   gate_.SetSecurity(security_.get());
   topic_tables_.SetSecurity(security_.get());

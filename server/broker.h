@@ -45,6 +45,7 @@ namespace varve::server {
 
 class BrokerReadiness;
 class ClockFile;
+class EventHistory;
 class LoadReporter;
 class PeerCallCodec;
 class RelayCalls;
@@ -115,6 +116,8 @@ struct BrokerOptions {
   PeerClient* peer_client = nullptr;
   PeerCallCodec* call_codec = nullptr;
   QueueLink* queue_link = nullptr;  // null: clients reach only the queues that this broker leads
+  // Gets every event, also while the directory opens. Never null; must outlive the broker.
+  EventSink* event_log = &NoEvents();
   // For the log: a directory, this one or another node's, is found to be a restored image.
   std::function<void(NodeId node, const std::string& why)> report_image;
   // For the log: a shard, or the executor `peers`, stood still, and runs again.
@@ -184,6 +187,7 @@ class Broker {
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
   [[nodiscard]] TransactionService& transactions() { return *transactions_; }
   [[nodiscard]] BrokerMetrics& metrics() { return metrics_; }
+  [[nodiscard]] EventHistory& events() { return *events_; }
   [[nodiscard]] Gate& gate() { return gate_; }
   [[nodiscard]] WorkPool& workers() { return workers_; }
   [[nodiscard]] storage::DataDirectory& directory() { return *directory_; }
@@ -245,6 +249,7 @@ class Broker {
   const BrokerExecutors executors_;
   BrokerMetrics metrics_;
   Catalogue catalogue_;
+  const std::unique_ptr<EventHistory> events_;
   ClusterView view_;
   std::unique_ptr<BrokerSecurity> security_;
   std::unique_ptr<storage::StateStore> store_;

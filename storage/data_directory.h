@@ -10,6 +10,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "common/env/event_sink.h"
 #include "common/env/random.h"
 #include "storage/disk/disk_watch.h"
 #include "storage/disk/space_class.h"
@@ -70,6 +71,8 @@ struct DataDirectoryOptions {
   // Counts the rows of the recovery tables that opening the directory reaches; may be null. Must
   // outlive Open.
   RecoveryTrace* recovery_trace = nullptr;
+  // Never null. Must outlive the directory.
+  EventSink* events = &NoEvents();
 };
 
 // Where storage runs. The executors must outlive the directory; in the simulator they share one

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
 #include "common/env/clock.h"
+#include "common/env/event_sink.h"
 #include "server/api/client_share.h"
 #include "server/api/request_context.h"
 #include "server/api/request_scope.h"
@@ -220,6 +221,9 @@ class Gate {
   // Call it before any request. Without a Security, every request is allowed.
   void SetSecurity(Security* security) { security_ = security; }
   [[nodiscard]] Security* security() const { return security_; }
+  // The broker's sink, for services and listeners. Set it before any request.
+  void SetEvents(EventSink& events) { events_ = &events; }
+  [[nodiscard]] EventSink& events() const { return *events_; }
 
   // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
   // broker's budget for that use, or when the client (may be null) holds something already and
@@ -262,6 +266,7 @@ class Gate {
 
   const Clock& clock_;
   Security* security_ = nullptr;
+  EventSink* events_ = &NoEvents();
   std::array<size_t, kMemoryUseCount> budgets_{};
   std::atomic<Phase> phase_{Phase::kStarting};
   std::atomic<const char*> suspended_{nullptr};

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
+#include "common/env/event_sink.h"
 #include "server/api/peer_service.h"
 
 namespace varve::server {
@@ -24,6 +25,11 @@ class ClusterView {
     NodeId node;
     Term term;
   };
+
+  ClusterView() = default;
+  explicit ClusterView(EventSink& events) : events_(events) {}
+  // The broker's sink, for all parts that act on this view.
+  [[nodiscard]] EventSink& events() const { return events_; }
 
   void PutBroker(const BrokerInfo& broker);
   void RemoveBroker(NodeId node);
@@ -71,6 +77,7 @@ class ClusterView {
   // mutex_ held; null when nobody is known to lead.
   [[nodiscard]] const Leader* FindLeader(GroupId group) const;
 
+  EventSink& events_ = NoEvents();
   mutable std::shared_mutex mutex_;
   std::map<NodeId, BrokerInfo> brokers_;
   std::map<NodeId, NodeId> leaving_;  // and its replacement

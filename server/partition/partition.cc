@@ -503,6 +503,8 @@ LogPin& Partition::pin() {
 
 void Partition::HandOver() { replica_->HandOver(); }
 const StateKeeper& Partition::state() const { return replica_->state(); }
+EventSink& Partition::events() const { return view_.events(); }
+
 bool Partition::serving() const { return replica_->serving(); }
 bool Partition::out_of_service() const { return replica_->out_of_service(); }
 absl::Status Partition::WhyNotServing() const { return replica_->WhyNotServing(); }

@@ -11,6 +11,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/env/event_sink.h"
 #include "common/env/executor.h"
 #include "raft/shell/group.h"
 #include "server/api/messages.h"
@@ -248,6 +249,7 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] ReplicaId self() const { return options_.self; }
   [[nodiscard]] const std::string& data_path() const { return directory_.path(); }
   [[nodiscard]] Executor& shard() { return shard_; }
+  [[nodiscard]] EventSink& events() const;
   // All but the topic's name and number. `placed`: where the metadata wants replicas; members alone
   // count when it is empty.
   [[nodiscard]] PartitionStatus Describe(const std::vector<ReplicaId>& placed);

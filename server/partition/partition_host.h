@@ -125,6 +125,7 @@ class PartitionHost final : public raft::GroupRouter {
   // Makes up at once for what a pause of retention held back.
   void ReviewRetention();
   [[nodiscard]] const ClusterView& view() const { return view_; }
+  [[nodiscard]] EventSink& events() const { return view_.events(); }
   [[nodiscard]] uint64_t size() const { return size_.load(std::memory_order_relaxed); }
 
  private:

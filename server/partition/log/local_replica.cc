@@ -37,6 +37,8 @@ bool LocalReplica::leader_is_known() const {
   return leader == self() ? serving() : !leader.empty();
 }
 
+EventSink& LocalReplica::events() const { return parts_.view.events(); }
+
 bool LocalReplica::out_of_service() const { return !log().suspicion().ok() && !is_sole_voter(); }
 
 absl::Status LocalReplica::WhyNotServing() const {

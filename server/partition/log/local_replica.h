@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "common/env/clock.h"
+#include "common/env/event_sink.h"
 #include "common/env/executor.h"
 #include "common/log/archive_list.h"
 #include "raft/shell/group.h"
@@ -52,6 +53,7 @@ class LocalReplica {
   [[nodiscard]] const ClusterView& view() const { return parts_.view; }
   [[nodiscard]] Executor& shard() const { return parts_.shard; }
   [[nodiscard]] const Clock& clock() const { return parts_.clock; }
+  [[nodiscard]] EventSink& events() const;
   [[nodiscard]] ReplicationThrottle* throttle() const { return parts_.throttle; }
   // Null on a broker without an object store.
   [[nodiscard]] Archive* archive() const { return parts_.archive; }
