@@ -11,14 +11,11 @@
 #include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
-#include "varve/state/v1/backup.pb.h"
-#include "varve/state/v1/metadata.pb.h"
+#include "server/controller/topic_changes.h"
 #include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
 namespace {
-
-namespace state = varve::state::v1;
 
 // How long a starting broker waits for the controller before it serves without.
 constexpr Nanos kReadyPatience = 5 * kSecond;
@@ -90,14 +87,26 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       mover_(std::make_unique<ReplicaMover>(
           fold_, catalogue, view, load_, host.throttle().settings(), clock,
           [this](const std::vector<EntityChange>& changes, Done done) {
-            ProposeAndFold(changes, std::move(done));
+            writer_->ProposeAndFold(changes, std::move(done));
           })),
       rebalancer_(options_.rebalance, *mover_, catalogue, view, load_, clock, *options_.metrics),
       balancer_(catalogue, view, clock,
                 [this](GroupId group, NodeId to) {
                   if (options_.transfer) options_.transfer(group, to);
                 }),
-      self_(std::make_shared<Controller*>(this)) {}
+      self_(std::make_shared<Controller*>(this)) {
+  const ControllerParts parts{options_, host,  metadata, catalogue, view, fold_,
+                              log_,     load_, *mover_,  random,    clock};
+  writer_ = std::make_unique<MetadataWriter>(parts);
+  RecoveryHooks recovery{
+      .is_missing = [this](NodeId node) { return IsMissing(node); },
+      .note_survivor = [this] { survivor_wait_.NoteSurvivor(); },
+      .check_survivor = [this](const JoinRequest& request) { return CheckSurvivor(request); }};
+  membership_ = std::make_unique<BrokerMembership>(parts, *writer_, std::move(recovery));
+  topics_ = std::make_unique<TopicChanges>(
+      parts, *writer_, *membership_,
+      [this](const TopicRef& topic, Done done) { PlaceTopic(topic, std::move(done)); });
+}
 
 Controller::~Controller() {
   if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
@@ -130,17 +139,15 @@ absl::Status Controller::Apply(const Entry& entry) {
   if (changes.brokers && brokers_listener_) brokers_listener_();
   load_.Notice(changes);
   mover_->Notice(changes);
-  replication_pending_ |= changes.brokers;
-  for (const TopicRef& topic : changes.put_topics)
-    replication_pending_ |= topic->final_replication_factor() > topic->replication_factor;
+  topics_->Notice(changes);
   if (caught_up_) Act(changes);
   return absl::OkStatus();
 }
 
 void Controller::OnApplied() {
   host_.recovery_pace().AllowAtLeast(mover_->control().rate);
-  ResolveDeletes();
-  ResolveJoins();
+  topics_->ResolveDeletes();
+  membership_->ResolveJoins();
 }
 
 // At start, decisions are carried out once for the state that they lead to.
@@ -151,7 +158,7 @@ bool Controller::survives_a_loss() const {
   const bool formed = now.outgoing.empty() && now.voters.size() >= 3;
   const size_t joined = fold_.brokers().size();
   if (clock_.Now() >= patience_ends_) return true;
-  return joined >= DefaultReplication() && (formed || joined < 3);
+  return joined >= membership_->DefaultReplication() && (formed || joined < 3);
 }
 
 // The partition fetches damaged entries from another replica, and the log is then read again. That
@@ -175,7 +182,7 @@ void Controller::OnCurrent() {
     return;
   }
   if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss() &&
-      (awaited_proposals_ == 0 || !log_.alone()))
+      (!writer_->delays_serving() || !log_.alone()))
     std::exchange(ready_, {})(absl::OkStatus());
   if (std::exchange(caught_up_, true)) return;
   host_.recovery_pace().AllowAtLeast(mover_->control().rate);
@@ -197,18 +204,13 @@ void Controller::OnCurrent() {
 
 // Also in a term in which it decided before: what is under way keeps its ids.
 void Controller::OnDeciding() {
-  next_group_ = std::max(next_group_, fold_.next_group());
-  // A recovery or a disk image may have taken the latest blocks out of the metadata.
-  next_producer_ =
-      FirstProducerIdAfter(std::max(next_producer_, fold_.next_producer()), random_.Next());
-  deleting_.clear();
-  for (const auto& [id, done] : deletes_) deleting_.insert(id);
+  writer_->Begin();
+  topics_->Begin();
   ReviewFeatureLevel();
-  replication_pending_ = true;
   load_.Begin();
   mover_->Begin();
   rebalancer_.Begin();
-  RegisterSelf();
+  membership_->RegisterSelf();
   ArmMembership();
 }
 
@@ -216,37 +218,10 @@ void Controller::Act(const MetadataChanges& changes) {
   for (const TopicRef& topic : changes.put_topics) {
     PlaceTopic(topic, [self = self_, topic](absl::Status status) {
       if (*self == nullptr) return;
-      auto node = (*self)->creates_.extract(topic->id);
-      if (node.empty()) return;
-      (*self)->creating_.erase(topic->name);
-      if (status.ok())
-        return (*self)->AnswerWhenLed(topic, (*self)->fold_.position().applied, 0, kLedAttempts,
-                                      std::move(node.mapped()));
-      // The decision stands: the topic is there at the next start, whatever became of its logs.
-      node.mapped()(MakeError(Reason::OUTCOME_UNKNOWN, "the creation of topic \"", topic->name,
-                              "\" was committed, but not carried out: ", MessageOf(status)));
+      (*self)->topics_->OnPlaced(topic, status);
     });
   }
   RemoveGroups(changes.removed_groups);
-}
-
-// A topic is of use when each partition has a leader and the other brokers know of it. The first
-// `led` partitions had one already: they are not looked at again and again.
-void Controller::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts,
-                               TopicDone done) {
-  const auto& partitions = topic->partitions;
-  while (led < partitions.size() && view_.LeaderOf(partitions[led].group)) ++led;
-  const auto& followers = metadata_.core().followers();
-  const bool known = std::all_of(followers.begin(), followers.end(), [&](const auto& follower) {
-    return follower.second.known_commit >= decided || !view_.IsLive(follower.first.node);
-  });
-  // It exists, whoever leads it and whenever.
-  if ((led == partitions.size() && known) || attempts == 0) return done(topic);
-  metadata_.shard().RunAt(clock_.Now() + kLedInterval, [self = self_, topic, decided, led, attempts,
-                                                        done = std::move(done)]() mutable {
-    if (*self == nullptr) return done(topic);
-    (*self)->AnswerWhenLed(topic, decided, led, attempts - 1, std::move(done));
-  });
 }
 
 // Opens or creates what this broker hosts of the topic; `done` (on this shard) when all of it
@@ -334,89 +309,11 @@ void Controller::RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& g
   }
 }
 
-// --- Decisions
-// ------------------------------------------------------------------------------------
-
-Controller::Done Controller::ReserveSpace(const std::vector<EntityChange>& changes, Done done) {
-  load_.Reserve(changes);
-  return [self = self_, done = std::move(done)](absl::Status status) mutable {
-    if (*self != nullptr && !status.ok()) (*self)->load_.AssignAll();
-    done(std::move(status));
-  };
-}
-
-void Controller::Propose(const std::vector<EntityChange>& changes, Done done) {
-  log_.Propose(KeyedChanges(changes), log_.deciding_in(), std::move(done));
-}
-
-void Controller::ProposeAndFold(const std::vector<EntityChange>& changes, Done done) {
-  log_.ProposeAndFold(KeyedChanges(changes), log_.deciding_in(),
-                      ReserveSpace(changes, std::move(done)));
-}
-
-EntityChange Controller::ClusterChange(GroupId next_group) const {
-  state::ClusterValue value;
-  value.set_cluster_id(StoredId(options_.cluster));
-  value.set_next_group_id(next_group.value());
-  value.set_feature_level(std::max(catalogue_.feature_level(), proposed_level_));
-  value.set_next_producer_id(next_producer_);
-  // The first controller at this level takes the id of its directory, which is random.
-  const DirectoryId generation = catalogue_.generation();
-  if (value.feature_level() >= kFeatureLevel7)
-    value.set_generation(StoredId(generation.empty() ? options_.directory : generation));
-  return {ClusterKey(), value.SerializeAsString()};
-}
-
-// Given once it is folded: a later controller begins above it.
-void Controller::TakeProducerIds(ProducerIdsDone done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  const int64_t first = next_producer_;
-  next_producer_ += kProducerIdBlock;
-  ProposeAndFold({ClusterChange(next_group_)},
-                 [done = std::move(done), first](absl::Status status) mutable {
-                   if (!status.ok()) return done(std::move(status));
-                   done(ProducerIdBlock{first, first + kProducerIdBlock});
-                 });
-}
-
-void Controller::ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done) {
-  ++awaited_proposals_;
-  ProposeAndFold(changes, [self = self_, done = std::move(done)](absl::Status status) mutable {
-    if (*self == nullptr) return;
-    --(*self)->awaited_proposals_;
-    done(std::move(status));
-    if (!(*self)->ready_) return;
-    (*self)->metadata_.shard().Post([self] {
-      if (*self != nullptr) (*self)->log_.Pump();
-    });
-  });
-}
-
-// A member counts with the lower of what it registered and what its heartbeats say, so a broker
-// that is down or was downgraded holds the level back. So does a broker whose join is in flight.
-uint32_t Controller::CommonFeatureLevel() const {
-  uint32_t level = options_.addresses.max_feature_level;
-  for (const auto& [node, record] : fold_.brokers())
-    if (node != options_.self.node && record.duty != BrokerDuty::kLeft)
-      level = std::min({level, record.info.max_feature_level, view_.RunningLevel(node)});
-  for (const auto& [node, join] : joins_) level = std::min(level, join.first.max_feature_level);
-  return level;
-}
-
 void Controller::ReviewFeatureLevel() {
-  const uint32_t level = std::max(CommonFeatureLevel(), catalogue_.feature_level());
-  if (proposed_level_ != 0 || (fold_.has_cluster() && level == catalogue_.feature_level())) return;
-  proposed_level_ = level;
-  std::vector<EntityChange> changes = {ClusterChange(next_group_)};
-  if (level > kBaseFeatureLevel) changes.push_back(FeatureLevelChange(level));
-  // Earlier levels did not record that they used a store, and it may not be mounted just now.
-  if (level >= kFeatureLevel9 && catalogue_.feature_level() < kFeatureLevel9 &&
-      !catalogue_.generation().empty() && host_.has_archive()) {
-    state::ObjectStoreValue store;
-    store.set_had_store(true);
-    changes.push_back({ObjectStoreKey(), store.SerializeAsString()});
-  }
-  ProposeBeforeServing(changes, [this](const absl::Status&) { proposed_level_ = 0; });
+  const uint32_t level = std::max(membership_->CommonFeatureLevel(), catalogue_.feature_level());
+  if (writer_->changes_level() || (fold_.has_cluster() && level == catalogue_.feature_level()))
+    return;
+  writer_->ProposeFeatureLevel(level, [](const absl::Status&) {});
 }
 
 void Controller::Stop() {
@@ -426,11 +323,11 @@ void Controller::Stop() {
   // Proposed already: the next start may find them committed.
   const absl::Status unknown = MakeError(
       Reason::OUTCOME_UNKNOWN, "the broker stopped before the update was known to be applied");
-  for (auto& [id, done] : std::exchange(creates_, {})) done(unknown);
-  for (auto& [id, done] : std::exchange(deletes_, {})) done(unknown);
   log_.Stop();
   security_writer_.Stop();
-  for (auto& [node, join] : std::exchange(joins_, {})) join.second(unknown);
+  topics_->Stop(unknown);
+  membership_->Stop(unknown);
+  writer_->Stop();
   if (ready_) std::exchange(ready_, {})(BrokerStopping());
   store_.Flush().IgnoreError();
   // The metadata partition is destroyed before the controller, so no timer or callback may enter.

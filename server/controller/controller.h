@@ -15,6 +15,7 @@
 #include "common/env/random.h"
 #include "server/api/status_messages.h"
 #include "server/controller/cluster_load.h"
+#include "server/controller/controller_parts.h"
 #include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/rebalancer.h"
@@ -30,21 +31,9 @@ namespace varve::server {
 // Of the metadata log.
 LogPolicy MetadataLogPolicy();
 
-struct ControllerOptions {
-  ReplicaId self;  // this broker's replica of the metadata log
-  ClusterId cluster;
-  DirectoryId directory;
-  BrokerInfo addresses;                // and feature level; node and directory are not looked at
-  std::vector<NodeId> seeds;           // the nodes of bootstrap.nodes
-  ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
-  LeaderBalancer::Transfer transfer;   // to another broker
-  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
-  RebalanceSettings rebalance;
-  RebalanceMetrics* metrics = nullptr;  // required
-};
-
-// Whether the controller refused a request only because another change of the topic is in flight.
-bool IsTopicBusy(const absl::Status& status);
+class BrokerMembership;
+class MetadataWriter;
+class TopicChanges;
 
 // Confined to the metadata partition's shard. A decision is a record batch of the metadata
 // partition; it takes effect when the fold applies it, on every broker alike: only then are logs
@@ -183,12 +172,9 @@ class Controller final : private KeyedState {
   [[nodiscard]] bool survives_a_loss() const;
   // Whether a starting broker waits for the failure of the log to pass.
   [[nodiscard]] bool AwaitsRepair();
-  void AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts, TopicDone done);
   // controller_loss.cc
   [[nodiscard]] absl::Status CheckReturn(const CheckLossRequest& request) const;
   [[nodiscard]] std::map<GroupId, GroupCopies> GroupsOn(NodeId node) const;
-  // controller_join.cc
-  [[nodiscard]] absl::Status CheckDirectory(const JoinRequest& request) const;
   // controller_recovery.cc
   // Whether a broker that has missed a recovery may take part with the replicas that it has.
   [[nodiscard]] absl::Status CheckSurvivor(const JoinRequest& request) const;
@@ -205,86 +191,27 @@ class Controller final : private KeyedState {
   absl::StatusOr<EntityChange> RecoveryOf(const TopicEntry& topic, PartitionId partition,
                                           const Brokers& brokers) const;
   // controller_brokers.cc
-  // The live ones if those are enough for so many replicas, else all; by node.
-  [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;
-  // The replication factor with which a topic begins unless its creator names one.
-  [[nodiscard]] uint32_t InitialReplication() const;
-  [[nodiscard]] ReplicaEpoch EpochOf(NodeId node) const;
-  // The replication factor of a topic that names none, once all seeds have joined.
-  [[nodiscard]] uint32_t DefaultReplication() const;
-  // The highest level that every member supports.
-  [[nodiscard]] uint32_t CommonFeatureLevel() const;
   // Founds the cluster, or raises its feature level when every member supports a higher one.
   void ReviewFeatureLevel();
-  // A proposal that a starting broker waits for before it serves.
-  void ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done);
-  // Without the rack while the feature level does not allow to store it.
-  [[nodiscard]] BrokerInfo Storable(BrokerInfo broker) const;
-  void RegisterSelf();
   void ArmMembership();
   void ReviewMembership();
   void ReviewLeaders();
-  void ReviewMetadataVoters();
-  void SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request, Done done);
-  void ResolveJoins();
-  absl::Status CheckEnoughStay(const Brokers& brokers) const;
   void Act(const MetadataChanges& changes);
   void PlaceTopic(const TopicRef& topic, Done done);
   void RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& groups);
-  void Propose(const std::vector<EntityChange>& changes, Done done);
-  // The same; OK when the fold has applied it.
-  void ProposeAndFold(const std::vector<EntityChange>& changes, Done done);
-  // Reserves the disk space that the changes need, until `done` gets an error.
-  Done ReserveSpace(const std::vector<EntityChange>& changes, Done done);
   // Whether nobody may write about the topic's partitions now.
   [[nodiscard]] bool IsBusy(TopicId topic) const;
   [[nodiscard]] Placement PlacementHere(const TopicEntry& topic, const PartitionPlacement& p,
                                         const PlacedReplica& mine) const;
-  // Those under way included.
-  [[nodiscard]] uint64_t PartitionsInAll() const;
-  // Returns the topic that the request asks for, without id and partitions, and fills in the
-  // request's defaults.
-  absl::StatusOr<TopicEntry> CheckCreate(CreateTopicRequest* request) const;
-  void ProposeTopic(TopicEntry topic, uint32_t partitions,
-                    const std::vector<std::vector<NodeId>>& assignments, TopicDone done);
-  void ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
-                       const std::vector<EntityChange>& changes, TopicDone done);
-  [[nodiscard]] absl::Status CheckNewTopic(const TopicEntry& topic) const;
-  // Internal topics have three replicas, or as many as there are brokers.
-  // Other topics grow to their final replication factor.
-  void ReviewReplication();
-  void SetReplication(const TopicRef& topic, uint32_t replicas);
-  // Records that a request has named the topic's replication factor.
-  void ChooseReplication(uint32_t replicas, TopicEntry* topic) const;
-  absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
-                                size_t replicas) const;
-  absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
-  absl::Status CheckTiering(const TopicConfig& before, const TopicConfig& config) const;
   // controller_cluster_admin.cc
   absl::StatusOr<TopicConfig> ChangedTopicDefaults(const AlterTopicRequest& change) const;
   // Topics and their defaults are checked against each other, so they never change at once.
   [[nodiscard]] bool WaitsForTopicDefaults(const ForwardRequest& request) const;
-  // The brokers for a topic's new partitions, those with the fewest replicas first.
-  std::vector<BrokerInfo> BrokersByLoad(const TopicEntry& topic);
-  // Appends partitions to the topic until it has so many, and the changes that record them.
-  void AddNewPartitions(size_t count, const std::vector<std::vector<NodeId>>& assignments,
-                        WallTime now, TopicEntry* topic, std::vector<EntityChange>* changes);
-  // The topic of that name and id, if it may be changed now. UNKNOWN_TOPIC, OVERLOADED.
-  absl::StatusOr<TopicRef> FindToChange(const std::string& name,
-                                        const std::optional<TopicId>& id) const;
-  // Changes the topic's replicas to so many on each partition, in the topic and in `changes`.
-  absl::Status ChangeReplication(uint32_t replicas, TopicEntry* topic,
-                                 std::vector<EntityChange>* changes);
-  void ProposeAlteration(TopicId id, std::vector<EntityChange> changes, TopicDone done);
-  EntityChange ClusterChange(GroupId next_group) const;
-  void ResolveDeletes();
   // controller_rebalance.cc
   void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
   [[nodiscard]] absl::Status CheckRebalance(const RebalanceRequest& request) const;
   // Whether the request copies replicas, and the first report of some disk is still expected.
   [[nodiscard]] bool WaitsForLoads(const ForwardRequest& request) const;
-  // Requires that this controller decides, and that the topic is not an internal one.
-  [[nodiscard]] absl::Status CheckUserTopic(std::string_view name) const;
   // Whether the controller's own change of the topic is in flight. A request waits for that with
   // RetrySoon, because its sender has done nothing that would explain a refusal.
   [[nodiscard]] bool IsBeingMoved(std::string_view name) const;
@@ -295,13 +222,8 @@ class Controller final : private KeyedState {
       if (*self == nullptr) return answer(BrokerStopping());
       ((*self)->*call)(std::move(request), std::move(answer));
     };
-    metadata_.shard().RunAt(clock_.Now() + kLedInterval, std::move(retry));
+    metadata_.shard().RunAt(clock_.Now() + kControllerRetryInterval, std::move(retry));
   }
-
-  // How long a new topic is waited for until it has leaders: so many times.
-  static constexpr Nanos kLedInterval = 5 * kMillisecond;
-  static constexpr int kLedAttempts = 1'000;
-  static constexpr int64_t kProducerIdBlock = 1'000;
 
   const ControllerOptions options_;
   PartitionHost& host_;
@@ -325,29 +247,14 @@ class Controller final : private KeyedState {
   std::unique_ptr<ReplicaMover> mover_;
   Rebalancer rebalancer_;
   LeaderBalancer balancer_;
-  std::multimap<NodeId, std::pair<BrokerInfo, JoinDone>> joins_;
+  std::unique_ptr<MetadataWriter> writer_;
+  std::unique_ptr<BrokerMembership> membership_;
+  std::unique_ptr<TopicChanges> topics_;
   TimerId membership_timer_;
   Done ready_;
-  // Above every id given away, decisions under way included.
-  GroupId next_group_;
-  int64_t next_producer_ = 0;
-  // The level being proposed, which every ClusterValue proposed meanwhile must carry too; 0: none.
-  uint32_t proposed_level_ = 0;
-  size_t awaited_proposals_ = 0;  // of ProposeBeforeServing
-  MonoTime next_replication_review_;
   MonoTime next_traffic_review_;
-  bool replication_pending_ = true;  // false: no topic can grow until a topic or a broker changes
-  std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
-  // The load of new partitions that may not be in the catalogue yet, by the first one's group.
-  std::map<GroupId, std::map<NodeId, NodeLoad>> proposed_loads_;
-  std::map<TopicId, TopicDone> creates_;
-  std::map<std::string_view, std::vector<TopicDone>> opening_;  // internal ones
-  std::multimap<TopicId, Done> deletes_;
-  std::set<TopicId> altering_;
   bool changing_defaults_ = false;
   std::set<std::string> changing_mirrors_;
-  std::set<TopicId>
-      deleting_;  // decided or about to be: nothing may be written about them any more
   std::shared_ptr<Controller*> self_;
   UncleanElection unclean_election_;
   SurvivorWait survivor_wait_;

@@ -5,6 +5,7 @@
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
+#include "server/controller/topic_changes.h"
 #include "varve/state/v1/quorum.pb.h"
 
 namespace varve::server {
@@ -13,7 +14,7 @@ bool Controller::WaitsForTopicDefaults(const ForwardRequest& request) const {
   if (!CheckDeciding().ok()) return false;
   if (changing_defaults_) return true;
   const auto* settings = std::get_if<AlterBrokerSettingsRequest>(&request);
-  return settings != nullptr && (!creating_.empty() || !altering_.empty()) &&
+  return settings != nullptr && (topics_->creates_any() || topics_->alters_any()) &&
          TopicDefaultsIn(*settings).has_value();
 }
 
@@ -21,12 +22,12 @@ absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(
     const AlterTopicRequest& change) const {
   TopicConfig defaults = catalogue_.topic_defaults();
   VARVE_RETURN_IF_ERROR(ApplySettings(change, &defaults));
-  VARVE_RETURN_IF_ERROR(CheckTiering({}, defaults));
+  VARVE_RETURN_IF_ERROR(topics_->CheckTiering({}, defaults));
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     if (IsInternalTopic(topic->name)) continue;
     const TopicConfig config = WithDefaults(topic->config, defaults);
     if (config == topic->config) continue;
-    if (const absl::Status suits = CheckTiering(topic->config, config); !suits.ok())
+    if (const absl::Status suits = topics_->CheckTiering(topic->config, config); !suits.ok())
       return AddContext(suits, StrCat("topic \"", topic->name, "\" cannot take the new defaults"));
   }
   return defaults;
@@ -58,12 +59,13 @@ void Controller::AlterBrokerSettings(const AlterBrokerSettingsRequest& request, 
     if (IsThrottleRate(name))
       changes.push_back({BrokerSettingKey(request.node, name), std::nullopt});
   if (changes.empty() || request.validate_only) return done(absl::OkStatus());
-  if (!of_topics) return ProposeAndFold(changes, std::move(done));
+  if (!of_topics) return writer_->ProposeAndFold(changes, std::move(done));
   changing_defaults_ = true;
-  ProposeAndFold(changes, [self = self_, done = std::move(done)](absl::Status applied) mutable {
-    if (*self != nullptr) (*self)->changing_defaults_ = false;
-    done(std::move(applied));
-  });
+  writer_->ProposeAndFold(changes,
+                          [self = self_, done = std::move(done)](absl::Status applied) mutable {
+                            if (*self != nullptr) (*self)->changing_defaults_ = false;
+                            done(std::move(applied));
+                          });
 }
 
 absl::StatusOr<std::string> Controller::DescribeQuorum() {

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/controller.h"
+#include "server/controller/topic_changes.h"
 #include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
@@ -22,14 +23,16 @@ void Controller::ChangeMirror(const std::string& name, const MirrorEdit& edit, D
   };
   if (*next != nullptr) {
     change.value = (*next)->SerializeAsString();
-  } else if (!creating_.empty() || std::ranges::any_of(catalogue_.List("", SIZE_MAX), belongs)) {
+  } else if (topics_->creates_any() ||
+             std::ranges::any_of(catalogue_.List("", SIZE_MAX), belongs)) {
     return done(MakeError(Reason::OVERLOADED, "a topic may still belong to the mirror"));
   }
   changing_mirrors_.insert(name);
-  ProposeAndFold({change}, [self = self_, name, done = std::move(done)](absl::Status end) mutable {
-    if (*self != nullptr) (*self)->changing_mirrors_.erase(name);
-    done(std::move(end));
-  });
+  writer_->ProposeAndFold({change},
+                          [self = self_, name, done = std::move(done)](absl::Status end) mutable {
+                            if (*self != nullptr) (*self)->changing_mirrors_.erase(name);
+                            done(std::move(end));
+                          });
 }
 
 void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const TopicMirrorEdit& edit,
@@ -39,21 +42,16 @@ void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const To
   std::vector<TopicId> changed;
   for (const TopicId id : topics) {
     const TopicRef topic = catalogue_.FindById(id);
-    if (topic == nullptr || topic->mirror == nullptr || deleting_.contains(id)) continue;
-    if (const auto free = FindToChange(topic->name, id); !free.ok()) return done(free.status());
+    if (topic == nullptr || topic->mirror == nullptr || topics_->IsDeleting(id)) continue;
+    if (const auto free = topics_->FindToChange(topic->name, id); !free.ok())
+      return done(free.status());
     TopicEntry next = *topic;
     edit(next);
     changes.push_back(TopicChange(next));
     changed.push_back(id);
   }
   if (changes.empty()) return done(absl::OkStatus());
-  altering_.insert(changed.begin(), changed.end());
-  ProposeAndFold(changes,
-                 [self = self_, changed, done = std::move(done)](absl::Status end) mutable {
-                   for (const TopicId id : changed)
-                     if (*self != nullptr) (*self)->altering_.erase(id);
-                   done(std::move(end));
-                 });
+  topics_->ProposeChanges(changed, changes, std::move(done));
 }
 
 void Controller::CreateMirroredTopic(CreateTopicRequest request, TopicDone done) {

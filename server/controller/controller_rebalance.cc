@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/controller.h"
+#include "server/controller/topic_changes.h"
 
 namespace varve::server {
 
@@ -53,7 +54,7 @@ void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitions
   if (!status.ok()) return reply(std::move(status));
   if (IsBeingMoved(request.topic))
     return RetrySoon(&Controller::PinPartitions, std::move(request), std::move(reply));
-  const auto found = FindToChange(request.topic, std::nullopt);
+  const auto found = topics_->FindToChange(request.topic, std::nullopt);
   if (!found.ok()) return reply(found.status());
   const TopicEntry& topic = **found;
   std::vector<bool> chosen(topic.partitions.size(), request.partitions.empty());
@@ -81,15 +82,11 @@ void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitions
 
 void Controller::ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes,
                                         Done done) {
-  altering_.insert(topic);
-  ProposeAndFold(changes,
-                 [self = self_, topic, done = std::move(done)](absl::Status applied) mutable {
-                   if (*self != nullptr) {
-                     (*self)->altering_.erase(topic);
-                     (*self)->rebalancer_.Invalidate();
-                   }
-                   done(std::move(applied));
-                 });
+  topics_->ProposeChanges({topic}, changes,
+                          [self = self_, done = std::move(done)](absl::Status applied) mutable {
+                            if (*self != nullptr) (*self)->rebalancer_.Invalidate();
+                            done(std::move(applied));
+                          });
 }
 
 bool Controller::IsBeingMoved(std::string_view name) const {

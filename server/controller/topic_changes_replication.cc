@@ -1,4 +1,4 @@
-// Controller: how many replicas partitions have, and on which brokers.
+// TopicChanges: how many replicas partitions have, and on which brokers.
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -6,8 +6,8 @@
 #include "common/base/error.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/topic_settings.h"
-#include "server/controller/controller.h"
 #include "server/controller/replica_growth.h"
+#include "server/controller/topic_changes.h"
 
 namespace varve::server {
 namespace {
@@ -32,25 +32,20 @@ absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, int64_t bytes
 
 }  // namespace
 
-uint32_t Controller::DefaultReplication() const {
-  size_t brokers = BrokersForReplicas(SIZE_MAX).size();
-  for (const NodeId seed : options_.seeds)
-    if (seed != options_.self.node && !fold_.brokers().contains(seed)) ++brokers;
-  return static_cast<uint32_t>(std::min(brokers, kMaxDefaultReplicas));
-}
-
-void Controller::ReviewReplication() {
+void TopicChanges::ReviewReplication() {
   size_t active = 0;
-  for (const auto& [node, record] : fold_.brokers())
+  for (const auto& [node, record] : parts_.fold.brokers())
     active += record.duty == BrokerDuty::kActive ? 1 : 0;
   const auto possible = static_cast<uint32_t>(std::min(active, kMaxDefaultReplicas));
-  if (possible == 0 || !load_.settled()) return;
+  if (possible == 0 || !parts_.load.settled()) return;
   for (const InternalTopic& internal : kInternalTopics)
-    if (const TopicRef topic = catalogue_.Find(internal.name)) SetReplication(topic, possible);
-  if (possible == 1 || !replication_pending_ || clock_.Now() < next_replication_review_) return;
-  next_replication_review_ = clock_.Now() + kReplicationReviewInterval;
+    if (const TopicRef topic = parts_.catalogue.Find(internal.name))
+      SetReplication(topic, possible);
+  if (possible == 1 || !replication_pending_ || parts_.clock.Now() < next_replication_review_)
+    return;
+  next_replication_review_ = parts_.clock.Now() + kReplicationReviewInterval;
   replication_pending_ = false;
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+  for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX)) {
     const auto wanted = static_cast<uint32_t>(std::min(DueReplicas(*topic, active), active));
     if (wanted <= topic->replication_factor) continue;
     replication_pending_ = true;
@@ -58,27 +53,29 @@ void Controller::ReviewReplication() {
   }
 }
 
-void Controller::ChooseReplication(uint32_t replicas, TopicEntry* topic) const {
+void TopicChanges::ChooseReplication(uint32_t replicas, TopicEntry* topic) const {
   topic->promised_replication_factor = 0;
-  topic->wanted_replication_factor = catalogue_.feature_level() >= kFeatureLevel10 ? replicas : 0;
+  topic->wanted_replication_factor =
+      parts_.catalogue.feature_level() >= kFeatureLevel10 ? replicas : 0;
 }
 
 // The next review tries again if the topic is busy, or too few brokers are live and have space.
-void Controller::SetReplication(const TopicRef& topic, uint32_t replicas) {
-  if (HaveReplicas(*topic, replicas) || IsBusy(topic->id) || mover_->IsChanging(topic->id)) return;
+void TopicChanges::SetReplication(const TopicRef& topic, uint32_t replicas) {
+  if (HaveReplicas(*topic, replicas) || IsBusy(topic->id) || parts_.mover.IsChanging(topic->id))
+    return;
   auto altered = std::make_shared<TopicEntry>(*topic);
   std::vector<EntityChange> changes;
   if (!ChangeReplication(replicas, altered.get(), &changes).ok()) return;
   if (replicas >= altered->promised_replication_factor) altered->promised_replication_factor = 0;
   changes.insert(changes.begin(), TopicChange(*altered));
-  ProposeAlteration(altered->id, std::move(changes), [](const absl::StatusOr<TopicRef>&) {});
+  ProposeAlteration(altered->id, changes, [](const absl::StatusOr<TopicRef>&) {});
 }
 
 // The first replicas in different racks stay; others come to the brokers that have the fewest.
-absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
-                                           std::vector<EntityChange>* changes) {
+absl::Status TopicChanges::ChangeReplication(uint32_t replicas, TopicEntry* topic,
+                                             std::vector<EntityChange>* changes) {
   if (HaveReplicas(*topic, replicas)) return absl::OkStatus();
-  Brokers brokers = mover_->LookAtBrokers();
+  Brokers brokers = parts_.mover.LookAtBrokers();
   brokers.CountTopic(*topic);
   for (size_t i = 0; i < topic->partitions.size(); ++i) {
     PartitionPlacement& placement = topic->partitions[i];
@@ -101,9 +98,9 @@ absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
   return absl::OkStatus();
 }
 
-absl::Status Controller::CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
-                                          size_t replicas) const {
-  const std::vector<NodeId> active = BrokersForReplicas(SIZE_MAX);
+absl::Status TopicChanges::CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
+                                            size_t replicas) const {
+  const std::vector<NodeId> active = brokers_.BrokersForReplicas(SIZE_MAX);
   for (const std::vector<NodeId>& nodes : assignments) {
     std::set<NodeId> named;
     for (const NodeId node : nodes) {
@@ -122,38 +119,29 @@ absl::Status Controller::CheckAssignments(const std::vector<std::vector<NodeId>>
   return absl::OkStatus();
 }
 
-void Controller::MovePartition(MovePartitionRequest request, Done done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  const auto found = FindToChange(request.topic, std::nullopt);
-  if (!found.ok()) return done(found.status());
-  TopicEntry topic = **found;
-  if (absl::Status status = CheckPartition(topic, request.partition); !status.ok())
-    return done(std::move(status));
-  if (request.accept_loss && !request.nodes.empty())
-    return done(MakeError(Reason::INVALID_REQUEST, "accept_loss excludes replica_nodes"));
-  if (request.accept_loss) return AcceptLoss(topic, request.partition, std::move(done));
+absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(
+    TopicEntry topic, const MovePartitionRequest& request) const {
   PartitionPlacement& placement = topic.partitions[request.partition.value()];
   if (request.cancel && placement.moved_from.empty())
-    return done(MakeError(Reason::INVALID_REQUEST, "partition ", request.partition, " of topic \"",
-                          topic.name, "\" is not being moved"));
+    return MakeError(Reason::INVALID_REQUEST, "partition ", request.partition, " of topic \"",
+                     topic.name, "\" is not being moved");
   const std::vector<NodeId> nodes = request.cancel ? placement.moved_from : request.nodes;
   const bool any_count = request.any_count || request.cancel;
   absl::Status status =
       CheckAssignments({nodes}, any_count ? nodes.size() : topic.replication_factor);
   if (status.ok() && any_count)
     status = CheckSettings(topic.config, static_cast<uint32_t>(nodes.size()));
-  if (!status.ok()) return done(std::move(status));
-  const Brokers brokers = mover_->LookAtBrokers();
+  if (!status.ok()) return status;
+  const Brokers brokers = parts_.mover.LookAtBrokers();
   const int64_t bytes = brokers.size_of(placement.group);
   for (const NodeId node : nodes)
     if (!request.cancel && !placement.MayBeOn(node) && !brokers.disks.Fits(node, bytes))
-      return done(
-          NoSpaceFor(topic, request.partition.value(), bytes, StrCat("the disk of node ", node)));
+      return NoSpaceFor(topic, request.partition.value(), bytes, StrCat("the disk of node ", node));
 
   const bool resizes = nodes.size() != placement.replicas.size();
   placement = Reassigned(placement, nodes, brokers);
   // A cancellation pins too, or the rebalancer would start the same move again.
-  if (catalogue_.feature_level() >= kPlacementFeatureLevel) placement.pinned = true;
+  if (parts_.catalogue.feature_level() >= kPlacementFeatureLevel) placement.pinned = true;
   std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
   // While partitions differ, the topic's replication factor is that of the largest.
   size_t most = 0;
@@ -164,7 +152,7 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
     ChooseReplication(topic.replication_factor, &topic);
     changes.insert(changes.begin(), TopicChange(topic));
   }
-  ProposeOperatorsChoice(topic.id, changes, std::move(done));
+  return changes;
 }
 
 }  // namespace varve::server

@@ -1,0 +1,290 @@
+#include "server/controller/broker_membership.h"
+
+#include <algorithm>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/base/limits.h"
+#include "common/base/rack_name.h"
+#include "server/cluster/membership.h"
+#include "server/controller/broker_registration.h"
+
+namespace varve::server {
+namespace {
+
+// A learner that lacks no more entries than this has caught up.
+constexpr uint64_t kCaughtUpEntries = 100;
+// An older directory is still refused, since it holds a replica of the metadata.
+constexpr size_t kMaxRetiredDirectories = 16;
+
+void RetireDirectory(BrokerRecord* record) {
+  std::vector<DirectoryId>& retired = record->retired_directories;
+  retired.push_back(record->info.directory);
+  if (retired.size() > kMaxRetiredDirectories) retired.erase(retired.begin());
+}
+
+absl::Status CheckJoiningBroker(const BrokerInfo& broker, uint32_t level, const ClusterView& view) {
+  if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a join request requires a node id, a directory id and a peer address");
+  if (!IsRackName(broker.rack))
+    return MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
+                     " printable ASCII characters");
+  if (broker.max_feature_level < level)
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
+                     ", and node ", broker.node, " supports only level ", broker.max_feature_level,
+                     ": run a newer version");
+  // Brokers of earlier levels cannot read a configuration with more learners.
+  const size_t most = level >= kFeatureLevel10 ? limits::kMaxBrokers : 5 + limits::kMaxReplicas;
+  if (!view.FindBroker(broker.node) && view.brokers().size() >= most)
+    return MakeError(Reason::INVALID_REQUEST, "node ", broker.node,
+                     " cannot join, because the cluster has ", most,
+                     " brokers, which is the limit at feature level ", level);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+ReplicaEpoch BrokerMembership::EpochOf(NodeId node) const {
+  const auto at = parts_.fold.brokers().find(node);
+  if (at != parts_.fold.brokers().end()) return at->second.metadata_epoch;
+  return node == parts_.options.self.node ? parts_.metadata.self().epoch : ReplicaEpoch(1);
+}
+
+// Those who leave get nothing new.
+std::vector<NodeId> BrokerMembership::BrokersForReplicas(size_t wanted) const {
+  std::vector<NodeId> all, live;
+  for (const auto& [node, record] : parts_.fold.brokers())
+    if (record.duty == BrokerDuty::kActive) all.push_back(node);
+  // One that founds a cluster is not recorded yet.
+  if (!parts_.fold.brokers().contains(parts_.options.self.node)) {
+    all.push_back(parts_.options.self.node);
+    std::sort(all.begin(), all.end());
+  }
+  if (wanted >= all.size()) return all;
+  const auto is_live = [this](NodeId node) {
+    return node == parts_.options.self.node || parts_.view.IsLive(node);
+  };
+  for (const NodeId node : all)
+    if (is_live(node) && !parts_.view.InMaintenance(node)) live.push_back(node);
+  // A partition that needs dead brokers still gets every live one, and so a majority if possible.
+  std::stable_partition(all.begin(), all.end(), is_live);
+  for (const NodeId node : all)
+    if (live.size() < wanted && std::find(live.begin(), live.end(), node) == live.end())
+      live.push_back(node);
+  std::sort(live.begin(), live.end());
+  return live;
+}
+
+// The only survivor of a disaster could not elect a leader together with the lost brokers.
+// ReviewReplication adds the replicas when they are replaced.
+uint32_t BrokerMembership::InitialReplication() const {
+  const bool survivor = parts_.host.recovery_number() > 0 && BrokersForReplicas(1).size() == 1;
+  return static_cast<uint32_t>(
+      survivor ? 1 : std::min(BrokersForReplicas(SIZE_MAX).size(), kMaxDefaultReplicas));
+}
+
+uint32_t BrokerMembership::DefaultReplication() const {
+  size_t brokers = BrokersForReplicas(SIZE_MAX).size();
+  for (const NodeId seed : parts_.options.seeds)
+    if (seed != parts_.options.self.node && !parts_.fold.brokers().contains(seed)) ++brokers;
+  return static_cast<uint32_t>(std::min(brokers, kMaxDefaultReplicas));
+}
+
+// A member counts with the lower of what it registered and what its heartbeats say, so a broker
+// that is down or was downgraded holds the level back. So does a broker whose join is in flight.
+uint32_t BrokerMembership::CommonFeatureLevel() const {
+  uint32_t level = parts_.options.addresses.max_feature_level;
+  for (const auto& [node, record] : parts_.fold.brokers())
+    if (node != parts_.options.self.node && record.duty != BrokerDuty::kLeft)
+      level = std::min({level, record.info.max_feature_level, parts_.view.RunningLevel(node)});
+  for (const auto& [node, join] : joins_) level = std::min(level, join.first.max_feature_level);
+  return level;
+}
+
+BrokerInfo BrokerMembership::Storable(BrokerInfo broker) const {
+  if (writer_.feature_level() < kPlacementFeatureLevel) broker.rack.clear();
+  return broker;
+}
+
+// A broker that leads needs nobody to let it in.
+void BrokerMembership::RegisterSelf() {
+  const auto known = parts_.view.FindBroker(parts_.options.self.node);
+  BrokerInfo self = Storable(parts_.options.addresses);
+  self.node = parts_.options.self.node;
+  self.directory = parts_.options.directory;
+  if (known == self) return;
+  const auto at = parts_.fold.brokers().find(self.node);
+  BrokerRecord record;
+  if (at != parts_.fold.brokers().end()) record = at->second;
+  record.info = std::move(self);
+  record.metadata_epoch = parts_.metadata.self().epoch;
+  record.joined = parts_.clock.Wall();
+  writer_.ProposeBeforeServing({BrokerChange(record)}, [](absl::Status) {});
+}
+
+// Only a new directory may take the place of the registered one.
+absl::Status BrokerMembership::CheckDirectory(const JoinRequest& request) const {
+  const BrokerInfo& broker = request.broker;
+  const auto at = parts_.fold.brokers().find(broker.node);
+  const BrokerRecord* record = at == parts_.fold.brokers().end() ? nullptr : &at->second;
+  const bool same = record != nullptr && record->info.directory == broker.directory;
+  if (same && record->duty == BrokerDuty::kLeft)
+    return MakeError(Reason::BROKER_LEFT, "node ", broker.node, " left the cluster");
+  if (record != nullptr && std::ranges::count(record->retired_directories, broker.directory) > 0)
+    return RetiredDirectoryError(broker.node);
+  if (request.metadata && request.metadata->recovery_number < parts_.host.recovery_number())
+    VARVE_RETURN_IF_ERROR(recovery_.check_survivor(request));
+  if (record == nullptr || same) return absl::OkStatus();
+  if (request.metadata) return RetiredDirectoryError(broker.node);
+  if (parts_.view.IsLive(broker.node) || broker.node == parts_.options.self.node)
+    return MakeError(Reason::FOREIGN_DIRECTORY, "node ", broker.node,
+                     " is a running broker with another data directory");
+  return absl::OkStatus();
+}
+
+void BrokerMembership::Join(JoinRequest request, JoinDone done) {
+  BrokerInfo& broker = request.broker;
+  if (absl::Status status = parts_.log.CheckDeciding(); !status.ok()) {
+    const auto leader = parts_.view.LeaderOf(kMetadataGroup);
+    const auto known = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
+    if (known) SetErrorDetail("leader_address", known->peer_address, &status);
+    return done(std::move(status));
+  }
+  const uint32_t level = writer_.feature_level();
+  if (absl::Status status = CheckJoiningBroker(broker, level, parts_.view); !status.ok())
+    return done(std::move(status));
+  broker = Storable(std::move(broker));
+  const auto at = parts_.fold.brokers().find(broker.node);
+  BrokerRecord record;
+  const bool known = at != parts_.fold.brokers().end();
+  if (known) record = at->second;
+  const bool same = known && record.info.directory == broker.directory;
+  if (request.metadata && request.metadata->recovery_number < parts_.host.recovery_number() &&
+      (same || !known))
+    recovery_.note_survivor();
+  if (absl::Status status = CheckDirectory(request); !status.ok()) return done(std::move(status));
+  if (same && record.info == broker) return done(record.metadata_epoch);
+  if (!same) {
+    if (known && level >= kFeatureLevel10) RetireDirectory(&record);
+    record.metadata_epoch = known ? record.metadata_epoch + 1 : ReplicaEpoch(1);
+    if (record.duty == BrokerDuty::kLeft) record.duty = BrokerDuty::kActive;
+  }
+  record.info = broker;
+  record.joined = parts_.clock.Wall();
+  const NodeId node = broker.node;
+  auto change = BrokerChange(record);
+  joins_.emplace(node, std::pair(std::move(broker), std::move(done)));
+  writer_.Propose({std::move(change)},
+                  [this, alive = lifetime_.token(), node](absl::Status status) {
+                    if (status.ok() || alive.expired())
+                      return;  // answered when the fold has applied it
+                    auto range = joins_.equal_range(node);
+                    std::vector<JoinDone> failed;
+                    for (auto join = range.first; join != range.second; ++join)
+                      failed.push_back(std::move(join->second.second));
+                    joins_.erase(range.first, range.second);
+                    for (JoinDone& answer : failed) answer(status);
+                  });
+}
+
+void BrokerMembership::ResolveJoins() {
+  for (auto at = joins_.begin(); at != joins_.end();) {
+    if (parts_.view.FindBroker(at->first) != at->second.first) {
+      ++at;
+      continue;
+    }
+    JoinDone done = std::move(at->second.second);
+    const NodeId node = at->first;
+    at = joins_.erase(at);
+    done(EpochOf(node));
+  }
+}
+
+void BrokerMembership::ReviewMetadataVoters(const Rebalancer& rebalancer) {
+  const raft::Core& core = parts_.metadata.core();
+  if (core.configurations().uncommitted) return;
+  MetadataMembers wanted;
+  wanted.leader = parts_.metadata.self();
+  if (parts_.catalogue.feature_level() >= kFeatureLevel10)
+    wanted.max_learners = limits::kMaxBrokers;
+  wanted.brokers[parts_.options.self.node] = parts_.metadata.self().epoch;
+  for (const auto& [node, record] : parts_.fold.brokers()) {
+    if (record.duty == BrokerDuty::kLeft || recovery_.is_missing(node)) continue;
+    wanted.brokers[node] = record.metadata_epoch;
+    if (record.duty == BrokerDuty::kLeaving) wanted.leaving.insert(node);
+    wanted.racks.Add(node, record.info.rack);
+  }
+  wanted.brokers[parts_.options.self.node] = parts_.metadata.self().epoch;
+  // A dead broker gives its vote to a live one, as long as three voters remain.
+  for (const NodeId node : rebalancer.dead())
+    if (rebalancer.enabled() && wanted.brokers.contains(node) &&
+        wanted.brokers.size() - wanted.leaving.size() > 3)
+      wanted.leaving.insert(node);
+  wanted.ready = {parts_.metadata.self()};
+  for (const auto& [id, follower] : core.followers())
+    if (follower.state == raft::ProgressState::kReplicate && parts_.view.IsLive(id.node) &&
+        follower.match + kCaughtUpEntries >= core.commit_index())
+      wanted.ready.insert(id);
+  if (const auto next = NextMetadataMembers(core.log().configuration(), wanted))
+    parts_.metadata.ProposeConfiguration(*next);
+}
+
+void BrokerMembership::SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request,
+                                      Done done) {
+  if (record.maintenance == *request.maintenance) return done(absl::OkStatus());
+  if (absl::Status level = parts_.catalogue.RequireFeatureLevel(kFeatureLevel10, "maintenance");
+      !level.ok())
+    return done(std::move(level));
+  record.maintenance = *request.maintenance;
+  writer_.ProposeAndFold({BrokerChange(record)}, std::move(done));
+}
+
+void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
+  if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
+    return done(std::move(status));
+  if (request.maintenance && (request.leave || request.replacement != NodeId{}))
+    return done(
+        MakeError(Reason::INVALID_REQUEST, "maintenance excludes leave and replacement_node"));
+  const auto at = parts_.fold.brokers().find(request.node);
+  const bool left = at != parts_.fold.brokers().end() && at->second.duty == BrokerDuty::kLeft;
+  if (left && request.leave) return done(absl::OkStatus());
+  if (left || at == parts_.fold.brokers().end())
+    return done(MakeError(Reason::UNKNOWN_BROKER, "node ", request.node,
+                          left ? " has left the cluster already" : " is no broker of the cluster"));
+  BrokerRecord record = at->second;
+  if (request.maintenance) return SetMaintenance(std::move(record), request, std::move(done));
+  record.duty = request.leave ? BrokerDuty::kLeaving : BrokerDuty::kActive;
+  record.replacement = request.leave ? request.replacement : NodeId{};
+  if (record == at->second) return done(absl::OkStatus());
+  if (request.leave) {
+    Brokers brokers = parts_.mover.LookAtBrokers();
+    brokers.records[request.node] = record;
+    if (record.replacement != NodeId{} && !brokers.IsActive(record.replacement))
+      return done(
+          MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
+                    " cannot take the replicas: it is not an active broker of the cluster"));
+    if (absl::Status status = CheckEnoughStay(brokers); !status.ok())
+      return done(std::move(status));
+  }
+  writer_.ProposeAndFold({BrokerChange(record)}, std::move(done));
+}
+
+absl::Status BrokerMembership::CheckEnoughStay(const Brokers& brokers) const {
+  size_t active = 0;
+  for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
+  for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
+    if (topic->replication_factor > active && !IsInternalTopic(topic->name))
+      return MakeError(Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
+                       topic->replication_factor, " replicas, and only ", active,
+                       " brokers would stay: add a broker first, or lower its replication factor");
+  return active > 0 ? absl::OkStatus()
+                    : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
+}
+
+void BrokerMembership::Stop(const absl::Status& why) {
+  for (auto& [node, join] : std::exchange(joins_, {})) join.second(why);
+  lifetime_.Renew();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,54 @@
+// The options of the controller, and what the classes that make its decisions share.
+#ifndef VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
+#define VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
+
+#include <vector>
+
+#include "common/env/random.h"
+#include "server/controller/cluster_load.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/metadata_fold.h"
+#include "server/controller/rebalancer.h"
+#include "server/controller/replica_mover.h"
+#include "server/partition/partition_host.h"
+#include "server/partition/state_machine/keyed_log.h"
+
+namespace varve::server {
+
+struct ControllerOptions {
+  ReplicaId self;  // this broker's replica of the metadata log
+  ClusterId cluster;
+  DirectoryId directory;
+  BrokerInfo addresses;                // and feature level; node and directory are not looked at
+  std::vector<NodeId> seeds;           // the nodes of bootstrap.nodes
+  ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
+  LeaderBalancer::Transfer transfer;   // to another broker
+  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
+  RebalanceSettings rebalance;
+  RebalanceMetrics* metrics = nullptr;  // required
+};
+
+// Whether the controller refused a request only because another change of the topic is in flight.
+bool IsTopicBusy(const absl::Status& status);
+
+// How long a request waits before it checks again for a change that is in flight.
+inline constexpr Nanos kControllerRetryInterval = 5 * kMillisecond;
+
+// All of these outlive the classes that use them, which are confined to the metadata's shard.
+struct ControllerParts {
+  const ControllerOptions& options;
+  PartitionHost& host;
+  Partition& metadata;
+  const Catalogue& catalogue;
+  const ClusterView& view;
+  const MetadataFold& fold;
+  KeyedLog& log;
+  ClusterLoad& load;
+  ReplicaMover& mover;
+  Random& random;
+  const Clock& clock;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
