@@ -64,5 +64,29 @@ std::vector<Result<std::string>> PerformCalls(const Client& client, const RawCal
   return replies;
 }
 
+void PerformQueryAsync(const Client& client, const RawQuery& query,
+                       std::function<void(Result<RawReply>)> done) {
+  using R = Result<RawReply>;
+  client::ClientCore& core = *client::ClientAccess::CoreOf(client);
+  const auto request = std::make_shared<client::OpaqueMessage>();
+  if (!request->ParseFromString(query.request))
+    return client::FailCall(
+        core, client::Error(Reason::INVALID_REQUEST, "the request is not a serialised message"),
+        std::move(done));
+  const Nanos timeout = client::ToNanos(query.timeout);
+  const MonoTime deadline = core.Now() + timeout;
+  const auto late = [] { return R(client::Error(Reason::DEADLINE_EXCEEDED, "no answer in time")); };
+  const auto reply = std::make_shared<client::OpaqueMessage>();
+  const auto answered =
+      [reply, tell = client::TellOnce<R>(core, deadline + kSecond, late, std::move(done))](
+          const Status& status, const std::string& address) {
+        tell(status.ok() ? R(RawReply{reply->SerializeAsString(), address}) : R(status));
+      };
+  const std::string method = "/" + query.method;
+  if (query.address.empty())
+    return core.Call(client::CallKind::kRead, method, request, reply, deadline, answered);
+  core.CallAt(query.address, method, *request, reply, timeout, answered);
+}
+
 }  // namespace v0
 }  // namespace varve

@@ -124,6 +124,7 @@ enum class Rpc : uint8_t {
   kPromoteMirror,
   kDeleteMirror,
   kAlterMirror,
+  kListEvents,
   kGetGroupConfig,
   kAlterGroupConfig,
   kConsumeGroup,  // the last one

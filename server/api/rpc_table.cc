@@ -178,6 +178,7 @@ constexpr auto kRows = std::to_array<RpcRow>({
     {Rpc::kPromoteMirror, "varve.v1.MirrorService/PromoteMirror", {.cluster = kAlter}, kChange},
     {Rpc::kDeleteMirror, "varve.v1.MirrorService/DeleteMirror", {.cluster = kAlter}, kChange},
     {Rpc::kAlterMirror, "varve.v1.MirrorService/AlterMirror", {.cluster = kAlter}, kChange},
+    {Rpc::kListEvents, "varve.v1.DiagnosticsService/ListEvents", {}, kLookUp, true},
     {Rpc::kGetGroupConfig,
      "varve.v1.GroupService/GetGroupConfig",
      {.group = kDescribeConfigs},

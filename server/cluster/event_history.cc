@@ -164,6 +164,19 @@ class EventHistory::Store {
     return found;
   }
 
+  std::optional<WallTime> DroppedUntil(const EventQuery& query) {
+    const EventQuery any_subject{
+        .since = query.since, .min_level = query.min_level, .names = query.names};
+    const std::lock_guard lock(mutex_);
+    std::optional<WallTime> until;
+    for (const auto& [name, shelf] : shelves_) {
+      const StoredEventRef& event = shelf.last_evicted;
+      if (event && event->occurrence.sequence > query.after && MatchesEvent(any_subject, *event))
+        until = std::max(until.value_or(WallTime()), event->occurrence.time);
+    }
+    return until;
+  }
+
   size_t bytes() {
     const std::lock_guard lock(mutex_);
     return bytes_;
@@ -173,6 +186,7 @@ class EventHistory::Store {
   // The events of one kind, oldest first.
   struct Shelf {
     std::deque<StoredEventRef> events;
+    StoredEventRef last_evicted;
     size_t bytes = 0;
   };
   struct ByValue {
@@ -197,6 +211,7 @@ class EventHistory::Store {
       freed += EventBytes(*oldest.cause);
       causes_.erase(shared);
     }
+    shelf.last_evicted = std::move(shelf.events.front());
     shelf.events.pop_front();
     shelf.bytes -= freed;
     bytes_ -= freed;
@@ -233,6 +248,7 @@ void EventHistory::Emit(const Event& event) {
 EventPage EventHistory::Read(const EventQuery& query) const {
   EventPage page;
   std::vector<StoredEventRef> found = store_->After(query.after, &page.cursor);
+  page.dropped_until = store_->DroppedUntil(query);
   std::erase_if(found, [&](const StoredEventRef& event) { return !MatchesEvent(query, *event); });
   std::sort(found.begin(), found.end(), [](const StoredEventRef& a, const StoredEventRef& b) {
     return a->occurrence.sequence < b->occurrence.sequence;

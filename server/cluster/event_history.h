@@ -62,6 +62,8 @@ struct EventPage {
   // they reveal no count. A cursor from before a restart returns all that the new process has,
   // unless the wall clock stepped back.
   uint64_t cursor = 0;
+  // The time of the newest evicted event that may have matched. Its subject is no longer known.
+  std::optional<WallTime> dropped_until = {};
 };
 
 // Thread-safe. An event can be read as soon as Emit returns. When the history is full, the kind

@@ -234,6 +234,13 @@ absl::Status BrokerProcess::OpenHttp() {
 
 absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
     const std::string& address, const ExternalRewriter* external) {
+  const storage::DataDirectory& directory = broker_->directory();
+  const DiagnosticsSources diagnostics{.cluster = directory.identity().cluster,
+                                       .node = directory.identity().node,
+                                       .process_epoch = directory.process_epoch(),
+                                       .started = view_.started,
+                                       .metrics = broker_->metrics(),
+                                       .events = broker_->events()};
   return GrpcServer::Start({.address = address,
                             .faults = faults_,
                             .budget = view_.connections.clients,
@@ -243,6 +250,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                             .queues = broker_->services().queues,
                             .backup = broker_->services().backup,
                             .mirrors = &mirrors_->service(),
+                            .diagnostics = diagnostics,
                             .external = external,
                             .forwarder = calls_.get()},
                            broker_->service(), broker_->groups(), broker_->transactions(),

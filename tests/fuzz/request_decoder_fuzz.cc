@@ -13,6 +13,7 @@
 #include "server/api/gate.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "varve/v1/cluster.pb.h"
+#include "varve/v1/diagnostics.pb.h"
 #include "varve/v1/mirror.pb.h"
 #include "varve/v1/queue.pb.h"
 #include "varve/v1/security.pb.h"
@@ -26,7 +27,7 @@ std::unique_ptr<google::protobuf::Message> NewRequestOf(uint8_t choice) {
   VARVE_CHECK(varve::v1::GetClusterRequest::descriptor() && varve::v1::Topic::descriptor() &&
               varve::v1::EndTransactionRequest::descriptor());
   VARVE_CHECK(varve::v1::Queue::descriptor() && varve::v1::WhoAmIRequest::descriptor());
-  VARVE_CHECK(varve::v1::Mirror::descriptor() != nullptr);
+  VARVE_CHECK(varve::v1::Mirror::descriptor() && varve::v1::ClusterEvent::descriptor());
   const auto rows = varve::server::RpcRows();
   std::string name(rows[choice % rows.size()].method);
   std::replace(name.begin(), name.end(), '/', '.');

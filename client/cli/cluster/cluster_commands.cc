@@ -201,6 +201,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
                  {"varve cluster describe", "varve cluster describe -o json"});
   AddCommonOptions(*describe, context.options, {"table", "json"});
   SetClientAction(*describe, context, DescribeCluster);
+  AddClusterEvents(*cluster, context);
   AddClusterRebalance(*cluster, context);
   CLI::App* partition = AddCommandGroup(root, "partition", "Inspect and move partitions");
   AddPartitionList(*partition, context);

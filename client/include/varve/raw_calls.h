@@ -2,6 +2,8 @@
 #ifndef VARVE_RAW_CALLS_H_
 #define VARVE_RAW_CALLS_H_
 
+#include <chrono>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -26,6 +28,25 @@ struct RawCalls {
 // reply or an error for each. It blocks, so a callback cannot call it. Thread-safe.
 VARVE_API std::vector<Result<std::string>> PerformCalls(const Client& client,
                                                         const RawCalls& calls);
+
+// A call of a unary method that changes nothing.
+struct RawQuery {
+  std::string method;
+  std::string request = {};
+  // The broker that gets one attempt. If it is empty, the brokers are tried until one answers.
+  std::string address = {};
+  std::chrono::milliseconds timeout{10'000};
+};
+
+struct RawReply {
+  std::string bytes;
+  std::string address;  // of the broker that answered
+};
+
+// Sends the query with the client's connections and login. `done` runs once, on the client's
+// thread. Thread-safe.
+VARVE_API void PerformQueryAsync(const Client& client, const RawQuery& query,
+                                 std::function<void(Result<RawReply>)> done);
 
 }  // namespace v0
 }  // namespace varve

@@ -66,6 +66,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"DeleteUser", "cluster:alter"},
     {"CreateAcls", "cluster:alter"},
     {"DeleteAcls", "cluster:alter"},
+    {"ListEvents", ""},
     {"DescribeBroker", "cluster:describe"},
     {"ListUsers", "cluster:describe"},
     {"ListAcls", "cluster:describe"},

@@ -18,6 +18,7 @@
 #include "server/listeners/grpc/http2_meter.h"
 #include "server/listeners/grpc/local_calls.h"
 #include "server/listeners/grpc/queues/queue_api.h"
+#include "server/listeners/grpc/services/diagnostics_api.h"
 #include "server/listeners/grpc/services/login_handler.h"
 #include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/services/standard_services.h"
@@ -144,6 +145,8 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   if (options.backup != nullptr) Register(builder, NewBackupApi(parts_, *options.backup));
   if (options.mirrors != nullptr) Register(builder, NewMirrorApi(parts_, *options.mirrors));
   if (options.security != nullptr) Register(builder, NewSecurityApi(parts_, *options.security));
+  if (options.diagnostics)
+    Register(builder, std::make_unique<DiagnosticsApi>(parts_, *options.diagnostics));
   builder.RegisterCallbackGenericService(&unregistered_);
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.

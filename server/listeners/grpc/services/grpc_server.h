@@ -3,6 +3,7 @@
 #define VARVE_SERVER_LISTENERS_GRPC_SERVICES_GRPC_SERVER_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -13,6 +14,7 @@
 #include "server/api/transaction_service.h"
 #include "server/api/work_pool.h"
 #include "server/listeners/grpc/answer_faults.h"
+#include "server/listeners/grpc/services/diagnostics_sources.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {
@@ -36,6 +38,8 @@ struct GrpcServerOptions {
   QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
   BackupService* backup = nullptr;           // null: varve.v1.BackupService is not served
   MirrorService* mirrors = nullptr;          // likewise
+  // Absent: varve.v1.DiagnosticsService is not served.
+  std::optional<DiagnosticsSources> diagnostics = {};
   // Makes this the external listener. It must outlive the server.
   const ExternalRewriter* external = nullptr;
   // For calls with varve-forward. It must outlive the server. Null: there are no other brokers.

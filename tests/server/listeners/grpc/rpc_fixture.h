@@ -66,7 +66,8 @@ class RpcFixture : public ::testing::Test {
                                      .security = broker_->services().security_service,
                                      .queues = broker_->services().queues,
                                      .backup = broker_->services().backup,
-                                     .mirrors = mirrors_.get()},
+                                     .mirrors = mirrors_.get(),
+                                     .diagnostics = Diagnostics()},
                                     broker_->service(), broker_->groups(), broker_->transactions(),
                                     broker_->gate(), broker_->workers(), RealClock(), *timers_);
     ASSERT_TRUE(server.ok()) << server.status();
@@ -99,6 +100,13 @@ class RpcFixture : public ::testing::Test {
     std::filesystem::remove_all(directory_);
   }
 
+  DiagnosticsSources Diagnostics() {
+    return {.cluster = broker_->directory().identity().cluster,
+            .node = NodeId(1),
+            .started = RealClock().Wall(),
+            .metrics = broker_->metrics(),
+            .events = broker_->events()};
+  }
   Executor* Make(const char* name) {
     executors_.push_back(ThreadExecutor(name));
     return executors_.back().get();

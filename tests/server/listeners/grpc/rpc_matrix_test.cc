@@ -11,6 +11,7 @@
 #include "server/api/gate.h"
 #include "varve/v1/backup.pb.h"
 #include "varve/v1/cluster.pb.h"
+#include "varve/v1/diagnostics.pb.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
 #include "varve/v1/mirror.pb.h"
@@ -38,7 +39,8 @@ TEST(RpcMatrixTest, EveryRpcHasExactlyOneRowAndEveryRowAnRpc) {
         v1::GetFeaturesRequest::descriptor()->file(), v1::HeartbeatRequest::descriptor()->file(),
         v1::EndTransactionRequest::descriptor()->file(), v1::WhoAmIRequest::descriptor()->file(),
         v1::Queue::descriptor()->file(), v1::Exchange::descriptor()->file(),
-        v1::RestoreTopicRequest::descriptor()->file(), v1::Mirror::descriptor()->file()})
+        v1::RestoreTopicRequest::descriptor()->file(), v1::Mirror::descriptor()->file(),
+        v1::ClusterEvent::descriptor()->file()})
     methods.merge(MethodsOf(*file));
   EXPECT_GE(methods.size(), 11u);
   std::map<std::string, int> rows;
