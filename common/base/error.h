@@ -70,6 +70,7 @@ enum class Fact : uint8_t {
   kAdviceToSkip,  // the part of the text that is meant for consumers only
   kLogGap,        // see GapOf
   kFileMissing,
+  kReadFailed,  // of DISK_FAILED: a read failed, and no write
   kReadOnlyFileSystem,
   kObjectKey,
   kObjectMissing,

@@ -18,6 +18,14 @@ absl::Status FileError(std::string_view call, std::string_view path, int error) 
     case EDQUOT:
       return MakeError(Reason::NO_SPACE, text);
     case EIO:
+    // Direct I/O passes on the block layer's errors of medium, target and integrity.
+    case ENODATA:
+    case EREMOTEIO:
+    case EILSEQ:
+    // A file system has found a wrong checksum or a damaged structure.
+    case EBADE:
+    case EBADMSG:
+    case EUCLEAN:
       return MakeError(Reason::DISK_FAILED, text);
     default:
       const absl::Status status(absl::ErrnoToStatusCode(error), text);

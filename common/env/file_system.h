@@ -45,16 +45,25 @@ class File {
   }
   // Reads up to `length` bytes to `out`; fewer only at the end of the file. Returns the count.
   virtual absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) = 0;
+  // Like ReadAt, but from the device, even if the page cache has the bytes.
+  virtual absl::StatusOr<size_t> ReadUncached(uint64_t position, size_t length, char* out) {
+    return ReadAt(position, length, out);
+  }
   // Data and what is needed to read it back (fdatasync).
   virtual absl::Status SyncData() = 0;
   // Starts writing [position, position+length) back without waiting for the disk; no durability.
   // An error is reported here, or by the next sync, and counts like that of a failed sync.
+  // It does nothing on a system that lacks the call.
   virtual absl::Status StartWriteBack(uint64_t position, uint64_t length) = 0;
   virtual absl::Status Truncate(uint64_t size) = 0;
   // Reserves room for [0, size) and extends the file to it; new bytes read as zero. NO_SPACE leaves
   // the file as it was. `zero_fill` writes the zeros, so that later writes change no metadata.
+  // Where the file system allows it, overwriting the range then needs no further space.
   virtual absl::Status Allocate(uint64_t size, bool zero_fill) = 0;
   virtual absl::StatusOr<uint64_t> Size() = 0;
+  // The part of the size that has disk space of its own: without holes, and without blocks that are
+  // compressed or shared with a copy.
+  virtual absl::StatusOr<uint64_t> AllocatedBytes() { return Size(); }
 };
 
 enum class OpenMode {

@@ -1,4 +1,5 @@
 #include "common/env/posix_direct_io.h"
+#include "common/env/file_error.h"
 
 #include <linux/magic.h>
 #include <sys/mman.h>
@@ -45,9 +46,10 @@ bool DirectIo::Supported() {
   return supported_;
 }
 
-Descriptor DirectIo::Open() {
-  if (!Supported()) return Descriptor(-1);
-  Descriptor direct = OpenDescriptor(path_, O_RDWR | O_DIRECT);
+Descriptor DirectIo::Open() { return Supported() ? Reopen(O_RDWR) : Descriptor(-1); }
+
+Descriptor DirectIo::Reopen(int access) const {
+  Descriptor direct = OpenDescriptor(path_, access | O_DIRECT);
   struct stat mine {};
   struct stat opened {};
   if (!direct.ok() || fstat(file_.get(), &mine) < 0 || fstat(direct.get(), &opened) < 0 ||
@@ -101,6 +103,33 @@ bool DirectIo::ReadIfCold(uint64_t position, std::span<char> out) {
     position += wanted - skipped;
   }
   return true;
+}
+
+// It does not use Buffer, whose huge page an idle broker would keep for its scrubber.
+std::optional<absl::StatusOr<size_t>> DirectIo::Read(uint64_t position, std::span<char> out) const {
+  const Descriptor direct = Reopen(O_RDONLY);
+  if (!direct.ok()) return std::nullopt;
+  const uint64_t block = Alignment();
+  const size_t skipped = position % block;
+  const size_t wanted = (skipped + out.size() + block - 1) / block * block;
+  const std::unique_ptr<char, decltype(&std::free)> buffer(
+      static_cast<char*>(std::aligned_alloc(block, wanted)), &std::free);
+  if (buffer == nullptr) return std::nullopt;
+  size_t done = 0;
+  while (done < wanted && done % block == 0) {
+    const ssize_t got = Retrying([&] {
+      return pread(direct.get(), buffer.get() + done, wanted - done,
+                   static_cast<off_t>(position - skipped + done));
+    });
+    // Some file systems accept O_DIRECT and then refuse the read.
+    if (got < 0 && errno == EINVAL) return std::nullopt;
+    if (got < 0) return absl::StatusOr<size_t>(FileError("read", path_, errno));
+    if (got == 0) break;
+    done += static_cast<size_t>(got);
+  }
+  const size_t count = std::min(out.size(), done - std::min(done, skipped));
+  std::copy_n(buffer.get() + skipped, count, out.begin());
+  return absl::StatusOr<size_t>(count);
 }
 
 }  // namespace varve::posix

@@ -5,9 +5,11 @@
 #include <atomic>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "common/env/posix_descriptor.h"
 
 namespace varve::posix {
@@ -38,8 +40,13 @@ class DirectIo {
   // time. Most backlogs have one reader, and a small cache would not keep the bytes for a second.
   // If it returns false, for an error too, the caller reads through the cache.
   bool ReadIfCold(uint64_t position, std::span<char> out);
+  // Reads from the device, and returns the count or the device's error. Returns nothing if direct
+  // I/O is not possible.
+  [[nodiscard]] std::optional<absl::StatusOr<size_t>> Read(uint64_t position,
+                                                           std::span<char> out) const;
 
  private:
+  [[nodiscard]] Descriptor Reopen(int access) const;
   bool Supported();
   void AllowReadAhead(bool allow);
   [[nodiscard]] bool MostlyCached(uint64_t from, uint64_t to) const;

@@ -10,6 +10,7 @@
 #include <array>
 #include <cerrno>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
@@ -17,6 +18,7 @@
 #include "common/env/file_system.h"
 #include "common/env/posix_descriptor.h"
 #include "common/env/posix_direct_io.h"
+#include "common/env/posix_extents.h"
 
 namespace varve {
 namespace {
@@ -30,6 +32,11 @@ using posix::Retrying;
 absl::Status SyncError(std::string_view call, std::string_view path, int error) {
   const absl::Status status = FileError(call, path, error);
   return IsShortageErrno(error) ? MakeErrorText(Reason::DISK_FAILED, MessageOf(status)) : status;
+}
+
+// The kernel, the file system or a sandbox's filter does not offer the call.
+bool IsUnsupportedErrno(int error) {
+  return error == ENOSYS || error == EOPNOTSUPP || error == EPERM;
 }
 
 // Copies consecutive bytes out of a list of pieces.
@@ -109,6 +116,16 @@ class PosixFile final : public File {
     return done;
   }
 
+  absl::StatusOr<size_t> ReadUncached(uint64_t position, size_t length, char* out) override {
+    if (length == 0) return 0;
+    if (auto read = direct_.Read(position, {out, length})) return *std::move(read);
+    // The kernel drops only whole pages, and these may be huge.
+    constexpr uint64_t kHugePage = 2 << 20;
+    posix_fadvise(fd_.get(), Place(position / kHugePage * kHugePage), Place(length + 2 * kHugePage),
+                  POSIX_FADV_DONTNEED);
+    return ReadAt(position, length, out);
+  }
+
   absl::Status SyncData() override {
     if (Retrying([&] { return fdatasync(fd_.get()); }) < 0) return SyncError("sync", path_, errno);
     return absl::OkStatus();
@@ -119,8 +136,9 @@ class PosixFile final : public File {
     const auto start = [&] {
       return sync_file_range(fd_.get(), Place(position), Place(length), SYNC_FILE_RANGE_WRITE);
     };
-    if (Retrying(start) < 0) return Failed("start write-back");
-    return absl::OkStatus();
+    if (Retrying(start) == 0 || IsUnsupportedErrno(errno) || errno == EINVAL || errno == ESPIPE)
+      return absl::OkStatus();
+    return Failed("start write-back");
   }
 
   absl::Status Truncate(uint64_t size) override {
@@ -132,6 +150,8 @@ class PosixFile final : public File {
     struct stat info;
     if (fstat(fd_.get(), &info) < 0) return Failed("stat");
     const auto before = static_cast<uint64_t>(info.st_size);
+    if (before == 0) posix::DisableCopyOnWrite(fd_);
+    if (size == before) posix::Unshare(fd_, size);
     // xfs wants free space for the whole range, even for blocks that the file already has. So the
     // range begins at the file's end, unless the file has holes.
     const uint64_t from = static_cast<uint64_t>(info.st_blocks) * 512 >= before ? before : 0;
@@ -139,7 +159,7 @@ class PosixFile final : public File {
     absl::Status result;
     if (size > from &&
         Retrying([&] { return fallocate(fd_.get(), 0, Place(from), Place(size - from)); }) < 0) {
-      if (errno != EOPNOTSUPP) {
+      if (!IsUnsupportedErrno(errno)) {
         result = Failed("allocate");
       } else {
         result = WriteZeros(before, size);  // the only way to reserve room here
@@ -156,6 +176,13 @@ class PosixFile final : public File {
     struct stat info;
     if (fstat(fd_.get(), &info) < 0) return Failed("stat");
     return static_cast<uint64_t>(info.st_size);
+  }
+
+  absl::StatusOr<uint64_t> AllocatedBytes() override {
+    struct stat info;
+    if (fstat(fd_.get(), &info) < 0) return Failed("stat");
+    const auto bytes = static_cast<uint64_t>(std::min<int64_t>(info.st_size, info.st_blocks * 512));
+    return bytes - std::min(bytes, posix::SharedOrCompressedBytes(fd_));
   }
 
  private:

@@ -35,6 +35,9 @@ class WaitingFile final : public File {
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override {
     return WaitOut(waiter_, [&] { return base_->ReadAt(position, length, out); });
   }
+  absl::StatusOr<size_t> ReadUncached(uint64_t position, size_t length, char* out) override {
+    return WaitOut(waiter_, [&] { return base_->ReadUncached(position, length, out); });
+  }
   absl::Status SyncData() override { return base_->SyncData(); }
   // This call does not consume an error of write-back, so the next sync still reports that.
   absl::Status StartWriteBack(uint64_t position, uint64_t length) override {
@@ -48,6 +51,9 @@ class WaitingFile final : public File {
   }
   absl::StatusOr<uint64_t> Size() override {
     return WaitOut(waiter_, [&] { return base_->Size(); });
+  }
+  absl::StatusOr<uint64_t> AllocatedBytes() override {
+    return WaitOut(waiter_, [&] { return base_->AllocatedBytes(); });
   }
 
  private:
