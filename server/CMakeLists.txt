@@ -107,7 +107,7 @@ if(VARVE_GRPC)
   varve_library(varve_server_process COLD BROKER
     FOLDERS process
     DEPS varve_mirror varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
-    PRIVATE_DEPS varve_server_oidc varve_s3_store nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads
+    PRIVATE_DEPS varve_server_oidc varve_s3_store nlohmann_json::nlohmann_json Threads::Threads
       absl::time)
   if(TARGET absl::log_initialize)  # for current versions of gRPC
     target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)

@@ -10,6 +10,7 @@
 #include "server/broker_readiness.h"
 #include "server/broker_sight.h"
 #include "server/cluster/clock_file.h"
+#include "server/cluster/condition_events.h"
 #include "server/cluster/event_history.h"
 #include "server/cluster/relay/relay_calls.h"
 #include "server/cluster/relay/relay_queue_link.h"
@@ -55,6 +56,7 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       gate_(clock) {
   options_.directory.events = events_.get();
   gate_.SetEvents(*events_);
+  condition_events_ = std::make_unique<ConditionEvents>(*events_, clock);
   security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
   gate_.SetSecurity(security_.get());
   topic_tables_.SetSecurity(security_.get());
@@ -470,7 +472,8 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   options.metrics = &metrics_.rebalance;
   if (peers_ != nullptr)
     options.transfer = [this](GroupId group, NodeId to) {
-      peers_->AskToLead({group, to}, [](const absl::StatusOr<TransferReply>&) {});
+      peers_->AskToLead({group, to, TransferRequest::Requester::kController},
+                        [](const absl::StatusOr<TransferReply>&) {});
     };
   view_.SetLive(identity.node, true);
   controller_ = std::make_unique<Controller>(
@@ -530,8 +533,10 @@ void Broker::NoteConditions() {
   if (clock_.Now() < next_condition_count_)
     return Look([this](const BrokerSight& sight) { watch_->Look(sight); });
   next_condition_count_ = clock_.Now() + kConditionCountInterval;
-  static_cast<LocalService&>(*service_).Examine(
-      [this](const DescribeBrokerReply& found) { watch_->Count(found.conditions); });
+  static_cast<LocalService&>(*service_).Examine([this](const DescribeBrokerReply& found) {
+    watch_->Count(found.conditions);
+    condition_events_->Update(found.conditions);
+  });
 }
 
 void Broker::HandOver(Task done) {

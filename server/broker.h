@@ -45,6 +45,7 @@ namespace varve::server {
 
 class BrokerReadiness;
 class ClockFile;
+class ConditionEvents;
 class EventHistory;
 class LoadReporter;
 class PeerCallCodec;
@@ -267,6 +268,7 @@ class Broker {
   std::unique_ptr<BrokerArchive> archive_;  // likewise; null without an object store
   std::unique_ptr<PartitionHost> host_;
   std::unique_ptr<BrokerWatch> watch_;
+  std::unique_ptr<ConditionEvents> condition_events_;
   std::unique_ptr<ClockFile> clock_file_;
   bool deletion_was_paused_ = false;  // at the previous NoteConditions
   WallTime clock_origin_;             // likewise: the wall clock less the monotonic clock

@@ -19,6 +19,36 @@ constexpr Nanos kTransferTimeout = 2 * kSecond;
 // How long one of a peer's possible addresses is tried.
 constexpr Nanos kAddressInterval = 1500 * kMillisecond;
 
+// A planned restart causes both, so neither is a warning.
+constexpr EventKind kBrokerSilent{"broker_silent", EventLevel::kInfo, "a broker stopped answering"};
+constexpr EventKind kBrokerReturned{"broker_returned", EventLevel::kInfo, "a broker answers again"};
+
+// Call it before the view learns of the change.
+void ReportLiveness(const BrokerPeersParts& parts, NodeId node, bool live) {
+  const MonoTime now = parts.clock.Now();
+  if (!live) {
+    const std::optional<MonoTime> refused = parts.transport.LastRefusal(node);
+    const bool refuses = refused && now - *refused < kSecond;
+    parts.view.events().Emit(Event(kBrokerSilent, refuses ? "its host refuses connections"
+                                                          : "its heartbeats no longer arrive")
+                                 .Broker(node));
+  } else if (const std::optional<MonoTime> lost = parts.view.LostSince(node)) {
+    parts.view.events().Emit(Event(kBrokerReturned, "its heartbeats arrive again")
+                                 .Broker(node)
+                                 .Detail("silent_ms", (now - *lost) / kMillisecond));
+  }
+}
+
+const char* WhyTransferred(const BrokerPeersParts& parts, const TransferRequest& request) {
+  using Requester = TransferRequest::Requester;
+  if (request.requester == Requester::kOperator) return "an operator requested a transfer";
+  if (parts.view.InMaintenance(parts.self.node)) return "the broker is in maintenance";
+  if (parts.view.LeavingFor(parts.self.node)) return "the broker is being decommissioned";
+  if (request.requester == Requester::kController && request.group != kMetadataGroup)
+    return "the controller balances the leaders";
+  return "a transfer was requested";
+}
+
 // The metadata shard is the last.
 std::vector<Executor*> AllShards(const PartitionHost& host) {
   std::vector<Executor*> shards;
@@ -236,6 +266,7 @@ void BrokerPeers::OnLed(NodeId node, const raft::LedView::Changes& changes) {
 }
 
 void BrokerPeers::OnLiveness(NodeId node, bool live) {
+  ReportLiveness(parts_, node, live);
   parts_.view.SetLive(node, live, parts_.clock.Now());
   if (live) return;
   parts_.host.clock_watch().Forget(node);
@@ -368,15 +399,14 @@ void BrokerPeers::CheckLoss(CheckLossRequest request, Reply<CheckLossReply> repl
 // -----------------------------------------------------------------------------------
 
 void BrokerPeers::Transfer(TransferRequest request, Reply<TransferReply> reply) {
-  parts_.host.With(request.group,
-                   [this, request, reply = std::move(reply)](Partition* partition) mutable {
-                     if (partition == nullptr) return reply(parts_.host.WhyMissing(request.group));
-                     if (request.to == parts_.self.node)
-                       return TakeLead(*partition, request, std::move(reply));
-                     absl::Status status = partition->TransferTo(request.to);
-                     if (!status.ok()) return reply(std::move(status));
-                     reply(TransferReply{});
-                   });
+  parts_.host.With(
+      request.group, [this, request, reply = std::move(reply)](Partition* partition) mutable {
+        if (partition == nullptr) return reply(parts_.host.WhyMissing(request.group));
+        if (request.to == parts_.self.node) return TakeLead(*partition, request, std::move(reply));
+        absl::Status status = partition->TransferTo(request.to, WhyTransferred(parts_, request));
+        if (!status.ok()) return reply(std::move(status));
+        reply(TransferReply{});
+      });
 }
 
 void BrokerPeers::TakeLead(Partition& partition, const TransferRequest& request,

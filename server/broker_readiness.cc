@@ -11,6 +11,19 @@ constexpr Nanos kRefusalLifetime = 3 * kSecond;
 // Restarting the machine of the only voter, as in a cluster of two, must not suspend the others.
 constexpr Nanos kSoleVoterRefusalLifetime = 300 * kSecond;
 
+constexpr EventKind kBrokerSuspended{"broker_suspended", EventLevel::kWarn,
+                                     "the broker stopped serving clients"};
+constexpr EventKind kBrokerResumed{"broker_resumed", EventLevel::kInfo,
+                                   "the broker resumed serving clients"};
+
+Event ReadinessEvent(Readiness::State state) {
+  if (state == Readiness::State::kCurrent)
+    return {kBrokerResumed, "it is no longer cut off or behind"};
+  return {kBrokerSuspended, state == Readiness::State::kCutOff
+                                ? "it cannot reach a majority of the cluster"
+                                : "other brokers have newer metadata"};
+}
+
 }  // namespace
 
 ReadinessReport BrokerReadiness::ReportFor(NodeId node) const {
@@ -63,12 +76,14 @@ void BrokerReadiness::Decide(const MetadataReplica& replica) {
     if (parts_.view.IsLive(node)) seen.newest = std::max(seen.newest, report.metadata);
   const Readiness::State state = readiness_.Update(seen);
   parts_.gate.SetSuspended(SuspensionReason(state));
+  if (std::exchange(reported_, state) != state)
+    parts_.gate.events().Emit(ReadinessEvent(state).Broker(replica.self));
   // Clients could not use a partition that is led here. A broker that is cut off has no better
   // leader within its reach.
   const bool avoid = state == Readiness::State::kBehind;
   if (!std::exchange(avoids_leading_, avoid) && !avoid) return;
   parts_.host.ForEach([avoid](Partition& partition) {
-    if (partition.draining() != avoid) partition.SetDraining(avoid);
+    if (partition.draining() != avoid) partition.SetDraining(avoid, "the broker is suspended");
   });
 }
 

@@ -66,6 +66,7 @@ class BrokerReadiness {
   Readiness readiness_;
   std::map<NodeId, ReadinessReport> reports_;
   std::optional<MetadataReplica> replica_;  // as its shard last described it
+  Readiness::State reported_ = Readiness::State::kCurrent;
   bool reading_ = false;
   bool avoids_leading_ = false;
 };

@@ -13,7 +13,7 @@ namespace varve::internal {
 [[noreturn]] void CheckFailed(const char* file, int line, const char* condition,
                               const std::string& text);
 // Called with the message before the process aborts; a simulator throws from it to report the run.
-// Set by single-threaded tests alone.
+// varved flushes its log in it. Set it before other threads run checks.
 extern void (*check_failed_hook)(const std::string& message);
 }  // namespace varve::internal
 

@@ -50,8 +50,9 @@ struct EventKind {
   EventAudience audience = EventAudience::kSubject;
 };
 
-// The name must be a literal. These are taken: ts, level, module, msg, event, reason, count, and
-// the names of subjects (topic, partition, group, queue, virtual_host, transactional_id).
+// The name must be a literal. These are taken: ts, level, module, msg, event, reason, count,
+// subjects, event_ts, last_event_ts, and the names of subjects (topic, partition, group, queue,
+// virtual_host, transactional_id).
 struct EventField {
   std::string_view name;
   std::string value;

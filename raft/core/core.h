@@ -107,6 +107,8 @@ class Core {
   // Whether a majority could take new records, as far as the leader knows: whatever its own disk
   // has room for. Without anybody short of room always.
   [[nodiscard]] bool majority_has_room() const;
+  // Whether its last campaign was requested, and did not follow a timeout.
+  [[nodiscard]] bool campaign_was_forced() const { return forced_; }
   [[nodiscard]] size_t uncommitted_bytes() const { return uncommitted_bytes_; }
   [[nodiscard]] size_t pending_proposals() const { return pending_.size(); }
   [[nodiscard]] uint64_t ticks_waited() const { return election_elapsed_; }

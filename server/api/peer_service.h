@@ -118,8 +118,10 @@ struct ReportReply {
 // Asks that `to` leads the group. The broker `to` asks the leader's, if it would lead; that one
 // hands over. Answered when the hand-over has begun.
 struct TransferRequest {
+  enum class Requester : uint8_t { kUnknown, kController, kOperator };  // as on the wire
   GroupId group;
   NodeId to;
+  Requester requester = Requester::kUnknown;
 };
 struct TransferReply {};
 

@@ -96,7 +96,8 @@ bool MatchesEvent(const EventQuery& query, const StoredEvent& event) {
 }
 
 // Merging follows filtering, so hidden events leave no trace in the result. A subject that occurs
-// again begins a new event: otherwise "silent, back, silent" would read as "silent twice, back".
+// again after another cause begins a new event: otherwise "silent, back, silent" would read as
+// "silent twice, back".
 std::vector<MergedEvent> MergeEvents(const std::vector<StoredEventRef>& events, size_t listed) {
   using SubjectKey = std::tuple<std::string_view, std::string_view, std::optional<PartitionId>>;
   struct Run {
@@ -105,6 +106,7 @@ std::vector<MergedEvent> MergeEvents(const std::vector<StoredEventRef>& events, 
     std::set<SubjectKey> subjects;
   };
   std::map<const EventCause*, Run> runs;
+  std::map<SubjectKey, const EventCause*> last_causes;
   std::vector<MergedEvent> merged;
   for (const StoredEventRef& event : events) {
     const EventCause& cause = *event->cause;
@@ -112,8 +114,9 @@ std::vector<MergedEvent> MergeEvents(const std::vector<StoredEventRef>& events, 
     const EventSubject& subject = occurrence.subject;
     const SubjectKey key{subject.name, subject.virtual_host, subject.partition};
     Run& run = runs[&cause];
-    if (occurrence.sequence > run.open_until ||
-        (subject.name != "@unknown" && !run.subjects.insert(key).second)) {
+    const bool interrupted = std::exchange(last_causes[key], &cause) != &cause;
+    const bool repeated = !run.subjects.insert(key).second && subject.name != "@unknown";
+    if (occurrence.sequence > run.open_until || (repeated && interrupted)) {
       run.index = merged.size();
       run.subjects = {key};
       merged.push_back({cause.kind, cause.reason, cause.brokers, cause.fields, {}, 0, {}});

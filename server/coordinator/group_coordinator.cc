@@ -21,6 +21,16 @@ constexpr size_t kNameBytes = 4;
 // The letters of the last member's records are normally written within this time.
 constexpr Nanos kUnattendedPatience = 5 * kSecond;
 
+constexpr EventKind kGroupRebalance{"group_rebalance", EventLevel::kInfo, "a group rebalances"};
+
+Event GroupRebalanceEvent(const std::string& group, const RebalanceCause& cause) {
+  Event event(kGroupRebalance, std::string(cause.reason));
+  event.Group(group);
+  if (!cause.member.empty())
+    event.Detail("member", cause.member).Detail("client_id", cause.client_id);
+  return event;
+}
+
 bool HasUnattendedDeadLetters(const Group& group, const TopicTable& topics) {
   const auto awaits_letter = [](const StoredShareRange& range) {
     return range.state == StoredRecordState::kExhausted ||
@@ -315,6 +325,8 @@ void GroupCoordinator::Review() {
 // Called when what is counted is durable.
 void GroupCoordinator::Count(GroupCore& core) {
   for (const auto& [name, counts] : core.TakeCounts()) {
+    for (const RebalanceCause& cause : counts.causes)
+      partition_.events().Emit(GroupRebalanceEvent(name, cause));
     if (!core.groups().contains(name)) {
       counted_.erase(name);
       ForgetCounts({name});

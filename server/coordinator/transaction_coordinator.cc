@@ -23,6 +23,25 @@ constexpr Nanos kLongestWait = 2 * kSecond;
 constexpr size_t kRequestBytes = 512;
 constexpr MonoTime kUnderWay{std::numeric_limits<int64_t>::max()};
 
+constexpr EventKind kTransactionTimedOut{"transaction_timed_out", EventLevel::kWarn,
+                                         "a transaction was aborted"};
+constexpr EventKind kTransactionAborted{"transaction_aborted", EventLevel::kInfo,
+                                        "a transaction was aborted"};
+constexpr EventKind kProducerFenced{"producer_fenced", EventLevel::kInfo,
+                                    "a transactional producer was fenced"};
+
+Event InterruptionEvent(const TransactionCounts::Interruption& what) {
+  if (what.by == TransactionDecider::kTimeout)
+    return Event(kTransactionTimedOut, "its producer did not end it within its timeout")
+        .Detail("timeout_ms", what.timeout / kMillisecond);
+  if (what.by == TransactionDecider::kOperator)
+    return {kTransactionAborted, "an operator requested it"};
+  return {kProducerFenced,
+          what.partitions == 0
+              ? "another producer took its transactional id"
+              : "another producer took its transactional id, which aborted its transaction"};
+}
+
 }  // namespace
 
 TransactionCoordinator::TransactionCoordinator(Partition& partition,
@@ -187,6 +206,12 @@ void TransactionCoordinator::OnSettled(TransactionCore* core) {
   parts_.counts.committed.Add(decided.committed);
   for (size_t by = 0; by < kTransactionDeciders; ++by)
     parts_.counts.aborted[by].Add(decided.aborted[by]);
+  for (const TransactionCounts::Interruption& what : decided.interruptions)
+    partition_.events().Emit(InterruptionEvent(what)
+                                 .TransactionalId(what.id)
+                                 .Detail("producer_id", what.pair.producer)
+                                 .Detail("producer_epoch", what.pair.epoch)
+                                 .Detail("partitions", what.partitions));
   KeepProducerId(*core);
   SendMarkers(*core);
   // Posted: a request that is answered here may not begin the next round of the log within this

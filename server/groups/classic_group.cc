@@ -135,6 +135,7 @@ void ClassicGroup::Add(MonoTime now, WallTime wall, const ClassicJoinRequest& re
   at->second.is_new = true;
   if (!request.id.instance.empty()) instances_[request.id.instance] = id;
   Update(now, request, at);
+  NoteCause(RebalanceCause::kJoined, at);
   AwaitJoin(now, at->second, ticket);
 }
 
@@ -150,6 +151,11 @@ void ClassicGroup::Rejoin(MonoTime now, const ClassicJoinRequest& request, Membe
     effects_.answers.push_back({ticket, ClassicReply(JoinReplyFor(at->first))});
     return;
   }
+  if (header_.state != ClassicState::kPreparingRebalance)
+    NoteCause(at->second.protocols == request.protocols
+                  ? "the group's leader asked to assign again"
+                  : "a member joined again with other topics or partitions",
+              at);
   Update(now, request, at);
   AwaitJoin(now, at->second, ticket);
 }
@@ -174,8 +180,10 @@ void ClassicGroup::Replace(MonoTime now, const ClassicJoinRequest& request,
   if (!at->second.is_new) effects_.assignments.insert(id);
   const bool same_topics =
       header_.protocol_type != kConsumerProtocolType || subscribed == topics_of(at->second);
-  if (header_.state != ClassicState::kStable || !same_topics || Vote() != header_.protocol)
+  if (header_.state != ClassicState::kStable || !same_topics || Vote() != header_.protocol) {
+    NoteCause("a static member restarted", at);
     return AwaitJoin(now, at->second, ticket);
+  }
   ClassicJoinReply reply = JoinReplyFor(id);
   if (request.can_skip_assignment) {
     reply.skip_assignment = id == header_.leader;
@@ -233,6 +241,7 @@ void ClassicGroup::TryToCompleteJoin(MonoTime now) {
     for (auto at = members_.begin(); at != members_.end();) {
       const auto member = at++;
       if (has_joined(*member) || !member->second.instance.empty()) continue;
+      NoteCause("a member did not join again within the rebalance timeout", member);
       Remove(member);
       ++effects_.members_expired;
     }
@@ -346,6 +355,7 @@ absl::Status ClassicGroup::Assign(MonoTime now,
     bytes += assignment.size();
   }
   if (bytes > kMaxClassicGroupBytes) {
+    NoteCause("the leader's assignment is too large", members_.find(header_.leader));
     Rebalance(now);
     return MakeError(Reason::GROUP_FULL, "the assignments of a group may take ",
                      kMaxClassicGroupBytes, " bytes, not ", bytes);
@@ -397,7 +407,10 @@ std::vector<absl::Status> ClassicGroup::Leave(MonoTime now, const std::vector<Ka
   for (KafkaMemberId id : ids) {
     if (id.member.empty() && instances_.contains(id.instance)) id.member = instances_[id.instance];
     const auto at = Find(id);
-    if (at.ok()) Remove(*at);
+    if (at.ok()) {
+      NoteCause(RebalanceCause::kLeft, *at);
+      Remove(*at);
+    }
     results.push_back(offered_ids_.erase(id.member) > 0 ? absl::OkStatus() : at.status());
   }
   if (members_.size() != before) Rebalance(now);
@@ -413,9 +426,11 @@ void ClassicGroup::Tick(MonoTime now) {
     const auto at = next++;
     const ClassicMember& member = at->second;
     if (member.waiting_join || member.waiting_sync) continue;
-    if (now - member.last_contact >= member.session_timeout ||
-        (member.must_sync && now >= phase_deadline_))
-      Remove(at);
+    const bool silent = now - member.last_contact >= member.session_timeout;
+    if (!silent && !(member.must_sync && now >= phase_deadline_)) continue;
+    NoteCause(silent ? RebalanceCause::kSilent : "a member did not fetch its assignment in time",
+              at);
+    Remove(at);
   }
   effects_.members_expired += before - members_.size();
   if (members_.size() != before || header_.state == ClassicState::kPreparingRebalance)

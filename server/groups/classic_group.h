@@ -16,6 +16,7 @@
 #include "server/groups/classic_member.h"
 #include "server/groups/group_state.h"
 #include "server/groups/kafka_group_messages.h"
+#include "server/groups/rebalance_cause.h"
 
 namespace varve::server {
 
@@ -40,6 +41,7 @@ class ClassicGroup {
     std::vector<ClassicAnswer> answers;
     uint64_t rebalances = 0;
     uint64_t members_expired = 0;
+    std::vector<RebalanceCause> causes;
   };
 
   explicit ClassicGroup(ClassicHeader header) : header_(std::move(header)) {}
@@ -99,6 +101,9 @@ class ClassicGroup {
   void Remove(Members::iterator at);
   absl::Status Assign(MonoTime now, const std::vector<ClassicSyncRequest::Assignment>& assignments);
 
+  void NoteCause(std::string_view reason, Members::iterator at) {
+    effects_.causes.push_back({reason, at->first, at->second.client_id});
+  }
   void Rebalance(MonoTime now);
   void TryToCompleteJoin(MonoTime now);
   void BeginGeneration(MonoTime now);

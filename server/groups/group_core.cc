@@ -78,16 +78,6 @@ GroupType TypeOf(const MemberHeartbeat& beat) {
   return beat.consumer ? GroupType::kConsumer : GroupType::kNative;
 }
 
-// Whether the coordinator has waited long enough for the member.
-bool IsOver(const GroupMember& member, MonoTime now) {
-  const Subscription& wants = member.subscription;
-  const bool gone = member.disconnected && wants.disconnect_timeout > 0 &&
-                    now - *member.disconnected >= wants.disconnect_timeout;
-  return gone || now - member.heard >= wants.session_timeout ||
-         (!member.consumer && now - member.progressed >= wants.progress_timeout) ||
-         (member.asked && now - *member.asked >= wants.progress_timeout);
-}
-
 }  // namespace
 
 absl::Status GroupCore::CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
@@ -122,6 +112,8 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
   if (beat.subscription && member->subscription != *beat.subscription) {
     member->subscription = *beat.subscription;
     changed_[group.id].members.insert(beat.member);
+    counts_[beat.group].causes.push_back(
+        {RebalanceCause::kSubscribed, beat.member, member->client_id});
     Resolve(member);
     MembersChanged(&group);
   }
@@ -143,6 +135,10 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   Group& group = named->second;
   if (!beat.replaces.empty()) RenameMember(beat.replaces, beat.member, &group);
   GroupMember& member = group.members[beat.member];
+  if (member.session == 0 || member.subscription != *beat.subscription)
+    counts_[beat.group].causes.push_back(
+        {member.session == 0 ? RebalanceCause::kJoined : RebalanceCause::kSubscribed, beat.member,
+         beat.client_id});
   if (member.session != beat.session) BeginSession(times, beat, &group, &member);
   member.Hear(times.now);
   member.progressed = times.now;
@@ -212,15 +208,16 @@ absl::Status GroupCore::Leave(MonoTime now, const std::string& group, const std:
   VARVE_RETURN_IF_ERROR(FindMember(group, member, session).status());
   Group& left = groups_.at(group);
   VARVE_RETURN_IF_ERROR(CheckTopics(left));
-  RemoveMember(member, &left);
+  RemoveMember(member, RebalanceCause::kLeft, &left);
   if (!Planted(GroupDefect::kTargetsForgotten)) MembersChanged(&left);
   Settle(now, &left);
   return absl::OkStatus();
 }
 
-void GroupCore::RemoveMember(const std::string& name, Group* group) {
+void GroupCore::RemoveMember(const std::string& name, std::string_view reason, Group* group) {
   const auto at = group->members.find(name);
   for (const auto& [partition, holding] : at->second.held) group->holders.erase(partition);
+  counts_[names_.at(group->id)].causes.push_back({reason, name, at->second.client_id});
   group->members.erase(at);
   news_.emplace_back(names_.at(group->id), name);
   changed_[group->id].members.insert(name);
@@ -243,11 +240,11 @@ void GroupCore::EndSilent(MonoTime now) {
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
     if (group.type == GroupType::kConsumer) GroupMigration(*this, name).DowngradeIfDue(now);
-    std::vector<std::string> over;
+    std::vector<RebalanceCause> over;
     for (const auto& [member, known] : group.members)
-      if (IsOver(known, now)) over.push_back(member);
+      if (const auto why = WhyExpired(known, now); !why.empty()) over.push_back({why, member});
     if (over.empty()) continue;
-    for (const std::string& member : over) RemoveMember(member, &group);
+    for (const RebalanceCause& cause : over) RemoveMember(cause.member, cause.reason, &group);
     counts_[name].members_expired += over.size();
     MembersChanged(&group);
     Settle(now, &group);
@@ -287,6 +284,8 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
     if (group.type == GroupType::kShare) ShareWindows(*this, name).Open(/*since=*/WallTime(1));
     // A coordinator that has just begun does not know by which topics the targets were made.
     if (same && !former.empty() && former == group.topics) continue;
+    if (before->revision != Index{} && (!same || former != group.topics))
+      counts_[name].causes.push_back({"the subscribed topics or their partitions changed"});
     group.assignment_due = true;
     Settle(now, &group);
   }

@@ -24,6 +24,7 @@
 #include "server/groups/classic_group.h"
 #include "server/groups/group_settings.h"
 #include "server/groups/group_state.h"
+#include "server/groups/rebalance_cause.h"
 #include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
 
@@ -89,11 +90,12 @@ struct KafkaCommit {
   bool copied = false;  // as in KafkaCommitRequest
 };
 
-// What happened to a group, for the metrics.
+// What happened to a group, for the metrics and the events.
 struct GroupCounts {
   uint64_t rebalances = 0;       // partitions were meant for other members
   uint64_t commits = 0;          // offsets of one partition each
   uint64_t members_expired = 0;  // were silent, or made no progress, for too long
+  std::vector<RebalanceCause> causes;
 };
 
 // A pure state machine: no clock, thread or I/O; time is an argument. Not thread-safe.
@@ -278,7 +280,7 @@ class GroupCore {
   void BeginSession(const GroupTimes& times, const MemberHeartbeat& beat, Group* group,
                     GroupMember* member);
   void GiveUp(const MemberHeartbeat& beat, Group* group, GroupMember* member);
-  void RemoveMember(const std::string& name, Group* group);
+  void RemoveMember(const std::string& name, std::string_view reason, Group* group);
   void Resolve(GroupMember* member) const;
   // What members subscribe to, of the topics that exist.
   [[nodiscard]] std::map<TopicId, uint32_t> SubscribedTopics(const Group& group) const;

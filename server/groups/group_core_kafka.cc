@@ -142,6 +142,7 @@ void GroupCore::Absorb(ClassicGroups::iterator at) {
   for (ClassicAnswer& answer : effects.answers) classic_answers_.push_back(std::move(answer));
   if (!effects.members.empty()) changed_[group.id].members.merge(effects.members);
   if (!effects.assignments.empty()) changed_[group.id].assignments.merge(effects.assignments);
+  for (RebalanceCause& cause : effects.causes) counts_[name].causes.push_back(std::move(cause));
   if (effects.rebalances > 0) counts_[name].rebalances += effects.rebalances;
   if (effects.members_expired > 0) counts_[name].members_expired += effects.members_expired;
   if (group.classic != at->second.header()) {

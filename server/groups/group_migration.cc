@@ -138,6 +138,7 @@ absl::Status GroupMigration::Upgrade(MonoTime now) {
   DropClassicGroup();
   group_.type = GroupType::kConsumer;
   if (group_.members.empty()) core_.BecomeEmpty(&group_);
+  core_.counts_[name_].causes.push_back({"the group changed to the consumer protocol"});
   core_.MembersChanged(&group_);
   core_.Settle(now, &group_);
   return absl::OkStatus();

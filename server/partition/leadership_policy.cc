@@ -10,7 +10,7 @@
 
 namespace varve::server {
 
-absl::Status LeadershipPolicy::TransferTo(NodeId node) {
+absl::Status LeadershipPolicy::TransferTo(NodeId node, const char* why) {
   if (!replica_.serving()) return replica_.WhyNotServing();
   if (node == replica_.self().node) return absl::OkStatus();
   const Configuration& now = replica_.core().log().configuration();
@@ -20,6 +20,7 @@ absl::Status LeadershipPolicy::TransferTo(NodeId node) {
     if (!replica_.KeepsUp(follower) || !replica_.view().IsLive(node))
       return MakeError(Reason::OVERLOADED, "the replica of group ", replica_.group(), " on node ",
                        node, " lags and cannot take over yet");
+    requested_ = {replica_.leader_epoch(), replica_.clock().Now(), why};
     replica_.raft().Give(raft::Transfer{id});
     return absl::OkStatus();
   }
@@ -58,7 +59,8 @@ void LeadershipPolicy::SetDiskSlow(bool slow) {
   UpdateCore();
 }
 
-void LeadershipPolicy::SetDraining(bool draining) {
+void LeadershipPolicy::SetDraining(bool draining, const char* why) {
+  drain_reason_ = why;
   draining_ = draining;
   UpdateCore();
 }
@@ -77,6 +79,29 @@ void LeadershipPolicy::UpdateCore() {
   const bool unfolded = !fold_failure_.ok() && !is_needed;
   replica_.raft().Give(
       raft::DiskSlow{disk_slow_ || draining_ || !replica_.state().failure().ok() || unfolded});
+}
+
+std::string_view LeadershipPolicy::WhyResigned(Term led) const {
+  // The Raft core has given up an older transfer.
+  constexpr Nanos kLongestTransfer = 3 * kSecond;
+  const raft::Core& core = replica_.core();
+  if (!directory_.health().ok()) return "the broker's disk has failed";
+  if (!replica_.log().suspicion().ok()) return "the replica may have lost acknowledged data";
+  if (std::ranges::count(core.configurations().committed.configuration.voters, core.self()) == 0)
+    return "the replica is no longer a voter";
+  if (draining_) return drain_reason_;
+  if (disk_slow_) return "the broker's disk is slower than those of the other replicas";
+  if (!fold_failure_.ok() || !replica_.state().failure().ok())
+    return "the replica cannot apply its log";
+  if (core.term() == led) return "a majority of the replicas stopped answering or storing entries";
+  if (core.vote() == core.self()) return "the log's new history requires a higher term";
+  if (requested_.term == led && replica_.clock().Now() - requested_.at < kLongestTransfer)
+    return requested_.reason;
+  // In each of these states, a leader hands over as soon as it can.
+  if (!clock_watch_.Off().empty()) return "the broker's wall clock is off";
+  if (core.room() != raft::Room::kFree) return "the broker's disk is full";
+  if (!replica_.log().damaged_ranges().empty()) return "the replica is damaged";
+  return "the other replicas held an election without it";
 }
 
 }  // namespace varve::server

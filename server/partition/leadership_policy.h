@@ -20,15 +20,17 @@ class LeadershipPolicy {
                    ClockWatch& clock_watch)
       : replica_(replica), directory_(directory), clock_watch_(clock_watch) {}
 
-  absl::Status TransferTo(NodeId node);
+  absl::Status TransferTo(NodeId node, const char* why);
   [[nodiscard]] bool has_successor() const;
   [[nodiscard]] absl::Status WouldLead() const;
   void SetDiskSlow(bool slow);
-  void SetDraining(bool draining);
+  void SetDraining(bool draining, const char* why);
   [[nodiscard]] bool draining() const { return draining_; }
   void NoteFoldFailure(absl::Status why);
   // Tells the Raft core whether to avoid leadership. Call when the derived state fails or recovers.
   void UpdateCore();
+  // Why the leadership of the term `led` has just ended.
+  [[nodiscard]] std::string_view WhyResigned(Term led) const;
 
  private:
   const LocalReplica& replica_;
@@ -36,7 +38,14 @@ class LeadershipPolicy {
   ClockWatch& clock_watch_;
   bool disk_slow_ = false;
   bool draining_ = false;
-  absl::Status fold_failure_;  // of the state machine that owns the log
+  const char* drain_reason_ = "";
+  struct RequestedTransfer {
+    Term term;
+    MonoTime at;
+    const char* reason = "";
+  };
+  RequestedTransfer requested_;  // the last one
+  absl::Status fold_failure_;    // of the state machine that owns the log
 };
 
 }  // namespace varve::server

@@ -21,6 +21,9 @@ constexpr int64_t kShortestTieredSegmentMs = 1'000;
 // Keeps a refused trim or roll from being proposed again at once.
 constexpr int64_t kLeastReviewMs = 10;
 
+constexpr EventKind kRetentionDeleted{"retention_deleted", EventLevel::kInfo,
+                                      "retention deleted records"};
+
 // Retention, compaction and eviction act only on closed segments, so their time limits end a
 // segment too.
 int64_t LongestSegmentMs(const LogPolicy& policy, bool ages_count) {
@@ -98,6 +101,9 @@ void LogCleaner::OnProposal(const raft::ProposalResult& result) {
     return FinishTrim(std::move(trim.mapped()), result);
   if (retention_trim_ != result.id) return;
   retention_trim_.reset();
+  if (std::holds_alternative<raft::ProposalCommitted>(result.result))
+    replica_.events().Emit(*retention_event_);
+  retention_event_.reset();
   ArmReview();
 }
 
@@ -151,9 +157,21 @@ void LogCleaner::ReviewRetention() {
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
     const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
-    if (from > replica_.log_start()) retention_trim_ = ProposeTrim(from);
+    if (from > replica_.log_start()) ProposeRetentionTrim(from);
   }
   ArmReview();
+}
+
+void LogCleaner::ProposeRetentionTrim(Offset log_start) {
+  const bool by_size = RetainedFrom(WallTime{}) >= log_start;  // At time 0, nothing is old.
+  retention_event_ =
+      std::make_unique<Event>(kRetentionDeleted, by_size ? "the partition exceeds retention.bytes"
+                                                         : "they are older than retention.ms");
+  retention_event_->Partition(replica_.group())
+      .Detail("first_offset", replica_.log_start())
+      .Detail("last_offset", log_start - 1)
+      .Detail("limit", by_size ? policy_.retention_bytes : policy_.retention_ms);
+  retention_trim_ = ProposeTrim(log_start);
 }
 
 // An active segment without records never rolls because of its age.

@@ -60,6 +60,7 @@ class LogCleaner {
 
  private:
   raft::ProposalId ProposeTrim(Offset log_start);
+  void ProposeRetentionTrim(Offset log_start);
   void FinishTrim(TrimDone done, const raft::ProposalResult& result);
   void ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome);
   [[nodiscard]] bool RollIsDue(WallTime now, bool ages_count) const;
@@ -76,6 +77,7 @@ class LogCleaner {
   bool ages_count_ = true;  // false while deletion by age is paused
   std::map<raft::ProposalId, TrimDone> trims_;
   std::optional<raft::ProposalId> retention_trim_;  // in flight
+  std::unique_ptr<Event> retention_event_;          // emitted if that trim commits
   ShardTimer review_timer_;
 
   LogCompactor compactor_;

@@ -8,6 +8,7 @@
 #include "server/cluster/replication_throttle.h"
 #include "server/partition/entry_finder.h"
 #include "server/partition/log_verifier.h"
+#include "server/partition/producers/state_keeper.h"
 #include "server/partition/replica_reports.h"
 #include "server/partition/trim_eraser.h"
 
@@ -17,6 +18,9 @@ namespace {
 // The backoff between checks of a target that is not reached yet.
 constexpr Nanos kFirstMembersWait = 20 * kMillisecond;
 constexpr Nanos kLongestMembersWait = 1 * kSecond;
+
+constexpr EventKind kRebuildRequested{"replica_rebuild_requested", EventLevel::kWarn,
+                                      "a replica must be rebuilt", EventAudience::kOperators};
 
 // Voters are not throttled, so a throttled learner is promoted only when it has no backlog.
 std::set<ReplicaId> ReadyToVote(const LocalReplica& leader) {
@@ -116,13 +120,26 @@ void MembershipReconciler::ReplaceFullFollowers(const TrimEraser& eraser) {
     return;
   }
   shared_start_ = start;
-  for (const ReplicaId follower : blocked)
+  for (const ReplicaId follower : blocked) {
     reports_->Tell({ReplicaReport::Kind::kSuspect, replica_.group(), {follower}});
+    replica_.events().Emit(
+        Event(kRebuildRequested, "its disk is too full to receive a deletion of records")
+            .Broker(follower.node)
+            .Partition(replica_.group()));
+  }
 }
 
 void MembershipReconciler::ReportSuspect() {
-  if (reports_ != nullptr && replica_.group() != kMetadataGroup)
-    reports_->Tell({ReplicaReport::Kind::kSuspect, replica_.group(), {replica_.self()}});
+  if (reports_ == nullptr || replica_.group() == kMetadataGroup) return;
+  reports_->Tell({ReplicaReport::Kind::kSuspect, replica_.group(), {replica_.self()}});
+  if (std::exchange(reported_suspect_, true)) return;
+  const bool unapplied = !replica_.state().failure().ok();
+  const absl::Status cause = unapplied ? replica_.state().failure() : replica_.log().suspicion();
+  replica_.events().Emit(Event(kRebuildRequested, unapplied ? "it cannot apply its log"
+                                                            : "it may have lost acknowledged data")
+                             .Broker(replica_.self().node)
+                             .Partition(replica_.group())
+                             .Detail("cause", MessageOf(cause)));
 }
 
 }  // namespace varve::server

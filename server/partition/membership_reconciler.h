@@ -58,6 +58,7 @@ class MembershipReconciler {
   ShardTimer erasure_timer_;
   Nanos wait_ = 0;
   Offset shared_start_;  // the last log start that no full follower had missed
+  bool reported_suspect_ = false;
 };
 
 }  // namespace varve::server

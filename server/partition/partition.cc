@@ -24,6 +24,7 @@
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/log_verifier.h"
 #include "server/partition/membership_reconciler.h"
+#include "server/partition/replica_events.h"
 #include "server/partition/replica_health.h"
 #include "server/partition/replica_repair.h"
 #include "server/partition/replica_space.h"
@@ -80,6 +81,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   log_store_->SetInstallListener([this] {
     appender_->state().Restart(commit_index());
     if (replica_->tiered()) WakeState();
+    events_->OnSnapshotInstalled();
   });
 
   replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{
@@ -93,6 +95,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   verifier_ = std::make_unique<LogVerifier>(*replica_);
   members_ =
       std::make_unique<MembershipReconciler>(*replica_, *verifier_, context.reports, options_.goal);
+  events_ = std::make_unique<ReplicaEvents>(*replica_, *leadership_, members_->goal());
   cleaner_ = std::make_unique<LogCleaner>(*replica_, *appender_, context.clock_watch, metrics,
                                           options_.policy);
   repair_ = std::make_unique<ReplicaRepair>(
@@ -296,6 +299,7 @@ void Partition::OnProposal(raft::ProposalResult result) {
 void Partition::OnCommitted(Index index, Offset /*high_watermark*/) {
   appender_->OnCommitted(index);
   cleaner_->OnCommitted(index);
+  events_->OnCommitted();
   members_->ReplaceFullFollowers(cleaner_->trim_eraser());
   health_->ArmWatch();
   reader_->WakeReaders();
@@ -347,6 +351,7 @@ void Partition::OnRoleChange(const raft::RoleChange& change) {
   noted_leader_ = leader;
   if (leader != NodeId{}) view_.NoteLeader(options_.group, leader, change.term);
   health_->OnRoleChange();
+  events_->OnRoleChange(change);
   appender_->OnRoleChange(change);
   if (archiver_ != nullptr) archiver_->Reset();
   insync_->Review();
@@ -459,7 +464,9 @@ void Partition::ProposeConfiguration(const Configuration& next) {
 }
 void Partition::SetGoal(ReplicaGoal goal) { members_->SetGoal(std::move(goal)); }
 
-absl::Status Partition::TransferTo(NodeId node) { return leadership_->TransferTo(node); }
+absl::Status Partition::TransferTo(NodeId node, const char* why) {
+  return leadership_->TransferTo(node, why);
+}
 bool Partition::has_successor() const { return leadership_->has_successor(); }
 absl::Status Partition::WouldLead() const { return leadership_->WouldLead(); }
 void Partition::SetDiskSlow(bool slow) { leadership_->SetDiskSlow(slow); }
@@ -467,7 +474,9 @@ uint64_t Partition::staged_bytes() const { return repair_->staged_bytes(); }
 uint64_t Partition::TakeTrafficBytes() {
   return std::exchange(appended_bytes_, 0) + reader_->TakeDeliveredBytes();
 }
-void Partition::SetDraining(bool draining) { leadership_->SetDraining(draining); }
+void Partition::SetDraining(bool draining, const char* why) {
+  leadership_->SetDraining(draining, why);
+}
 bool Partition::draining() const { return leadership_->draining(); }
 void Partition::ReviewRoom() {
   space_->ReviewRoom();

@@ -41,6 +41,7 @@ class MembershipReconciler;
 class PartitionReader;
 class ProposalHold;
 class RecoveryPace;
+class ReplicaEvents;
 class ReplicaHealth;
 class ReplicaRepair;
 class ReplicaReports;
@@ -142,13 +143,14 @@ class Partition final : private raft::GroupListener {
   void SetGoal(ReplicaGoal goal);
   // Hands leadership to the replica on the node: NOT_LEADER, or OVERLOADED when that one cannot
   // take over at once. Succeeds or is given up within an election timeout.
-  absl::Status TransferTo(NodeId node);
+  // `why` is a literal for the event, here and in SetDraining.
+  absl::Status TransferTo(NodeId node, const char* why = "a transfer was requested");
   // Whether it leads though another voter is live and could.
   [[nodiscard]] bool has_successor() const;
   // Whether this replica would lead: OVERLOADED says why not.
   [[nodiscard]] absl::Status WouldLead() const;
   // While the broker drains, its replicas hand leadership over and do not campaign.
-  void SetDraining(bool draining);
+  void SetDraining(bool draining, const char* why = "the broker is stopping");
   [[nodiscard]] bool draining() const;
 
   // The read side, for the lookups that have no method here.
@@ -298,6 +300,7 @@ class Partition final : private raft::GroupListener {
   std::unique_ptr<LeadershipPolicy> leadership_;
   std::unique_ptr<LogVerifier> verifier_;
   std::unique_ptr<MembershipReconciler> members_;
+  std::unique_ptr<ReplicaEvents> events_;
   std::unique_ptr<LogCleaner> cleaner_;
   std::unique_ptr<Archiver> archiver_;
   std::unique_ptr<ReplicaRepair> repair_;

@@ -28,6 +28,9 @@ constexpr Nanos kLongestRepairRetry = 30 * kSecond;
 // For this long every replica must keep saying that it lacks an entry before that counts as lost.
 constexpr Nanos kLossPatience = 120 * kSecond;
 
+constexpr EventKind kReplicaRepaired{"replica_repaired", EventLevel::kInfo,
+                                     "damaged segments were replaced"};
+
 size_t BytesFor(const raft::PieceRequest& request) {
   return std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
 }
@@ -452,6 +455,12 @@ void ReplicaRepair::OnRepaired(const absl::Status& status) {
   NoteBlocked(status);
   if (!status.ok() || replica_.stopped()) return ArmRepair();
   if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
+  replica_.events().Emit(
+      Event(kReplicaRepaired, missing_
+                                  ? "no replica had the damaged entries, so the log was rewritten"
+                                  : "another replica had the damaged entries")
+          .Broker(replica_.self().node)
+          .Partition(replica_.group()));
   repair_attempts_ = 0;
   if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
   RepairDamage();  // continues with the next damaged segment

@@ -1,17 +1,17 @@
 #include "server/process/logging.h"
 
-#include <spdlog/pattern_formatter.h>
-#include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/spdlog.h>
+#include <poll.h>
+#include <unistd.h>
 #include <nlohmann/json.hpp>
 
 #include <array>
 #include <atomic>
+#include <cerrno>
 #include <chrono>
-#include <memory>
 
 #include "absl/time/time.h"
 #include "common/env/metric_cells.h"
+#include "server/process/log_writer.h"
 
 namespace varve::server {
 namespace {
@@ -23,21 +23,11 @@ std::string_view NameOf(LogLevel level) {
   return kNames[static_cast<size_t>(level)];
 }
 
-spdlog::level::level_enum ToSpdlog(LogLevel level) {
-  constexpr std::array kSame{spdlog::level::debug, spdlog::level::info, spdlog::level::warn,
-                             spdlog::level::err};
-  return kSame[static_cast<size_t>(level)];
-}
-
 struct State {
-  State() {
-    // The lines are complete; spdlog brings levels, sinks and their lock.
-    auto sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
-    logger = std::make_shared<spdlog::logger>("varved", sink);
-    logger->set_formatter(std::make_unique<spdlog::pattern_formatter>("%v"));
-    logger->flush_on(spdlog::level::trace);
-  }
-  std::shared_ptr<spdlog::logger> logger;
+  std::atomic<LogWriter*> writer{nullptr};  // never destroyed
+  std::mutex direct_output;                 // while there is no writer
+  std::atomic<LogLevel> least{LogLevel::kInfo};
+  std::atomic<bool> off{false};
   std::atomic<bool> json{false};
   std::array<Counter, kLevels.size()> written;  // by level
 };
@@ -83,6 +73,42 @@ void AppendValue(std::string_view value, std::string* out) {
   *out += '"';
 }
 
+// It avoids stdio, because exit() would wait for the lock of a blocked stream.
+bool WriteStandardError(std::string_view line) {
+  while (!line.empty()) {
+    const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
+    if (written > 0) {
+      line.remove_prefix(static_cast<size_t>(written));
+    } else if (written < 0 && errno == EAGAIN) {
+      pollfd output{STDERR_FILENO, POLLOUT, 0};
+      ::poll(&output, 1, -1);
+    } else if (written == 0 || errno != EINTR) {
+      return false;
+    }
+  }
+  return true;
+}
+
+void WriteLogLine(std::string line, bool audit) {
+  State& state = TheState();
+  if (LogWriter* const writer = state.writer) return writer->Write(std::move(line), audit);
+  const std::lock_guard lock(state.direct_output);
+  WriteStandardError(line);
+}
+
+std::string StampedLine(LogLevel level, std::string_view module, std::string_view message,
+                        const std::vector<LogField>& fields) {
+  if (TheState().json) return FormatJsonLine(Timestamp(), level, module, message, fields) + '\n';
+  return StrCat(Timestamp(), " ", FormatTextLine(level, module, message, fields), "\n");
+}
+
+void LogMessage(LogLevel level, std::string_view module, std::string_view message,
+                const std::vector<LogField>& fields, bool audit) {
+  if (TheState().off) return;
+  TheState().written[static_cast<size_t>(level)].Add();
+  WriteLogLine(StampedLine(level, module, message, fields), audit);
+}
+
 }  // namespace
 
 void ConfigureLogging(std::string_view format, std::string_view level) {
@@ -91,22 +117,29 @@ void ConfigureLogging(std::string_view format, std::string_view level) {
   LogLevel least = LogLevel::kInfo;
   for (LogLevel l : kLevels)
     if (NameOf(l) == level) least = l;
-  state.logger->set_level(level == "off" ? spdlog::level::off : ToSpdlog(least));
+  state.least = least;
+  state.off = level == "off";
+}
+
+std::string FormatFields(const std::vector<LogField>& fields) {
+  std::string text;
+  for (const LogField& field : fields) {
+    text += StrCat(text.empty() ? "" : " ", field.name, "=");
+    AppendValue(field.value, &text);
+  }
+  return text;
 }
 
 std::string FormatTextLine(LogLevel level, std::string_view module, std::string_view message,
-                           std::initializer_list<LogField> fields) {
+                           const std::vector<LogField>& fields) {
   std::string line = StrCat(NameOf(level), " ", module, " ");
   AppendEscaped(message, &line);
-  for (const LogField& field : fields) {
-    line += StrCat(" ", field.name, "=");
-    AppendValue(field.value, &line);
-  }
+  if (!fields.empty()) line += ' ' + FormatFields(fields);
   return line;
 }
 
 std::string FormatJsonLine(std::string_view timestamp, LogLevel level, std::string_view module,
-                           std::string_view message, std::initializer_list<LogField> fields) {
+                           std::string_view message, const std::vector<LogField>& fields) {
   nlohmann::ordered_json line;
   line["ts"] = timestamp;
   line["level"] = NameOf(level);
@@ -117,20 +150,34 @@ std::string FormatJsonLine(std::string_view timestamp, LogLevel level, std::stri
 }
 
 void Log(LogLevel level, std::string_view module, std::string_view message,
-         std::initializer_list<LogField> fields) {
-  if (TheState().logger->should_log(ToSpdlog(level))) LogAlways(level, module, message, fields);
+         const std::vector<LogField>& fields) {
+  if (level >= TheState().least) LogMessage(level, module, message, fields, /*audit=*/false);
 }
 
 void LogAlways(LogLevel level, std::string_view module, std::string_view message,
-               std::initializer_list<LogField> fields) {
-  State& state = TheState();
-  if (!state.logger->should_log(spdlog::level::critical)) return;
-  const std::string timestamp = Timestamp();
-  const std::string line =
-      state.json ? FormatJsonLine(timestamp, level, module, message, fields)
-                 : StrCat(timestamp, " ", FormatTextLine(level, module, message, fields));
-  state.logger->log(spdlog::level::critical, spdlog::string_view_t(line.data(), line.size()));
-  state.written[static_cast<size_t>(level)].Add();
+               const std::vector<LogField>& fields) {
+  LogMessage(level, module, message, fields, /*audit=*/true);
+}
+
+void StartLogThread() {
+  const auto describe_gap = [](const DroppedLines& gap) {
+    return StampedLine(LogLevel::kError, "log",
+                       "lines were dropped, because standard error was blocked or failed",
+                       {{"lines", gap.all}, {"audit_lines", gap.audit}});
+  };
+  TheState().writer = new LogWriter({.output = WriteStandardError, .describe_gap = describe_gap});
+}
+
+bool FlushLog(std::string last_line) {
+  // The last line says why the process ends, so it may use the reserve of audit lines.
+  if (!last_line.empty()) WriteLogLine(std::move(last_line) + '\n', /*audit=*/true);
+  LogWriter* const writer = TheState().writer;
+  return writer == nullptr || writer->Flush(std::chrono::seconds(2));
+}
+
+uint64_t CountDroppedMessages() {
+  const LogWriter* const writer = TheState().writer;
+  return writer == nullptr ? 0 : writer->dropped();
 }
 
 std::optional<uint64_t> LineBudget::Take(MonoTime now) {

@@ -6,7 +6,6 @@
 #define VARVE_SERVER_PROCESS_LOGGING_H_
 
 #include <cstdint>
-#include <initializer_list>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -33,16 +32,27 @@ struct LogField {
 // it is called: text, info. Thread-safe.
 void ConfigureLogging(std::string_view format, std::string_view level);
 
-// Thread-safe; writes at once. `module` is the layer that speaks: "varved", "storage".
-void Log(LogLevel level, std::string_view module, std::string_view message,
-         std::initializer_list<LogField> fields = {});
+// From now on a LogWriter writes the lines, so a blocked standard error stops no caller. Call it
+// once, after the signal mask is set.
+void StartLogThread();
+// Call it before the process ends. Writes `last_line` as it is, unless that is empty, and waits up
+// to two seconds for all lines. Returns false if standard error is blocked.
+bool FlushLog(std::string last_line = {});
 
-// Like Log, whatever log.level says. Only the level "off" of in-process test brokers silences it.
+// Thread-safe. The line is written on return, unless standard error is blocked. `module` is the
+// layer that speaks: "varved", "storage".
+void Log(LogLevel level, std::string_view module, std::string_view message,
+         const std::vector<LogField>& fields = {});
+
+// For audit lines. Like Log, whatever log.level says. Only the level "off" of in-process test
+// brokers silences it.
 void LogAlways(LogLevel level, std::string_view module, std::string_view message,
-               std::initializer_list<LogField> fields);
+               const std::vector<LogField>& fields);
 
 // How many messages were written, by the name of their level. Thread-safe.
 std::vector<std::pair<std::string_view, uint64_t>> CountMessages();
+// How many of them were lost because standard error was blocked or failed.
+uint64_t CountDroppedMessages();
 
 // Limits the rate of one kind of message. Thread-safe.
 class LineBudget {
@@ -58,12 +68,14 @@ class LineBudget {
   uint64_t omitted_ = 0;
 };
 
+// `port=9640 dir="/a b"`, escaped as in a text line.
+std::string FormatFields(const std::vector<LogField>& fields);
 // The line without its time stamp, for tests: `info varved started port=9640`. Control characters
 // and, in JSON, what is not UTF-8 are escaped: a message never breaks out of its line.
 std::string FormatTextLine(LogLevel level, std::string_view module, std::string_view message,
-                           std::initializer_list<LogField> fields);
+                           const std::vector<LogField>& fields);
 std::string FormatJsonLine(std::string_view timestamp, LogLevel level, std::string_view module,
-                           std::string_view message, std::initializer_list<LogField> fields);
+                           std::string_view message, const std::vector<LogField>& fields);
 
 }  // namespace varve::server
 

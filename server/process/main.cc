@@ -7,11 +7,13 @@
 #include <cstdlib>
 #include <iostream>
 #include <map>
+#include <sstream>
 #include <string>
 #include <vector>
 
 #include "absl/synchronization/mutex.h"
 #include "common/base/build_commit.h"
+#include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
@@ -50,8 +52,8 @@ std::map<std::string, std::string> Environment() {
 int Fail(const absl::Status& status) {
   const ErrorInfo& info = InfoOf(ReasonOf(status));
   const std::string advice = ErrorDetail("advice", status);
-  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". "
-            << (advice.empty() ? std::string(info.advice) : advice) << std::endl;
+  FlushLog(StrCat("varved: error: ", EscapeText(MessageOf(status)), ". ",
+                  advice.empty() ? std::string(info.advice) : advice));
   return info.exit_code;
 }
 
@@ -63,19 +65,18 @@ int FailDamaged(const absl::Status& status, const std::string& directory, bool h
     return kExitDamaged;
   }
   const bool suspect = ReasonOf(status) == Reason::REPLICA_SUSPECT;
-  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". What is damaged: varved "
-            << (suspect ? "recover " : "inspect ") << directory << ". ";
+  std::ostringstream line;
+  line << "varved: error: " << EscapeText(MessageOf(status)) << ". What is damaged: varved "
+       << (suspect ? "recover " : "inspect ") << directory << ". ";
   if (has_peers) {
-    std::cerr << "Next, while a majority of the brokers is running: mv " << directory << ' '
-              << directory
-              << ".damaged, and start this one again: it joins under a new epoch and gets "
-                 "everything from them.";
+    line << "Next, while a majority of the brokers is running: mv " << directory << ' ' << directory
+         << ".damaged, and start this one again: it joins under a new epoch and gets "
+            "everything from them.";
   } else {
-    std::cerr << "Next: restore the lost files from the disk or from an up-to-date copy"
-              << (suspect ? StrCat("; or: varved recover ", directory, " --accept-loss") : "")
-              << '.';
+    line << "Next: restore the lost files from the disk or from an up-to-date copy"
+         << (suspect ? StrCat("; or: varved recover ", directory, " --accept-loss") : "") << '.';
   }
-  std::cerr << std::endl;
+  FlushLog(line.str());
   return kExitDamaged;
 }
 
@@ -92,11 +93,17 @@ int RunProcess(Config config, const std::string& ready_file) {
   WatchSignals(stop, [] {
     if (BrokerProcess* process = running.load()) process->RequestReload();
   });
+  StartLogThread();
+  ::varve::internal::check_failed_hook = [](const std::string&) {
+    if (BrokerProcess* process = running.exchange(nullptr)) process->FlushEvents();
+    if (!FlushLog()) std::abort();  // Printing the message would block for ever.
+  };
   const std::string directory = config.Text("data_dir");
   const bool has_peers = !config.Text("peer.address").empty();
   BrokerProcess process(std::move(config), ready_file);
   running.store(&process);
   if (const absl::Status status = process.Run(); !status.ok()) {
+    process.FlushEvents();
     const Reason why = ReasonOf(status);
     const bool damaged = why == Reason::DATA_LOSS || why == Reason::REPLICA_SUSPECT;
     ::_exit(damaged ? FailDamaged(status, directory, has_peers) : Fail(status));
@@ -146,7 +153,9 @@ int Main(const std::vector<std::string>& arguments) {
     return files.ok() ? 0 : Fail(files);
   }
   CaptureGrpcLog();
-  return RunProcess(*std::move(config), command->ready_file);
+  const int code = RunProcess(*std::move(config), command->ready_file);
+  FlushLog();
+  return code;
 }
 
 }  // namespace

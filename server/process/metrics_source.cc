@@ -193,6 +193,7 @@ MetricsInput MetricsSource::Collect() {
   input.process = ReadProcessStats();
   input.listeners = view_.connections.Report();
   input.messages = CountMessages();
+  input.dropped_messages = CountDroppedMessages();
   if (view_.tls != nullptr) input.tls = view_.tls->Report();
   input.kafka = view_.kafka.load(std::memory_order_acquire);
   input.amqp = view_.amqp.load(std::memory_order_acquire);

@@ -17,6 +17,7 @@
 #include "server/process/accepted_client_sockets.h"
 #include "server/process/backup_setup.h"
 #include "server/process/connection_arbiter.h"
+#include "server/process/event_log.h"
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
@@ -81,6 +82,7 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
       paced_files_(PacingDeletions(RealFileSystem(), ThreadExecutor("deletion"), RealClock(),
                                    {.max_waiting_files = descriptors_.deleted_files})),
       files_(WaitingOutShortages(*paced_files_, shortage_)),
+      event_log_(MakeEventLog(config_.Text("log.level"))),
       view_{.files = RealFileSystem(),
             .data_dir = config_.Text("data_dir"),
             .started = RealClock().Wall(),
@@ -113,6 +115,8 @@ bool BrokerProcess::RequestStop(bool abruptly) {
   changed_.notify_all();
   return true;
 }
+
+void BrokerProcess::FlushEvents() { event_log_->Flush(); }
 
 void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
@@ -160,6 +164,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   };
   options.boot_id = ReadBootId();
   options.suspended_time = ReadSuspendedTime;
+  options.event_log = event_log_.get();
   options.report_drop = LogQueueDrop;
   options.report_share_drop = LogShareDrop;
   options.advertised_address = config_.Text("advertise");
@@ -536,6 +541,7 @@ absl::Status BrokerProcess::Drain() {
     broker_->Stop(stopped);
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [&] { return stopped_.has_value(); });
+  FlushEvents();
   if (stopped_->ok()) Log(LogLevel::kInfo, kModule, "stopped");
   return *stopped_;
 }

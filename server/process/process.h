@@ -37,6 +37,7 @@
 
 namespace varve::server {
 
+class EventLog;
 class ProcessMirrors;
 
 // Run blocks; RequestStop is thread-safe and may come at any time. One Run per object. After a Run
@@ -61,6 +62,8 @@ class BrokerProcess {
   bool RequestStop(bool abruptly = false);
   // Has the TLS files read again in the background. Thread-safe.
   void RequestReload() { tls_.RequestReload(config_); }
+  // Logs the events that wait to be merged. Thread-safe.
+  void FlushEvents();
   // For tests, once `on_ready` has been called.
   [[nodiscard]] Broker& broker() { return *broker_; }
 
@@ -134,7 +137,8 @@ class BrokerProcess {
   std::optional<absl::Status> stopped_;
 
   BrokerTls tls_;
-  StallLog stall_log_;  // threads write to it until they end
+  StallLog stall_log_;                         // threads write to it until they end
+  const std::unique_ptr<EventLog> event_log_;  // likewise
   // Destroyed in reverse: doors, broker, threads.
   ThreadGroup threads_;
   BrokerExecutors executors_;

@@ -29,7 +29,9 @@ void LocalService::TransferLeader(RequestContext context, TransferLeaderRequest 
   if (!pending) return;
   const auto group = parts_.catalogue.FindGroup(request.topic, request.partition);
   if (!group.ok()) return pending->AnswerLater(group.status());
-  if (parts_.ask_to_lead) return parts_.ask_to_lead({*group, request.to}, AnswerDone(pending));
+  if (parts_.ask_to_lead)
+    return parts_.ask_to_lead({*group, request.to, TransferRequest::Requester::kOperator},
+                              AnswerDone(pending));
   if (request.to == parts_.self) return pending->AnswerLater(TransferLeaderReply{});
   pending->AnswerLater(MakeError(Reason::UNKNOWN_BROKER, "node ", request.to,
                                  " is not in the cluster, which has a single broker"));

@@ -143,7 +143,10 @@ absl::StatusOr<ProducerPair> TransactionCore::Open(const TransactionTimes& times
         current.exists() ? TransactionDecider::kProducer : TransactionDecider::kSuccessor;
     VARVE_RETURN_IF_ERROR(Decide(times, *at, TransactionOutcome::kAborted, by).status());
   } else {
+    const ProducerPair former = known.pair;
     VARVE_ASSIGN_OR_RETURN(known.pair, NextPair(known.pair));
+    if (!current.exists())
+      counts_.interruptions.push_back({id, TransactionDecider::kSuccessor, former});
   }
   known.previous = current;
   known.timeout = timeout;
@@ -225,6 +228,8 @@ void TransactionCore::Record(const TransactionTimes& times, Named& named,
   if (known.decided.size() > kRememberedTransactions) known.decided.erase(known.decided.begin());
   ++(outcome == TransactionOutcome::kCommitted ? counts_.committed
                                                : counts_.aborted[static_cast<size_t>(by)]);
+  if (by != TransactionDecider::kProducer)
+    counts_.interruptions.push_back({id, by, known.pair, known.timeout, known.enlisted.size()});
   known.unmarked = std::exchange(known.enlisted, {});
   if (Planted(TransactionDefect::kPartitionLeftOut) && known.unmarked.size() > 1)
     known.unmarked.erase(known.unmarked.begin());

@@ -52,6 +52,15 @@ struct MissingMarker {
 
 // Transactions that were decided.
 struct TransactionCounts {
+  // A producer lost its epoch without having asked for that.
+  struct Interruption {
+    std::string id;
+    TransactionDecider by;
+    ProducerPair pair;
+    Nanos timeout = 0;
+    size_t partitions = 0;  // of the aborted transaction; 0: none was open
+  };
+  std::vector<Interruption> interruptions;
   uint64_t committed = 0;
   std::array<uint64_t, kTransactionDeciders> aborted{};  // by TransactionDecider
 };

@@ -34,5 +34,5 @@ def test_only_the_client_is_built(build):
 def test_no_dependency_of_the_broker_is_looked_for(build):
     names = re.findall(r"^([\w-]+):\w+=", (build / "CMakeCache.txt").read_text(), re.MULTILINE)
     assert "gRPC_DIR" in names
-    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|spdlog|yaml|cli11|python|msgpack|esbuild"
+    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|yaml|cli11|python|msgpack|esbuild"
     assert [name for name in names if re.search(unwanted, name, re.IGNORECASE)] == []

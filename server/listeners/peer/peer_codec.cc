@@ -266,12 +266,16 @@ absl::StatusOr<ReportReply> FromProto(const pb::ReportReply& in) {
 void ToProto(const TransferRequest& in, pb::TransferRequest* out) {
   out->set_group_id(in.group.value());
   out->set_to_node(in.to.value());
+  out->set_requester(static_cast<uint32_t>(in.requester));
 }
 
 absl::StatusOr<TransferRequest> FromProto(const pb::TransferRequest& in) {
   if (in.group_id() == 0 || in.to_node() == 0)
     return MakeError(Reason::INVALID_REQUEST, "group_id and to_node must be given");
-  return TransferRequest{GroupId(in.group_id()), NodeId(in.to_node())};
+  TransferRequest out{GroupId(in.group_id()), NodeId(in.to_node())};
+  if (in.requester() <= static_cast<uint32_t>(TransferRequest::Requester::kOperator))
+    out.requester = static_cast<TransferRequest::Requester>(in.requester());
+  return out;
 }
 
 void ToProto(const TransferReply& /*in*/, pb::TransferReply* /*out*/) {}

@@ -107,7 +107,12 @@ TEST_F(ClassicGroupTest, ASilentMemberExpiresButOneThatWaitsDoesNot) {
   Wait(kSecond);
   EXPECT_EQ(Joined(leader).members.size(), 1u);
   EXPECT_EQ(Beat(m2, 1), Reason::UNKNOWN_MEMBER);
-  EXPECT_EQ(core->TakeCounts()["g"].members_expired, 1u);
+  const GroupCounts counts = core->TakeCounts()["g"];
+  EXPECT_EQ(counts.members_expired, 1u);
+  ASSERT_EQ(counts.causes.size(), 4u) << "two joins, the leader's request and the timeout";
+  EXPECT_EQ(counts.causes[2].member, "m1");
+  EXPECT_EQ(counts.causes[3].member, "m2");
+  EXPECT_EQ(counts.causes[3].reason, RebalanceCause::kSilent);
 }
 
 TEST_F(ClassicGroupTest, TheRebalanceTimeoutRemovesDynamicMembersOnly) {

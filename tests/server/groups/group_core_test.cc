@@ -429,6 +429,8 @@ TEST_F(GroupCoreTest, WhatHappensToAGroupIsCountedOnce) {
   GroupCounts counts = host.core->TakeCounts()["g"];
   EXPECT_EQ(counts.rebalances, 2u) << "each came, and nothing else changed";
   EXPECT_EQ(counts.commits, 1u);
+  ASSERT_EQ(counts.causes.size(), 2u);
+  EXPECT_EQ(counts.causes[1].reason, RebalanceCause::kJoined);
   EXPECT_EQ(counts.members_expired, 0u);
   EXPECT_TRUE(host.core->TakeCounts().empty());
 
@@ -438,6 +440,9 @@ TEST_F(GroupCoreTest, WhatHappensToAGroupIsCountedOnce) {
   counts = host.core->TakeCounts()["g"];
   EXPECT_EQ(counts.members_expired, 1u) << "b was silent for its session timeout";
   EXPECT_EQ(counts.rebalances, 1u);
+  ASSERT_EQ(counts.causes.size(), 1u);
+  EXPECT_EQ(counts.causes[0].reason, RebalanceCause::kSilent);
+  EXPECT_EQ(counts.causes[0].member, "b");
   host.Failover();
   EXPECT_TRUE(host.core->TakeCounts().empty()) << "another coordinator changes nothing";
   ASSERT_TRUE(host.core->Leave(host.times.now, "g", "a", 1).ok());

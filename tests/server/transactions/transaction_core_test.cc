@@ -176,6 +176,10 @@ TEST_F(TransactionCoreTest, CountsWhatWasDecidedAndByWhom) {
   (void)Open();
   const TransactionCounts counts = core.TakeCounts();
   EXPECT_EQ(counts.committed, 2u);
+  ASSERT_EQ(counts.interruptions.size(), 1u);
+  EXPECT_EQ(counts.interruptions[0].by, TransactionDecider::kSuccessor);
+  EXPECT_EQ(counts.interruptions[0].pair, pair);
+  EXPECT_EQ(counts.interruptions[0].partitions, 1u);
   EXPECT_EQ(counts.aborted[aborted(TransactionDecider::kProducer)], 1u);
   EXPECT_EQ(counts.aborted[aborted(TransactionDecider::kSuccessor)], 1u);
   EXPECT_EQ(counts.aborted[aborted(TransactionDecider::kTimeout)], 0u);

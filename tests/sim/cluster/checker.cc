@@ -39,6 +39,7 @@ bool Checker::IsGone(GroupId group) const {
 void Checker::OnStart(GroupId group, const raft::Core& core) {
   if (group != kMetadataGroup && core.term() == Term{} && raft_.contains(group) && IsGone(group))
     gone_.insert(group);
+  world_.events.OnStart(group, core);
   Tell(group, [&](RaftChecks& checks) { checks.OnStart(core); });
 }
 
@@ -49,6 +50,9 @@ void Checker::OnInput(GroupId group, const raft::Core& core, const raft::Input& 
 
 void Checker::OnEffects(GroupId group, const raft::Core& core, const raft::Effects& effects) {
   Tell(group, [&](RaftChecks& checks) { checks.OnEffects(core, effects); });
+  if (const std::string missing = world_.events.Missing(); !missing.empty())
+    world_.oracle.Violate("an event is missing: ", missing);
+  world_.events.OnStep(group, core);
 }
 
 void Checker::Finish() {

@@ -12,10 +12,18 @@
 #include "tests/sim/cluster/transactional_writer.h"
 
 namespace varve::clustersim {
+namespace {
+
+server::SimNodeOptions WithEventLog(server::SimNodeOptions options, EventSink& log) {
+  options.event_log = &log;
+  return options;
+}
+
+}  // namespace
 
 World::World(const ClusterOptions& drawn)
     : options(drawn),
-      cluster(drawn.seed, drawn.brokers, drawn.node, drawn.links),
+      cluster(drawn.seed, drawn.brokers, WithEventLog(drawn.node, events), drawn.links),
       random(SeededRandom(drawn.seed ^ 0xc1a5)),
       executor(cluster.scheduler.NewExecutor("clients")) {
   for (uint32_t i = 0; i < options.topics; ++i) WantTopic();

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "tests/sim/cluster/event_coverage.h"
 #include "tests/sim/cluster/group_book.h"
 #include "tests/sim/cluster/options.h"
 #include "tests/sim/cluster/oracle.h"
@@ -44,6 +45,7 @@ class World {
   ~World();
 
   const ClusterOptions options;
+  EventCoverage events;
   server::SimCluster cluster;
   Oracle oracle;
   TransactionBook transactions{oracle};

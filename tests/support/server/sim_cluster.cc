@@ -145,6 +145,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.max_feature_level = max_feature_level_;
   options.security = options_.security;
   options.rack = self_.rack;
+  options.event_log = options_.event_log;
   options.boot_id = StrCat("boot ", boots_);
   options.rebalance = options_.rebalance;
   options.seeds = BrokersOf(options_.seeds);

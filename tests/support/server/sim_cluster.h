@@ -96,6 +96,7 @@ struct SimNodeOptions {
   std::function<std::unique_ptr<ObjectStore>(Executor&)> connect_store = {};
   BackupOptions backup = {};                     // but for the store
   std::shared_ptr<RestoreOptions> restore = {};  // likewise; null: the cluster begins empty
+  EventSink* event_log = &NoEvents();            // must outlive the cluster
 };
 
 // A disk that is in no machine. A default one is empty.

@@ -266,6 +266,9 @@ void AddProcess(Page& page, const MetricsInput& input) {
       page.Counters("varve_logged_messages_total", "Messages that the process logged, by level.");
   for (const auto& [level, count] : input.messages)
     messages.Add(count, {{"level", std::string(level)}});
+  page.Counter("varve_log_lines_dropped_total",
+               "Log lines lost because standard error was blocked or failed.",
+               input.dropped_messages);
 }
 
 void AddListeners(Page& page, const std::vector<ListenerReport>& listeners) {

@@ -119,6 +119,7 @@ struct MetricsInput {
   ProcessStats process;
   std::vector<ListenerReport> listeners;
   std::vector<std::pair<std::string_view, uint64_t>> messages;  // in the process's log, by level
+  uint64_t dropped_messages = 0;
 };
 
 // The parts of the page that have a file of their own. `now` is by the clock that dates records.
