@@ -6,6 +6,8 @@ varve_bench(partition_log_bench SOURCES partition_log_bench.cc DEPS varve_storag
 varve_bench(raft_core_bench SOURCES raft_core_bench.cc DEPS varve_raft_core)
 if(VARVE_GRPC)
   varve_bench(peer_transport_bench SOURCES peer_transport_bench.cc DEPS varve_server_rpc)
+  add_executable(event_cost EXCLUDE_FROM_ALL event_cost.cc)
+  target_link_libraries(event_cost PRIVATE varve_server_process)
 endif()
 if(TARGET varve_fake_broker)
   varve_bench(varve_client_bench SOURCES client_bench.cc DEPS varve::client varve_fake_broker)

@@ -25,7 +25,7 @@ def test_json_lines_report_every_event_before_a_stop(make_cluster):
     cluster = make_cluster(1, {"log.format": "json"})
     cluster.create_topic("orders")
     cluster.varve("produce", "orders", stdin="one\n")
-    cluster.varve("consume", "orders", "--group", "billing", "--from", "earliest", "--count", 1)
+    cluster.varve("consume", "orders", "--group", "billing", "--count", 1)
     cluster[1].stop()
     events = [line for line in map(json.loads, cluster[1].log().splitlines()) if line["module"] == "event"]
     rebalances = [(line["group"], line["reason"]) for line in events if line["event"] == "group_rebalance"]

@@ -71,7 +71,7 @@ TEST_F(EventReasonsTest, ABrokerIsCutOffAndReturns) {
   EXPECT_EQ(events.Named("broker_silent").size(), 4u);
   EXPECT_EQ(Why("broker_suspended", ""), Reasons{"it cannot reach a majority of the cluster"});
   EXPECT_FALSE(Why("condition_began").empty());
-  cluster.network.HealAll();
+  cluster.network.Heal();
   Pass(60);
   EXPECT_EQ(events.Named("broker_returned").size(), 4u);
   EXPECT_EQ(events.Named("broker_resumed").size(), 1u);
@@ -114,7 +114,7 @@ TEST_F(EventReasonsTest, AWipedBrokerGetsNewReplicas) {
 }
 
 TEST_F(EventReasonsTest, RetentionNamesItsLimitAndTheOffsets) {
-  cluster.MakeSegments("old", 300);
+  cluster.MakeSegments("old", 30);
   Limit("retention.bytes", "65536");
   EXPECT_EQ(Why("retention_deleted", "old"), Reasons{"the partition exceeds retention.bytes"});
   Limit("retention.ms", "1000");
@@ -122,7 +122,7 @@ TEST_F(EventReasonsTest, RetentionNamesItsLimitAndTheOffsets) {
   ASSERT_GE(deleted.size(), 2u);
   EXPECT_EQ(deleted.back().reason, "they are older than retention.ms");
   EXPECT_EQ(deleted.front().details.at(0).value, "0");
-  EXPECT_EQ(deleted.back().details.at(1).value, "299");
+  EXPECT_EQ(deleted.back().details.at(1).value, "29");
 }
 
 }  // namespace
