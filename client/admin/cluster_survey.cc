@@ -14,7 +14,7 @@
 #include "client_wire/security.pb.h"
 #include "client_wire/topic.pb.h"
 #include "client_wire/transaction.pb.h"
-#include "common/base/findings.h"
+#include "common/base/health.h"
 #include "varve/admin.h"
 #include "varve/security_admin.h"
 
@@ -29,17 +29,13 @@ namespace wire = client::wire;
 // A broker that says nothing for so long is shown as silent, though the request may last longer.
 constexpr Nanos kMostPatience = 3 * kSecond;
 
-Condition FromWire(const wire::Condition& from, uint32_t stated_by) {
-  return {.code = from.code(),
-          .severity = from.severity(),
-          .age_ms = from.age_ms(),
-          .cause = from.cause(),
-          .advice = from.advice(),
-          .node = from.node(),
-          .group_id = from.group_id(),
-          .topic = from.topic(),
-          .partition = from.partition(),
-          .stated_by = {stated_by}};
+std::vector<Condition> ToConditions(const std::vector<HealthFinding>& findings) {
+  std::vector<Condition> out;
+  out.reserve(findings.size());
+  for (const HealthFinding& one : findings)
+    out.push_back({one.code, one.severity, one.age_ms, one.cause, one.advice, one.node,
+                   one.group_id, one.topic, one.partition, one.stated_by});
+  return out;
 }
 
 void FromWire(const wire::DescribeBrokerReply& from, BrokerStatus* to) {
@@ -57,8 +53,6 @@ void FromWire(const wire::DescribeBrokerReply& from, BrokerStatus* to) {
   for (const wire::PeerBroker& peer : from.peers())
     to->peers.push_back({peer.node(), peer.address(), peer.live(), peer.heard(), peer.silent_ms(),
                          peer.clock_ahead_ms()});
-  for (const wire::Condition& condition : from.conditions())
-    to->conditions.push_back(FromWire(condition, to->node));
   to->conditions_total = from.conditions_total();
 }
 
@@ -301,19 +295,40 @@ void AskForPartitions(ClientCore& core, const std::string& topic, bool metadata,
       std::move(done));
 }
 
+// `T` is ClusterHealth or its base.
+template <class T>
+void AskForHealth(ClientCore& core, std::function<void(Result<T>)> done) {
+  const auto statements = std::make_shared<BrokerStatements>();
+  const auto take = [statements](const wire::DescribeBrokerReply& reply, BrokerStatus* broker) {
+    FromWire(reply, broker);
+    (*statements)[broker->node] = ReadStatement(reply);
+    broker->conditions = ToConditions(statements->at(broker->node).conditions);
+    for (Condition& condition : broker->conditions) condition.stated_by = {broker->node};
+  };
+  const auto conclude = [statements](Known known) -> T {
+    for (const BrokerStatus& broker : known.brokers)
+      if (!broker.status.ok())
+        (*statements)[broker.node] =
+            MissingStatement(broker.address, std::string(broker.status.message()));
+    const HealthVerdict verdict = JudgeHealth(*statements);
+    return ClusterHealth{{known.cluster_id, known.controller_node, std::move(known.brokers),
+                          ToConditions(verdict.conditions), known.feature_level},
+                         verdict.causes,
+                         ToConditions(verdict.notes)};
+  };
+  AskBrokers<wire::DescribeBrokerReply>(core, "/varve.v1.ClusterService/DescribeBroker",
+                                        wire::DescribeBrokerRequest(), take, conclude,
+                                        std::move(done));
+}
+
 }  // namespace
 
 void Admin::DescribeClusterAsync(Callback<ClusterStatus> done) {
-  AskBrokers<wire::DescribeBrokerReply>(
-      *core_, "/varve.v1.ClusterService/DescribeBroker", wire::DescribeBrokerRequest(),
-      [](const wire::DescribeBrokerReply& reply, BrokerStatus* broker) { FromWire(reply, broker); },
-      [](Known known) {
-        ClusterStatus out{known.cluster_id, known.controller_node, std::move(known.brokers), {}};
-        out.feature_level = known.feature_level;
-        out.conditions = MergeFindings<Condition>(out.brokers);
-        return out;
-      },
-      std::move(done));
+  AskForHealth(*core_, std::move(done));
+}
+
+void Admin::DescribeHealthAsync(Callback<ClusterHealth> done) {
+  AskForHealth(*core_, std::move(done));
 }
 
 void Admin::DescribePartitionsAsync(const std::string& topic, Callback<PartitionSurvey> done) {
@@ -429,6 +444,9 @@ Result<std::optional<ConnectionDescription>> SecurityAdmin::CloseConnection(uint
 
 Result<ClusterStatus> Admin::DescribeCluster() {
   return Await(*core_, *this, &Admin::DescribeClusterAsync);
+}
+Result<ClusterHealth> Admin::DescribeHealth() {
+  return Await(*core_, *this, &Admin::DescribeHealthAsync);
 }
 Result<PartitionSurvey> Admin::DescribePartitions(const std::string& topic) {
   return Await(*core_, *this, &Admin::DescribePartitionsAsync, topic);

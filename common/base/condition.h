@@ -24,6 +24,8 @@ enum class ConditionCode : uint8_t {
   kRecordsLost,
   kUnderReplicated,
   kCatchingUp,
+  kLeaderUnknown,
+  kPlannedCopy,
   kNotJoined,
   kClockOff,
   kDeletionPaused,

@@ -6,11 +6,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <map>
 #include <string>
 #include <string_view>
-#include <tuple>
-#include <utility>
 #include <vector>
 
 #include "common/base/condition.h"
@@ -30,42 +27,6 @@ Finding MakeFinding(ConditionCode code, const std::string& cause) {
   finding.cause = cause;
   finding.advice = info.advice;
   return finding;
-}
-
-// Joins the conditions that several brokers state about one thing, and adds one for each broker
-// that did not answer. The critical ones come first, and of those the oldest.
-template <class Finding, class BrokerAnswer>
-std::vector<Finding> MergeFindings(const std::vector<BrokerAnswer>& brokers) {
-  using Key = std::tuple<std::string, uint32_t, uint64_t>;
-  std::map<Key, Finding> merged;
-  for (const BrokerAnswer& broker : brokers) {
-    for (const Finding& finding : broker.conditions) {
-      const auto [at, fresh] =
-          merged.try_emplace(Key{finding.code, finding.node, finding.group_id}, finding);
-      if (fresh) continue;
-      std::vector<uint32_t> stated_by = std::move(at->second.stated_by);
-      if (stated_by.empty() || stated_by.back() != broker.node) stated_by.push_back(broker.node);
-      if (finding.age_ms > at->second.age_ms) at->second = finding;
-      at->second.stated_by = std::move(stated_by);
-    }
-  }
-  for (const BrokerAnswer& broker : brokers) {
-    if (broker.status.ok()) continue;
-    auto unreachable =
-        MakeFinding<Finding>(ConditionCode::kBrokerUnreachable,
-                             "node " + std::to_string(broker.node) + " at " + broker.address +
-                                 " did not answer: " + std::string(broker.status.message()));
-    unreachable.node = broker.node;
-    const Key key{unreachable.code, broker.node, 0};
-    merged.try_emplace(key, std::move(unreachable));
-  }
-  std::vector<Finding> out;
-  out.reserve(merged.size());
-  for (auto& entry : merged) out.push_back(std::move(entry.second));
-  std::stable_sort(out.begin(), out.end(), [](const Finding& a, const Finding& b) {
-    return a.severity != b.severity ? a.severity < b.severity : a.age_ms > b.age_ms;
-  });
-  return out;
 }
 
 // A listing of the queues needs the leader of every partition of @queues.

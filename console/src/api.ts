@@ -4,13 +4,15 @@ import { authorization, reportLoginLost } from './session';
 
 export interface Finding {
   code: string;
-  severity: 'critical' | 'warning';
+  severity: 'critical' | 'warning' | 'note';
   ageMs: number;
   cause: string;
   advice: string;
   node: number;
   topic: string;
   partition: number;
+  /** The code of the finding that this one follows from. */
+  causedBy?: string;
 }
 
 export interface Health {
@@ -19,6 +21,7 @@ export interface Health {
   brokers: Record<string, DescribeBrokerReply>;
   findings: Finding[];
   findingCount: number;
+  notes: Finding[];
   note?: string;
 }
 

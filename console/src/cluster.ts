@@ -63,9 +63,22 @@ export interface MeasuredTopic extends Topic {
   unmeasured: Set<number>;
 }
 
+/** The answering broker may miss a leader that works, so the other replicas get a second to claim the lead. */
+async function findMissedLeaders(topic: Topic): Promise<void> {
+  const nodes = new Set(topic.partitions.flatMap(({ leaderNode, replicaNodes }) => (leaderNode === 0 ? replicaNodes : [])));
+  if (nodes.size === 0) return;
+  const late = new Promise<undefined>((resolve) => { setTimeout(() => resolve(undefined), 1000); });
+  await Promise.allSettled([...nodes].map(async (node) => {
+    for (const told of (await Promise.race([getTopic(topic.name, node), late]))?.partitions ?? []) {
+      if (told.leaderNode === node && topic.partitions[told.partition]?.leaderNode === 0) topic.partitions[told.partition] = told;
+    }
+  }));
+}
+
 /** A broker knows the offsets and sizes of its own replicas only, so leaders are asked for the rest. */
 export async function measureTopic(name: string): Promise<MeasuredTopic> {
   const [topic, cluster] = await Promise.all([getTopic(name), read('ClusterService/GetCluster', {})]);
+  await findMissedLeaders(topic);
   const elsewhere = topic.partitions.filter(({ replicaNodes }) => !replicaNodes.includes(cluster.answeringNode));
   const unmeasured = new Set(elsewhere.map(({ partition }) => partition));
   const leaders = new Set(elsewhere.map(({ leaderNode }) => leaderNode).filter((node) => node !== 0));

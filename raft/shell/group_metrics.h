@@ -26,6 +26,8 @@ inline constexpr std::array<std::string_view, 5> kStepDownNames = {"transfer", "
 struct GroupMetrics {
   Counter elections;       // begun by replicas here, sole voters' included
   Counter leader_changes;  // another leader than the one before, as replicas here saw it
+  // Elections that began because a known leader was lost, and those of them that were won.
+  Counter unplanned_elections, failovers;
   std::array<Counter, kStepDownNames.size()> step_downs;  // by StepDown
   Counter proposals_committed, proposals_refused, proposals_lost, proposals_unknown;
   Counter deaf_messages;     // of a process that was lost, not listened to

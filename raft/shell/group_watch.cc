@@ -94,6 +94,7 @@ void GroupWatch::OnRoleChange(const RoleChange& change) {
                      (change.role == Role::kCandidate && role_ != Role::kPreCandidate) ||
                      (change.role == Role::kLeader && !IsCampaigning(role_) && new_term);
   if (began) metrics_->elections.Add();
+  CountUnplanned(change);
   if (!change.leader.empty()) {
     if (!last_leader_.empty() && last_leader_ != change.leader) metrics_->leader_changes.Add();
     last_leader_ = change.leader;
@@ -101,6 +102,16 @@ void GroupWatch::OnRoleChange(const RoleChange& change) {
   if (new_term || change.role != Role::kLeader) under_way_.clear();
   role_ = change.role;
   term_ = change.term;
+}
+
+// A transfer skips the pre-vote, and a replica that is new or has just started has lost no leader.
+void GroupWatch::CountUnplanned(const RoleChange& change) {
+  if (change.role == Role::kPreCandidate && !last_leader_.empty()) {
+    leader_lost_ = true;
+    metrics_->unplanned_elections.Add();
+  }
+  if (leader_lost_ && change.role == Role::kLeader) metrics_->failovers.Add();
+  if (!change.leader.empty()) leader_lost_ = false;
 }
 
 StepDown GroupWatch::WhySteppedDown(const RoleChange& change) const {

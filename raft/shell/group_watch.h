@@ -36,6 +36,7 @@ class GroupWatch {
   };
   void OnReply(const Message& message, const AppendReply& reply);
   void OnRoleChange(const RoleChange& change);
+  void CountUnplanned(const RoleChange& change);
   void NoteAppends(const std::vector<Message>& messages);
   void CountResult(const ProposalResult& result);
   [[nodiscard]] StepDown WhySteppedDown(const RoleChange& change) const;
@@ -44,8 +45,9 @@ class GroupWatch {
   const Clock& clock_;
   GroupMetrics* const metrics_;
   Role role_ = Role::kFollower;
-  Term term_;              // of the last role change
-  ReplicaId last_leader_;  // that was known
+  Term term_;                 // of the last role change
+  ReplicaId last_leader_;     // that was known
+  bool leader_lost_ = false;  // This replica has campaigned unasked since it knew that leader.
   bool disk_slow_ = false, disk_lost_ = false;
   std::optional<Term> handing_over_;  // asked to transfer in this term
   // Appends under way, by follower; few, so that a list serves. Of a leadership.

@@ -23,6 +23,7 @@ struct Condition {
   GroupId group;  // 0: no partition
   std::string topic = {};
   PartitionId partition{};
+  std::vector<NodeId> awaited = {};  // whose replicas of the partition are unreachable or behind
 };
 
 struct DescribeBrokerRequest {
@@ -61,6 +62,8 @@ struct DescribeBrokerReply {
   std::vector<PeerBroker> peers;
   std::vector<Condition> conditions;
   uint64_t conditions_total = 0;
+  std::vector<Condition> notes;  // LocalService::Examine leaves them among the conditions.
+  std::vector<GroupId> served_groups;
   bool plaintext_passwords = false;
 };
 

@@ -102,6 +102,12 @@ std::optional<ClusterView::Leader> ClusterView::LeaderOf(GroupId group) const {
   return leader == nullptr ? std::nullopt : std::optional(*leader);
 }
 
+bool ClusterView::HasLiveLeader(GroupId group) const {
+  std::shared_lock lock(mutex_);
+  const auto at = leaders_.find(group);
+  return at != leaders_.end() && live_.contains(at->second.node);
+}
+
 std::map<NodeId, uint64_t> ClusterView::LeaderCounts() const {
   std::shared_lock lock(mutex_);
   std::map<NodeId, uint64_t> out;

@@ -50,6 +50,8 @@ class ClusterView {
   // One that was removed from the group hears nobody, and the leader says nothing new.
   void DoubtLeader(GroupId group, NodeId node, bool doubted);
   [[nodiscard]] std::optional<Leader> LeaderOf(GroupId group) const;
+  // Whether a live broker says that it leads the group, even if the replica here doubts that.
+  [[nodiscard]] bool HasLiveLeader(GroupId group) const;
   // Groups per leading node, without those of internal partitions.
   [[nodiscard]] std::map<NodeId, uint64_t> LeaderCounts() const;
 

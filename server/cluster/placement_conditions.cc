@@ -63,7 +63,7 @@ void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, bool knows_choic
     add(ConditionCode::kBelowDefaultReplication, fewest,
         StrCat(fewest, " of its ", due, " default replicas"),
         std::max<int64_t>(age_ms, 0) * kMillisecond);
-  } else if (!internal && pairs > 0) {
+  } else if (pairs > 0) {
     add(ConditionCode::kTwoReplicas, 2,
         StrCat("two replicas in ", pairs, " of its ", topic.partitions.size(),
                " partitions, and needs both for a majority"),

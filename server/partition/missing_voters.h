@@ -36,6 +36,17 @@ inline VoterCount CountVoters(const Partition& partition, const Catalogue& catal
           std::max<size_t>(assigned, at->topic->promised_replication_factor)};
 }
 
+// Whether the partition is led here, and has voters out of sync only on brokers in maintenance.
+inline bool AwaitsOnlyMaintenance(Partition& partition, const ClusterView& view) {
+  const size_t missing = partition.VotersOutOfSync();
+  const auto resting = [&](ReplicaId voter) { return view.InMaintenance(voter.node); };
+  if (missing == 0 || std::ranges::none_of(partition.core().log().configuration().voters, resting))
+    return false;
+  return std::ranges::all_of(partition.Describe({}).replicas, [&](const ReplicaStatus& one) {
+    return one.membership != Membership::kVoter || one.in_sync || resting(one.replica);
+  });
+}
+
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_PARTITION_MISSING_VOTERS_H_

@@ -85,6 +85,7 @@ void PartitionCensus::Add(const PartitionCensus& other) {
   apply_lag_max = std::max(apply_lag_max, other.apply_lag_max);
   newest_term = std::max(newest_term, other.newest_term);
   under_replicated += other.under_replicated;
+  awaiting_maintenance += other.awaiting_maintenance;
   without_spare += other.without_spare;
   installs_under_way += other.installs_under_way;
   configuration_changes += other.configuration_changes;

@@ -31,7 +31,8 @@ struct PartitionCensus {
   Term newest_term;
   // Of the partitions that are led here:
   uint64_t under_replicated = 0;
-  uint64_t without_spare = 0;  // no voter in sync can be missed
+  uint64_t awaiting_maintenance = 0;  // of the under-replicated ones
+  uint64_t without_spare = 0;         // no voter in sync can be missed
   uint64_t installs_under_way = 0;
   uint64_t configuration_changes = 0;  // not committed, or joint
   uint64_t uncommitted_entries = 0, uncommitted_bytes = 0;

@@ -319,6 +319,8 @@ void PartitionHost::Count(std::function<void(size_t, const PartitionCensus&)> ta
             const VoterCount voters = CountVoters(*partition, catalogue, view);
             if (voters.present < voters.promised && partition->VotersOutOfSync() == 0)
               ++census.under_replicated;
+            if (voters.present >= voters.promised && AwaitsOnlyMaintenance(*partition, view))
+              ++census.awaiting_maintenance;
           }
           for (const auto& [group, coordinator] : shard->coordinators) coordinator->AddTo(&census);
           take(i, census);

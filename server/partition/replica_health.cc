@@ -57,6 +57,25 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
   return StrCat(replica.lag_entries, " entries behind");
 }
 
+// Whether the follower is behind by design, and its copy is not stuck. A partition that lacks a
+// voter meanwhile is reported as under-replicated.
+bool IsPlannedCopy(const LocalReplica& leader, const ReplicaStatus& follower) {
+  constexpr Nanos kLongestStall = 300 * kSecond;
+  constexpr Nanos kLongestCopy = 24 * 3600 * kSecond;
+  if (follower.full || follower.stalled > kLongestStall || follower.behind > kLongestCopy)
+    return false;
+  // A learner of the metadata is a working broker, which needs its copy.
+  if (follower.membership == Membership::kLearner) return leader.group() != kMetadataGroup;
+  return leader.view().InMaintenance(follower.replica.node);
+}
+
+Condition LeaderlessCondition(const LocalReplica& replica, Nanos age, std::string cause) {
+  Condition condition{ConditionCode::kLeaderless, age, std::move(cause), NodeId{}, replica.group()};
+  for (const ReplicaId voter : replica.core().log().configuration().voters)
+    if (!replica.view().IsLive(voter.node)) condition.awaited.push_back(voter.node);
+  return condition;
+}
+
 // A state machine cannot continue behind a gap, as a consumer can.
 std::string WithoutAdviceToSkip(const absl::Status& why) {
   const std::string advice = FactOf(why, Fact::kAdviceToSkip).value_or("");
@@ -368,7 +387,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
         replica_.self().node);
   if (replica_.stopped()) return;
   if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)
-    add(ConditionCode::kLeaderless, *since, WhyLeaderless(), NodeId{});
+    out->push_back(LeaderlessCondition(replica_, now - *since, WhyLeaderless()));
   if (replica_.core().role() == raft::Role::kLeader) AddReplicationConditions(now, out);
   AddHangingTransaction(replica_, out);
 }
@@ -376,6 +395,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
 void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {
   if (watch_.Look(replica_.core(), replica_.view(), now)) ArmWatch();
   std::string missing;
+  std::vector<NodeId> awaited;
   Nanos oldest = 0;
   size_t voters = 0, in_sync = 0;
   for (const ReplicaStatus& replica : DescribeMembers({})) {
@@ -388,11 +408,14 @@ void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition
       missing +=
           StrCat(missing.empty() ? "" : ", ", "node ", node, " (", WhyNotInSync(replica), ")");
       oldest = std::max(oldest, replica.behind);
+      awaited.push_back(node);
     }
     // A learner that keeps up is not reported as catching up.
     if (!replica.live || replica.behind <= kBehindPatience) continue;
     out->push_back(
-        {ConditionCode::kCatchingUp, replica.behind,
+        {IsPlannedCopy(replica_, replica) ? ConditionCode::kPlannedCopy
+                                          : ConditionCode::kCatchingUp,
+         replica.behind,
          StrCat("node ", node, ": ", WhyNotInSync(replica), ", about ", replica.lag_bytes,
                 " bytes; no progress for ", replica.stalled / kMillisecond, " ms"),
          node, replica_.group()});
@@ -401,6 +424,7 @@ void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition
   out->push_back({ConditionCode::kUnderReplicated, oldest,
                   StrCat(in_sync, " of ", voters, " replicas in sync; not: ", missing), NodeId{},
                   replica_.group()});
+  out->back().awaited = std::move(awaited);
 }
 
 }  // namespace varve::server

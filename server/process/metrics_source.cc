@@ -1,6 +1,7 @@
 #include "server/process/metrics_source.h"
 
 #include <chrono>
+#include <cstdlib>
 #include <map>
 #include <utility>
 
@@ -13,6 +14,8 @@ namespace varve::server {
 namespace {
 
 constexpr std::chrono::milliseconds kPatience{500};
+// A new partition may take this long to elect its first leader.
+constexpr int64_t kFirstElectionMs = 30'000;
 
 // Topics in order of name until kMaxLogSeries are shown; what is left is added up.
 void AddLogs(Broker& broker, MetricsInput::BrokerPart* part) {
@@ -65,9 +68,15 @@ MetricsInput::ClusterPart DescribeCluster(Broker& broker) {
   const auto controller = view.LeaderOf(kMetadataGroup);
   part.is_controller = controller && controller->node == identity.node;
   part.metadata_applied = broker.catalogue().revision();
-  for (const TopicRef& topic : broker.catalogue().List("", broker.catalogue().size()))
-    for (const auto& partition : topic->partitions)
+  const WallTime now = RealClock().Wall();
+  for (const TopicRef& topic : broker.catalogue().List("", broker.catalogue().size())) {
+    for (const auto& partition : topic->partitions) {
       if (!view.LeaderOf(partition.group)) ++part.leaderless_partitions;
+      if (!view.HasLiveLeader(partition.group) &&
+          std::abs(now - partition.created) > kFirstElectionMs)
+        ++part.unserved_partitions;
+    }
+  }
   return part;
 }
 
@@ -140,6 +149,7 @@ void MetricsSource::AskThreads(Broker& broker, MetricsInput::BrokerPart* part) c
     MetricsInput::PeerRow row{peer.node,    peer.live,           control_up,        bulk_up,
                               std::nullopt, peer.clock_ahead_ms, peer.waiting_bytes};
     if (peer.last_heard) row.silence = now - *peer.last_heard;
+    row.in_maintenance = view.InMaintenance(peer.node);
     part->peers.push_back(row);
   }
 }

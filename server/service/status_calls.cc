@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "raft/core/quorum.h"
 #include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
@@ -56,7 +57,8 @@ void AddAbandoned(const LocalServiceParts& parts, MonoTime now, std::vector<Cond
       std::string cause = "no broker that holds a replica responds:";
       for (const ReplicaId replica : placement.goal()) cause += StrCat(" node ", replica.node);
       out->push_back({ConditionCode::kLeaderless, now - last_lost, std::move(cause), NodeId{},
-                      placement.group, topic->name, PartitionId(static_cast<uint32_t>(i))});
+                      placement.group, topic->name, PartitionId(static_cast<uint32_t>(i)),
+                      placement.nodes()});
     }
     return true;
   });
@@ -117,10 +119,21 @@ void ExplainPausedMove(const LocalServiceParts& parts, GroupId group, std::vecto
   if (out->empty() || !parts.host.throttle().settings().rebalance_control().paused) return;
   const auto at = parts.catalogue.FindPlacement(group);
   if (!at || !at->placement().rebalancing()) return;
-  for (Condition& condition : *out)
-    if (condition.code == ConditionCode::kCatchingUp &&
-        std::ranges::count(at->placement().moved_from, condition.node) == 0)
-      condition.cause += "; its move is paused until 'varve cluster rebalance --resume'";
+  for (Condition& condition : *out) {
+    const bool behind = condition.code == ConditionCode::kCatchingUp ||
+                        condition.code == ConditionCode::kPlannedCopy;
+    if (!behind || std::ranges::count(at->placement().moved_from, condition.node) > 0) continue;
+    condition.code = ConditionCode::kPlannedCopy;
+    condition.cause += "; its move is paused until 'varve cluster rebalance --resume'";
+  }
+}
+
+// A leader that is cut off may not have noticed yet that it is deposed.
+bool ServesWithMajority(const LocalServiceParts& parts, const Partition& partition) {
+  return partition.serving() && partition.suspicion().ok() &&
+         raft::HasMajority(partition.core().log().configuration(), [&](ReplicaId voter) {
+           return voter.node == parts.self || parts.view.IsLive(voter.node);
+         });
 }
 
 // A refused read marks no replica as damaged, and nothing repairs it.
@@ -164,18 +177,29 @@ void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditio
   });
 }
 
-// The most severe first, of those the oldest.
+// The most severe first, of those the oldest. The limit drops the conditions of partitions before
+// those of brokers, which are their likely causes.
+void SortAndLimit(uint32_t most, std::vector<Condition>& all) {
+  const auto rank = [](const Condition& c) {
+    return std::tuple(InfoOf(c.code).severity, -c.age, c.code, c.group, c.node);
+  };
+  if (all.size() > most) {
+    std::ranges::stable_sort(
+        all, {}, [&](const Condition& c) { return std::pair(c.group != GroupId{}, rank(c)); });
+    all.erase(all.begin() + most, all.end());
+  }
+  std::ranges::stable_sort(all, {}, rank);
+}
+
 void Bound(uint32_t wanted, DescribeBrokerReply* reply) {
-  auto& all = reply->conditions;
-  reply->conditions_total = all.size();
-  std::stable_sort(all.begin(), all.end(), [](const Condition& a, const Condition& b) {
-    const auto rank = [](const Condition& c) {
-      return std::tuple(InfoOf(c.code).severity, -c.age, c.code, c.group, c.node);
-    };
-    return rank(a) < rank(b);
-  });
+  for (Condition& condition : std::exchange(reply->conditions, {})) {
+    const bool note = InfoOf(condition.code).severity == Severity::kNote;
+    (note ? reply->notes : reply->conditions).push_back(std::move(condition));
+  }
+  reply->conditions_total = reply->conditions.size();
   const uint32_t most = wanted == 0 ? kMaxConditions : std::min(wanted, kMaxConditions);
-  if (all.size() > most) all.erase(all.begin() + most, all.end());
+  SortAndLimit(most, reply->conditions);
+  SortAndLimit(most, reply->notes);
 }
 
 // "NAME/N": the next replica is partition N of that topic, or what comes after it.
@@ -236,6 +260,9 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
   Examine([this, pending, most = request.max_conditions](DescribeBrokerReply found) {
     Bound(most, &found);
     NamePartitions(parts_.catalogue, &found.conditions);
+    NamePartitions(parts_.catalogue, &found.notes);
+    if (found.state != BrokerState::kServing || found.directory_state == DirectoryState::kFailed)
+      found.served_groups.clear();
     pending->Answer(std::move(found));
   });
 }
@@ -273,8 +300,9 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
           ExplainPausedMove(parts_, partition.group(), &conditions);
           std::lock_guard lock(out->mutex);
           out->open.push_back(partition.group());
-          auto& all = out->reply.conditions;
-          std::move(conditions.begin(), conditions.end(), std::back_inserter(all));
+          if (ServesWithMajority(parts_, partition))
+            out->reply.served_groups.push_back(partition.group());
+          std::ranges::move(conditions, std::back_inserter(out->reply.conditions));
         },
         [this, out, done, somebody_silent] {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);

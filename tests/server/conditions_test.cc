@@ -190,6 +190,20 @@ TEST_F(ConditionsTest, WithoutAMajorityAPartitionIsLeaderless) {
   EXPECT_GT(bounded.conditions_total, 3u);
 }
 
+TEST_F(ConditionsTest, ABrokerThatIsCutOffIsNoWitnessAndItsLimitKeepsTheCause) {
+  ASSERT_TRUE(cluster.CreateTopic("t", 6, 3).ok());
+  ASSERT_TRUE(cluster.CreateTopic("single", 3, 1).ok());
+  cluster.scheduler.RunFor(3 * kSecond);
+  EXPECT_GT(Describe(0).served_groups.size(), 1u);
+  cluster.Isolate(0);
+  cluster.scheduler.RunFor(2 * kSecond);
+  EXPECT_EQ(Describe(0).served_groups.size(), 1u) << "its single replica";
+  cluster.scheduler.RunFor(15 * kSecond);
+  EXPECT_TRUE(Describe(0).served_groups.empty());
+  EXPECT_EQ(Describe(1).served_groups.size() + Describe(2).served_groups.size(), 6u + 2 + 1);
+  EXPECT_THAT(Causes(Describe(0, 3)), testing::HasSubstr("not_ready"));
+}
+
 // Learners hold no elections: they would follow a dead leader for ever.
 TEST(ConditionsOfLearnersTest, ALeaderThatIsNotHeardIsNone) {
   SimCluster cluster(22, 3);

@@ -46,7 +46,7 @@ def test_a_paused_move_maintenance_and_a_retired_directory_are_still_known(make_
         archive.extractall(cluster.directory)
     cluster.start()
     cluster.varve("broker", "confirm-clock")  # The sample may have been down for more than three days.
-    cluster.await_conditions("in_maintenance", "catching_up")  # The paused move leaves its new replica behind.
+    cluster.await_conditions("in_maintenance")
     found = plan(cluster)
     assert (found["paused"], found["rate"], found["max_disk_use"]) == (True, 100, 99)
     active = [move for move in found["moves"] if move["active"]]

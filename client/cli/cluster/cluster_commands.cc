@@ -125,7 +125,7 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
 
 CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t shown,
                   std::chrono::nanoseconds queue_wait) {
-  Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
+  Result<ClusterHealth> cluster = Admin(client).DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";

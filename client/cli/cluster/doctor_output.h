@@ -14,8 +14,8 @@ namespace varve::cli {
 std::string SubjectText(const Condition& condition);
 // kExitUnhealthy when there is any condition, else 0.
 int DoctorExitCode(const ClusterStatus& cluster);
-// At most `shown` conditions in the table; JSON has all.
-std::string RenderDoctor(const ClusterStatus& cluster, size_t shown, OutputFormat format,
+// At most `shown` conditions and as many notes in the table; JSON has all.
+std::string RenderDoctor(const ClusterHealth& cluster, size_t shown, OutputFormat format,
                          bool colour);
 
 }  // namespace varve::cli

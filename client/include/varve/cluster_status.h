@@ -2,7 +2,9 @@
 #ifndef VARVE_CLUSTER_STATUS_H_
 #define VARVE_CLUSTER_STATUS_H_
 
+#include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -14,7 +16,7 @@ inline namespace v0 {
 // Something that is wrong or stuck. docs/reference/conditions.md has the closed list.
 struct Condition {
   std::string code;      // such as "leaderless"
-  std::string severity;  // "critical" or "warning"
+  std::string severity;  // "critical" or "warning"; "note" only in ClusterHealth::notes
   uint64_t age_ms = 0;   // by the clock of the broker that has known it longest
   std::string cause;
   std::string advice;
@@ -65,6 +67,12 @@ struct ClusterStatus {
   // Of all brokers, each once, the critical ones first, of those the oldest.
   std::vector<Condition> conditions;
   uint32_t feature_level = 1;  // rises once every broker has been upgraded
+};
+
+struct ClusterHealth : ClusterStatus {
+  // From the position of a consequence in `conditions` to that of its cause, which has none itself.
+  std::map<size_t, size_t> causes = {};
+  std::vector<Condition> notes = {};  // They leave the cluster healthy.
 };
 
 // One member of a partition's group as its leader knows it.

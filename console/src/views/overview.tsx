@@ -39,7 +39,7 @@ function FindingGroup({ findings }: { findings: Finding[] }) {
   if (!first) return null;
   return (
     <div className="finding">
-      <h3><Badge tone={first.severity}>{first.severity}</Badge><code>{first.code}</code></h3>
+      <h3><Badge tone={first.severity === 'note' ? 'neutral' : first.severity}>{first.severity}</Badge><code>{first.code}</code></h3>
       <div>
         <ul>{causes.slice(0, SHOWN_CAUSES)}</ul>
         {causes.length > SHOWN_CAUSES && (
@@ -49,6 +49,20 @@ function FindingGroup({ findings }: { findings: Finding[] }) {
       </div>
     </div>
   );
+}
+
+/** The findings that follow from the code `cause`, or else from nothing, each with its consequences under it. */
+function Findings({ all, cause }: { all: Finding[]; cause?: string }) {
+  const shown = all.filter((finding) => finding.causedBy === cause);
+  const groups = [...new Set(shown.map((finding) => finding.code))].map((code) => (
+    <div key={code}>
+      <FindingGroup findings={shown.filter((finding) => finding.code === code)} />
+      {!cause && all.some((finding) => finding.causedBy === code) && (
+        <div className="consequences" role="group" aria-label={`Consequences of ${code}`}><Findings all={all} cause={code} /></div>
+      )}
+    </div>
+  ));
+  return <>{groups}</>;
 }
 
 /** The age of the newest restore point. A cluster without a backup shows nothing. Each poll lists the store. */
@@ -64,7 +78,6 @@ function BackupAge() {
 function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health }) {
   const summary = healthSummary(polled);
   const answered = Object.values(health.brokers);
-  const codes = [...new Set(health.findings.map((finding) => finding.code))];
   return (
     <section className="card health" aria-label="Health">
       <div className="health-head">
@@ -84,7 +97,7 @@ function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health
           <BackupAge />
         </dl>
       </div>
-      {codes.map((code) => <FindingGroup key={code} findings={health.findings.filter((finding) => finding.code === code)} />)}
+      <Findings all={[...health.findings, ...health.notes]} />
       {health.note && <Notice tone="warning">{health.note}</Notice>}
     </section>
   );

@@ -8,6 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/findings.h"
+#include "common/base/health.h"
 #include "common/value/value_format.h"
 #include "server/api/gate.h"
 #include "server/listeners/console/counter_sample.h"
@@ -25,27 +26,6 @@ constexpr Nanos kReportTimeout = 3 * kSecond;
 constexpr Nanos kSampleTimeout = kSecond;
 constexpr size_t kMaxReportedFindings = 1000;
 constexpr size_t kMaxRenderedValues = 1000;
-
-struct ConsoleFinding {
-  std::string code;
-  std::string severity;
-  uint64_t age_ms = 0;
-  std::string cause;
-  std::string advice;
-  uint32_t node = 0;
-  uint64_t group_id = 0;
-  std::string topic;
-  uint32_t partition = 0;
-  std::vector<uint32_t> stated_by;
-};
-
-struct BrokerAnswer {
-  uint32_t node = 0;
-  std::string address;
-  absl::Status status;
-  std::vector<ConsoleFinding> conditions;
-  varve::v1::DescribeBrokerReply description;
-};
 
 std::string Dump(const nlohmann::json& json) {
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -75,21 +55,8 @@ absl::StatusOr<std::vector<NodeId>> ListNodes(ConsoleRouter& router, const Reque
   return nodes;
 }
 
-BrokerAnswer ReadBrokerAnswer(const varve::v1::Broker& asked, const ConsoleRouter::Answer& answer) {
-  BrokerAnswer broker;
-  broker.node = asked.node();
-  broker.address = asked.address();
-  broker.status = ParseAnswer(answer, &broker.description);
-  for (const varve::v1::Condition& stated : broker.description.conditions())
-    broker.conditions.push_back({stated.code(), stated.severity(), stated.age_ms(), stated.cause(),
-                                 stated.advice(), stated.node(), stated.group_id(), stated.topic(),
-                                 stated.partition(), std::vector<uint32_t>{broker.node}});
-  broker.description.clear_conditions();
-  return broker;
-}
-
 absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& caller,
-                                std::vector<ConsoleFinding>& findings) {
+                                std::vector<HealthFinding>& findings) {
   if (!CanListQueues(findings)) return absl::OkStatus();
   const MonoTime deadline = RealClock().Now() + kReportTimeout;
   varve::v1::ListQueuesRequest request;
@@ -121,10 +88,11 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
   return absl::OkStatus();
 }
 
-nlohmann::json FindingsJson(const std::vector<ConsoleFinding>& findings) {
+nlohmann::json FindingsJson(const std::vector<HealthFinding>& findings,
+                            const CausePositions& causes) {
   nlohmann::json json = nlohmann::json::array();
-  for (const ConsoleFinding& finding : findings) {
-    if (json.size() == kMaxReportedFindings) break;
+  for (const size_t i : DisplayOrder(findings, causes, kMaxReportedFindings)) {
+    const HealthFinding& finding = findings[i];
     json.push_back({{"code", finding.code},
                     {"severity", finding.severity},
                     {"ageMs", finding.age_ms},
@@ -133,6 +101,8 @@ nlohmann::json FindingsJson(const std::vector<ConsoleFinding>& findings) {
                     {"node", finding.node},
                     {"topic", finding.topic},
                     {"partition", finding.partition}});
+    if (const auto cause = causes.find(i); cause != causes.end())
+      json.back()["causedBy"] = findings[cause->second].code;
   }
   return json;
 }
@@ -147,20 +117,27 @@ absl::StatusOr<std::string> ReportHealth(ConsoleRouter& router, const RequestCon
   nlohmann::json json;
   VARVE_ASSIGN_OR_RETURN(json["cluster"], MessageJson(cluster));
   json["brokers"] = nlohmann::json::object();
-  std::vector<BrokerAnswer> brokers;
-  brokers.reserve(nodes.size());
+  BrokerStatements statements;
+  auto answer = answers.begin();
   for (const varve::v1::Broker& asked : cluster.brokers()) {
-    brokers.push_back(ReadBrokerAnswer(asked, answers[brokers.size()]));
-    if (!brokers.back().status.ok()) continue;
-    VARVE_ASSIGN_OR_RETURN(json["brokers"][StrCat(asked.node())],
-                           MessageJson(brokers.back().description));
+    varve::v1::DescribeBrokerReply reply;
+    if (const absl::Status status = ParseAnswer(*answer++, &reply); !status.ok()) {
+      statements[asked.node()] = MissingStatement(asked.address(), std::string(status.message()));
+      continue;
+    }
+    statements[asked.node()] = ReadStatement(reply);
+    reply.clear_conditions();
+    reply.clear_notes();
+    reply.clear_served_groups();
+    VARVE_ASSIGN_OR_RETURN(json["brokers"][StrCat(asked.node())], MessageJson(reply));
   }
-  std::vector<ConsoleFinding> findings = MergeFindings<ConsoleFinding>(brokers);
-  const absl::Status queues = CheckQueueBacklogs(router, caller, findings);
+  HealthVerdict verdict = JudgeHealth(statements);
+  const absl::Status queues = CheckQueueBacklogs(router, caller, verdict.conditions);
   if (!queues.ok() && ReasonOf(queues) != Reason::UNSUPPORTED_FEATURE)
     json["note"] = StrCat("Queues were not checked: ", MessageOf(queues));
-  json["findings"] = FindingsJson(findings);
-  json["findingCount"] = findings.size();
+  json["findings"] = FindingsJson(verdict.conditions, verdict.causes);
+  json["findingCount"] = verdict.conditions.size();
+  json["notes"] = FindingsJson(verdict.notes, {});
   return Dump(json);
 }
 

@@ -6,6 +6,8 @@ void PartitionTotals::Add(const PartitionMetrics& cells) {
   const raft::GroupMetrics& groups = cells.groups;
   elections += groups.elections.value();
   leader_changes += groups.leader_changes.value();
+  unplanned_elections += groups.unplanned_elections.value();
+  failovers += groups.failovers.value();
   for (size_t i = 0; i < step_downs.size(); ++i) step_downs[i] += groups.step_downs[i].value();
   proposals_committed += groups.proposals_committed.value();
   proposals_refused += groups.proposals_refused.value();

@@ -26,6 +26,7 @@ struct PartitionMetrics {
 
 struct PartitionTotals {
   uint64_t elections = 0, leader_changes = 0;
+  uint64_t unplanned_elections = 0, failovers = 0;
   std::array<uint64_t, raft::kStepDownNames.size()> step_downs{};  // by raft::StepDown
   uint64_t proposals_committed = 0, proposals_refused = 0, proposals_lost = 0,
            proposals_unknown = 0;

@@ -201,7 +201,7 @@ TEST(StatusOutputTest, AClusterCountsWhatIsWrong) {
 }
 
 TEST(DoctorTest, AHealthyClusterIsExitCodeZero) {
-  ClusterStatus cluster = Cluster();
+  ClusterHealth cluster{Cluster()};
   EXPECT_EQ(DoctorExitCode(cluster), 0);
   EXPECT_EQ(RenderDoctor(cluster, 50, OutputFormat::kTable, false),
             "healthy: 1 of 2 brokers answered, no problems found\n");
@@ -210,7 +210,7 @@ TEST(DoctorTest, AHealthyClusterIsExitCodeZero) {
 
 TEST(DoctorTest, EveryConditionIsNineWithCauseAgeAndAdvice) {
   for (const ConditionInfo& info : AllConditions()) {
-    ClusterStatus cluster = Cluster();
+    ClusterHealth cluster{Cluster()};
     cluster.conditions = {{.code = std::string(info.name),
                            .severity = std::string(NameOf(info.severity)),
                            .age_ms = 12'345,
@@ -237,7 +237,7 @@ TEST(DoctorTest, EveryConditionIsNineWithCauseAgeAndAdvice) {
 }
 
 TEST(DoctorTest, TheTableIsBoundedAndSaysSo) {
-  ClusterStatus cluster = Cluster();
+  ClusterHealth cluster{Cluster()};
   for (uint32_t i = 0; i < 60; ++i)
     cluster.conditions.push_back({.code = "leaderless", .topic = "t", .partition = i});
   const std::string table = RenderDoctor(cluster, 50, OutputFormat::kTable, false);
@@ -245,6 +245,19 @@ TEST(DoctorTest, TheTableIsBoundedAndSaysSo) {
   EXPECT_THAT(table, Not(HasSubstr("t/50")));
   EXPECT_THAT(table, HasSubstr("and 10 more"));
   EXPECT_THAT(table, HasSubstr("60 conditions"));
+}
+
+TEST(DoctorTest, ANoteIsShownAndLeavesTheClusterHealthy) {
+  ClusterHealth cluster{Cluster()};
+  cluster.notes = {{.code = "planned_copy", .severity = "note"}};
+  EXPECT_EQ(DoctorExitCode(cluster), 0);
+  const std::string table = RenderDoctor(cluster, 50, OutputFormat::kTable, false);
+  EXPECT_THAT(table, HasSubstr("note      planned_copy"));
+  EXPECT_THAT(table, HasSubstr("\nhealthy: "));
+  const json object = json::parse(RenderDoctor(cluster, 50, OutputFormat::kJson, false));
+  EXPECT_EQ(object["healthy"], true);
+  EXPECT_EQ(object["notes"][0]["code"], "planned_copy");
+  EXPECT_EQ(RenderDoctor(cluster, 50, OutputFormat::kJsonLines, false), "");
 }
 
 TEST(AgeTextTest, IsShort) {

@@ -73,6 +73,21 @@ TEST_F(GroupWatchTest, CountsEachElectionOnce) {
   EXPECT_EQ(metrics_.elections.value(), 3);
 }
 
+TEST_F(GroupWatchTest, OnlyALostLeaderMakesAnElectionUnplanned) {
+  Lead(2);
+  Become(Role::kFollower, 3, kOther);
+  EXPECT_EQ(metrics_.unplanned_elections.value(), 0);
+  Become(Role::kPreCandidate, 3);
+  Become(Role::kFollower, 3, kOther);
+  Become(Role::kCandidate, 4);  // a transfer
+  Become(Role::kLeader, 4, kSelf);
+  EXPECT_EQ(metrics_.failovers.value(), 0);
+  Become(Role::kFollower, 5, kOther);
+  Lead(6);
+  EXPECT_EQ(metrics_.unplanned_elections.value(), 2);
+  EXPECT_EQ(metrics_.failovers.value(), 1);
+}
+
 TEST_F(GroupWatchTest, SoleVoterElectsItselfInOneStep) {
   Become(Role::kLeader, 2, kSelf);
   EXPECT_EQ(metrics_.elections.value(), 1);

@@ -150,9 +150,8 @@ TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUn
   EXPECT_LE(paused.remaining_bytes, Rebalance().remaining_bytes + kPartitionBytes / 5);
 
   const size_t leader = cluster_->LeaderOf("t", paused.moves.at(0).partition.value()).value();
-  EXPECT_THAT(
-      cluster_->Ask(leader, &BrokerService::DescribeBroker, DescribeBrokerRequest{})->conditions,
-      Contains(Field(&Condition::cause, testing::HasSubstr("its move is paused"))));
+  EXPECT_THAT(cluster_->Ask(leader, &BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
+              Contains(Field(&Condition::cause, testing::HasSubstr("its move is paused"))));
 
   Rebalance({.action = RebalanceAction::kCancel});
   Run(10);

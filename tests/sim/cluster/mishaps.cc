@@ -6,6 +6,7 @@
 
 #include "storage/tools/accept_loss.h"
 #include "tests/sim/cluster/availability.h"
+#include "tests/sim/cluster/health_check.h"
 #include "tests/sim/cluster/operations.h"
 
 namespace varve::clustersim {
@@ -263,6 +264,7 @@ void IsolateBroker(Operator& op) {
     op.admin.Await("the isolated broker is not ready", [&] {
       return op.world.cluster.node(node).broker().serving() ? "it is ready" : "";
     });
+  CheckLeaderlessVerdicts(op.world, op.machines, op.admin);
   op.machines.Reconnect();
 }
 

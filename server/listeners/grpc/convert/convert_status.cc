@@ -103,6 +103,7 @@ void ToProto(const Condition& in, v1::Condition* out) {
   out->set_group_id(in.group.value());
   out->set_topic(in.topic);
   out->set_partition(in.partition.value());
+  for (const NodeId node : in.awaited) out->add_awaited_nodes(node.value());
 }
 
 void ToProto(const ReplicaStatus& in, v1::ReplicaStatus* out) {
@@ -190,6 +191,8 @@ void ToProto(const DescribeBrokerReply& in, v1::DescribeBrokerReply* out) {
   }
   for (const Condition& condition : in.conditions) ToProto(condition, out->add_conditions());
   out->set_conditions_total(in.conditions_total);
+  for (const Condition& note : in.notes) ToProto(note, out->add_notes());
+  for (const GroupId group : in.served_groups) out->add_served_groups(group.value());
   out->set_plaintext_passwords(in.plaintext_passwords);
 }
 

@@ -55,6 +55,7 @@ struct MetricsInput {
     std::optional<Nanos> silence;  // since its last heartbeat; never heard: none
     int64_t clock_ahead_ms = 0;
     size_t waiting_bytes = 0;
+    bool in_maintenance = false;
   };
   // The cluster as this broker sees it.
   struct ClusterPart {
@@ -62,6 +63,7 @@ struct MetricsInput {
     NodeId node;
     uint64_t brokers = 0, brokers_live = 0;
     uint64_t leaderless_partitions = 0;  // of topics
+    uint64_t unserved_partitions = 0;
     bool is_controller = false;
     Index metadata_applied;
     int64_t clock_off_ms = 0;  // ahead of the median of the live brokers

@@ -24,9 +24,15 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
              static_cast<double>(cluster.clock_off_ms) / 1e3);
   page.Gauge("varve_leaderless_partitions", "Partitions without a leader, as seen by this broker.",
              cluster.leaderless_partitions);
+  page.Gauge("varve_unserved_partitions",
+             "Partitions older than 30 s that no live broker claims to lead.",
+             cluster.unserved_partitions);
   page.Gauge("varve_under_replicated_partitions",
              "Partitions led here with fewer in-sync replicas than they should have.",
              broker.census.under_replicated);
+  page.Gauge("varve_partitions_awaiting_maintenance",
+             "Under-replicated partitions led here that only lack brokers in maintenance.",
+             broker.census.awaiting_maintenance);
   page.Gauge("varve_partitions_without_spare",
              "Partitions led here that lose their majority if one more replica fails.",
              broker.census.without_spare);
@@ -89,6 +95,11 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
                totals.elections);
   page.Counter("varve_raft_leader_changes_total", "Leader changes seen by replicas here.",
                totals.leader_changes);
+  page.Counter("varve_raft_unplanned_elections_total",
+               "Elections started by replicas here that had lost their leader.",
+               totals.unplanned_elections);
+  page.Counter("varve_raft_failovers_total", "Unplanned elections that replicas here won.",
+               totals.failovers);
   const auto steps = page.Counters("varve_raft_step_downs_total",
                                    "Times that a leader here stepped down, by cause.");
   for (size_t i = 0; i < totals.step_downs.size(); ++i)
@@ -180,6 +191,8 @@ void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   using Row = MetricsInput::PeerRow;
   add("varve_peer_live", "1 while heartbeats from the peer arrive.",
       [](const Row& peer) { return peer.live; });
+  add("varve_peer_in_maintenance", "1 while the peer is in maintenance.",
+      [](const Row& peer) { return peer.in_maintenance; });
   add("varve_peer_clock_ahead_seconds", "How far the peer's clock is ahead of this broker's.",
       [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
   add("varve_peer_waiting_bytes", "Bytes of entries queued for the peer.",
