@@ -20,7 +20,7 @@ foreach(name error log topic cluster group transaction security queue queue_admi
 endforeach()
 
 set(common_dir ${PROJECT_SOURCE_DIR}/common)
-set(common_sources base/bytes base/check base/condition base/crc32c base/error base/host_port base/murmur2 base/text
+set(common_sources base/bytes base/check base/condition base/crc32c base/error base/health base/host_port base/murmur2 base/text
   base/types base/units env/random env/real_clock env/thread_executor record/compression record/decompressor record/record_batch
   record/record_batch_builder record/record_batch_reader record/record_batch_validate)
 list(TRANSFORM common_sources PREPEND ${common_dir}/)

@@ -3,6 +3,7 @@
 # The comment on each alert names the conditions that `varve doctor` reports while it fires. doctor looks at one
 # moment, so it has none for a trend or a past event, and those alerts are never critical. Rules that wait read
 # gauges with last_over_time, because a value that is missing from one scrape would restart the wait.
+# In `NEW or OLD`, the second metric stands in for brokers before 0.5.0, which lack the first.
 groups:
   - name: varve
     rules:
@@ -18,35 +19,58 @@ groups:
       - alert: VarveCondition  # doctor: any
         expr: >-
           sum by (code) (last_over_time(varve_conditions{level="warning",
-          code!~"under_replicated|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|mirror_behind|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+          code!~"under_replicated|in_maintenance|clock_off|deletion_paused|backup_late|backup_damaged|backup_unverified|archive_behind|mirror_behind|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+          unless on (code) (last_over_time(varve_conditions{code="shared_rack"}[2m])
+          and on (instance) increase(varve_rebalance_moves_total[30m]) > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "varve doctor reports {{ $labels.code }}"
           runbook: "docs/operations/alerts.md#varvecondition"
+      # The other brokers know that this one is in maintenance, and its earlier scrapes give its node id.
       - alert: VarveBrokerDown  # doctor: broker_unreachable
-        expr: up{job="varve"} == 0
+        expr: >-
+          up{job="varve"} == 0
+          unless on (instance) (max_over_time(varve_node_info[1d]) and on (cluster, node)
+          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "varved on {{ $labels.instance }} does not answer"
           runbook: "docs/operations/alerts.md#varvebrokerdown"
       - alert: VarveNotReady  # doctor: not_ready
-        expr: last_over_time(varve_ready[45s]) == 0
+        expr: >-
+          last_over_time(varve_ready[45s]) == 0
+          unless on (instance) (max_over_time(varve_node_info[1d]) and on (cluster, node)
+          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "varved on {{ $labels.instance }} has not been ready for 2 minutes"
           runbook: "docs/operations/alerts.md#varvenotready"
+      - alert: VarveLongMaintenance  # doctor: in_maintenance
+        expr: sum(max_over_time(varve_conditions{code="in_maintenance"}[2m])) > 0
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: "maintenance has been on for 12 hours"
+          runbook: "docs/operations/alerts.md#varvelongmaintenance"
+      # A broker that is not ready may be cut off, so it counts only if no broker is ready.
       - alert: VarveLeaderless  # doctor: leaderless
-        expr: max(varve_leaderless_partitions) > 0
+        expr: >-
+          (max((varve_unserved_partitions or varve_leaderless_partitions) unless varve_ready == 0)
+          or max(varve_unserved_partitions or varve_leaderless_partitions)) > 0
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader and cannot be written or read"
           runbook: "docs/operations/alerts.md#varveleaderless"
+      # In a rolling restart, several brokers restart once each, and one of them is always missing.
       - alert: VarveUnderReplicated  # doctor: under_replicated
-        expr: sum(last_over_time(varve_under_replicated_partitions[2m])) > 0
+        expr: >-
+          sum(last_over_time(varve_under_replicated_partitions[2m]) - last_over_time(varve_partitions_awaiting_maintenance[2m])
+          or last_over_time(varve_under_replicated_partitions[2m])) > 0
+          unless count(changes(varve_start_timestamp_seconds[5m]) > 0 and changes(varve_start_timestamp_seconds[30m]) == 1) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -60,21 +84,28 @@ groups:
           summary: "the cluster has no controller: topics cannot be created or changed"
           runbook: "docs/operations/alerts.md#varvenocontroller"
       - alert: VarvePeerUnheard  # doctor: broker_unreachable
-        expr: last_over_time(varve_peer_live[45s]) == 0
+        expr: >-
+          last_over_time(varve_peer_live[45s]) == 0
+          unless on (instance, peer) last_over_time(varve_peer_in_maintenance[45s]) == 1
+          unless on (instance) last_over_time(varve_ready[45s]) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} gets no heartbeats from broker {{ $labels.peer }}"
           runbook: "docs/operations/alerts.md#varvepeerunheard"
       - alert: VarveLeadersMove  # doctor: trend
-        expr: sum(increase(varve_raft_leader_changes_total[5m])) > 0
+        expr: >-
+          sum(increase(varve_raft_failovers_total[5m]) or increase(varve_raft_leader_changes_total[5m])
+          or increase(varve_raft_step_downs_total{cause="disk"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "leaders have been changing for 10 minutes"
           runbook: "docs/operations/alerts.md#varveleadersmove"
       - alert: VarveElections  # doctor: trend
-        expr: sum by (instance) (increase(varve_raft_elections_total[5m])) > 0
+        expr: >-
+          sum by (instance) (increase(varve_raft_unplanned_elections_total[5m]) or increase(varve_raft_elections_total[5m])) > 0
+          unless on (instance) max_over_time(varve_ready[2m]) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -215,6 +246,12 @@ groups:
         annotations:
           summary: "varved on {{ $labels.instance }} restarted within the last 5 minutes"
           runbook: "docs/operations/alerts.md#varverestarted"
+      - alert: VarveRestartsOften  # doctor: past event
+        expr: changes(varve_start_timestamp_seconds[30m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "varved on {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          runbook: "docs/operations/alerts.md#varverestartsoften"
       - alert: VarveErrors  # doctor: trend
         expr: >-
           sum by (instance) (rate(varve_request_errors_total{reason=~"INTERNAL|DATA_LOSS|DISK_FAILED|NO_SPACE|OVERLOADED"}[5m]))

@@ -1,10 +1,11 @@
-// Finds partitions that have fewer voters than the metadata gives them, as after a restore.
+// Finds the voters that a partition's leader lacks, because they are down or not added yet.
 #ifndef VARVE_SERVER_PARTITION_MISSING_VOTERS_H_
 #define VARVE_SERVER_PARTITION_MISSING_VOTERS_H_
 
 #include <algorithm>
 #include <cstddef>
 
+#include "raft/core/quorum.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/partition.h"
@@ -34,6 +35,13 @@ inline VoterCount CountVoters(const Partition& partition, const Catalogue& catal
   }
   return {partition.core().log().configuration().voters.size(), assigned,
           std::max<size_t>(assigned, at->topic->promised_replication_factor)};
+}
+
+// A leader that is cut off may not have noticed yet that it is deposed.
+inline bool ServesWithMajority(const Partition& partition, const ClusterView& view) {
+  return partition.serving() && partition.suspicion().ok() &&
+         raft::HasMajority(partition.core().log().configuration(),
+                           [&](ReplicaId voter) { return view.IsLive(voter.node); });
 }
 
 // Whether the partition is led here, and has voters out of sync only on brokers in maintenance.

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "raft/core/quorum.h"
 #include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
@@ -126,14 +125,6 @@ void ExplainPausedMove(const LocalServiceParts& parts, GroupId group, std::vecto
     condition.code = ConditionCode::kPlannedCopy;
     condition.cause += "; its move is paused until 'varve cluster rebalance --resume'";
   }
-}
-
-// A leader that is cut off may not have noticed yet that it is deposed.
-bool ServesWithMajority(const LocalServiceParts& parts, const Partition& partition) {
-  return partition.serving() && partition.suspicion().ok() &&
-         raft::HasMajority(partition.core().log().configuration(), [&](ReplicaId voter) {
-           return voter.node == parts.self || parts.view.IsLive(voter.node);
-         });
 }
 
 // A refused read marks no replica as damaged, and nothing repairs it.
@@ -300,7 +291,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
           ExplainPausedMove(parts_, partition.group(), &conditions);
           std::lock_guard lock(out->mutex);
           out->open.push_back(partition.group());
-          if (ServesWithMajority(parts_, partition))
+          if (ServesWithMajority(partition, parts_.view))
             out->reply.served_groups.push_back(partition.group());
           std::ranges::move(conditions, std::back_inserter(out->reply.conditions));
         },

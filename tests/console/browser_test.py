@@ -502,6 +502,8 @@ def test_the_page_reports_a_killed_broker_and_keeps_working():
     page.see("3 of 3 brokers answered")
     cluster.brokers[node].kill()
     page.see("2 of 3 brokers answered", "broker_unreachable", "under_replicated")
+    nested = "return document.querySelector('[aria-label=\"Consequences of broker_unreachable\"]')?.innerText ?? ''"
+    page.until(lambda: "under_replicated" in page.script(nested), "the consequence under its cause")
     doctor = json.loads(cluster.varve("doctor", "-o", "json", code=9))
     page.see(next(each["advice"] for each in doctor["conditions"] if each["code"] == "broker_unreachable"))
     assert page.rows("brokers")[node - 1][1].startswith("unreachable")

@@ -168,6 +168,152 @@ tests:
       - eval_time: 16m
         alertname: VarveElections
         exp_alerts: []
+  # These cases list every alert that has fired at any time.
+  - name: a broker that is cut off fires only the alerts that name it
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '0x60'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x60'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '42x60'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b2"}', values: '0x60'}
+      - {series: 'varve_peer_live{job="varve", instance="b1", peer="2"}', values: '0x60'}
+      - {series: 'varve_peer_live{job="varve", instance="b2", peer="1"}', values: '0x60'}
+      - {series: 'varve_raft_unplanned_elections_total{job="varve", instance="b1"}', values: '0+9x60'}
+    promql_expr_test:
+      - expr: &fired count by (alertname) (max_over_time(ALERTS{alertstate="firing", severity!="info"}[1d]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveNotReady"}', value: 1}
+          - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
+  - name: one ready broker is enough to call a partition leaderless
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x4'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x4'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '1x4'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b2"}', values: '0x4'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="VarveLeaderless"}', value: 1}
+  - name: without a ready broker the others are believed
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '0x4'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '42x4'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="VarveLeaderless"}', value: 1}
+  - name: new topics, transfers and moves fire nothing
+    interval: 15s
+    input_series:
+      - {series: 'varve_leaderless_partitions{job="varve", instance="b1"}', values: '9x60'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '0x60'}
+      - {series: 'varve_raft_elections_total{job="varve", instance="b1"}', values: '0+9x60'}
+      - {series: 'varve_raft_leader_changes_total{job="varve", instance="b1"}', values: '0+9x60'}
+      - {series: 'varve_raft_unplanned_elections_total{job="varve", instance="b1"}', values: '2x60'}
+      - {series: 'varve_raft_failovers_total{job="varve", instance="b1"}', values: '2x60'}
+      - {series: 'varve_conditions{job="varve", instance="b1", code="planned_copy", level="note"}', values: '3x60'}
+      - {series: 'varve_conditions{job="varve", instance="b1", code="shared_rack", level="warning"}', values: '3x60'}
+      - {series: 'varve_rebalance_moves_total{job="varve", instance="b1"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples: []
+  - name: failovers, and a shared rack that nothing repairs, still fire
+    interval: 15s
+    input_series:
+      - {series: 'varve_raft_unplanned_elections_total{job="varve", instance="b1"}', values: '0+1x60'}
+      - {series: 'varve_raft_failovers_total{job="varve", instance="b1"}', values: '0+1x60'}
+      - {series: 'varve_conditions{job="varve", instance="b1", code="shared_rack", level="warning"}', values: '3x60'}
+      - {series: 'varve_rebalance_moves_total{job="varve", instance="b1"}', values: '7x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveLeadersMove"}', value: 1}
+          - {labels: '{alertname="VarveElections"}', value: 1}
+          - {labels: '{alertname="VarveCondition"}', value: 1}
+  - name: a rolling restart without pauses fires nothing
+    interval: 15s
+    input_series:
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '5x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x8 2x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b2"}', values: '1x16 2x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x24 2x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 10m
+        exp_samples: []
+  - name: replicas that stay behind after a rolling restart fire
+    interval: 15s
+    input_series:
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '5x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x8 2x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b2"}', values: '1x16 2x60'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x24 2x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
+  - name: a broker that is down for maintenance fires nothing
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b3"}', values: '1 0x60'}
+      - {series: 'varve_node_info{job="varve", instance="b3", cluster="c", node="3"}', values: '1 stale'}
+      - {series: 'varve_peer_in_maintenance{job="varve", instance="b1", cluster="c", peer="3"}', values: '1x60'}
+      - {series: 'varve_peer_live{job="varve", instance="b1", peer="3"}', values: '0x60'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b1"}', values: '5x60'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b1"}', values: '5x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples: []
+  - name: maintenance excuses no other broker
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b3"}', values: '1 0x60'}
+      - {series: 'varve_node_info{job="varve", instance="b3", cluster="c", node="3"}', values: '1 stale'}
+      - {series: 'varve_peer_in_maintenance{job="varve", instance="b1", cluster="c", peer="2"}', values: '1x60'}
+      - {series: 'varve_peer_live{job="varve", instance="b1", peer="3"}', values: '0x60'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b1"}', values: '5x60'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b1"}', values: '4x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveBrokerDown"}', value: 1}
+          - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
+          - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
+  - name: VarveLongMaintenance is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1", code="in_maintenance", level="warning"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples: []
+  - name: VarveRestartsOften fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1+1x4'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="VarveRestartsOften"}', value: 1}
+  - name: VarveRestartsOften is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1 2 3 3 3'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples: []
   - name: VarveClockOff fires
     interval: 15s
     input_series:

@@ -191,8 +191,11 @@ void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   using Row = MetricsInput::PeerRow;
   add("varve_peer_live", "1 while heartbeats from the peer arrive.",
       [](const Row& peer) { return peer.live; });
-  add("varve_peer_in_maintenance", "1 while the peer is in maintenance.",
-      [](const Row& peer) { return peer.in_maintenance; });
+  const auto maintenance =
+      page.Gauges("varve_peer_in_maintenance", "1 while the peer is in maintenance.");
+  for (const Row& peer : broker.peers)
+    maintenance.Add(peer.in_maintenance,
+                    {{"cluster", broker.cluster.cluster.ToString()}, {"peer", StrCat(peer.node)}});
   add("varve_peer_clock_ahead_seconds", "How far the peer's clock is ahead of this broker's.",
       [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
   add("varve_peer_waiting_bytes", "Bytes of entries queued for the peer.",
