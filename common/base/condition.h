@@ -40,6 +40,8 @@ enum class ConditionCode : uint8_t {
   kCertificateExpiring,
   kCertificateNotReloaded,
   kSharedRack,
+  kEssentialRack,
+  kTwoRacks,
   kExternalListenerMissing,
   kQueueFeedStopped,
   kQueuePublishersBlocked,

@@ -1,6 +1,7 @@
 #include "server/cluster/membership.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "common/base/limits.h"
@@ -67,20 +68,46 @@ Configuration Begin(const Configuration& now) {
   return next;
 }
 
-size_t WantedVoters(size_t brokers) { return brokers >= 5 ? 5 : brokers >= 3 ? 3 : 1; }
+size_t WantedVoters(const MetadataMembers& wanted) {
+  const size_t brokers = wanted.brokers.size() - wanted.leaving.size();
+  if (brokers < 5) return brokers >= 3 ? 3 : 1;
+  std::map<size_t, size_t> in_rack;
+  size_t seats = 0;  // with at most two voters in each rack
+  for (const auto& [node, epoch] : wanted.brokers) {
+    if (wanted.leaving.contains(node)) continue;
+    const std::optional<size_t> rack = wanted.racks.Of(node);
+    if (!rack || ++in_rack[*rack] <= 2) ++seats;
+  }
+  return in_rack.size() >= 3 && seats < 5 ? 3 : 5;
+}
+
+bool OutlastsAnyRack(const Replicas& voters, const Racks& racks) {
+  const std::vector<NodeId> nodes = NodesOfReplicas(voters);
+  return 2 * racks.CountBeside(racks.InFullestRack(nodes), nodes) < nodes.size();
+}
+
+// Removes and returns a candidate of the rack with the fewest voters. Requires a candidate.
+ReplicaId TakeNextVoter(const Replicas& voters, const Racks& racks, Replicas* candidates) {
+  const std::vector<NodeId> nodes = NodesOfReplicas(voters);
+  const ReplicaId best = *std::ranges::min_element(
+      *candidates, {}, [&](ReplicaId each) { return racks.CountBeside(each.node, nodes); });
+  std::erase(*candidates, best);
+  return best;
+}
 
 // Who votes though it is to learn only, or though there are too many: never the leader if others
-// can go, the dead before the living.
+// can go, the dead before the living, and then one of the rack with the most voters.
 std::optional<ReplicaId> VoterToDemote(const Configuration& now, const MetadataMembers& wanted,
                                        size_t voters_wanted) {
   std::optional<ReplicaId> best;
-  int best_rank = 0;
+  std::tuple<bool, bool, bool, size_t> best_rank;
+  const std::vector<NodeId> nodes = NodesOfReplicas(now.voters);
   for (const ReplicaId& voter : now.voters) {
     const bool leaving = wanted.leaving.contains(voter.node);
     if (!leaving && now.voters.size() <= voters_wanted) continue;
     if (!leaving && voter == wanted.leader) continue;
-    const int rank = (leaving ? 4 : 0) + (wanted.ready.contains(voter) ? 0 : 2) +
-                     (voter == wanted.leader ? 0 : 1);
+    const std::tuple rank(leaving, !wanted.ready.contains(voter), voter != wanted.leader,
+                          wanted.racks.CountBeside(voter.node, nodes));
     if (rank <= best_rank && best) continue;
     best = voter;
     best_rank = rank;
@@ -139,9 +166,7 @@ std::optional<Configuration> PromoteOne(const Configuration& now,
 // takes as few votes as possible. A crowded rack always has a voter that does not lead.
 std::optional<Configuration> SpreadVoters(const Configuration& now, const Replicas& promotable,
                                           const MetadataMembers& wanted) {
-  std::vector<NodeId> nodes;
-  nodes.reserve(now.voters.size());
-  for (const ReplicaId& voter : now.voters) nodes.push_back(voter.node);
+  const std::vector<NodeId> nodes = NodesOfReplicas(now.voters);
   for (const ReplicaId& voter : now.voters) {
     const size_t crowd = wanted.racks.CountBeside(voter.node, nodes);
     if (voter == wanted.leader || crowd < 2) continue;
@@ -153,6 +178,13 @@ std::optional<Configuration> SpreadVoters(const Configuration& now, const Replic
 }
 
 }  // namespace
+
+std::vector<NodeId> NodesOfReplicas(const std::vector<ReplicaId>& replicas) {
+  std::vector<NodeId> nodes;
+  nodes.reserve(replicas.size());
+  for (const ReplicaId& replica : replicas) nodes.push_back(replica.node);
+  return nodes;
+}
 
 std::optional<Configuration> NextMetadataMembers(const Configuration& now,
                                                  const MetadataMembers& wanted) {
@@ -169,18 +201,21 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
   for (const ReplicaId& learner : next.learners)
     if (wanted.ready.contains(learner) && !wanted.leaving.contains(learner.node))
       promotable.push_back(learner);
-  const size_t count = WantedVoters(wanted.brokers.size() - wanted.leaving.size());
-  if (const auto demoted = VoterToDemote(next, wanted, count)) {
-    const bool replace = next.voters.size() <= count && !promotable.empty();
-    return Demote(std::move(next), *demoted,
-                  replace ? std::optional(promotable.front()) : std::nullopt, wanted.ready);
-  }
-  const size_t missing = count - std::min(count, next.voters.size());
-  if (missing == 0) return SpreadVoters(next, promotable, wanted);
-  if (promotable.size() < missing) return std::nullopt;
+  const size_t count = WantedVoters(wanted);
   Replicas voters = next.voters;
-  voters.insert(voters.end(), promotable.begin(),
-                promotable.begin() + static_cast<std::ptrdiff_t>(missing));
+  if (const auto demoted = VoterToDemote(next, wanted, count)) {
+    std::erase(voters, *demoted);
+    std::optional<ReplicaId> instead;
+    if (voters.size() < count && !promotable.empty())
+      instead = TakeNextVoter(voters, wanted.racks, &promotable);
+    return Demote(std::move(next), *demoted, instead, wanted.ready);
+  }
+  if (voters.size() >= count || voters.size() + promotable.size() < count)
+    return SpreadVoters(next, promotable, wanted);
+  while (voters.size() < count) voters.push_back(TakeNextVoter(voters, wanted.racks, &promotable));
+  // The learner of a small rack may be down, and more voters must not make one rack essential.
+  if (OutlastsAnyRack(next.voters, wanted.racks) && !OutlastsAnyRack(voters, wanted.racks))
+    return std::nullopt;
   return WithVoters(std::move(next), std::move(voters));
 }
 

@@ -18,6 +18,8 @@ namespace varve::server {
 // that Raft allows: any change of learners with one voter more or less, or a joint configuration
 // that is left by itself. nullopt when nothing is to be done, or nothing can be yet.
 
+std::vector<NodeId> NodesOfReplicas(const std::vector<ReplicaId>& replicas);
+
 // What the members of the metadata log are to be.
 struct MetadataMembers {
   std::map<NodeId, ReplicaEpoch> brokers;  // the replica that each broker has now
@@ -30,7 +32,7 @@ struct MetadataMembers {
 };
 // Towards: every broker a learner or voter, and 1, 3 or 5 voters, as many as there are brokers for
 // (from 1 directly to 3: two voters survive no failure and fail twice as often), in as many racks
-// as possible.
+// as possible. With three racks or more, there are three if one rack would hold three of five.
 std::optional<Configuration> NextMetadataMembers(const Configuration& now,
                                                  const MetadataMembers& wanted);
 

@@ -42,4 +42,9 @@ std::optional<NodeId> Racks::FindCrowded(const std::vector<NodeId>& nodes) const
   return std::nullopt;
 }
 
+NodeId Racks::InFullestRack(const std::vector<NodeId>& nodes) const {
+  return *std::ranges::max_element(nodes, {},
+                                   [&](NodeId node) { return CountBeside(node, nodes); });
+}
+
 }  // namespace varve::server

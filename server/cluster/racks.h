@@ -30,6 +30,8 @@ class Racks {
   // One of `nodes` whose rack holds at least two more of them than another rack that has a broker
   // to spare. Null if they are spread as widely as these racks allow.
   [[nodiscard]] std::optional<NodeId> FindCrowded(const std::vector<NodeId>& nodes) const;
+  // One of `nodes` in a rack that holds the most of them. Requires at least one node.
+  [[nodiscard]] NodeId InFullestRack(const std::vector<NodeId>& nodes) const;
 
  private:
   std::map<NodeId, size_t> rack_of_;

@@ -1,6 +1,7 @@
 #include "server/controller/broker_membership.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
@@ -11,6 +12,11 @@
 
 namespace varve::server {
 namespace {
+
+constexpr EventKind kBrokerRegistered{"broker_registered", EventLevel::kInfo,
+                                      "the controller recorded a broker"};
+constexpr EventKind kMetadataVotersChanging{"metadata_voters_changing", EventLevel::kInfo,
+                                            "the controller is changing the metadata's voters"};
 
 // A learner that lacks no more entries than this has caught up.
 constexpr uint64_t kCaughtUpEntries = 100;
@@ -41,6 +47,42 @@ absl::Status CheckJoiningBroker(const BrokerInfo& broker, uint32_t level, const 
                      " cannot join, because the cluster has ", most,
                      " brokers, which is the limit at feature level ", level);
   return absl::OkStatus();
+}
+
+std::string WhyVotersChange(const Configuration& now, const Configuration& next,
+                            const MetadataMembers& wanted, const ClusterView& view) {
+  for (const ReplicaId& voter : now.voters) {
+    if (std::ranges::count(next.voters, voter) > 0) continue;
+    const auto member = wanted.brokers.find(voter.node);
+    const std::string broker = StrCat("broker ", voter.node);
+    if (member == wanted.brokers.end()) return broker + " has left the cluster";
+    if (member->second != voter.epoch) return broker + " has a new data directory";
+    if (wanted.leaving.contains(voter.node))
+      return broker + (view.LeavingFor(voter.node) ? " is being decommissioned" : " is dead");
+  }
+  if (next.voters.size() > now.voters.size()) return "more brokers have caught up";
+  if (next.voters.size() < now.voters.size() && wanted.brokers.size() - wanted.leaving.size() < 5)
+    return "fewer brokers remain";
+  return "one rack holds too many of the voters";
+}
+
+Event VoterChangeEvent(const Configuration& now, const Configuration& next,
+                       const MetadataMembers& wanted, const ClusterView& view) {
+  Event event(kMetadataVotersChanging, WhyVotersChange(now, next, wanted, view));
+  std::ranges::set_symmetric_difference(NodesOfReplicas(now.voters), NodesOfReplicas(next.voters),
+                                        std::back_inserter(event.brokers));
+  std::string voters;
+  for (const ReplicaId& voter : next.voters)
+    voters += StrCat(voters.empty() ? "" : ",", voter.node);
+  return event.Field("voters", voters);
+}
+
+const char* WhyBrokerRegisters(const std::optional<BrokerInfo>& before, const BrokerInfo& now) {
+  if (!before) return "it is new in the cluster";
+  if (before->directory != now.directory) return "it has a new data directory";
+  if (before->max_feature_level < now.max_feature_level) return "it runs a newer version";
+  if (before->max_feature_level > now.max_feature_level) return "it runs an older version";
+  return before->rack != now.rack ? "its rack has changed" : "its addresses have changed";
 }
 
 }  // namespace
@@ -107,6 +149,18 @@ BrokerInfo BrokerMembership::Storable(BrokerInfo broker) const {
   return broker;
 }
 
+BrokerMembership::Done BrokerMembership::BeginRegistration(const BrokerInfo& broker, Done done) {
+  ++registrations_;
+  Event event(kBrokerRegistered, WhyBrokerRegisters(parts_.view.FindBroker(broker.node), broker));
+  event.Broker(broker.node).Field("max_feature_level", broker.max_feature_level);
+  if (!broker.rack.empty()) event.Field("rack", broker.rack);
+  auto finish = lifetime_.Guard([this, done = std::move(done)](absl::Status status) mutable {
+    --registrations_;
+    done(std::move(status));
+  });
+  return writer_.Announcing(std::move(event), std::move(finish));
+}
+
 // A broker that leads needs nobody to let it in.
 void BrokerMembership::RegisterSelf() {
   const auto known = parts_.view.FindBroker(parts_.options.self.node);
@@ -120,7 +174,8 @@ void BrokerMembership::RegisterSelf() {
   record.info = std::move(self);
   record.metadata_epoch = parts_.metadata.self().epoch;
   record.joined = parts_.clock.Wall();
-  writer_.ProposeBeforeServing({BrokerChange(record)}, [](absl::Status) {});
+  writer_.ProposeBeforeServing({BrokerChange(record)},
+                               BeginRegistration(record.info, [](const absl::Status&) {}));
 }
 
 // Only a new directory may take the place of the registered one.
@@ -173,19 +228,17 @@ void BrokerMembership::Join(JoinRequest request, JoinDone done) {
   record.info = broker;
   record.joined = parts_.clock.Wall();
   const NodeId node = broker.node;
-  auto change = BrokerChange(record);
   joins_.emplace(node, std::pair(std::move(broker), std::move(done)));
-  writer_.Propose({std::move(change)},
-                  [this, alive = lifetime_.token(), node](absl::Status status) {
-                    if (status.ok() || alive.expired())
-                      return;  // answered when the fold has applied it
-                    auto range = joins_.equal_range(node);
-                    std::vector<JoinDone> failed;
-                    for (auto join = range.first; join != range.second; ++join)
-                      failed.push_back(std::move(join->second.second));
-                    joins_.erase(range.first, range.second);
-                    for (JoinDone& answer : failed) answer(status);
-                  });
+  const auto finish = [this, node](const absl::Status& status) {
+    if (!status.ok()) FailJoins(node, status);  // Otherwise ResolveJoins answers.
+  };
+  writer_.ProposeAndFold({BrokerChange(record)}, BeginRegistration(record.info, finish));
+}
+
+void BrokerMembership::FailJoins(NodeId node, const absl::Status& why) {
+  std::vector<JoinDone> failed;
+  while (auto join = joins_.extract(node)) failed.push_back(std::move(join.mapped().second));
+  for (JoinDone& answer : failed) answer(why);
 }
 
 void BrokerMembership::ResolveJoins() {
@@ -226,8 +279,18 @@ void BrokerMembership::ReviewMetadataVoters(const Rebalancer& rebalancer) {
     if (follower.state == raft::ProgressState::kReplicate && parts_.view.IsLive(id.node) &&
         follower.match + kCaughtUpEntries >= core.commit_index())
       wanted.ready.insert(id);
-  if (const auto next = NextMetadataMembers(core.log().configuration(), wanted))
-    parts_.metadata.ProposeConfiguration(*next);
+  const Configuration& now = core.log().configuration();
+  // A learner in maintenance may have been allowed to stop, so it gets no vote that can wait.
+  for (const ReplicaId& learner : now.learners)
+    if (now.voters.size() >= 3 && parts_.view.InMaintenance(learner.node) && wanted.leaving.empty())
+      wanted.ready.erase(learner);
+  const std::optional<Configuration> next = NextMetadataMembers(now, wanted);
+  if (!next) return;
+  // A refused proposal is repeated at every review.
+  if (next->voters != now.voters &&
+      std::exchange(announced_voters_at_, core.commit_index()) != core.commit_index())
+    parts_.view.events().Emit(VoterChangeEvent(now, *next, wanted, parts_.view));
+  parts_.metadata.ProposeConfiguration(*next);
 }
 
 void BrokerMembership::SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request,

@@ -54,6 +54,9 @@ class BrokerMembership {
 
  private:
   [[nodiscard]] absl::Status CheckDirectory(const JoinRequest& request) const;
+  // Counts the registration as in flight until the returned callback runs.
+  Done BeginRegistration(const BrokerInfo& broker, Done done);
+  void FailJoins(NodeId node, const absl::Status& why);
   // Without the rack while the feature level does not allow to store it.
   [[nodiscard]] BrokerInfo Storable(BrokerInfo broker) const;
   void SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request, Done done);
@@ -63,6 +66,8 @@ class BrokerMembership {
   MetadataWriter& writer_;
   const RecoveryHooks recovery_;
   std::multimap<NodeId, std::pair<BrokerInfo, JoinDone>> joins_;
+  size_t registrations_ = 0;   // in flight
+  Index announced_voters_at_;  // the commit index at the last event about voters
   Lifetime lifetime_;
 };
 

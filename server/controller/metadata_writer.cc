@@ -66,6 +66,14 @@ void MetadataWriter::TakeProducerIds(ProducerIdsDone done) {
   });
 }
 
+MetadataWriter::Done MetadataWriter::Announcing(Event event, Done done) const {
+  return [this, alive = lifetime_.token(), event = std::move(event),
+          done = std::move(done)](absl::Status status) mutable {
+    if (status.ok() && !alive.expired()) parts_.view.events().Emit(event);
+    done(std::move(status));
+  };
+}
+
 GroupId MetadataWriter::TakeGroups(size_t count) {
   return std::exchange(next_group_, next_group_ + count);
 }

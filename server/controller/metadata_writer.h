@@ -29,6 +29,8 @@ class MetadataWriter {
   // The same for changes that a starting broker waits for before it serves.
   void ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done);
   [[nodiscard]] bool delays_serving() const { return awaited_proposals_ > 0; }
+  // Wraps a callback so that it first emits the event if the proposal has succeeded.
+  [[nodiscard]] Done Announcing(Event event, Done done) const;
 
   // Returns the first of so many unused group ids. The caller must propose ClusterChange.
   GroupId TakeGroups(size_t count);

@@ -10,6 +10,7 @@
 #include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
+#include "server/cluster/rack_conditions.h"
 #include "server/partition/missing_voters.h"
 #include "server/service/gathering.h"
 #include "server/service/listener_conditions.h"
@@ -105,6 +106,9 @@ void AddMissingVoters(const LocalServiceParts& parts, const Partition& partition
                       std::vector<Condition>* out) {
   if (partition.group() == kMetadataGroup && partition.serving())
     AddTooFewMetadataVoters(partition.core().log().configuration(), parts.view, out);
+  if (partition.serving())
+    AddRackConditions(partition.group(), partition.core().log().configuration(), parts.catalogue,
+                      parts.view, out);
   const VoterCount voters = CountVoters(partition, parts.catalogue, parts.view);
   if (voters.present >= voters.assigned || partition.VotersOutOfSync() > 0) return;
   out->push_back({ConditionCode::kUnderReplicated, 0,

@@ -1,0 +1,136 @@
+#include "server/cluster/rack_conditions.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+
+#include "common/base/strings.h"
+#include "server/cluster/membership.h"
+#include "server/cluster/racks.h"
+#include "server/cluster/readiness.h"
+#include "server/cluster/topic_settings.h"
+
+namespace varve::server {
+namespace {
+
+// As everywhere, a broker without a rack counts as a rack of its own.
+struct RackLayout {
+  explicit RackLayout(const ClusterView& view) {
+    for (const BrokerInfo& broker : view.brokers()) {
+      if (racks.Add(broker.node, broker.rack) == first_nodes.size())
+        first_nodes.push_back(broker.node);
+      if (!view.LeavingFor(broker.node)) staying.Add(broker.node, broker.rack);
+      if (!broker.rack.empty()) names[broker.node] = broker.rack;
+    }
+  }
+
+  [[nodiscard]] std::string RackOf(NodeId node) const {
+    const auto at = names.find(node);
+    return at == names.end() ? StrCat("node ", node) : StrCat("rack \"", at->second, "\"");
+  }
+
+  Racks racks;
+  Racks staying;
+  std::vector<NodeId> first_nodes;  // one of each rack
+  std::map<NodeId, std::string> names;
+};
+
+// How many of a partition's replicas a write needs. The metadata has no topic.
+size_t ReplicasToWrite(size_t replicas, const TopicEntry* topic) {
+  const int64_t min_insync = topic == nullptr ? 1 : topic->config.min_insync_replicas.value_or(1);
+  return std::max(replicas / 2 + 1, std::min(static_cast<size_t>(min_insync), replicas));
+}
+
+bool StopsWithRackOf(NodeId lost, const std::vector<NodeId>& nodes, const TopicEntry* topic,
+                     const Racks& racks) {
+  return nodes.size() - racks.CountBeside(lost, nodes) < ReplicasToWrite(nodes.size(), topic);
+}
+
+// Empty if any rack may fail. Fewer than three replicas, and a min.insync.replicas that requires
+// all of them, do not count: those tolerate no lost broker, whatever the racks.
+std::string EssentialRackText(const std::vector<NodeId>& nodes, const TopicEntry* topic,
+                              const RackLayout& layout) {
+  const size_t needed = ReplicasToWrite(nodes.size(), topic);
+  if (nodes.size() < 3) return "";
+  const NodeId node = layout.racks.InFullestRack(nodes);
+  const size_t held = layout.racks.CountBeside(node, nodes);
+  if (!StopsWithRackOf(node, nodes, needed == nodes.size() ? nullptr : topic, layout.racks))
+    return "";
+  return StrCat(layout.RackOf(node), " holds ", held, " of ", nodes.size(),
+                topic == nullptr ? " voters of the metadata" : " replicas", ", and a write needs ",
+                needed);
+}
+
+void AddEssentialRackOfVoters(GroupId group, const Configuration& members, const TopicEntry* topic,
+                              const RackLayout& layout, std::vector<Condition>* out) {
+  if (layout.racks.size() < 3) return;
+  std::string cause = EssentialRackText(NodesOfReplicas(members.voters), topic, layout);
+  if (cause.empty()) cause = EssentialRackText(NodesOfReplicas(members.outgoing), topic, layout);
+  if (!cause.empty()) out->push_back({ConditionCode::kEssentialRack, 0, cause, NodeId{}, group});
+}
+
+// Reports a topic once, and leaves what a move can improve to `shared_rack`.
+void AddEssentialRackOfTopic(const TopicEntry& topic, const RackLayout& layout,
+                             std::vector<Condition>* out) {
+  size_t affected = 0;
+  for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+    const std::vector<NodeId> nodes = topic.partitions[i].nodes();
+    const std::string cause = EssentialRackText(nodes, &topic, layout);
+    if (cause.empty() || layout.staying.FindCrowded(nodes) || ++affected > 1) continue;
+    out->push_back({ConditionCode::kEssentialRack, 0, cause, NodeId{}, topic.partitions[i].group,
+                    topic.name, PartitionId(i)});
+  }
+  if (affected > 1)
+    out->back().cause += StrCat("; ", affected, " partitions of the topic depend on one rack");
+}
+
+std::string RackLossText(NodeId lost, const Configuration& metadata,
+                         const std::vector<TopicRef>& topics, const RackLayout& layout) {
+  const Racks& racks = layout.racks;
+  std::string text = StrCat("the loss of ", layout.RackOf(lost), " would stop ");
+  const auto contact = [&](NodeId node) {
+    return racks.Of(node) == racks.Of(lost) ? PeerContact::kSilent : PeerContact::kConnected;
+  };
+  if (IsCutOff(metadata, contact)) return text + "the whole cluster";
+  if (StopsWithRackOf(lost, NodesOfReplicas(metadata.voters), nullptr, racks))
+    text += "the metadata and ";
+  size_t all = 0, stopped = 0, stopped_internal = 0;
+  for (const TopicRef& topic : topics) {
+    const bool internal = IsInternalTopic(topic->name);
+    if (!internal) all += topic->partitions.size();
+    for (const PartitionPlacement& placement : topic->partitions)
+      if (StopsWithRackOf(lost, placement.nodes(), topic.get(), racks))
+        ++(internal ? stopped_internal : stopped);
+  }
+  text += StrCat(stopped, " of ", all, " partitions");
+  if (stopped_internal > 0)
+    text +=
+        StrCat(", and ", stopped_internal, " internal ones with groups, transactions or queues");
+  return text;
+}
+
+}  // namespace
+
+void AddRackConditions(GroupId group, const Configuration& members, const Catalogue& catalogue,
+                       const ClusterView& view, std::vector<Condition>* out) {
+  if (group != kMetadataGroup) {
+    const auto at = catalogue.FindPlacement(group);
+    if (at && !AreReplicas(members, at->placement().goal()))
+      AddEssentialRackOfVoters(group, members, at->topic.get(), RackLayout(view), out);
+    return;
+  }
+  const RackLayout layout(view);
+  if (layout.names.empty() || layout.racks.size() < 2) return;
+  const std::vector<TopicRef> topics = catalogue.List("", SIZE_MAX);
+  if (layout.racks.size() == 2) {
+    const auto loss = [&](size_t rack) {
+      return RackLossText(layout.first_nodes[rack], members, topics, layout);
+    };
+    out->push_back({ConditionCode::kTwoRacks, 0, loss(0) + "; " + loss(1), NodeId{}, GroupId{}});
+    return;
+  }
+  AddEssentialRackOfVoters(group, members, nullptr, layout, out);
+  for (const TopicRef& topic : topics) AddEssentialRackOfTopic(*topic, layout, out);
+}
+
+}  // namespace varve::server
