@@ -26,6 +26,13 @@ std::vector<ClusterMember> ClusterMembersOf(const client::wire::GetClusterReply&
   return out;
 }
 
+std::vector<MaintenanceReservation> ReservationsOf(const client::wire::GetClusterReply& reply) {
+  std::vector<MaintenanceReservation> out;
+  for (const auto& broker : reply.brokers())
+    if (broker.maintenance()) out.push_back({broker.node(), broker.maintenance_order()});
+  return out;
+}
+
 RebalanceStatus RebalanceStatusOf(const client::wire::RebalanceReply& reply) {
   RebalanceStatus out;
   out.automatic = reply.automatic();
@@ -124,6 +131,13 @@ Status PlacementAdmin::SetMaintenance(uint32_t node, bool on) {
   return client::AwaitCall<client::wire::SetBrokerDutyReply>(
       *core_, client::CallKind::kWrite, "ClusterService/SetBrokerDuty", request,
       [](const auto&) { return Status(); });
+}
+
+Result<std::vector<MaintenanceReservation>> PlacementAdmin::ListMaintenance() {
+  client::wire::GetClusterRequest request;
+  request.set_from_controller(true);
+  return client::AwaitCall<client::wire::GetClusterReply>(
+      *core_, client::CallKind::kRead, "ClusterService/GetCluster", request, ReservationsOf);
 }
 
 Result<RebalanceStatus> PlacementAdmin::DescribeRebalance() {

@@ -25,22 +25,15 @@ bool HasUnknownGroups(const Identity& identity) {
   return !claims->groups.empty() && claims->groups.front() == kUnknownGroups;
 }
 
-constexpr auto kFeatures =
-    std::to_array<std::string_view>({"produce_stream",        "subscribe",
-                                     "plain_records",         "append_time_lookup",
-                                     "idempotence",           "groups",
-                                     "consume_group",         "transactions",
-                                     "transactional_offsets", "client_quotas",
-                                     "virtual_hosts",         "forwarding",
-                                     "backup_stores",         "partial_restore",
-                                     "operator_policies",     "virtual_host_settings",
-                                     "moved_messages",        "permissions",
-                                     "cluster_control",       "partition_by_key",
-                                     "consumer_control",      "stream_heartbeats",
-                                     "backup_generations",    "promotion_gap",
-                                     "count_as_age",          "policies_together",
-                                     "promotion_exclude",     "peek_skip",
-                                     "mirror_comparison",     "kept_queues"});
+constexpr auto kFeatures = std::to_array<std::string_view>(
+    {"produce_stream",        "subscribe",       "plain_records",     "append_time_lookup",
+     "idempotence",           "groups",          "consume_group",     "transactions",
+     "transactional_offsets", "client_quotas",   "virtual_hosts",     "forwarding",
+     "backup_stores",         "partial_restore", "operator_policies", "virtual_host_settings",
+     "moved_messages",        "permissions",     "cluster_control",   "partition_by_key",
+     "maintenance_order",     "held_upgrade",    "consumer_control",  "stream_heartbeats",
+     "backup_generations",    "promotion_gap",   "count_as_age",      "policies_together",
+     "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

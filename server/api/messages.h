@@ -390,6 +390,7 @@ struct GetFeaturesReply {
 };
 struct GetClusterRequest {
   std::vector<std::string> required_features;
+  bool from_controller = false;
 };
 struct ConfirmClockRequest {
   std::vector<std::string> required_features;
@@ -408,6 +409,7 @@ struct ClusterBroker {
   uint32_t max_feature_level = 0;
   std::string rack = {};  // empty: none
   bool maintenance = false;
+  uint64_t maintenance_order = 0;  // only with from_controller
 };
 struct GetClusterReply {
   ClusterId cluster;

@@ -167,7 +167,7 @@ void BrokerMembership::RegisterSelf() {
   BrokerInfo self = Storable(parts_.options.addresses);
   self.node = parts_.options.self.node;
   self.directory = parts_.options.directory;
-  if (known == self) return;
+  if (known == self || changes_duty_) return;
   const auto at = parts_.fold.brokers().find(self.node);
   BrokerRecord record;
   if (at != parts_.fold.brokers().end()) record = at->second;
@@ -206,6 +206,9 @@ void BrokerMembership::Join(JoinRequest request, JoinDone done) {
     if (known) SetErrorDetail("leader_address", known->peer_address, &status);
     return done(std::move(status));
   }
+  if (changes_duty_)
+    return parts_.RetrySoon(this, lifetime_, &BrokerMembership::Join, std::move(request),
+                            std::move(done));
   const uint32_t level = writer_.feature_level();
   if (absl::Status status = CheckJoiningBroker(broker, level, parts_.view); !status.ok())
     return done(std::move(status));
@@ -291,58 +294,6 @@ void BrokerMembership::ReviewMetadataVoters(const Rebalancer& rebalancer) {
       std::exchange(announced_voters_at_, core.commit_index()) != core.commit_index())
     parts_.view.events().Emit(VoterChangeEvent(now, *next, wanted, parts_.view));
   parts_.metadata.ProposeConfiguration(*next);
-}
-
-void BrokerMembership::SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request,
-                                      Done done) {
-  if (record.maintenance == *request.maintenance) return done(absl::OkStatus());
-  if (absl::Status level = parts_.catalogue.RequireFeatureLevel(kFeatureLevel10, "maintenance");
-      !level.ok())
-    return done(std::move(level));
-  record.maintenance = *request.maintenance;
-  writer_.ProposeAndFold({BrokerChange(record)}, std::move(done));
-}
-
-void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
-  if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
-    return done(std::move(status));
-  if (request.maintenance && (request.leave || request.replacement != NodeId{}))
-    return done(
-        MakeError(Reason::INVALID_REQUEST, "maintenance excludes leave and replacement_node"));
-  const auto at = parts_.fold.brokers().find(request.node);
-  const bool left = at != parts_.fold.brokers().end() && at->second.duty == BrokerDuty::kLeft;
-  if (left && request.leave) return done(absl::OkStatus());
-  if (left || at == parts_.fold.brokers().end())
-    return done(MakeError(Reason::UNKNOWN_BROKER, "node ", request.node,
-                          left ? " has left the cluster already" : " is no broker of the cluster"));
-  BrokerRecord record = at->second;
-  if (request.maintenance) return SetMaintenance(std::move(record), request, std::move(done));
-  record.duty = request.leave ? BrokerDuty::kLeaving : BrokerDuty::kActive;
-  record.replacement = request.leave ? request.replacement : NodeId{};
-  if (record == at->second) return done(absl::OkStatus());
-  if (request.leave) {
-    Brokers brokers = parts_.mover.LookAtBrokers();
-    brokers.records[request.node] = record;
-    if (record.replacement != NodeId{} && !brokers.IsActive(record.replacement))
-      return done(
-          MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
-                    " cannot take the replicas: it is not an active broker of the cluster"));
-    if (absl::Status status = CheckEnoughStay(brokers); !status.ok())
-      return done(std::move(status));
-  }
-  writer_.ProposeAndFold({BrokerChange(record)}, std::move(done));
-}
-
-absl::Status BrokerMembership::CheckEnoughStay(const Brokers& brokers) const {
-  size_t active = 0;
-  for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
-  for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
-    if (topic->replication_factor > active && !IsInternalTopic(topic->name))
-      return MakeError(Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
-                       topic->replication_factor, " replicas, and only ", active,
-                       " brokers would stay: add a broker first, or lower its replication factor");
-  return active > 0 ? absl::OkStatus()
-                    : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
 }
 
 void BrokerMembership::Stop(const absl::Status& why) {

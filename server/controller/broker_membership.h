@@ -59,14 +59,20 @@ class BrokerMembership {
   void FailJoins(NodeId node, const absl::Status& why);
   // Without the rack while the feature level does not allow to store it.
   [[nodiscard]] BrokerInfo Storable(BrokerInfo broker) const;
-  void SetMaintenance(BrokerRecord record, const SetBrokerDutyRequest& request, Done done);
+
+  // broker_membership_duty.cc
+  void SetMaintenance(BrokerRecord record, bool on, Done done);
+  void ProposeDuty(const std::vector<EntityChange>& changes, const Event& event, Done done);
   [[nodiscard]] absl::Status CheckEnoughStay(const Brokers& brokers) const;
 
   const ControllerParts parts_;
   MetadataWriter& writer_;
   const RecoveryHooks recovery_;
   std::multimap<NodeId, std::pair<BrokerInfo, JoinDone>> joins_;
-  size_t registrations_ = 0;   // in flight
+  size_t registrations_ = 0;  // in flight
+  // An operator's change starts from the applied records of all brokers, so it excludes other
+  // changes and registrations.
+  bool changes_duty_ = false;
   Index announced_voters_at_;  // the commit index at the last event about voters
   Lifetime lifetime_;
 };

@@ -2,8 +2,11 @@
 #ifndef VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
 #define VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
 
+#include <utility>
 #include <vector>
 
+#include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "common/env/random.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/leader_balance.h"
@@ -36,6 +39,18 @@ inline constexpr Nanos kControllerRetryInterval = 5 * kMillisecond;
 
 // All of these outlive the classes that use them, which are confined to the metadata's shard.
 struct ControllerParts {
+  // Repeats a request shortly, or fails it if `lifetime`, which is the owner's, has ended by then.
+  template <class Owner, class Request, class Answer>
+  void RetrySoon(Owner* owner, const Lifetime& lifetime, void (Owner::*call)(Request, Answer),
+                 Request request, Answer answer) const {
+    auto retry = [owner, alive = lifetime.token(), call, request = std::move(request),
+                  answer = std::move(answer)]() mutable {
+      if (alive.expired()) return answer(BrokerStopping());
+      (owner->*call)(std::move(request), std::move(answer));
+    };
+    metadata.shard().RunAt(clock.Now() + kControllerRetryInterval, std::move(retry));
+  }
+
   const ControllerOptions& options;
   PartitionHost& host;
   Partition& metadata;

@@ -157,6 +157,7 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_external_grpc_address(broker.info.external.grpc);
   value.set_external_kafka_address(broker.info.external.kafka);
   value.set_maintenance(broker.maintenance);
+  if (broker.maintenance) value.set_maintenance_order(broker.maintenance_order);
   for (const DirectoryId& retired : broker.retired_directories)
     value.add_retired_directories(StoredId(retired));
   return {BrokerKey(broker.info.node), value.SerializeAsString()};
@@ -249,6 +250,7 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
     VARVE_ASSIGN_OR_RETURN(out.retired_directories.emplace_back(), ReadDirectoryId(node, retired));
   }
   out.maintenance = in.maintenance();
+  out.maintenance_order = in.maintenance_order();
   out.metadata_epoch = ReplicaEpoch(in.metadata_epoch());
   out.joined = WallTime(in.joined_ms());
   // A duty that a newer version gave is none that brings replicas here.

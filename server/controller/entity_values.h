@@ -34,6 +34,7 @@ struct BrokerRecord {
   NodeId replacement;  // of a leaving one; 0: anybody
   bool maintenance = false;
   std::vector<DirectoryId> retired_directories = {};  // oldest first
+  uint64_t maintenance_order = 0;                     // as in BrokerValue
   bool operator==(const BrokerRecord&) const = default;
 };
 

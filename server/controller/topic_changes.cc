@@ -227,15 +227,9 @@ void TopicChanges::DeleteTopic(DeleteTopicRequest request, Done done) {
     return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name, "\"",
                           topic ? " has another id" : " does not exist"));
   // What is under way may place replicas of which this decision knows nothing.
-  if (altering_.contains(topic->id) || parts_.mover.IsChanging(topic->id)) {
-    auto retry = [this, alive = lifetime_.token(), request = std::move(request),
-                  done = std::move(done)]() mutable {
-      if (alive.expired()) return done(BrokerStopping());
-      DeleteTopic(std::move(request), std::move(done));
-    };
-    parts_.metadata.shard().RunAt(parts_.clock.Now() + kControllerRetryInterval, std::move(retry));
-    return;
-  }
+  if (altering_.contains(topic->id) || parts_.mover.IsChanging(topic->id))
+    return parts_.RetrySoon(this, lifetime_, &TopicChanges::DeleteTopic, std::move(request),
+                            std::move(done));
   deleting_.insert(topic->id);
   writer_.Propose(DeletionOf(*topic), [this, alive = lifetime_.token(), id = topic->id,
                                        done = std::move(done)](absl::Status status) mutable {

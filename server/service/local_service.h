@@ -151,6 +151,7 @@ class LocalService final : public BrokerService {
   void DescribeTopic(TopicRef topic, absl::AnyInvocable<void(TopicInfo)> done);
 
   [[nodiscard]] DescribeBrokerReply DescribeSelf(const BrokerSight& sight) const;
+  [[nodiscard]] GetClusterReply DescribeMembers() const;
 
   LocalServiceParts parts_;
 };

@@ -213,6 +213,23 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
                               Reply<GetClusterReply> reply) {
   auto pending = Admit(context, Rpc::kGetCluster, request, std::move(reply));
   if (!pending) return;
+  if (!request.from_controller) return pending->AnswerLater(DescribeMembers());
+  WithController(std::move(pending), [this](Controller& controller, const auto& answer) {
+    GetClusterReply out = DescribeMembers();
+    const std::map<NodeId, BrokerRecord>& records = controller.broker_records();
+    for (ClusterBroker& broker : out.brokers)
+      if (const auto at = records.find(broker.node); at != records.end())
+        broker.maintenance_order = at->second.maintenance_order;
+    // A deposed controller could lack a change that its successor has acknowledged.
+    controller.ConfirmRevision(
+        [answer, out = std::move(out)](const absl::StatusOr<Index>& confirmed) mutable {
+          if (!confirmed.ok()) return answer->Answer(confirmed.status());
+          answer->Answer(std::move(out));
+        });
+  });
+}
+
+GetClusterReply LocalService::DescribeMembers() const {
   GetClusterReply out{parts_.cluster, NodeId{}, parts_.self, {}};
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
     out.controller = controller->node;
@@ -240,7 +257,7 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     if (broker.node != parts_.self) add(broker);
   std::sort(out.brokers.begin(), out.brokers.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
-  pending->AnswerLater(std::move(out));
+  return out;
 }
 
 void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest request,

@@ -30,14 +30,36 @@ bool VotesOn(const PartitionStatus& leader, uint32_t node) {
   });
 }
 
+// The brokers that may have been allowed to stop without regard to `node`, with the reason.
+std::map<uint32_t, std::string> ReservedBefore(
+    uint32_t node, const std::vector<MaintenanceReservation>& maintenance) {
+  const auto own = std::ranges::find(maintenance, node, &MaintenanceReservation::node);
+  std::map<uint32_t, std::string> reserved;
+  for (const MaintenanceReservation& other : maintenance) {
+    if (other.node == node) continue;
+    if (own == maintenance.end()) {
+      reserved[other.node] = "is in maintenance, and may stop at any time";
+    } else if (own->order == 0 || other.order == 0) {
+      reserved[other.node] = "is in maintenance too, and the order is unknown: turn one off";
+    } else if (other.order <= own->order) {
+      reserved[other.node] = "went into maintenance first, and may stop at any time";
+    }
+  }
+  return reserved;
+}
+
 // Answers questions about the brokers of a snapshot, which must outlive it.
 class SnapshotBrokers {
  public:
-  explicit SnapshotBrokers(const ClusterSnapshot& snapshot) : cluster_(snapshot.cluster) {
+  // `node` is the broker that is to stop.
+  SnapshotBrokers(const ClusterSnapshot& snapshot, uint32_t node)
+      : cluster_(snapshot.cluster), reserved_(ReservedBefore(node, snapshot.maintenance)) {
     for (const BrokerStatus& broker : cluster_.brokers)
       if (broker.status.ok()) answered_[broker.node] = &broker;
     for (const BrokerStatus& broker : snapshot.survey.unanswered) answered_.erase(broker.node);
   }
+
+  [[nodiscard]] bool IsReserved(uint32_t node) const { return reserved_.contains(node); }
 
   // Null unless the broker has answered every question.
   [[nodiscard]] const BrokerStatus* Answered(uint32_t node) const {
@@ -65,6 +87,7 @@ class SnapshotBrokers {
                                    const ReplicaStatus& voter) const {
     const BrokerStatus* broker = Answered(voter.node);
     if (broker == nullptr) return "does not answer";
+    if (IsReserved(voter.node)) return reserved_.at(voter.node);
     if (broker->state != "serving") return "is " + broker->state;
     if (broker->directory_state == "full" || broker->directory_state == "failed")
       return "has a " + broker->directory_state + " disk";
@@ -78,6 +101,7 @@ class SnapshotBrokers {
 
  private:
   const ClusterStatus& cluster_;
+  const std::map<uint32_t, std::string> reserved_;
   std::map<uint32_t, const BrokerStatus*> answered_;
 };
 
@@ -98,11 +122,14 @@ class DirectLinks {
   }
 
   // The pairs of brokers that have no link, and no other possible relay than `node`.
-  [[nodiscard]] std::vector<std::pair<uint32_t, uint32_t>> BridgedOnlyBy(uint32_t node) const {
+  [[nodiscard]] std::vector<std::pair<uint32_t, uint32_t>> BridgedOnlyBy(
+      uint32_t node, const SnapshotBrokers& brokers) const {
     std::vector<std::pair<uint32_t, uint32_t>> pairs;
     for (const uint32_t a : nodes_) {
       for (const uint32_t b : nodes_) {
-        const auto bridges = [&](uint32_t relay) { return Works(a, relay) && Works(relay, b); };
+        const auto bridges = [&](uint32_t relay) {
+          return !brokers.IsReserved(relay) && Works(a, relay) && Works(relay, b);
+        };
         if (a < b && !Works(a, b) && bridges(node) && std::ranges::count_if(nodes_, bridges) == 1)
           pairs.emplace_back(a, b);
       }
@@ -207,7 +234,7 @@ uint64_t CheckTopicsWithout(uint32_t node, const SnapshotBrokers& brokers,
 }  // namespace
 
 StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
-  const SnapshotBrokers brokers(snapshot);
+  const SnapshotBrokers brokers(snapshot, node);
   const std::string subject = StrCat("node ", node);
   const BrokerStatus* broker = brokers.Answered(node);
   if (broker == nullptr || broker->state != "serving") {
@@ -216,7 +243,7 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
     if (broker == nullptr) return {.obstacles = {{"no_answer", subject, std::move(doubt)}}};
   }
   StopVerdict verdict;
-  for (const auto& [a, b] : DirectLinks(snapshot.cluster).BridgedOnlyBy(node)) {
+  for (const auto& [a, b] : DirectLinks(snapshot.cluster).BridgedOnlyBy(node, brokers)) {
     verdict.obstacles.push_back(
         {"only_relay", subject,
          StrCat("nodes ", a, " and ", b, " can reach each other only through it")});
@@ -236,7 +263,7 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
 
 MaintenanceWork CheckMaintenance(const ClusterSnapshot& snapshot, uint32_t node,
                                  const std::vector<uint32_t>& resting) {
-  const SnapshotBrokers brokers(snapshot);
+  const SnapshotBrokers brokers(snapshot, node);
   const BrokerStatus* broker = brokers.Answered(node);
   MaintenanceWork work{.known = broker != nullptr || brokers.WhyNotDown(node).empty()};
   uint64_t described = 0;

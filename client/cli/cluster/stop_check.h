@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "varve/admin.h"
+#include "varve/placement_admin.h"
 
 namespace varve::cli {
 
@@ -16,6 +17,7 @@ struct ClusterSnapshot {
   PartitionReport metadata;
   PartitionSurvey survey;                // of all topics
   std::vector<TopicDescription> topics;  // with their partitions, including the internal ones
+  std::vector<MaintenanceReservation> maintenance = {};
 };
 
 struct StopFinding {
@@ -32,6 +34,7 @@ struct StopVerdict {
 
 // Whether every partition with a replica on `node` keeps a majority of in-sync voters and its
 // min.insync.replicas without that broker. Whatever the snapshot leaves open is an obstacle.
+// A broker that went into maintenance before `node` counts as stopped.
 StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node);
 
 // What remains to do after maintenance was turned on or off.

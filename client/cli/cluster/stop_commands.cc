@@ -107,6 +107,13 @@ CommandEnd CanStop(const GlobalOptions& global, const Client& client,
     if (Status status = AddTopicsTo(*snapshot, admin); !status.ok()) return status;
     verdict = CheckStop(*snapshot, options.node);
   }
+  // Only the controller knows the reservations for sure, and without one the answer is no already.
+  if (!verdict.down && verdict.obstacles.empty()) {
+    Result<std::vector<MaintenanceReservation>> reserved = PlacementAdmin(client).ListMaintenance();
+    if (!reserved.ok()) return reserved.status();
+    snapshot->maintenance = *std::move(reserved);
+    verdict = CheckStop(*snapshot, options.node);
+  }
   const Status written = WriteOut(RenderStopVerdict(verdict, options, global.output));
   if (!written.ok()) return written;
   return {verdict.obstacles.empty() ? kExitOk : kExitUnhealthy, Status()};

@@ -30,6 +30,12 @@ struct ClusterMember : BrokerRegistration {
   bool maintenance = false;  // it gives up its leaderships, and its replicas are not rebuilt
 };
 
+// A broker in maintenance. Of two that must not be down together, only the first may stop.
+struct MaintenanceReservation {
+  uint32_t node = 0;
+  uint64_t order = 0;  // the lower number was first; 0: unknown, because release 0.4.0 took part
+};
+
 // The replicas of one partition before and after a move.
 struct PartitionMove {
   TopicPartition partition;
@@ -108,7 +114,7 @@ struct RebalanceOrder {
 };
 
 // Thread-safe. Each call blocks for at most ClientOptions::request_timeout, and fails with
-// INVALID_REQUEST in a callback of its Client. All calls but the two listings fail with
+// INVALID_REQUEST in a callback of its Client. The calls about rebalancing and pins fail with
 // UNSUPPORTED_FEATURE below feature level 5.
 class VARVE_API PlacementAdmin {
  public:
@@ -121,6 +127,8 @@ class VARVE_API PlacementAdmin {
   // Returns once it is recorded; the leaderships move afterwards. UNKNOWN_BROKER, or
   // UNSUPPORTED_FEATURE below feature level 10.
   Status SetMaintenance(uint32_t node, bool on);
+  // In order of node. The controller answers, so no acknowledged change is missing.
+  Result<std::vector<MaintenanceReservation>> ListMaintenance();
 
   // The plan and its progress. Changes nothing.
   Result<RebalanceStatus> DescribeRebalance();

@@ -219,6 +219,9 @@ Planner::Plan Planner::ForTransactions(Rpc rpc) {
 // The services take changes of topics, users, queues and backups to their leaders themselves.
 Planner::Plan Planner::ForOthers(Rpc rpc) {
   switch (rpc) {
+    case Rpc::kGetCluster:
+      if (!As<v1::GetClusterRequest>().from_controller()) return nullptr;
+      return Whole<v1::GetClusterReply>({ToController(), Repeat::kReadOnly});
     case Rpc::kSetBrokerDuty:
       return Whole<v1::SetBrokerDutyReply>({ToController()});
     case Rpc::kRebalance:

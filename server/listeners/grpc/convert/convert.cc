@@ -258,7 +258,7 @@ absl::StatusOr<GetFeaturesRequest> FromProto(const v1::GetFeaturesRequest& in) {
 }
 
 absl::StatusOr<GetClusterRequest> FromProto(const v1::GetClusterRequest& in) {
-  return GetClusterRequest{Features(in.required_features())};
+  return GetClusterRequest{Features(in.required_features()), in.from_controller()};
 }
 
 absl::StatusOr<ConfirmClockRequest> FromProto(const v1::ConfirmClockRequest& in) {
@@ -360,6 +360,7 @@ void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
     to->set_max_feature_level(broker.max_feature_level);
     to->set_rack(broker.rack);
     to->set_maintenance(broker.maintenance);
+    to->set_maintenance_order(broker.maintenance_order);
   }
 }
 

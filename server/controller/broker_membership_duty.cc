@@ -1,0 +1,110 @@
+// BrokerMembership: maintenance and decommissioning.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/controller/broker_membership.h"
+
+namespace varve::server {
+namespace {
+
+constexpr EventKind kMaintenanceStarted{"maintenance_started", EventLevel::kInfo,
+                                        "a broker went into maintenance"};
+constexpr EventKind kMaintenanceEnded{"maintenance_ended", EventLevel::kInfo,
+                                      "a broker's maintenance ended"};
+constexpr EventKind kDecommissionStarted{"decommission_started", EventLevel::kInfo,
+                                         "a broker began to leave the cluster"};
+constexpr EventKind kDecommissionCancelled{"decommission_cancelled", EventLevel::kInfo,
+                                           "a broker stays in the cluster"};
+
+constexpr char kOperatorAsked[] = "an operator asked for it";
+
+}  // namespace
+
+void BrokerMembership::ProposeDuty(const std::vector<EntityChange>& changes, const Event& event,
+                                   Done done) {
+  changes_duty_ = true;
+  auto finish = [this, alive = lifetime_.token(),
+                 done = std::move(done)](absl::Status status) mutable {
+    if (!alive.expired()) changes_duty_ = false;
+    done(std::move(status));
+  };
+  writer_.ProposeAndFold(changes, writer_.Announcing(event, std::move(finish)));
+}
+
+// A repeated request keeps the broker's place in the order.
+void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
+  if (record.maintenance == on) return done(absl::OkStatus());
+  if (absl::Status level = parts_.catalogue.RequireFeatureLevel(kFeatureLevel10, "maintenance");
+      !level.ok())
+    return done(std::move(level));
+  record.maintenance = on;
+  Event event(on ? kMaintenanceStarted : kMaintenanceEnded, kOperatorAsked);
+  event.Broker(record.info.node);
+  if (!on) return ProposeDuty({BrokerChange(record)}, event, std::move(done));
+
+  std::vector<BrokerRecord> earlier;
+  for (const auto& [node, other] : parts_.fold.brokers())
+    if (other.maintenance) earlier.push_back(other);
+  std::vector<EntityChange> changes;
+  // Release 0.4.0 recorded no order, but a single broker is the first.
+  if (earlier.size() == 1 && earlier.front().maintenance_order == 0) {
+    earlier.front().maintenance_order = 1;
+    changes.push_back(BrokerChange(earlier.front()));
+  }
+  record.maintenance_order = 1;
+  for (const BrokerRecord& other : earlier)
+    record.maintenance_order = std::max(record.maintenance_order, other.maintenance_order + 1);
+  changes.push_back(BrokerChange(record));
+  ProposeDuty(changes, event.Field("earlier_brokers", earlier.size()), std::move(done));
+}
+
+void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
+  if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
+    return done(std::move(status));
+  if (request.maintenance && (request.leave || request.replacement != NodeId{}))
+    return done(
+        MakeError(Reason::INVALID_REQUEST, "maintenance excludes leave and replacement_node"));
+  if (changes_duty_ || registrations_ > 0)
+    return parts_.RetrySoon(this, lifetime_, &BrokerMembership::SetBrokerDuty, std::move(request),
+                            std::move(done));
+  const auto at = parts_.fold.brokers().find(request.node);
+  const bool left = at != parts_.fold.brokers().end() && at->second.duty == BrokerDuty::kLeft;
+  if (left && request.leave) return done(absl::OkStatus());
+  if (left || at == parts_.fold.brokers().end())
+    return done(MakeError(Reason::UNKNOWN_BROKER, "node ", request.node,
+                          left ? " has left the cluster already" : " is no broker of the cluster"));
+  BrokerRecord record = at->second;
+  if (request.maintenance)
+    return SetMaintenance(std::move(record), *request.maintenance, std::move(done));
+  record.duty = request.leave ? BrokerDuty::kLeaving : BrokerDuty::kActive;
+  record.replacement = request.leave ? request.replacement : NodeId{};
+  if (record == at->second) return done(absl::OkStatus());
+  if (request.leave) {
+    Brokers brokers = parts_.mover.LookAtBrokers();
+    brokers.records[request.node] = record;
+    if (record.replacement != NodeId{} && !brokers.IsActive(record.replacement))
+      return done(
+          MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
+                    " cannot take the replicas: it is not an active broker of the cluster"));
+    if (absl::Status status = CheckEnoughStay(brokers); !status.ok())
+      return done(std::move(status));
+  }
+  Event event(request.leave ? kDecommissionStarted : kDecommissionCancelled, kOperatorAsked);
+  event.Broker(request.node).Broker("replacement", record.replacement);
+  ProposeDuty({BrokerChange(record)}, event, std::move(done));
+}
+
+absl::Status BrokerMembership::CheckEnoughStay(const Brokers& brokers) const {
+  size_t active = 0;
+  for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
+  for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
+    if (topic->replication_factor > active && !IsInternalTopic(topic->name))
+      return MakeError(Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
+                       topic->replication_factor, " replicas, and only ", active,
+                       " brokers would stay: add a broker first, or lower its replication factor");
+  return active > 0 ? absl::OkStatus()
+                    : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
+}
+
+}  // namespace varve::server
