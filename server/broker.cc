@@ -401,6 +401,7 @@ void Broker::MakePeers() {
       .clock = clock_,
       .controller = [this] { return controller_.get(); },
       .self = Self(),
+      .holds_upgrade = options_.hold_upgrade,
       .known = options_.entry.known,
       .seeds = options_.seeds,
       .report_image = options_.report_image,
@@ -469,6 +470,7 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   for (const BrokerInfo& seed : options_.seeds) options.seeds.push_back(seed.node);
   options.reports = reporter_.get();
   options.rebalance = options_.rebalance;
+  options.hold_upgrade = options_.hold_upgrade;
   options.metrics = &metrics_.rebalance;
   if (peers_ != nullptr)
     options.transfer = [this](GroupId group, NodeId to) {

@@ -97,6 +97,7 @@ struct BrokerOptions {
   BackupOptions backup;
   // The highest feature level that this broker reports and accepts.
   uint32_t max_feature_level = kMaxFeatureLevel;
+  bool hold_upgrade = false;  // the setting upgrade.hold
   // The nodes and peer addresses of bootstrap.nodes.
   std::vector<BrokerInfo> seeds;
   // After it a transactional producer gets another producer id; tests lower it.

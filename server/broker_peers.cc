@@ -176,7 +176,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   parts_.host.clock_watch().Hear(from, heartbeat.clock, note.ok() ? note->clock : std::nullopt);
   JudgeClock();
   if (!note.ok()) return;
-  parts_.view.NoteRunningLevel(from, note->max_feature_level);
+  parts_.view.NoteRunningLevel(from, note->max_feature_level, note->holds_upgrade);
   hub_.SetExpectsStretch(from, note->max_feature_level >= kFeatureLevel10);
   parts_.transport.SetSupported(
       from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
@@ -248,6 +248,7 @@ void BrokerPeers::StopForGood(const std::string& why, const storage::PeerMark& e
 std::string BrokerPeers::NoteFor(NodeId node) {
   MarkNote note;
   note.max_feature_level = parts_.self.max_feature_level;
+  note.holds_upgrade = parts_.holds_upgrade;
   note.peer_address = parts_.self.peer_address;
   note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;

@@ -46,6 +46,7 @@ struct BrokerPeersParts {
   // The controller, on the metadata partition's shard; null before the broker is ready.
   std::function<Controller*()> controller;
   BrokerInfo self;
+  bool holds_upgrade = false;
   // Brokers to begin with, until the metadata names them.
   std::vector<BrokerInfo> known;
   std::vector<BrokerInfo> seeds;

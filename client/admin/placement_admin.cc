@@ -140,6 +140,17 @@ Result<std::vector<MaintenanceReservation>> PlacementAdmin::ListMaintenance() {
       *core_, client::CallKind::kRead, "ClusterService/GetCluster", request, ReservationsOf);
 }
 
+Result<FinalizedUpgrade> PlacementAdmin::FinalizeUpgrade() {
+  client::wire::SetBrokerDutyRequest request;
+  request.set_finalize_upgrade(true);
+  request.add_required_features("held_upgrade");
+  return client::AwaitCall<client::wire::SetBrokerDutyReply>(
+      *core_, client::CallKind::kWrite, "ClusterService/SetBrokerDuty", request,
+      [](const auto& reply) {
+        return FinalizedUpgrade{reply.previous_feature_level(), reply.feature_level()};
+      });
+}
+
 Result<RebalanceStatus> PlacementAdmin::DescribeRebalance() {
   return PlanOnly(DescribeRebalanceProgress());
 }

@@ -67,6 +67,7 @@ enum class ConditionCode : uint8_t {
   kSingleReplica,
   kRepairWaiting,
   kInMaintenance,
+  kUpgradeHeld,
   kDeletionOverdue,
   kDeadLettersBlocked,
 };

@@ -222,6 +222,10 @@ object_store:
 # Other stores from which 'varve topic restore' and 'varve queue restore' may read.
 # restore.sources: []
 
+# Whether the previous version can be put back after an upgrade, until 'varve cluster finalize-upgrade'.
+# Version 0.4.0 refuses this key, but ignores VARVE_UPGRADE_HOLD=true in /etc/varve/varved.env.
+# upgrade.hold: false
+
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
   auto: true

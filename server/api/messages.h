@@ -357,8 +357,13 @@ struct SetBrokerDutyRequest {
   NodeId replacement;  // takes the replicas; 0: whoever has room
   std::vector<std::string> required_features;
   std::optional<bool> maintenance = {};  // if present, nothing else changes
+  bool finalize_upgrade = false;         // for all brokers; excludes the other fields
 };
-struct SetBrokerDutyReply {};
+// The levels are 0 without finalize_upgrade.
+struct SetBrokerDutyReply {
+  uint32_t previous_feature_level = 0;
+  uint32_t feature_level = 0;
+};
 struct GetTopicRequest {
   std::string name;
   std::vector<std::string> required_features;

@@ -151,9 +151,16 @@ bool ClusterView::IsLive(NodeId node) const {
   return live_.contains(node);
 }
 
-void ClusterView::NoteRunningLevel(NodeId node, uint32_t level) {
+void ClusterView::NoteRunningLevel(NodeId node, uint32_t level, bool holds_upgrade) {
   std::lock_guard lock(mutex_);
   running_levels_[node] = level;
+  holds_upgrade_[node] = holds_upgrade;
+}
+
+bool ClusterView::HoldsUpgrade(NodeId node) const {
+  std::shared_lock lock(mutex_);
+  const auto at = holds_upgrade_.find(node);
+  return at != holds_upgrade_.end() && at->second;
 }
 
 uint32_t ClusterView::RunningLevel(NodeId node) const {

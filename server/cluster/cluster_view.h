@@ -68,8 +68,10 @@ class ClusterView {
 
   // The highest feature level that the node's running process supports, from its heartbeats; 0
   // while the node is not live. The metadata may still describe the process before a downgrade.
-  void NoteRunningLevel(NodeId node, uint32_t level);
+  void NoteRunningLevel(NodeId node, uint32_t level, bool holds_upgrade = false);
   [[nodiscard]] uint32_t RunningLevel(NodeId node) const;
+  // Whether the node's latest heartbeat said that it has upgrade.hold.
+  [[nodiscard]] bool HoldsUpgrade(NodeId node) const;
 
   // Why a replica here cannot do what its leader could: NOT_LEADER with leader_node and
   // leader_address, or LEADER_UNKNOWN.
@@ -89,6 +91,7 @@ class ClusterView {
   std::set<NodeId> live_;
   std::map<NodeId, MonoTime> lost_since_;
   std::map<NodeId, uint32_t> running_levels_;
+  std::map<NodeId, bool> holds_upgrade_;
   uint64_t changes_ = 0;
   std::optional<MonoTime> liveness_changed_;
 };

@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr size_t kMaxNoteAddressBytes = 300;
-constexpr size_t kBytesAfterClockHistory = sizeof(uint8_t) + 4 * sizeof(uint64_t);
+constexpr size_t kBytesAfterClockHistory = 2 * sizeof(uint8_t) + 4 * sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(mark.directory.view());
@@ -54,6 +54,7 @@ void GetReports(ByteReader in, MarkNote* note) {
   ClockReport& clock = *note->clock;
   for (WallTime* event : {&clock.restored_at, &clock.confirmed_at, &clock.released_at})
     *event = WallTime{in.Get<int64_t>()};
+  note->holds_upgrade = in.ok() && in.remaining() > 0 && in.Get<uint8_t>() != 0;
 }
 
 }  // namespace
@@ -88,6 +89,7 @@ std::string EncodeMarkNote(const MarkNote& note) {
     const ClockReport& clock = *note.clock;
     for (const WallTime event : {clock.restored_at, clock.confirmed_at, clock.released_at})
       out.Put<int64_t>(event.value());
+    out.Put(static_cast<uint8_t>(note.holds_upgrade));
   }
   return bytes;
 }

@@ -32,6 +32,7 @@ struct MarkNote {
   uint32_t disk_latency_ms = 0;                    // of the sender; 0 from an older one
   std::optional<ClockReport> clock = {};           // older releases send none
   ReadinessReport readiness = {};                  // sent only with `clock`
+  bool holds_upgrade = false;                      // likewise; the sender has upgrade.hold
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

@@ -577,6 +577,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description =
          "URLs of other object stores from which a topic or a queue may be restored. They are "
          "read with the other object_store settings. Give every broker the same list."},
+    {.key = "upgrade.hold",
+     .type = SettingType::kFlag,
+     .initial = "false",
+     .description =
+         "Whether the cluster keeps its feature level after an upgrade until 'varve cluster "
+         "finalize-upgrade', so that the previous version can be put back. One broker with this "
+         "setting holds the whole cluster. A new cluster starts at the highest level."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

@@ -12,6 +12,7 @@
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/topic_changes.h"
+#include "server/controller/upgrade_control.h"
 #include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
@@ -103,6 +104,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       .note_survivor = [this] { survivor_wait_.NoteSurvivor(); },
       .check_survivor = [this](const JoinRequest& request) { return CheckSurvivor(request); }};
   membership_ = std::make_unique<BrokerMembership>(parts, *writer_, std::move(recovery));
+  upgrades_ = std::make_unique<UpgradeControl>(parts, *writer_, *membership_);
   topics_ = std::make_unique<TopicChanges>(
       parts, *writer_, *membership_,
       [this](const TopicRef& topic, Done done) { PlaceTopic(topic, std::move(done)); });
@@ -206,7 +208,7 @@ void Controller::OnCurrent() {
 void Controller::OnDeciding() {
   writer_->Begin();
   topics_->Begin();
-  ReviewFeatureLevel();
+  upgrades_->Review();
   load_.Begin();
   mover_->Begin();
   rebalancer_.Begin();
@@ -309,13 +311,6 @@ void Controller::RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& g
   }
 }
 
-void Controller::ReviewFeatureLevel() {
-  const uint32_t level = std::max(membership_->CommonFeatureLevel(), catalogue_.feature_level());
-  if (writer_->changes_level() || (fold_.has_cluster() && level == catalogue_.feature_level()))
-    return;
-  writer_->ProposeFeatureLevel(level, [](const absl::Status&) {});
-}
-
 void Controller::Stop() {
   if (stopped_) return;
   stopped_ = true;
@@ -327,6 +322,7 @@ void Controller::Stop() {
   security_writer_.Stop();
   topics_->Stop(unknown);
   membership_->Stop(unknown);
+  upgrades_->Stop();
   writer_->Stop();
   if (ready_) std::exchange(ready_, {})(BrokerStopping());
   store_.Flush().IgnoreError();

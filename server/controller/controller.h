@@ -34,6 +34,7 @@ LogPolicy MetadataLogPolicy();
 class BrokerMembership;
 class MetadataWriter;
 class TopicChanges;
+class UpgradeControl;
 
 // Confined to the metadata partition's shard. A decision is a record batch of the metadata
 // partition; it takes effect when the fold applies it, on every broker alike: only then are logs
@@ -89,6 +90,11 @@ class Controller final : private KeyedState {
   // that off, or sets its maintenance. Answered when it is recorded. UNKNOWN_BROKER;
   // INVALID_REPLICATION when too few brokers would stay for some topic.
   void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
+  // Raises the feature level to the highest that any broker supports, despite upgrade.hold.
+  // UNSUPPORTED_FEATURE while a broker is down or supports less.
+  void FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply);
+  // Appends `upgrade_held`, if this broker decides.
+  void AddUpgradeConditions(std::vector<Condition>* out) const;
   // Moves the replicas of one partition to other brokers; answered when it is recorded.
   // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
   void MovePartition(MovePartitionRequest request, Done done);
@@ -191,8 +197,6 @@ class Controller final : private KeyedState {
   absl::StatusOr<EntityChange> RecoveryOf(const TopicEntry& topic, PartitionId partition,
                                           const Brokers& brokers) const;
   // controller_brokers.cc
-  // Founds the cluster, or raises its feature level when every member supports a higher one.
-  void ReviewFeatureLevel();
   void ArmMembership();
   void ReviewMembership();
   void ReviewLeaders();
@@ -250,6 +254,7 @@ class Controller final : private KeyedState {
   std::unique_ptr<MetadataWriter> writer_;
   std::unique_ptr<BrokerMembership> membership_;
   std::unique_ptr<TopicChanges> topics_;
+  std::unique_ptr<UpgradeControl> upgrades_;
   TimerId membership_timer_;
   Done ready_;
   MonoTime next_traffic_review_;

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/controller/controller.h"
 #include "server/controller/topic_changes.h"
+#include "server/controller/upgrade_control.h"
 
 namespace varve::server {
 namespace {
@@ -46,7 +47,7 @@ void Controller::ReviewMembership() {
   mover_->Review(busy);
   rebalancer_.Review(busy);
   ReviewLeaders();
-  ReviewFeatureLevel();
+  upgrades_->Review();
   // The rack can be stored only once the feature level has risen.
   if (!writer_->delays_serving()) membership_->RegisterSelf();
   topics_->ReviewReplication();

@@ -29,6 +29,7 @@ struct ControllerOptions {
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
   RebalanceSettings rebalance;
   RebalanceMetrics* metrics = nullptr;  // required
+  bool hold_upgrade = false;
 };
 
 // Whether the controller refused a request only because another change of the topic is in flight.

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/controller/controller.h"
 #include "server/controller/topic_changes.h"
+#include "server/controller/upgrade_control.h"
 
 namespace varve::server {
 namespace {
@@ -25,6 +26,14 @@ void Controller::Join(JoinRequest request, JoinDone done) {
 
 void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
   membership_->SetBrokerDuty(std::move(request), std::move(done));
+}
+
+void Controller::FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply) {
+  upgrades_->Finalize(std::move(request), std::move(reply));
+}
+
+void Controller::AddUpgradeConditions(std::vector<Condition>* out) const {
+  if (CheckDeciding().ok()) upgrades_->AddConditions(out);
 }
 
 void Controller::TakeProducerIds(ProducerIdsDone done) {

@@ -61,6 +61,7 @@ MetricsInput::ClusterPart DescribeCluster(Broker& broker) {
   MetricsInput::ClusterPart part;
   part.cluster = identity.cluster;
   part.node = identity.node;
+  part.feature_level = broker.catalogue().feature_level();
   for (const BrokerInfo& known : view.brokers()) {
     ++part.brokers;
     if (known.node == identity.node || view.IsLive(known.node)) ++part.brokers_live;

@@ -92,6 +92,7 @@ std::string ChangeDetails(const TransferLeaderRequest& request) {
 }
 
 std::string ChangeDetails(const SetBrokerDutyRequest& request) {
+  if (request.finalize_upgrade) return ", finalize the upgrade";
   if (request.maintenance)
     return StrCat(", broker ", request.node, ", maintenance ", *request.maintenance ? "on" : "off");
   return StrCat(", broker ", request.node, request.leave ? " leaves" : " stays",

@@ -19,6 +19,8 @@ void LocalService::SetBrokerDuty(RequestContext context, SetBrokerDutyRequest re
   if (!pending) return;
   WithController(std::move(pending),
                  [request = std::move(request)](Controller& controller, auto answer) mutable {
+                   if (request.finalize_upgrade)
+                     return controller.FinalizeUpgrade(std::move(request), AnswerWith(answer));
                    controller.SetBrokerDuty(std::move(request), AnswerDone(std::move(answer)));
                  });
 }

@@ -275,6 +275,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     AddReadErrors(parts_, &out->reply.conditions);
     AddRecentDamage(parts_, &out->reply.conditions);
     if (const Controller* controller = parts_.controller()) {
+      controller->AddUpgradeConditions(&out->reply.conditions);
       std::ranges::move(controller->DescribeLostReplicas(),
                         std::back_inserter(out->reply.conditions));
       controller->AddRepairConditions(&out->reply.conditions);

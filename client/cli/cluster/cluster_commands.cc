@@ -203,6 +203,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
   SetClientAction(*describe, context, DescribeCluster);
   AddClusterEvents(*cluster, context);
   AddClusterRebalance(*cluster, context);
+  AddClusterFinalizeUpgrade(*cluster, context);
   CLI::App* partition = AddCommandGroup(root, "partition", "Inspect and move partitions");
   AddPartitionList(*partition, context);
   AddPartitionDescribe(*partition, context);

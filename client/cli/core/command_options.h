@@ -113,6 +113,7 @@ void AddBrokerCommands(CLI::App& root, CommandContext& context);
 void AddBrokerMoves(CLI::App& broker, CommandContext& context);
 void AddBrokerCanStop(CLI::App& broker, CommandContext& context);
 void AddBrokerMaintenance(CLI::App& broker, CommandContext& context);
+void AddClusterFinalizeUpgrade(CLI::App& cluster, CommandContext& context);
 void AddPartitionPins(CLI::App& partition, CommandContext& context);
 void AddPartitionMoves(CLI::App& partition, CommandContext& context);
 void AddPartitionRecover(CLI::App& partition, CommandContext& context);

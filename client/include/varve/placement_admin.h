@@ -36,6 +36,12 @@ struct MaintenanceReservation {
   uint64_t order = 0;  // the lower number was first; 0: unknown, because release 0.4.0 took part
 };
 
+// The levels are equal if there was nothing to finalize.
+struct FinalizedUpgrade {
+  uint32_t previous_feature_level = 0;
+  uint32_t feature_level = 0;
+};
+
 // The replicas of one partition before and after a move.
 struct PartitionMove {
   TopicPartition partition;
@@ -129,6 +135,10 @@ class VARVE_API PlacementAdmin {
   Status SetMaintenance(uint32_t node, bool on);
   // In order of node. The controller answers, so no acknowledged change is missing.
   Result<std::vector<MaintenanceReservation>> ListMaintenance();
+
+  // Raises the feature level that the setting upgrade.hold has kept, so that the previous version
+  // can no longer be put back. UNSUPPORTED_FEATURE while a broker is down or runs an older version.
+  Result<FinalizedUpgrade> FinalizeUpgrade();
 
   // The plan and its progress. Changes nothing.
   Result<RebalanceStatus> DescribeRebalance();

@@ -11,6 +11,10 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+upgrade:
+  # Keeps the feature level after an upgrade until 'varve cluster finalize-upgrade', so that the previous image can be put back. Recommended.
+  hold: false
+
 tls:
   # A secret with tls.crt, tls.key and ca.crt. It turns on TLS for every port.
   secretName: ""

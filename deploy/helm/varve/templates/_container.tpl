@@ -55,6 +55,10 @@ securityContext:
 - {name: VARVE_AMQP_ADDRESS, value: "{{ .Values.listenHost }}:5672"}
 - {name: VARVE_PEER_ADVERTISE, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9641"}
 - {name: VARVE_BOOTSTRAP_NODES, value: {{ include "varve.bootstrapNodes" . | quote }}}
+{{- /* An older image ignores an unknown variable, but refuses an unknown key in its file. */}}
+{{- if (.Values.upgrade).hold }}
+- {name: VARVE_UPGRADE_HOLD, value: "true"}
+{{- end }}
 {{- /* The broker reads a limit in another notation, or below 256Mi, from its cgroup. */}}
 {{- $memory := ((.Values.resources).limits).memory | default "" | toString }}
 {{- $settings := .Values.settings | default dict }}

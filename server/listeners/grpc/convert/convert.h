@@ -75,6 +75,7 @@ void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
 void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);
 void ToProto(const GetFeaturesReply& in, varve::v1::GetFeaturesReply* out);
 void ToProto(const GetClusterReply& in, varve::v1::GetClusterReply* out);
+void ToProto(const SetBrokerDutyReply& in, varve::v1::SetBrokerDutyReply* out);
 
 void ToProto(const ConfirmClockReply& in, varve::v1::ConfirmClockReply* out);
 void ToProto(const DescribeBrokerReply& in, varve::v1::DescribeBrokerReply* out);

@@ -39,10 +39,17 @@ absl::StatusOr<TransferLeaderRequest> FromProto(const v1::TransferLeaderRequest&
 }
 
 absl::StatusOr<SetBrokerDutyRequest> FromProto(const v1::SetBrokerDutyRequest& in) {
-  return SetBrokerDutyRequest{
-      NodeId(in.node()), in.leave(), NodeId(in.replacement_node()),
-      Features(in.required_features()),
-      in.has_maintenance() ? std::optional(in.maintenance()) : std::nullopt};
+  return SetBrokerDutyRequest{NodeId(in.node()),
+                              in.leave(),
+                              NodeId(in.replacement_node()),
+                              Features(in.required_features()),
+                              in.has_maintenance() ? std::optional(in.maintenance()) : std::nullopt,
+                              in.finalize_upgrade()};
+}
+
+void ToProto(const SetBrokerDutyReply& in, v1::SetBrokerDutyReply* out) {
+  out->set_previous_feature_level(in.previous_feature_level);
+  out->set_feature_level(in.feature_level);
 }
 
 void ToProto(const CompactTopicReply& in, v1::CompactTopicReply* out) {

@@ -66,6 +66,7 @@ struct MetricsInput {
     uint64_t unserved_partitions = 0;
     bool is_controller = false;
     Index metadata_applied;
+    uint32_t feature_level = 0;
     int64_t clock_off_ms = 0;  // ahead of the median of the live brokers
   };
   struct BrokerPart {

@@ -1,6 +1,7 @@
 #include <string>
 
 #include "common/base/strings.h"
+#include "server/api/feature_level.h"
 #include "server/listeners/http/metrics/metric_families.h"
 #include "server/listeners/http/metrics/metrics_page.h"
 
@@ -15,6 +16,10 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
              cluster.brokers);
   page.Gauge("varve_cluster_brokers_live", "Brokers whose heartbeats arrive here.",
              cluster.brokers_live);
+  page.Gauge("varve_cluster_feature_level",
+             "The cluster's feature level, according to the metadata here.", cluster.feature_level);
+  page.Gauge("varve_max_feature_level", "The highest feature level that this broker supports.",
+             kMaxFeatureLevel);
   page.Gauge("varve_controller_is_leader", "1 while this broker is the controller.",
              cluster.is_controller);
   page.Gauge("varve_metadata_applied_index", "Index of the last metadata log entry applied here.",

@@ -1,0 +1,113 @@
+#include "server/controller/upgrade_control.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+
+namespace varve::server {
+namespace {
+
+constexpr EventKind kFeatureLevelRaised{"feature_level_raised", EventLevel::kInfo,
+                                        "the cluster's feature level rose"};
+constexpr EventKind kFeatureLevelHeld{"feature_level_held", EventLevel::kInfo,
+                                      "the cluster's feature level is held"};
+
+}  // namespace
+
+std::string UpgradeControl::DescribeHold() const {
+  const std::vector<BrokerInfo> brokers = parts_.view.brokers();
+  std::string nodes;
+  size_t count = 0;
+  for (const BrokerInfo& broker : brokers) {
+    const bool self = broker.node == parts_.options.self.node;
+    if (self ? parts_.options.hold_upgrade : parts_.view.HoldsUpgrade(broker.node))
+      nodes += StrCat(count++ == 0 ? "" : ", ", broker.node);
+  }
+  if (count == 0) return parts_.options.hold_upgrade ? "upgrade.hold is set" : "";
+  if (count == brokers.size()) return "upgrade.hold is set on every broker";
+  return StrCat("upgrade.hold is set on ", count == 1 ? "node " : "nodes ", nodes);
+}
+
+uint32_t UpgradeControl::NewestLevel() const {
+  uint32_t level = parts_.options.addresses.max_feature_level;
+  for (const BrokerInfo& broker : parts_.view.brokers()) {
+    if (broker.node == parts_.options.self.node) continue;
+    const uint32_t running = parts_.view.RunningLevel(broker.node);
+    level = std::max(level, running != 0 ? running : broker.max_feature_level);
+  }
+  return level;
+}
+
+std::string UpgradeControl::ObstacleTo(uint32_t level) const {
+  for (const BrokerInfo& broker : parts_.view.brokers()) {
+    const uint32_t running = broker.node == parts_.options.self.node
+                                 ? parts_.options.addresses.max_feature_level
+                                 : parts_.view.RunningLevel(broker.node);
+    if (running == 0) return StrCat("node ", broker.node, " is down; start or decommission it");
+    if (running < level)
+      return StrCat("node ", broker.node, " supports only level ", running, "; upgrade it");
+  }
+  return "";
+}
+
+void UpgradeControl::Raise(uint32_t level, std::string reason, MetadataWriter::Done done) {
+  Event event(kFeatureLevelRaised, std::move(reason));
+  event.Field("from", parts_.fold.has_cluster() ? parts_.catalogue.feature_level() : 0);
+  writer_.ProposeFeatureLevel(level, writer_.Announcing(event.Field("to", level), std::move(done)));
+}
+
+void UpgradeControl::Review() {
+  if (writer_.changes_level()) return;
+  const uint32_t now = parts_.catalogue.feature_level();
+  const uint32_t level = std::max(brokers_.CommonFeatureLevel(), now);
+  const auto ignore = [](const absl::Status&) {};  // The next review tries again.
+  // A new cluster has no earlier version to return to.
+  if (!parts_.fold.has_cluster()) return Raise(level, "the cluster is new", ignore);
+  if (level == now) return;
+  const std::string hold = DescribeHold();
+  if (hold.empty())
+    return Raise(level, "every broker supports it, and none has upgrade.hold", ignore);
+  if (std::exchange(announced_level_, level) != level)
+    parts_.view.events().Emit(Event(kFeatureLevelHeld, hold).Field("from", now).Field("to", level));
+}
+
+void UpgradeControl::Finalize(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply) {
+  if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
+    return reply(std::move(status));
+  if (request.node != NodeId{} || request.leave || request.replacement != NodeId{} ||
+      request.maintenance)
+    return reply(
+        MakeError(Reason::INVALID_REQUEST,
+                  "finalize_upgrade applies to all brokers, and excludes the other fields"));
+  if (writer_.changes_level())
+    return parts_.RetrySoon(this, lifetime_, &UpgradeControl::Finalize, std::move(request),
+                            std::move(reply));
+  const uint32_t now = parts_.catalogue.feature_level();
+  const uint32_t level = NewestLevel();
+  if (level <= now) return reply(SetBrokerDutyReply{now, now});
+  if (const std::string obstacle = ObstacleTo(level); !obstacle.empty())
+    return reply(MakeError(Reason::UNSUPPORTED_FEATURE, "the feature level cannot rise from ", now,
+                           " to ", level, ", because ", obstacle));
+  if (brokers_.CommonFeatureLevel() < level)
+    return reply(MakeError(Reason::OVERLOADED, "a broker is still registering its version"));
+  Raise(level, "an operator finalized the upgrade",
+        [now, level, reply = std::move(reply)](absl::Status status) mutable {
+          if (!status.ok()) return reply(std::move(status));
+          reply(SetBrokerDutyReply{now, level});
+        });
+}
+
+void UpgradeControl::AddConditions(std::vector<Condition>* out) const {
+  const uint32_t now = parts_.catalogue.feature_level();
+  const uint32_t level = NewestLevel();
+  const std::string hold = DescribeHold();
+  if (level <= now || hold.empty()) return;
+  const std::string obstacle = ObstacleTo(level);
+  out->push_back({ConditionCode::kUpgradeHeld, 0,
+                  StrCat("the cluster stays at feature level ", now, ", because ", hold, "; ",
+                         obstacle.empty() ? StrCat("all brokers support level ", level) : obstacle),
+                  NodeId{}, GroupId{}});
+}
+
+}  // namespace varve::server
