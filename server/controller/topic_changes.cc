@@ -13,6 +13,22 @@
 namespace varve::server {
 namespace {
 
+constexpr EventKind kTopicAltered{"topic_altered", EventLevel::kInfo, "a topic was altered"};
+constexpr EventKind kPartitionsAdded{"partitions_added", EventLevel::kInfo,
+                                     "a topic got more partitions"};
+constexpr EventKind kTopicDeleted{"topic_deleted", EventLevel::kInfo, "a topic was deleted"};
+
+Event AlterationEvent(const AlterTopicRequest& request) {
+  Event event(kTopicAltered, "a request changed it");
+  std::string set, unset;
+  for (const TopicSetting& setting : request.set) set += (set.empty() ? "" : ",") + setting.name;
+  for (const std::string& name : request.unset) unset += (unset.empty() ? "" : ",") + name;
+  if (!set.empty()) event.Detail("set", set);
+  if (!unset.empty()) event.Detail("unset", unset);
+  if (request.replication_factor != 0) event.Detail("replicas", request.replication_factor);
+  return event.Topic(request.name);
+}
+
 constexpr char kBusyDetail[] = "busy";
 
 // A compacted topic does not inherit tiering, so compaction would turn it off without being asked.
@@ -113,7 +129,7 @@ void TopicChanges::AlterTopic(AlterTopicRequest request, TopicDone done) {
                     altered->wanted_replication_factor == (*topic)->wanted_replication_factor;
   if (request.validate_only || same) return done(TopicRef(altered));
   changes.insert(changes.begin(), TopicChange(*altered));
-  ProposeAlteration(altered->id, changes, std::move(done));
+  ProposeAlteration(altered->id, changes, AlterationEvent(request), std::move(done));
 }
 
 void TopicChanges::ProposeChanges(const std::vector<TopicId>& topics,
@@ -149,23 +165,22 @@ void TopicChanges::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int 
 
 // The answer is the topic as it is then.
 void TopicChanges::ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes,
-                                     TopicDone done) {
-  ProposeChanges(
-      {id}, changes,
-      [this, alive = lifetime_.token(), id, done = std::move(done)](absl::Status status) mutable {
-        if (!status.ok()) return done(std::move(status));
-        if (alive.expired())
-          return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
-        const TopicRef topic = parts_.catalogue.FindById(id);
-        if (!topic)
-          return done(MakeError(Reason::UNKNOWN_TOPIC, "the topic was deleted meanwhile"));
-        place_(topic, [this, alive, topic, done = std::move(done)](absl::Status placed) mutable {
-          if (!placed.ok() || alive.expired())
-            return done(MakeError(Reason::OUTCOME_UNKNOWN, "the change of topic \"", topic->name,
-                                  "\" was committed, but not carried out: ", MessageOf(placed)));
-          AnswerWhenLed(topic, parts_.fold.position().applied, 0, kLedAttempts, std::move(done));
-        });
-      });
+                                     const Event& event, TopicDone done) {
+  auto finish = [this, alive = lifetime_.token(), id,
+                 done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok()) return done(std::move(status));
+    if (alive.expired())
+      return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
+    const TopicRef topic = parts_.catalogue.FindById(id);
+    if (!topic) return done(MakeError(Reason::UNKNOWN_TOPIC, "the topic was deleted meanwhile"));
+    place_(topic, [this, alive, topic, done = std::move(done)](absl::Status placed) mutable {
+      if (!placed.ok() || alive.expired())
+        return done(MakeError(Reason::OUTCOME_UNKNOWN, "the change of topic \"", topic->name,
+                              "\" was committed, but not carried out: ", MessageOf(placed)));
+      AnswerWhenLed(topic, parts_.fold.position().applied, 0, kLedAttempts, std::move(done));
+    });
+  };
+  ProposeChanges({id}, changes, writer_.Announcing(event, std::move(finish)));
 }
 
 void TopicChanges::AddPartitions(AddPartitionsRequest request, TopicDone done) {
@@ -199,7 +214,10 @@ void TopicChanges::AddPartitions(AddPartitionsRequest request, TopicDone done) {
   AddNewPartitions(request.partitions, request.assignments, parts_.clock.Wall(), topic.get(),
                    &changes);
   changes.insert(changes.begin(), TopicChange(*topic));
-  ProposeAlteration(topic->id, changes, std::move(done));
+  Event event(kPartitionsAdded,
+              request.by_mirror ? "the source of its mirror has more" : "a client asked for it");
+  event.Topic(topic->name).Detail("from", now).Detail("to", request.partitions);
+  ProposeAlteration(topic->id, changes, event, std::move(done));
 }
 
 std::vector<EntityChange> TopicChanges::DeletionOf(const TopicEntry& topic) const {
@@ -231,6 +249,8 @@ void TopicChanges::DeleteTopic(DeleteTopicRequest request, Done done) {
     return parts_.RetrySoon(this, lifetime_, &TopicChanges::DeleteTopic, std::move(request),
                             std::move(done));
   deleting_.insert(topic->id);
+  done = writer_.Announcing(Event(kTopicDeleted, "a client asked for it").Topic(topic->name),
+                            std::move(done));
   writer_.Propose(DeletionOf(*topic), [this, alive = lifetime_.token(), id = topic->id,
                                        done = std::move(done)](absl::Status status) mutable {
     if (!alive.expired() && InfoOf(ReasonOf(status)).outcome == Outcome::NOT_APPLIED &&

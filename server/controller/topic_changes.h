@@ -77,7 +77,8 @@ class TopicChanges {
   // Requires that this controller decides, and that the topic is not an internal one.
   [[nodiscard]] absl::Status CheckUserTopic(std::string_view name) const;
   [[nodiscard]] absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
-  void ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes, TopicDone done);
+  void ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes, const Event& event,
+                         TopicDone done);
   [[nodiscard]] std::vector<EntityChange> DeletionOf(const TopicEntry& topic) const;
   void AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts, TopicDone done);
 
@@ -89,7 +90,7 @@ class TopicChanges {
   absl::StatusOr<TopicEntry> CheckCreate(CreateTopicRequest* request) const;
   void ProposeTopic(TopicEntry topic, uint32_t partitions,
                     const std::vector<std::vector<NodeId>>& assignments, TopicDone done);
-  void ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
+  void ProposeCreation(const TopicEntry& topic, const char* reason,
                        const std::vector<EntityChange>& changes, TopicDone done);
   [[nodiscard]] absl::Status CheckNewTopic(const TopicEntry& topic) const;
   // The brokers for a topic's new partitions, those with the fewest replicas first.

@@ -12,6 +12,8 @@
 namespace varve::server {
 namespace {
 
+constexpr EventKind kTopicCreated{"topic_created", EventLevel::kInfo, "a topic was created"};
+
 TopicId RandomTopicId(Random& random) {
   TopicId id;
   do {
@@ -168,19 +170,26 @@ void TopicChanges::ProposeTopic(TopicEntry topic, uint32_t partitions,
   std::vector<EntityChange> changes;
   AddNewPartitions(partitions, assignments, topic.created, &topic, &changes);
   changes.insert(changes.begin(), TopicChange(topic));
-  ProposeCreation(topic.id, topic.name, partitions, changes, std::move(done));
+  const char* reason = topic.mirror != nullptr ? "a mirror copies it" : "a client asked for it";
+  if (IsInternalTopic(topic.name)) reason = "the cluster needs it for the first time";
+  ProposeCreation(topic, reason, changes, std::move(done));
 }
 
-void TopicChanges::ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
+void TopicChanges::ProposeCreation(const TopicEntry& topic, const char* reason,
                                    const std::vector<EntityChange>& changes, TopicDone done) {
-  creating_.emplace(name, partitions);
-  creates_.emplace(id, std::move(done));
-  writer_.Propose(changes, [this, alive = lifetime_.token(), id, name](absl::Status status) {
-    if (alive.expired() || status.ok()) return;  // OK: the fold answers
+  creating_.emplace(topic.name, static_cast<uint32_t>(topic.partitions.size()));
+  creates_.emplace(topic.id, std::move(done));
+  auto finish = lifetime_.Guard([this, id = topic.id, name = topic.name](absl::Status status) {
+    if (status.ok()) return;  // OnPlaced answers.
     auto node = creates_.extract(id);
     creating_.erase(name);
     if (!node.empty()) node.mapped()(std::move(status));
   });
+  Event event(kTopicCreated, reason);
+  event.Topic(topic.name)
+      .Detail("partitions", topic.partitions.size())
+      .Detail("replicas", topic.replication_factor);
+  writer_.Propose(changes, writer_.Announcing(std::move(event), std::move(finish)));
 }
 
 void TopicChanges::OnPlaced(const TopicRef& topic, const absl::Status& status) {
@@ -246,8 +255,7 @@ void TopicChanges::AdoptTopic(const TopicEntry& topic, TopicDone done) {
   std::vector<EntityChange> changes = {TopicChange(adopted)};
   for (uint32_t i = 0; i < topic.partitions.size(); ++i)
     changes.push_back(PartitionChange(topic.id, PartitionId(i), topic.partitions[i]));
-  ProposeCreation(topic.id, topic.name, static_cast<uint32_t>(topic.partitions.size()), changes,
-                  std::move(done));
+  ProposeCreation(topic, "it was restored from a backup", changes, std::move(done));
 }
 
 }  // namespace varve::server

@@ -12,6 +12,9 @@
 namespace varve::server {
 namespace {
 
+constexpr EventKind kReplicationAdjusted{"replication_adjusted", EventLevel::kInfo,
+                                         "the controller changed a topic's replication factor"};
+
 // The review of pending replication reads every topic.
 constexpr Nanos kReplicationReviewInterval = kSecond;
 
@@ -68,7 +71,11 @@ void TopicChanges::SetReplication(const TopicRef& topic, uint32_t replicas) {
   if (!ChangeReplication(replicas, altered.get(), &changes).ok()) return;
   if (replicas >= altered->promised_replication_factor) altered->promised_replication_factor = 0;
   changes.insert(changes.begin(), TopicChange(*altered));
-  ProposeAlteration(altered->id, changes, [](const absl::StatusOr<TopicRef>&) {});
+  Event event(kReplicationAdjusted, replicas < topic->replication_factor
+                                        ? "fewer brokers remain"
+                                        : "enough brokers are available");
+  event.Topic(topic->name).Field("from", topic->replication_factor).Field("to", replicas);
+  ProposeAlteration(altered->id, changes, event, [](const absl::StatusOr<TopicRef>&) {});
 }
 
 // The first replicas in different racks stay; others come to the brokers that have the fewest.
