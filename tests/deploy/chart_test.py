@@ -154,6 +154,14 @@ def test_the_memory_limit_reaches_the_broker(test):
     assert {"name": "VARVE_MEMORY_LIMIT", "value": "2Gi"} in container["env"]
 
 
+def test_the_hold_is_a_variable_because_an_older_image_refuses_unknown_keys(test):
+    for hold in "true", "false":
+        items = render(test, *SECURE, f"upgrade.hold={hold}")
+        (container,) = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]["containers"]
+        assert ({"name": "VARVE_UPGRADE_HOLD", "value": "true"} in container["env"]) == (hold == "true")
+        assert "upgrade" not in items["ConfigMap", "other-varve"]["data"]["broker-1.yaml"]
+
+
 def test_the_values_in_the_manual_reach_the_pods(test):
     files = []
     for page in ("kubernetes.md", "oidc.md"):

@@ -110,6 +110,7 @@ def test_grpc(secured, cluster):
     audit = Auditor(secured, "grpc")
     change_topics_and_groups(audit, secured)
     audit.call("SetBrokerDuty", "broker 3 stays", node=3)
+    audit.run("SetBrokerDuty", "finalize the upgrade", "cluster finalize-upgrade")
     with kafka_client(secured[1]) as client:
         address = "{}:{}".format(*client.socket.getsockname())
         (row,) = (row for row in secured[1].call("ListConnections").connections

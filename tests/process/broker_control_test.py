@@ -58,6 +58,21 @@ def test_no_second_broker_may_stop_until_the_first_is_back(make_cluster):
     cluster.varve("broker", "can-stop", 7, code=3)
 
 
+def test_only_the_first_broker_in_maintenance_may_stop(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("orders")
+    for node in 3, 2, 3:
+        cluster.varve("broker", "maintenance", node, "on", "--wait", "--for", "60s")
+    for asked in cluster.brokers:
+        cli = cluster.command_line(node=asked)
+        cli.await_success("broker", "can-stop", 3)
+        wait_for(lambda cli=cli: "node 3 went into maintenance first" in cli.run("broker", "can-stop", 2, code=9),
+                 "the reservation to be the only obstacle")
+    verdict(cluster, 1, 9)
+    cluster.varve("broker", "maintenance", 3, "off")
+    await_can_stop(cluster, 2)
+
+
 def test_the_relay_of_a_cut_link_may_not_stop(make_cluster):
     cluster = make_cluster(3, cuttable=True)
     cluster.create_topic("orders", 3)
@@ -86,6 +101,7 @@ def test_a_user_who_cannot_see_every_topic_gets_no_yes(make_cluster):
     obstacles = subjects(viewer.json("broker", "can-stop", 1, code=9)["obstacles"])
     assert obstacles == {("hidden_replicas", "node 1")}
     viewer.run("broker", "maintenance", 1, "on", code=5)
+    viewer.run("cluster", "finalize-upgrade", code=5)
     cluster.varve("acl", "allow", "viewer", "--describe", "--topic", "*")
     viewer.await_success("broker", "can-stop", 1)
 

@@ -25,7 +25,7 @@ class Release(NamedTuple):
 RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
             Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
             Release("0.4.0", "408a9238", 10, True)]
-NEW_LEVEL = 10  # kMaxFeatureLevel of this tree
+NEW_LEVEL = 11  # kMaxFeatureLevel of this tree
 PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
@@ -181,6 +181,15 @@ class Upgrade:
         if self.release.feature_level < 10:
             assert self.cluster.command_line(node=node).attempt(*LEVEL_10_FEATURE).returncode != 0
 
+    def check_held(self):
+        def noted():
+            return f"all brokers support level {NEW_LEVEL}" in self.cluster.cli.attempt("doctor").stdout
+
+        wait_for(noted, "doctor's note about the held upgrade", pause=0.3)
+        for broker in self.cluster:
+            assert broker.metric("varve_cluster_feature_level") == self.release.feature_level
+            assert broker.metric("varve_max_feature_level") == NEW_LEVEL
+
     def check_features_are_on(self):
         highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
         wait_for(lambda: all(self.describe(node)["feature_level"] == highest for node in self.cluster.brokers),
@@ -238,6 +247,53 @@ def test_rolling_upgrade(make_cluster, release):
         else:
             upgrade.replace(2, upgrade.old)
         upgrade.check_clients()
+
+
+def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
+    release, cluster = RELEASES[-1], make_cluster(3, start=False)
+    for broker in cluster:
+        broker.environment["VARVE_UPGRADE_HOLD"] = "true"  # The old version meets it too.
+    with contextlib.ExitStack() as cleanup:
+        upgrade = Upgrade(release, build_of(release), cluster, cleanup)
+        for node in cluster.brokers:
+            upgrade.replace(node, upgrade.new)
+        upgrade.check_held()
+        for state in "on", "off":  # The old version must read past the order of a maintenance.
+            cluster.varve("broker", "maintenance", 1, state)
+        upgrade.kill_and_replace(2, upgrade.old)
+        refused = cluster.cli.attempt("cluster", "finalize-upgrade")
+        assert refused.returncode != 0 and "must be running the new version" in refused.stderr
+        for node in 1, 3:
+            upgrade.replace(node, upgrade.old)
+        upgrade.check_features_are_off(1)
+        for node in cluster.brokers:
+            upgrade.replace(node, upgrade.new)
+        upgrade.check_held()
+        assert cluster.cli.json("cluster", "finalize-upgrade") == {
+            "previous_feature_level": release.feature_level, "feature_level": NEW_LEVEL}
+        upgrade.check_features_are_on()
+        upgrade.check_the_way_back_is_closed(2)
+        upgrade.check_clients()
+
+
+def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_cluster):
+    cluster = make_cluster(1, start=False)
+    old, new = str(build_of(RELEASES[-1]) / "server/varved"), program("VARVED")
+    broker = cluster[1]
+    broker.environment["VARVE_UPGRADE_HOLD"] = "true"
+    broker.program = old
+    cluster.start()
+    cluster.create_topic("orders", settings={"segment.bytes": 1 << 20})
+    written = []
+    for end, varved in (broker.stop, new), (broker.stop, old), (broker.kill, new), (broker.kill, old):
+        for _ in range(30):
+            written.append(os.urandom(50_000).hex())
+            cluster.api.produce("orders", written[-1:])
+        end()
+        broker.program = varved
+        broker.start()
+        assert cluster.varve("consume", "orders", "-e").splitlines() == written
+        cluster.await_healthy()
 
 
 def test_partitioning_by_key_works_or_is_refused_beside_older_brokers(make_cluster):

@@ -98,6 +98,27 @@ TEST_F(StopCheckTest, UnrelatedWarningsDoNotMatter) {
   }
 }
 
+TEST_F(StopCheckTest, OnlyTheFirstMaintenanceMayStop) {
+  now_.maintenance = {{1, 8}, {2, 7}};
+  EXPECT_THAT(Obstacles(2), IsEmpty());
+  EXPECT_THAT(CheckStop(now_, 1).obstacles.at(0).cause,
+              HasSubstr("node 2 went into maintenance first"));
+  EXPECT_THAT(Obstacles(3), ElementsAre("no_majority metadata"));
+  now_.maintenance = {{1, 0}, {2, 7}};
+  for (const uint32_t node : {1, 2})
+    EXPECT_THAT(Obstacles(node), ElementsAre("no_majority metadata"));
+}
+
+TEST_F(StopCheckTest, MaintenancesConflictOnlyWhereTooFewReplicasWouldRemain) {
+  Form(5);
+  AddTopic("t", {1, 3, 4});
+  now_.maintenance = {{1, 1}, {2, 2}, {5, 3}};
+  EXPECT_THAT(Obstacles(2), IsEmpty());
+  EXPECT_THAT(Obstacles(5), ElementsAre("no_majority metadata"));
+  AddTopic("strict", {1, 2, 3, 4, 5}, 4);
+  EXPECT_THAT(Obstacles(2), ElementsAre("below_min_insync strict/0"));
+}
+
 TEST_F(StopCheckTest, OnlyAVoterThatBothSidesConfirmCounts) {
   const std::vector<std::function<void(PartitionReport&)>> flaws = {
       [](PartitionReport& p) { Seen(p, 2).in_sync = false; },

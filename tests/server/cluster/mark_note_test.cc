@@ -73,13 +73,23 @@ TEST(MarkNoteTest, NothingRememberedIsIncomplete) {
   EXPECT_FALSE(read->remembered.complete());
 }
 
+TEST(MarkNoteTest, ANoteOfRelease040HoldsNoUpgrade) {
+  MarkNote note;
+  note.clock.emplace();
+  note.holds_upgrade = true;
+  std::string bytes = EncodeMarkNote(note);
+  EXPECT_TRUE(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->holds_upgrade);
+  bytes.pop_back();
+  EXPECT_FALSE(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->holds_upgrade);
+}
+
 TEST(MarkNoteTest, TheReadinessReportIsOptional) {
   MarkNote note;
   note.clock.emplace();
   note.readiness = {false, Index{77}};
   const std::string bytes = EncodeMarkNote(note);
   EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->readiness, note.readiness);
-  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 33), NodeId{1}, NodeId{2});
+  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 34), NodeId{1}, NodeId{2});
   EXPECT_TRUE(older->clock.has_value());
   EXPECT_EQ(older->readiness, ReadinessReport{});
 }

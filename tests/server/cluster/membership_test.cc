@@ -95,18 +95,55 @@ TEST(MembershipTest, TheLargestClusterHasAConfigurationThatCanBeRead) {
   EXPECT_EQ(now.learners.size(), 123U);
 }
 
-TEST(MembershipTest, VotersSpreadOverRacks) {
-  MetadataMembers wanted{OfNodes(7), {}, AllOf(OfNodes(7)), R(1)};
-  for (uint32_t node = 1; node <= 7; ++node)
-    wanted.racks.Add(NodeId{node}, node <= 3 ? "a" : node <= 5 ? "b" : "c");
-  Configuration now = Alone();
-  for (int steps = 0; const auto next = NextMetadataMembers(now, wanted); ++steps) {
-    ASSERT_LT(steps, 10);
+// Each letter is the rack of one broker.
+MetadataMembers MembersInRacks(std::string_view racks, ReplicaId leader = R(1)) {
+  const Brokers brokers = OfNodes(static_cast<uint32_t>(racks.size()));
+  MetadataMembers wanted{brokers, {}, AllOf(brokers), leader};
+  for (uint32_t i = 0; i < racks.size(); ++i) wanted.racks.Add(NodeId{i + 1}, racks.substr(i, 1));
+  return wanted;
+}
+
+std::vector<NodeId> FinalVoters(std::vector<ReplicaId> voters, const MetadataMembers& wanted) {
+  Configuration now;
+  now.voters = std::move(voters);
+  for (int steps = 0; steps < 10; ++steps) {
+    const auto next = NextMetadataMembers(now, wanted);
+    if (!next) return NodesOfReplicas(now.voters);
     EXPECT_TRUE(raft::FollowsInOneStep(now, *next));
     now = *next;
     Leave(&now);
   }
-  EXPECT_EQ(now.voters, (std::vector{R(1), R(3), R(4), R(5), R(6)}));
+  return {};
+}
+
+TEST(MembershipTest, FromAnyVotersNoneOfThreeRacksEndsWithAMajority) {
+  const std::map<std::string_view, size_t> counts = {{"aabc", 3},  {"aaabc", 3},   {"baaaaac", 3},
+                                                     {"aabbc", 5}, {"aaaabbc", 5}, {"aaaabcd", 5}};
+  for (const auto& [racks, count] : counts) {
+    for (uint32_t set = 1; set < 1u << racks.size(); ++set) {
+      std::vector<ReplicaId> first;
+      for (uint32_t i = 0; i < racks.size(); ++i)
+        if ((set >> i & 1) != 0) first.push_back(R(i + 1));
+      for (const ReplicaId leader : first) {
+        const MetadataMembers wanted = MembersInRacks(racks, leader);
+        const std::vector<NodeId> voters = FinalVoters(first, wanted);
+        ASSERT_EQ(voters.size(), count) << racks << " " << set;
+        for (const NodeId node : voters)
+          ASSERT_LT(2 * wanted.racks.CountBeside(node, voters), count) << racks << " " << set;
+      }
+    }
+  }
+}
+
+TEST(MembershipTest, OneOrTwoRacksKeepFiveVoters) {
+  for (const char* racks : {"aaaaa", "aaaab", "aaabbb"})
+    EXPECT_EQ(FinalVoters({R(1)}, MembersInRacks(racks)).size(), 5u) << racks;
+}
+
+TEST(MembershipTest, GrowthWaitsForTheLearnerOfASmallRack) {
+  MetadataMembers wanted = MembersInRacks("aaabbc");
+  wanted.ready.erase(R(5));
+  EXPECT_EQ(FinalVoters({R(1), R(4), R(6)}, wanted).size(), 3u);
 }
 
 TEST(MembershipTest, GrowsFromOneToThreeAtOnceAndThenToFive) {

@@ -68,6 +68,7 @@ void SimNode::Start() {
   ASSERT_TRUE(glance.ok()) << glance.status();
   self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_), KafkaAddress(id_), max_feature_level_};
   if (options_.racks > 0) self_.rack = StrCat("r", (id_.value() - 1) % options_.racks);
+  if (moved_to_rack_) self_.rack = *moved_to_rack_;
   for (uint8_t& byte : self_.directory.bytes) byte = static_cast<uint8_t>(random_->Next());
   // One that holds files and has no identity is damaged: opening it says so.
   if (!glance->empty) return OpenBroker(nullptr);
@@ -143,6 +144,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.peer_address = PeerAddress(id_);
   options.kafka_address = KafkaAddress(id_);
   options.max_feature_level = max_feature_level_;
+  options.hold_upgrade = options_.hold_upgrade;
   options.security = options_.security;
   options.rack = self_.rack;
   options.event_log = options_.event_log;

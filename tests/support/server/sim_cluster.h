@@ -88,6 +88,7 @@ struct SimNodeOptions {
   // But for path, node and scrub period.
   storage::DataDirectoryOptions directory = {};
   uint32_t max_feature_level = kMaxFeatureLevel;
+  bool hold_upgrade = false;
   SecuritySettings security = {};
   // Off, unlike in varved: most tests choose their victims by where the replicas were placed.
   RebalanceSettings rebalance = {.automatic = false};
@@ -143,6 +144,9 @@ class SimNode {
   void Reboot() { ++boots_; }
   // Upgrades or downgrades the node's program; takes effect at the next start.
   void SetMaxFeatureLevel(uint32_t level) { max_feature_level_ = level; }
+  // The settings upgrade.hold and rack; they take effect at the next start.
+  void SetHoldUpgrade(bool hold) { options_.hold_upgrade = hold; }
+  void MoveToRack(std::string rack) { moved_to_rack_ = std::move(rack); }
   [[nodiscard]] bool running() const { return running_; }
   [[nodiscard]] bool ready() const { return ready_; }
   [[nodiscard]] bool frozen() const { return frozen_; }
@@ -180,6 +184,7 @@ class SimNode {
   std::unique_ptr<Random> random_;
   SkewedClock clock_;
   uint32_t max_feature_level_;
+  std::optional<std::string> moved_to_rack_;
   std::unique_ptr<SimFileSystem> disk_;
   std::shared_ptr<storage::MemoryStateDisk> state_disk_;
   std::vector<std::unique_ptr<Executor>> executors_;

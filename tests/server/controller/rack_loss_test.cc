@@ -1,0 +1,80 @@
+// What the loss of a rack stops, and what the conditions say of it beforehand.
+#include <string_view>
+
+#include "server/cluster/rack_conditions.h"
+#include "tests/server/controller/operated_cluster.h"
+
+namespace varve::server {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+class RackLossTest : public OperatedClusterTest {
+ protected:
+  // The cluster forms without racks, as an existing one did. Each letter is one broker's rack.
+  void StartIn(std::string_view racks) {
+    Start(racks.size());
+    for (size_t i = 0; i < racks.size(); ++i) {
+      cluster_->node(i).MoveToRack(std::string(1, racks[i]));
+      Restart(i);
+    }
+  }
+};
+
+TEST_F(RackLossTest, AnExistingClusterComesToOutlastItsLargeRack) {
+  StartIn("aaabc");
+  ASSERT_TRUE(cluster_->CreateTopic("t", 3, 3).ok());
+  EXPECT_THAT(Causes(ConditionCode::kEssentialRack), IsEmpty());
+  for (size_t i = 0; i < 3; ++i) cluster_->Isolate(i);
+  Pass(30);
+  for (size_t i = 0; i < 3; ++i) cluster_->node(i).Crash();
+  for (uint32_t i = 0; i < 3; ++i)
+    EXPECT_EQ(cluster_->Append("t", i, "x").status(), absl::OkStatus());
+  EXPECT_EQ(cluster_->CreateTopic("later", 1, 1).status(), absl::OkStatus());
+}
+
+TEST_F(RackLossTest, AMajorityInOneRackIsAWarning) {
+  StartIn("aaabc");
+  ASSERT_TRUE(cluster_->CreateTopic("five", 2, 5).ok());
+  ASSERT_TRUE(cluster_->CreateTopic("four", 1, 4).ok());
+  ASSERT_TRUE(cluster_->CreateTopic("one", 1, 1).ok());
+  EXPECT_THAT(Causes(ConditionCode::kEssentialRack),
+              testing::UnorderedElementsAre(HasSubstr("rack \"a\" holds 3 of 5 replicas"),
+                                            HasSubstr("rack \"a\" holds 2 of 4 replicas")));
+
+  Configuration crowded;
+  for (const uint32_t node : {1u, 2u, 4u})
+    crowded.voters.push_back({NodeId(node), ReplicaEpoch(1)});
+  Broker& broker = cluster_->node(ControllerIndex()).broker();
+  for (const GroupId group : {kMetadataGroup, broker.catalogue().FindGroup("one", {}).value()}) {
+    std::vector<Condition> found;
+    AddRackConditions(group, crowded, broker.catalogue(), broker.cluster_view(), &found);
+    EXPECT_THAT(found.at(0).cause, HasSubstr("rack \"a\" holds 2 of 3"));
+  }
+}
+
+TEST_F(RackLossTest, MinInsyncReplicasCounts) {
+  StartIn("aabbc");
+  ASSERT_TRUE(cluster_->CreateTopic("t", 1, 5).ok());
+  EXPECT_THAT(Causes(ConditionCode::kEssentialRack), IsEmpty());
+  AlterTopicRequest alter;
+  alter.name = "t";
+  alter.set = {{"min.insync.replicas", "4"}};
+  ASSERT_TRUE(Ask(&BrokerService::AlterTopic, alter).ok());
+  EXPECT_THAT(Causes(ConditionCode::kEssentialRack), ElementsAre(HasSubstr("a write needs 4")));
+}
+
+TEST_F(RackLossTest, WithTwoRacksANoteSaysWhatEachLossStops) {
+  StartIn("aab");
+  ASSERT_TRUE(cluster_->CreateTopic("t", 2, 3).ok());
+  EXPECT_THAT(Causes(ConditionCode::kEssentialRack), IsEmpty());
+  EXPECT_THAT(Causes(ConditionCode::kTwoRacks),
+              ElementsAre("the loss of rack \"a\" would stop the whole cluster; the loss of rack "
+                          "\"b\" would stop 0 of 2 partitions"));
+}
+
+}  // namespace
+
+}  // namespace varve::server
