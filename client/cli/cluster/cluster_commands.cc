@@ -190,7 +190,8 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* cluster = AddCommandGroup(root, "cluster", "Inspect and rebalance the cluster");
+  CLI::App* cluster =
+      AddCommandGroup(root, "cluster", "Inspect, rebalance and upgrade the cluster");
   CLI::App* list = AddCommand(
       *cluster, "list", "Show the cluster behind each --server address, and its health",
       {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
