@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/base/rack_name.h"
 #include "server/cluster/membership.h"
+#include "server/cluster/topic_settings.h"
 #include "server/controller/broker_registration.h"
 
 namespace varve::server {
