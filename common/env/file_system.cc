@@ -33,6 +33,14 @@ absl::Status FileError(std::string_view call, std::string_view path, int error) 
   }
 }
 
+absl::StatusOr<std::vector<std::string>> FileSystem::ListNames(const std::string& path) {
+  VARVE_ASSIGN_OR_RETURN(std::vector<DirectoryEntry> entries, List(path));
+  std::vector<std::string> names;
+  names.reserve(entries.size());
+  for (DirectoryEntry& entry : entries) names.push_back(std::move(entry.name));
+  return names;
+}
+
 absl::StatusOr<std::string> ReadWholeFile(FileSystem& files, const std::string& path,
                                           size_t limit) {
   VARVE_ASSIGN_OR_RETURN(const auto file, files.Open(path, OpenMode::kRead));

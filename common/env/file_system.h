@@ -100,6 +100,8 @@ class FileSystem {
   virtual absl::Status CreateDirectory(const std::string& path) = 0;  // one level; OK if it exists
   // Sorted by name, so that callers are deterministic.
   virtual absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) = 0;
+  // The names alone, in any order. Unlike List, it need not read each file's inode.
+  virtual absl::StatusOr<std::vector<std::string>> ListNames(const std::string& path);
   virtual absl::StatusOr<DirectoryEntry> Stat(const std::string& path) = 0;
   virtual absl::Status Rename(const std::string& from, const std::string& to) = 0;  // replaces `to`
   virtual absl::Status RemoveFile(const std::string& path) = 0;

@@ -277,32 +277,36 @@ class PosixFileSystem final : public FileSystem {
     return FileError("create directory", path, error);
   }
 
-  absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) override {
+  absl::StatusOr<std::vector<std::string>> ListNames(const std::string& path) override {
     DIR* const directory = opendir(path.c_str());
     if (directory == nullptr) return FileError("list", path, errno);
-    std::vector<DirectoryEntry> entries;
-    int error = 0;
+    std::vector<std::string> names;
     while (true) {
       errno = 0;
       const dirent* const at = readdir(directory);
-      if (at == nullptr) {
-        error = errno;
-        break;
-      }
-      std::string name = at->d_name;
-      if (name == "." || name == "..") continue;
-      struct stat info;
-      if (fstatat(dirfd(directory), at->d_name, &info, 0) == 0) {
-        entries.push_back(MakeEntry(std::move(name), info));
-      } else if (errno != ENOENT) {  // ENOENT: removed since it was listed
-        error = errno;
-        break;
-      }
+      if (at == nullptr) break;
+      const std::string_view name = at->d_name;
+      if (name != "." && name != "..") names.emplace_back(name);
     }
+    const int error = errno;
     closedir(directory);
     if (error != 0) return FileError("list", path, error);
-    std::sort(entries.begin(), entries.end(),
-              [](const DirectoryEntry& a, const DirectoryEntry& b) { return a.name < b.name; });
+    return names;
+  }
+
+  absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) override {
+    VARVE_ASSIGN_OR_RETURN(std::vector<std::string> names, ListNames(path));
+    std::sort(names.begin(), names.end());
+    std::vector<DirectoryEntry> entries;
+    for (std::string& name : names) {
+      const std::string file = JoinPath(path, name);
+      struct stat info;
+      if (stat(file.c_str(), &info) == 0) {
+        entries.push_back(MakeEntry(std::move(name), info));
+      } else if (errno != ENOENT) {  // ENOENT: removed since it was listed
+        return FileError("list", path, errno);
+      }
+    }
     return entries;
   }
 

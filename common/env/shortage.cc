@@ -76,6 +76,9 @@ class WaitingFileSystem final : public FileSystem {
   absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) override {
     return WaitOut(waiter_, [&] { return base_.List(path); });
   }
+  absl::StatusOr<std::vector<std::string>> ListNames(const std::string& path) override {
+    return WaitOut(waiter_, [&] { return base_.ListNames(path); });
+  }
   absl::StatusOr<DirectoryEntry> Stat(const std::string& path) override {
     return WaitOut(waiter_, [&] { return base_.Stat(path); });
   }
