@@ -77,6 +77,9 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->options_.directory.references_allowed = [&catalogue = broker->catalogue_] {
     return catalogue.feature_level() >= kSegmentReferenceFeatureLevel;
   };
+  broker->options_.directory.journal.segment_times_allowed = [&catalogue = broker->catalogue_] {
+    return catalogue.feature_level() >= kFeatureLevel11;
+  };
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
                                                  files, clock, random, broker->options_.directory,
                                                  broker->executors_.storage));

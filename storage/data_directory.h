@@ -39,6 +39,13 @@ struct DataDirectoryOptions {
   uint64_t reserve_bytes = 32ull << 20;
   // Memory for recently written entries of all logs, kept for readers that keep up.
   size_t cache_bytes = 32ull << 20;
+  // Memory for the indexes of closed segments, which are loaded on demand.
+  size_t index_cache_bytes = 32ull << 20;
+  // Memory for the key map of the compaction pass that runs.
+  size_t compaction_bytes = 32ull << 20;
+  // With more closed segments than this, a start checks only the sizes of those whose times the
+  // journal knows. With fewer, it can afford to read the header and the end of each.
+  size_t most_segments_read_at_start = 64;
   // Segment files kept open.
   uint32_t max_open_files = 512;
   // Segment files that, beyond those, may stay open because they wait for their sync; a pass begins
@@ -222,6 +229,7 @@ class DataDirectory {
   [[nodiscard]] virtual ScrubStats scrub_stats() const = 0;
   [[nodiscard]] virtual JournalStats journal_stats() const = 0;
   [[nodiscard]] virtual size_t dirty_bytes() const = 0;
+  [[nodiscard]] virtual size_t cached_index_bytes() const = 0;
   // Of all logs here, by group. Looks at each: for a scrape, not for a hot path.
   [[nodiscard]] virtual std::vector<LogStats> log_stats() const = 0;
   // Segment files that trims removed since the start.

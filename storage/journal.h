@@ -2,6 +2,7 @@
 #ifndef VARVE_STORAGE_JOURNAL_H_
 #define VARVE_STORAGE_JOURNAL_H_
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -46,6 +47,7 @@ struct Checkpoint {
   std::vector<JournalFileRef> live_files;  // oldest first, the checkpoint's own file last
   PeerMarks peers;
   ReplicaTable replicas;
+  bool stores_segment_times = false;  // whether SegmentRef::times are encoded
 };
 
 struct JournalOptions {
@@ -57,6 +59,9 @@ struct JournalOptions {
   Nanos seal_after = 20 * kMillisecond;
   // Time after which an idle journal writes the marks of peers that it was told of.
   Nanos marks_after = kSecond;
+  // Whether checkpoints may begin to store the times of segments; null means no. Called on the
+  // journal's executor while the journal exists. It must not block.
+  std::function<bool()> segment_times_allowed = nullptr;
 };
 
 struct JournalStats {

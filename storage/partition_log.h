@@ -76,8 +76,9 @@ struct CompactionOptions {
   uint64_t segment_bytes = 0;        // neighbours become one segment of at most this size
   uint64_t bytes_per_second = 0;     // to be read; 0: as fast as may be
   bool again = false;                // also when there is nothing new to look at
-  // Keys that the pass keeps in memory, in a table of 26 MB. The last batch may bring more.
-  size_t most_keys = 900'000;
+  // Keys that the pass keeps in memory, to which its last batch may add. 0: as many as fit into
+  // the directory's `compaction_bytes`.
+  size_t most_keys = 0;
   // Grows with each piece that the pass reads, on another thread; null: nothing is counted.
   std::shared_ptr<Counter> bytes_read;
 };
@@ -165,8 +166,10 @@ class PartitionLog {
   // Age and place of the segments, oldest first, for the decision what to trim.
   [[nodiscard]] virtual std::vector<SegmentSpan> Segments() const = 0;
   // The segment that begins with this entry, divided at the rows of its index. Empty if there is no
-  // such segment, or if it is damaged.
-  [[nodiscard]] virtual std::vector<SegmentSpan> PartsOfSegment(Index first_index) const = 0;
+  // such segment, or if it is damaged. It is also empty if the index must be loaded first: then
+  // `retry` runs once that is done, and a call from within `retry` finds the index.
+  [[nodiscard]] virtual std::vector<SegmentSpan> PartsOfSegment(Index first_index,
+                                                                Task retry) const = 0;
 
   // Removes records that later ones of their key have made superfluous, from closed segments. One
   // pass at a time; those of a directory take turns. Errors: what a read or a staged log says; what

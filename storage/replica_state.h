@@ -44,11 +44,20 @@ struct SyncPoint {
   bool operator==(const SyncPoint&) const = default;
 };
 
+// What retention and searches by time must know of a closed segment without reading it.
+struct SegmentTimes {
+  WallTime max_append_time;
+  WallTime max_record_timestamp{-1};  // may belong to a record that was truncated
+  bool operator==(const SegmentTimes&) const = default;
+};
+
 struct SegmentRef {
   FileNumber file;
   Offset base_offset;
   Index first_index;
   uint64_t end_position = 0;  // 0: the active segment
+  // Of a closed segment, if known. Frames carry them in memory only; checkpoints may store them.
+  std::optional<SegmentTimes> times = std::nullopt;
   bool operator==(const SegmentRef&) const = default;
 };
 

@@ -23,6 +23,8 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.share_groups = total / 32;
   plan.http = total / 32;
   plan.object_store = total / 16;
+  plan.indexes = total / 64;
+  plan.compaction = total / 8;
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);
   plan.dirty = total / 16;
   plan.cache = total / 32;

@@ -202,7 +202,7 @@ std::vector<storage::SegmentSpan> LogCleaner::SegmentsOfBothTiers() const {
 
 // Returns the base offset of the first segment that must stay. On a full disk the limits also apply
 // within that segment, because no further record would ever end it.
-Offset LogCleaner::RetainedFrom(WallTime now) const {
+Offset LogCleaner::RetainedFrom(WallTime now) {
   const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
   const Offset start = replica_.log_start();
   uint64_t bytes = 0;
@@ -226,7 +226,8 @@ Offset LogCleaner::RetainedFrom(WallTime now) const {
   };
   const size_t kept = expire(segments);
   if (kept < segments.size() && replica_.archived() == nullptr && trim_eraser_.SpaceIsUrgent())
-    expire(replica_.log().PartsOfSegment(segments[kept].first_index));
+    expire(replica_.log().PartsOfSegment(segments[kept].first_index,
+                                         replica_.Guard([this] { ReviewRetention(); })));
   return from;
 }
 

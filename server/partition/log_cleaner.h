@@ -66,7 +66,7 @@ class LogCleaner {
   [[nodiscard]] bool RollIsDue(WallTime now, bool ages_count) const;
   // The archived rows, and then the local segments that follow them.
   [[nodiscard]] std::vector<storage::SegmentSpan> SegmentsOfBothTiers() const;
-  [[nodiscard]] Offset RetainedFrom(WallTime now) const;
+  [[nodiscard]] Offset RetainedFrom(WallTime now);
   [[nodiscard]] std::optional<WallTime> NextReview() const;
 
   const LocalReplica& replica_;

@@ -36,7 +36,8 @@ void AddLogs(Broker& broker, MetricsInput::BrokerPart* part) {
   }
 }
 
-void AddMemoryShares(const Gate& gate, size_t http_bytes, MetricsInput::BrokerPart* part) {
+void AddMemoryShares(const Gate& gate, size_t http_bytes, size_t index_bytes,
+                     MetricsInput::BrokerPart* part) {
   const BrokerMemory& memory = gate.memory();
   const MemoryPlan& plan = memory.plan;
   part->memory_limit_bytes = plan.limit;
@@ -52,6 +53,7 @@ void AddMemoryShares(const Gate& gate, size_t http_bytes, MetricsInput::BrokerPa
       {"http", http_bytes, plan.http},
       {"object_store", part->archive->cached_bytes.load() + part->archive->buffered_bytes.load(),
        plan.object_store},
+      {"indexes", index_bytes, plan.indexes},
       {"dirty", part->dirty_bytes, plan.dirty}};
 }
 
@@ -192,7 +194,8 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
   if (view_.mirrors != nullptr) part.mirrors = view_.mirrors->Health().mirrors;
   AskThreads(broker, &part);
   AddLogs(broker, &part);
-  AddMemoryShares(broker.gate(), view_.http_memory->load(), &part);
+  AddMemoryShares(broker.gate(), view_.http_memory->load(), broker.directory().cached_index_bytes(),
+                  &part);
   return part;
 }
 

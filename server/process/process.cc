@@ -192,6 +192,8 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.dirty_budget_bytes = view_.dirty_budget_bytes;
   directory.reserve_bytes = static_cast<uint64_t>(config_.Number("storage.reserve_bytes"));
   directory.cache_bytes = memory_.cache;
+  directory.index_cache_bytes = memory_.indexes;
+  directory.compaction_bytes = memory_.compaction;
   directory.max_open_files = descriptors_.open_segments;
   directory.max_unsynced_files = descriptors_.unsynced_segments;
   directory.sync_interval = config_.Number("storage.sync_interval");

@@ -77,7 +77,10 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
       options_(std::move(options)),
       executors_(std::move(executors)),
       paths_(options_.path),
-      context_{files_, std::make_shared<FilePool>(files, options_.max_open_files), {}},
+      context_{files_,
+               std::make_shared<FilePool>(files, options_.max_open_files),
+               {},
+               std::make_shared<IndexCache>(options_.index_cache_bytes)},
       budget_(std::make_shared<DirtyBudget>(options_.dirty_budget_bytes)),
       reserve_(std::make_shared<SpaceReserve>(
           files_, paths_.reserve,
@@ -258,7 +261,12 @@ absl::Status LocalDirectory::MakeDirectories() {
 // What the journal begins from: what recovery brought up, or nothing.
 absl::StatusOr<Checkpoint> LocalDirectory::TakeJournal(bool fresh) {
   if (!fresh) {
-    auto recovered = Recover(context_, paths_, options_.recovery_trace);
+    auto recovered = Recover(context_, paths_,
+                             {options_.recovery_trace,
+                              options_.most_segments_read_at_start,
+                              options_.max_unsynced_files,
+                              syncers_,
+                              {*options_.events, clock_}});
     if (!recovered.ok() && !absl::IsNotFound(recovered.status())) return recovered.status();
     DirectoryObservation seen;
     seen.journal = recovered.ok() ? ContentsSeen::kSome : ContentsSeen::kNone;

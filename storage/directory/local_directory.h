@@ -67,6 +67,7 @@ class LocalDirectory final : public DataDirectory {
   [[nodiscard]] ScrubStats scrub_stats() const override { return scrubber_->stats(); }
   [[nodiscard]] JournalStats journal_stats() const override { return journal_->stats(); }
   [[nodiscard]] size_t dirty_bytes() const override { return budget_->used(); }
+  [[nodiscard]] size_t cached_index_bytes() const override { return context_.indexes->bytes(); }
   [[nodiscard]] std::vector<LogStats> log_stats() const override;
   [[nodiscard]] uint64_t trimmed_segments() const override { return writer_->trimmed_segments(); }
   [[nodiscard]] SegmentWriterStats segment_writer_stats() const override {
@@ -130,7 +131,8 @@ class LocalDirectory final : public DataDirectory {
   const std::shared_ptr<IoPool> cold_readers_;
   const std::shared_ptr<IoPool> syncers_;
   const std::shared_ptr<Scrubber> scrubber_;
-  const std::shared_ptr<CompactionTurns> compactions_ = std::make_shared<CompactionTurns>();
+  const std::shared_ptr<CompactionTurns> compactions_ =
+      std::make_shared<CompactionTurns>(options_.compaction_bytes);
   EntryCache cache_;
   std::unique_ptr<FileLock> lock_;
   std::shared_ptr<SegmentWriter> writer_;

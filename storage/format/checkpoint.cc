@@ -88,7 +88,7 @@ std::string EncodeBody(const Checkpoint& checkpoint) {
   PutPeerMarks(checkpoint.peers.marks(), &out);
   out.Put(static_cast<uint32_t>(checkpoint.replicas.records().size()));
   for (const auto& [group, record] : checkpoint.replicas.records()) {
-    out.PutSized(EncodeReplicaRecord(record));
+    out.PutSized(EncodeReplicaRecord(record, checkpoint.stores_segment_times));
   }
   return bytes;
 }
@@ -103,7 +103,7 @@ absl::StatusOr<uint32_t> GetCount(ByteReader* in, size_t each, std::string_view 
   return count;
 }
 
-absl::Status GetReplicas(ByteReader* in, ReplicaTable* replicas) {
+absl::Status GetReplicas(ByteReader* in, Checkpoint* checkpoint) {
   VARVE_ASSIGN_OR_RETURN(const uint32_t count, GetCount(in, sizeof(uint32_t), "replicas"));
   GroupId last;
   for (uint32_t i = 0; i < count; ++i) {
@@ -113,7 +113,8 @@ absl::Status GetReplicas(ByteReader* in, ReplicaTable* replicas) {
                        last);
     }
     last = record.group;
-    replicas->Put(std::move(record));
+    if (HasSegmentTimes(record)) checkpoint->stores_segment_times = true;
+    checkpoint->replicas.Put(std::move(record));
   }
   return absl::OkStatus();
 }
@@ -151,7 +152,7 @@ absl::StatusOr<Checkpoint> DecodeBody(uint32_t version, std::string_view body) {
     out.live_files.push_back({file, Generation{in.Get<uint64_t>()}});
   }
   VARVE_RETURN_IF_ERROR(GetPeers(version, &in, &out.peers));
-  VARVE_RETURN_IF_ERROR(GetReplicas(&in, &out.replicas));
+  VARVE_RETURN_IF_ERROR(GetReplicas(&in, &out));
   if (!in.ok() || in.remaining() != 0) {
     return MakeError(Reason::DATA_LOSS, "checkpoint: ", in.remaining(), " bytes left over");
   }

@@ -11,6 +11,8 @@ namespace {
 
 constexpr uint32_t kSuspectFlag = 1;
 constexpr uint32_t kSuspectWhyFlag = 2;  // a sized text follows the known fields
+// A tag announces the times, because older releases take an unknown flag for damage.
+constexpr uint32_t kSegmentTimesTag = 0x4d545356;  // "VSTM"
 
 void PutConfigurationAt(const ConfigurationAt& at, ByteWriter* out) {
   out->Put(at.index.value());
@@ -40,6 +42,29 @@ SyncPoint GetSyncPoint(ByteReader* in) {
   point.index = Index{in->Get<uint64_t>()};
   point.next_offset = Offset{in->Get<int64_t>()};
   return point;
+}
+
+void PutSegmentTimes(const std::vector<SegmentRef>& segments, ByteWriter* out) {
+  out->Put(kSegmentTimesTag);
+  for (const SegmentRef& ref : segments) {
+    out->Put(static_cast<uint8_t>(ref.times ? 1 : 0));
+    if (!ref.times) continue;
+    out->Put(ref.times->max_append_time.value());
+    out->Put(ref.times->max_record_timestamp.value());
+  }
+}
+
+// Returns false if the times are announced but malformed.
+bool GetSegmentTimes(ByteReader* in, std::vector<SegmentRef>* segments) {
+  if (in->remaining() < sizeof kSegmentTimesTag || in->Get<uint32_t>() != kSegmentTimesTag)
+    return true;
+  for (SegmentRef& ref : *segments) {
+    const auto known = in->Get<uint8_t>();
+    if (known > 1) return false;
+    if (known == 1)
+      ref.times = SegmentTimes{WallTime{in->Get<int64_t>()}, WallTime{in->Get<int64_t>()}};
+  }
+  return in->ok();
 }
 
 }  // namespace
@@ -176,7 +201,12 @@ absl::StatusOr<std::vector<PeerMark>> GetPeerMarks(ByteReader* in) {
   return marks;
 }
 
-std::string EncodeReplicaRecord(const ReplicaRecord& record) {
+bool HasSegmentTimes(const ReplicaRecord& record) {
+  return std::ranges::any_of(record.segments,
+                             [](const SegmentRef& ref) { return ref.times.has_value(); });
+}
+
+std::string EncodeReplicaRecord(const ReplicaRecord& record, bool with_segment_times) {
   std::string bytes;
   ByteWriter out(&bytes);
   out.Put(record.group.value());
@@ -189,6 +219,7 @@ std::string EncodeReplicaRecord(const ReplicaRecord& record) {
   PutConfigurations(record.configurations, &out);
   PutSegmentRefs(record.segments, &out);
   if (why) out.PutSized(std::string_view(record.suspect_why).substr(0, kMaxSuspectWhyBytes));
+  if (with_segment_times && HasSegmentTimes(record)) PutSegmentTimes(record.segments, &out);
   return bytes;
 }
 
@@ -215,6 +246,10 @@ absl::StatusOr<ReplicaRecord> DecodeReplicaRecord(std::string_view bytes) {
     return MakeError(Reason::DATA_LOSS, "replica record of group ", record.group,
                      ": the reason for its suspect state has ", record.suspect_why.size(),
                      " bytes");
+  }
+  if (!GetSegmentTimes(&in, &record.segments)) {
+    return MakeError(Reason::DATA_LOSS, "replica record of group ", record.group,
+                     ": the times of its segments are malformed");
   }
   return record;
 }

@@ -38,7 +38,8 @@ void PutPeerMarks(const std::vector<PeerMark>& marks, ByteWriter* out);
 // DATA_LOSS unless they are complete, ordered and bounded as PeerMarks keeps them.
 absl::StatusOr<std::vector<PeerMark>> GetPeerMarks(ByteReader* in);
 
-std::string EncodeReplicaRecord(const ReplicaRecord& record);
+bool HasSegmentTimes(const ReplicaRecord& record);
+std::string EncodeReplicaRecord(const ReplicaRecord& record, bool with_segment_times = false);
 // Bytes behind the known fields are a later version's and are ignored.
 absl::StatusOr<ReplicaRecord> DecodeReplicaRecord(std::string_view bytes);
 

@@ -51,7 +51,7 @@ std::optional<GroupFileName> ParseGroupFileName(std::string_view name) {
       base < 0)
     return std::nullopt;
   // A sign where a digit belongs ("-00...") is read as a number but is nobody's name.
-  if (FileStem(Offset(base), FileNumber(file)) != name.substr(0, 41)) return std::nullopt;
+  if (name.front() == '-') return std::nullopt;
   return GroupFileName{Offset(base), FileNumber(file),
                        extension == ".log" ? GroupFileKind::kSegment : GroupFileKind::kIndex};
 }

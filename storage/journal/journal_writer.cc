@@ -162,6 +162,10 @@ absl::Status JournalWriter::Roll(uint64_t room_bytes) {
   // No commit is under way: all that was written is durable.
   const DiskWatch::Scope watched(watch_.get());
   state_.durable_through = state_.last_commit;
+  if (options_.segment_times_allowed && !state_.stores_segment_times) {
+    const std::lock_guard lock(mutex_);
+    state_.stores_segment_times = !abandoned_ && options_.segment_times_allowed();
+  }
   TakeMarksInto(&state_);
   VARVE_RETURN_IF_ERROR(files_.Roll(&state_, room_bytes));
   marked_durable_ = durable_frames();

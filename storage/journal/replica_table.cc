@@ -181,9 +181,11 @@ class FrameApplication {
         set.push_back(ref);
       }
     }
-    std::sort(set.begin(), set.end(), [](const SegmentRef& a, const SegmentRef& b) {
+    const auto earlier = [](const SegmentRef& a, const SegmentRef& b) {
       return a.first_index < b.first_index;
-    });
+    };
+    if (!std::is_sorted(set.begin(), set.end(), earlier))
+      std::sort(set.begin(), set.end(), earlier);
     // Without its active segment a log has another end: an install. The scalars then name it.
     if (active != FileNumber{} && find(active) == set.end()) replaced_ = true;
     return absl::OkStatus();

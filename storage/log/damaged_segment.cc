@@ -78,7 +78,7 @@ class FrameFinder {
 
   // At least `length` bytes from `position` on, unless the segment or its file ends earlier.
   absl::StatusOr<std::string_view> Bytes(uint64_t position, size_t length) {
-    if (position >= damaged_.end) return std::string_view();
+    if (position >= damaged_.end || damaged_.segment.foreign()) return std::string_view();
     if (position < window_at_ || position + length > window_at_ + window_.size()) {
       const Segment& segment = damaged_.segment;
       VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file,

@@ -1,6 +1,7 @@
 #include "storage/log/key_map.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "common/env/xoshiro.h"
@@ -21,9 +22,24 @@ KeyMap::Fingerprint KeyMap::FingerprintOf(std::string_view key) {
   return out;
 }
 
+// A table has a power of two of slots, each with a control byte, and doubles when 7/8 are taken.
+// The margin below that allows for uneven tables.
+size_t KeyMap::KeysWithin(size_t bytes) {
+  constexpr size_t kSlotBytes = sizeof(Fingerprint) + sizeof(Offset) + 1;
+  const size_t slots = std::bit_floor(bytes / (kTables + 1) / kSlotBytes) * kTables;
+  return std::max<size_t>(slots * 86 / 100, 1);
+}
+
+void KeyMap::Put(std::string_view key, Offset offset) {
+  const Fingerprint print = FingerprintOf(key);
+  if (tables_[print.second % kTables].insert_or_assign(print, offset).second) ++size_;
+}
+
 std::optional<Offset> KeyMap::Find(std::string_view key) const {
-  const auto at = newest_.find(FingerprintOf(key));
-  return at == newest_.end() ? std::nullopt : std::optional(at->second);
+  const Fingerprint print = FingerprintOf(key);
+  const auto& table = tables_[print.second % kTables];
+  const auto at = table.find(print);
+  return at == table.end() ? std::nullopt : std::optional(at->second);
 }
 
 }  // namespace varve::storage

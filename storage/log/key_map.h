@@ -2,6 +2,7 @@
 #ifndef VARVE_STORAGE_LOG_KEY_MAP_H_
 #define VARVE_STORAGE_LOG_KEY_MAP_H_
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -16,10 +17,13 @@ namespace varve::storage {
 // 10^-21. Whoever chooses keys so that they do could have written over them, too. Not thread-safe.
 class KeyMap {
  public:
+  // How many keys a map can take within that much memory; at least one.
+  static size_t KeysWithin(size_t bytes);
+
   // Offsets come in ascending order.
-  void Put(std::string_view key, Offset offset) { newest_[FingerprintOf(key)] = offset; }
+  void Put(std::string_view key, Offset offset);
   [[nodiscard]] std::optional<Offset> Find(std::string_view key) const;
-  [[nodiscard]] size_t size() const { return newest_.size(); }
+  [[nodiscard]] size_t size() const { return size_; }
 
  private:
   struct Fingerprint {
@@ -32,7 +36,10 @@ class KeyMap {
   };
   static Fingerprint FingerprintOf(std::string_view key);
 
-  absl::flat_hash_map<Fingerprint, Offset> newest_;
+  // A table that grows exists twice for a moment, so the keys are spread over several small ones.
+  static constexpr size_t kTables = 16;
+  std::array<absl::flat_hash_map<Fingerprint, Offset>, kTables> tables_;
+  size_t size_ = 0;
 };
 
 }  // namespace varve::storage

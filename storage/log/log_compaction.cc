@@ -44,7 +44,8 @@ LogCompaction::LogCompaction(Parts parts, Host host, const CompactionOptions& op
       sources_(std::move(sources)),
       host_(std::move(host)),
       done_(std::move(done)),
-      scan_(compacted, options.most_keys, options_.transactions),
+      scan_(compacted, options.most_keys != 0 ? options.most_keys : parts_.turns->most_keys(),
+            options_.transactions),
       next_(std::max(compacted + 1, sources_.front().segment->first_index())) {
   report_.through = compacted;
 }

@@ -25,12 +25,16 @@ class LogCompaction;
 // One pass of a directory at a time: each has a large map. Of the reader's executor.
 class CompactionTurns {
  public:
+  explicit CompactionTurns(size_t map_bytes) : most_keys_(KeyMap::KeysWithin(map_bytes)) {}
+
+  [[nodiscard]] size_t most_keys() const { return most_keys_; }  // on any thread
   void Enter(const std::shared_ptr<LogCompaction>& pass);
   void Leave(const LogCompaction* pass);
 
  private:
   void RunFirst();
 
+  const size_t most_keys_;
   // The first one runs. Their logs own them: an executor that ends may drop the task that takes a
   // pass out of here.
   std::deque<std::weak_ptr<LogCompaction>> passes_;

@@ -43,20 +43,19 @@ class RecordTimeScan {
  private:
   // Moves past everything that the indexes rule out. Returns false if nothing is left.
   bool SkipAhead(ReplicaFiles& files) {
-    std::lock_guard lock(files.mutex);
+    std::unique_lock lock(files.mutex);
     if (!files.log_open) return false;
     at_ = std::max(at_, files.scalars.start.offset);
-    for (size_t i = 0; i < files.segments.size(); ++i) {
-      if (i + 1 < files.segments.size() && files.segments[i + 1].segment->base_offset() <= at_)
-        continue;
-      const PlacedSegment& placed = files.segments[i];
+    for (size_t i = SegmentWith(files, at_); i < files.segments.size(); ++i) {
+      const std::shared_ptr<Segment> segment = files.segments[i].segment;
       // The index of a damaged segment is incomplete; reading the segment reports the damage.
-      const std::optional<Offset> from = placed.damage.ok()
-                                             ? placed.segment->BeforeRecordTime(threshold_)
-                                             : placed.segment->base_offset();
-      if (!from) continue;
-      if (*from > at_) doubt_ = absl::OkStatus();
-      at_ = std::max(at_, *from);
+      const bool damaged = !files.segments[i].damage.ok();
+      if (!damaged && segment->times().max_record_timestamp < threshold_) continue;
+      lock.unlock();
+      Offset from = segment->base_offset();
+      if (!damaged) from = segment->BeforeRecordTime(threshold_).value_or(from);
+      if (from > at_) doubt_ = absl::OkStatus();
+      at_ = std::max(at_, from);
       return at_ < end_;
     }
     if (at_ < end_) doubt_ = absl::OkStatus();  // All later records are older.
@@ -104,14 +103,14 @@ class RecordTimeScan {
 // highest reads little, but finds nothing if that record was deleted or truncated.
 std::set<WallTime, std::greater<>> LikelyMaxima(ReplicaFiles& files, Offset end) {
   std::set<WallTime, std::greater<>> maxima = {WallTime{0}};
-  std::lock_guard lock(files.mutex);
-  for (size_t i = 0; i < files.segments.size(); ++i) {
-    const bool whole =
-        i + 1 < files.segments.size() && files.segments[i + 1].segment->base_offset() <= end;
-    const WallTime most =
-        files.segments[i].segment->MaxRecordTimeBelow(whole ? std::nullopt : std::optional(end));
-    maxima.insert(std::max(most, WallTime{0}));
-  }
+  std::unique_lock lock(files.mutex);
+  if (files.segments.empty()) return maxima;
+  const size_t whole = SegmentWith(files, end);
+  for (size_t i = 0; i < whole; ++i)
+    maxima.insert(std::max(files.segments[i].segment->times().max_record_timestamp, WallTime{0}));
+  const std::shared_ptr<Segment> last = files.segments[whole].segment;
+  lock.unlock();
+  maxima.insert(std::max(last->MaxRecordTimeBelow(end), WallTime{0}));
   return maxima;
 }
 

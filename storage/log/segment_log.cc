@@ -206,8 +206,11 @@ void SegmentLog::BeginSegment(const Entry& start, Draft* draft) {
   SegmentSetStep set;
   if (!files_->segments.empty()) {
     const PlacedSegment& active = files_->segments.back();
+    // The segment's own append time may be that of a truncated entry.
+    const SegmentTimes times{files_->scalars.end.append_time,
+                             active.segment->times().max_record_timestamp};
     set.put.push_back({active.segment->file(), active.segment->base_offset(),
-                       active.segment->first_index(), active.end});
+                       active.segment->first_index(), active.end, times});
   }
   const bool reuse = Planted(Defect::kFileNumberReused) && !files_->segments.empty();
   SegmentRef ref{

@@ -72,7 +72,8 @@ class SegmentLog final : public PartitionLog {
   void NoteMissedTrim(Offset log_start) override;
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
-  [[nodiscard]] std::vector<SegmentSpan> PartsOfSegment(Index first_index) const override;
+  [[nodiscard]] std::vector<SegmentSpan> PartsOfSegment(Index first_index,
+                                                        Task retry) const override;
 
   void Compact(const CompactionOptions& options, CompactionDone done) override;
   [[nodiscard]] Index consistent_from() const override { return files_->scalars.consistent_from; }

@@ -197,6 +197,7 @@ void SegmentLog::ReplaceSome(StagedLog& staged, size_t from, size_t to, Draft* d
   std::vector<PlacedSegment> whole;
   for (StagedSegment& segment : staged.Take()) {
     segment.ref.end_position = segment.end;
+    segment.ref.times = segment.segment->times();
     set.put.push_back(segment.ref);
     whole.push_back(Place(std::move(segment)));
   }

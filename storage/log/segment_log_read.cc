@@ -75,10 +75,7 @@ Offset WrittenOffset(const ReplicaFiles& files) {
 
 // The segment with the entry at `index`, or with `offset`. The mutex is held.
 FilePlace Locate(const ReplicaFiles& files, std::optional<Offset> offset, Index index) {
-  size_t i = files.segments.size() - 1;
-  while (i > 0 && (offset ? files.segments[i].segment->base_offset() > *offset
-                          : files.segments[i].segment->first_index() > index))
-    --i;
+  const size_t i = offset ? SegmentWith(files, *offset) : SegmentWith(files, index);
   const PlacedSegment& placed = files.segments[i];
   FilePlace out{placed.segment, placed.written_end, {}, files.written_index, placed.damage};
   out.end_before_damage = placed.end_before_damage;
@@ -90,7 +87,6 @@ FilePlace Locate(const ReplicaFiles& files, std::optional<Offset> offset, Index 
     out.last_in_file = std::min(out.last_in_file, next.first_index() - 1);
     out.next_offset = std::min(out.next_offset, next.base_offset());
   }
-  out.start = offset ? placed.segment->Before(*offset) : placed.segment->Before(index);
   return out;
 }
 
@@ -187,6 +183,7 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
       truncations = files.truncations;
       trims = files.trims;
     }
+    place.start = sought ? place.segment->Before(*sought) : place.segment->Before(from);
     auto entries = ReadPlace(place, from, through, offset, max_bytes,
                              [&] { scrubber.Examine(replica, place.segment->file()); });
     std::lock_guard lock(files.mutex);

@@ -104,15 +104,23 @@ std::vector<SegmentSpan> SegmentLog::Segments() const {
   return out;
 }
 
-std::vector<SegmentSpan> SegmentLog::PartsOfSegment(Index first_index) const {
+std::vector<SegmentSpan> SegmentLog::PartsOfSegment(Index first_index, Task retry) const {
   std::lock_guard lock(files_->mutex);
   std::vector<SegmentSpan> parts;
   for (const PlacedSegment& placed : files_->segments) {
     const Segment& segment = *placed.segment;
     if (segment.first_index() != first_index || !placed.damage.ok()) continue;
+    const SharedRows rows = segment.RowsInMemory();
+    if (rows == nullptr) {
+      // The argument keeps the rows in memory, even if the cache has evicted them meanwhile.
+      auto loaded = OnShard([retry = std::move(retry)](const SharedRows&) mutable { retry(); });
+      parts_.cold_readers->Post(
+          [cold = placed.segment, loaded = std::move(loaded)]() mutable { loaded(cold->Rows()); });
+      break;
+    }
     const WallTime newest = segment.max_append_time();
     parts.push_back({first_index, segment.base_offset(), placed.end, WallTime{}, newest});
-    for (const IndexRow& row : segment.Rows()) {
+    for (const IndexRow& row : *rows) {
       if (row.first_index == first_index || row.position >= placed.end) continue;
       const uint64_t rest = placed.end - row.position;
       parts.back().bytes -= rest;

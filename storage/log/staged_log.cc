@@ -71,6 +71,7 @@ absl::Status StagedLog::BeginSegment(const Entry& start, std::vector<Piece>* pie
     end_ = {header.first_index - 1, header.term, header.base_offset, WallTime{0}};
   } else {
     segments_.back().ref.end_position = segments_.back().end;
+    segments_.back().ref.times = segments_.back().segment->times();
   }
   const SegmentRef ref{journal_.NextFileNumber(), header.base_offset, header.first_index, 0};
   auto segment = std::make_shared<Segment>(context_, files_->directory, files_->group, ref);
@@ -162,6 +163,7 @@ absl::Status StagedLog::Sync(SegmentWriter& writer, const std::vector<StagedSegm
     }
     // A hint, which a full disk need not take.
     (void)staged.segment->SaveIndex(staged.segment->TakeUnsavedRows(staged.end));
+    if (staged.ref.end_position != 0) staged.segment->Seal(staged.end);
   }
   return absl::OkStatus();
 }

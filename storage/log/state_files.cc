@@ -123,9 +123,9 @@ std::vector<SavedState> TakeSurplusStates(ReplicaFiles* files) {
   kept.reserve(files->states.size());
   size_t between = 0;
   for (auto state = files->states.rbegin(); state != files->states.rend(); ++state) {
-    const bool at_start = std::any_of(
-        files->segments.begin(), files->segments.end(),
-        [&](const PlacedSegment& placed) { return placed.segment->first_index() == state->index; });
+    const bool at_start =
+        !files->segments.empty() &&
+        files->segments[SegmentWith(*files, state->index)].segment->first_index() == state->index;
     const bool needed = state->index >= files->scalars.start.index &&
                         TermAt(*files, state->index) == state->term &&
                         (at_start || ++between <= kSavesBetweenStarts);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <span>
 #include <utility>
 
 #include "common/base/error.h"
@@ -12,18 +13,24 @@
 namespace varve::storage {
 namespace {
 
+constexpr size_t kReplicasRecoveredAtOnce = 8;
+
 // Reads the journal, redoes its frames, and clears away what nothing lists: observes, and does what
 // the tables say.
 class Recovery {
  public:
-  Recovery(const SegmentContext& context, const DirectoryPaths& paths, RecoveryTrace* trace)
-      : context_(context), paths_(paths), trace_(trace) {}
+  Recovery(const SegmentContext& context, const DirectoryPaths& paths, RecoveryOptions options)
+      : context_(context), paths_(paths), options_(std::move(options)), trace_(options_.trace) {}
 
   absl::StatusOr<Recovered> Run();
 
  private:
   absl::Status OpenReplicas();
-  absl::Status AddReplica(const ReplicaRecord& record);
+  ReplicaRecovery& AddReplica(const ReplicaRecord& record);
+  absl::Status InParallel(std::span<ReplicaRecovery* const> replicas,
+                          absl::FunctionRef<absl::Status(ReplicaRecovery&)> step) const;
+  absl::Status Replay();
+  absl::Status FinishReplicas();
   absl::Status LoseEnd();
   absl::Status AddLostCreations();
   absl::Status Redo(const JournalFrame& frame);
@@ -31,11 +38,12 @@ class Recovery {
   absl::Status TrashStrays();
   absl::Status JudgeGroupDirectory(const DirectoryEntry& entry);
   absl::Status JudgeFile(ReplicaRecovery& replica, const std::string& directory,
-                         const DirectoryEntry& group, const DirectoryEntry& file, bool* gone);
+                         const DirectoryEntry& group, const std::string& file, bool* gone);
   absl::Status MoveToTrash(const std::string& path, const std::string& name);
 
   const SegmentContext& context_;
   const DirectoryPaths& paths_;
+  RecoveryOptions options_;
   RecoveryTrace* const trace_;
   JournalContents journal_;
   std::map<GroupId, std::unique_ptr<ReplicaRecovery>> replicas_;
@@ -49,13 +57,8 @@ absl::StatusOr<Recovered> Recovery::Run() {
   out_.report.notes = journal_.notes;
   out_.checkpoint = journal_.checkpoint;
   VARVE_RETURN_IF_ERROR(OpenReplicas());
-  VARVE_RETURN_IF_ERROR(ReplayJournal(
-      context_.files, paths_.journal, journal_,
-      [this](const JournalFrame& frame) { return Redo(frame); }, trace_));
-  for (auto& [group, replica] : replicas_) {
-    VARVE_RETURN_IF_ERROR(replica->Finish());
-    if (journal_.end_lost.empty()) journal_.end_lost = replica->beyond_journal();
-  }
+  VARVE_RETURN_IF_ERROR(Replay());
+  VARVE_RETURN_IF_ERROR(FinishReplicas());
   if (!journal_.end_lost.empty()) VARVE_RETURN_IF_ERROR(LoseEnd());
   for (auto& [group, replica] : replicas_) VARVE_RETURN_IF_ERROR(replica->JudgeEntriesAhead());
   VARVE_RETURN_IF_ERROR(TrashStrays());
@@ -82,19 +85,78 @@ absl::StatusOr<Recovered> Recovery::Run() {
   return std::move(out_);
 }
 
-absl::Status Recovery::OpenReplicas() {
-  for (const auto& [group, record] : journal_.replicas.records())
-    VARVE_RETURN_IF_ERROR(AddReplica(record));
+absl::Status Recovery::InParallel(std::span<ReplicaRecovery* const> replicas,
+                                  absl::FunctionRef<absl::Status(ReplicaRecovery&)> step) const {
+  std::vector<absl::Status> results(replicas.size());
+  options_.pool->ForEach(replicas.size(), kReplicasRecoveredAtOnce,
+                         [&](size_t i) { results[i] = step(*replicas[i]); });
+  for (const absl::Status& result : results) VARVE_RETURN_IF_ERROR(result);
   return absl::OkStatus();
 }
 
-absl::Status Recovery::AddReplica(const ReplicaRecord& record) {
+absl::Status Recovery::OpenReplicas() {
+  std::vector<ReplicaRecovery*> all;
+  size_t closed = 0;
+  for (const auto& [group, record] : journal_.replicas.records()) {
+    all.push_back(&AddReplica(record));
+    if (!record.segments.empty()) closed += record.segments.size() - 1;
+  }
+  const bool reads_all = closed <= options_.most_segments_read;
+  options_.progress.BeginPhase("it lists the files of its replicas", all.size());
+  for (std::span<ReplicaRecovery* const> rest = all; !rest.empty();) {
+    const auto some = rest.first(std::min(rest.size(), 4 * kReplicasRecoveredAtOnce));
+    VARVE_RETURN_IF_ERROR(
+        InParallel(some, [&](ReplicaRecovery& one) { return one.List(reads_all); }));
+    options_.progress.Advance(some.size());
+    rest = rest.subspan(some.size());
+  }
+  for (ReplicaRecovery* replica : all)
+    VARVE_RETURN_IF_ERROR(replica->Open(&out_.checkpoint.next_file));
+  return absl::OkStatus();
+}
+
+ReplicaRecovery& Recovery::AddReplica(const ReplicaRecord& record) {
   auto& replica = replicas_[record.group];
   replica =
       std::make_unique<ReplicaRecovery>(context_, record, paths_.groups, &out_.report, trace_);
-  VARVE_RETURN_IF_ERROR(replica->Open(&out_.checkpoint.next_file));
   if (const auto lost = journal_.lost_frames.find(record.group); lost != journal_.lost_frames.end())
     replica->Suspect(lost->second);
+  return *replica;
+}
+
+// A written file must stay open until its sync, and each replica has one such file. So a pass over
+// the journal serves only as many replicas as may have one. The frames of all replicas are
+// interleaved, so a single pass that synced files to make room would need a sync for each frame.
+absl::Status Recovery::Replay() {
+  options_.progress.BeginPhase("it replays the frames of its journal", std::nullopt);
+  std::map<GroupId, size_t> pass_of;
+  const size_t per_pass = std::max<size_t>(options_.max_unsynced_files, 1);
+  for (size_t pass = 0; pass == 0 || pass * per_pass < pass_of.size(); ++pass) {
+    const auto redo = [&](const JournalFrame& frame) {
+      if (pass_of.try_emplace(frame.group, pass_of.size() / per_pass).first->second != pass)
+        return absl::OkStatus();
+      options_.progress.Advance();
+      return Redo(frame);
+    };
+    VARVE_RETURN_IF_ERROR(ReplayJournal(context_.files, paths_.journal, journal_, redo, trace_));
+    std::vector<ReplicaRecovery*> redone;
+    for (const auto& [group, its_pass] : pass_of)
+      if (its_pass == pass && replicas_.contains(group))
+        redone.push_back(replicas_.at(group).get());
+    VARVE_RETURN_IF_ERROR(
+        InParallel(redone, [](ReplicaRecovery& one) { return one.SyncRedone(); }));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Recovery::FinishReplicas() {
+  size_t segments = 0;
+  for (const auto& [group, replica] : replicas_) segments += replica->record().segments.size();
+  options_.progress.BeginPhase("it checks its segments", segments);
+  for (auto& [group, replica] : replicas_) {
+    VARVE_RETURN_IF_ERROR(replica->Finish(options_.progress));
+    if (journal_.end_lost.empty()) journal_.end_lost = replica->beyond_journal();
+  }
   return absl::OkStatus();
 }
 
@@ -118,8 +180,10 @@ absl::Status Recovery::AddLostCreations() {
     record.suspect = true;
     journal_.replicas.Put(std::move(record));
     journal_.lost_frames.emplace(*group, MessageOf(RefusalOf(row, journal_.end_lost)));
-    VARVE_RETURN_IF_ERROR(AddReplica(*journal_.replicas.Find(*group)));
-    VARVE_RETURN_IF_ERROR(replicas_.at(*group)->Finish());
+    ReplicaRecovery& replica = AddReplica(*journal_.replicas.Find(*group));
+    VARVE_RETURN_IF_ERROR(replica.List(/*reads_all=*/true));
+    VARVE_RETURN_IF_ERROR(replica.Open(&out_.checkpoint.next_file));
+    VARVE_RETURN_IF_ERROR(replica.Finish(options_.progress));
   }
   return absl::OkStatus();
 }
@@ -145,6 +209,16 @@ ReplicaRecord Recovery::RecordOf(const ReplicaRecovery& replica) const {
   if (!record.suspect && !record.segments.empty())
     record.sync_point = {record.segments.back().file, replica.files()->segments.back().end,
                          record.scalars.end.last_index, record.scalars.end.next_offset};
+  // A segment without times is read by the next start, which then finds its damage again.
+  for (size_t i = 0; i < record.segments.size(); ++i) {
+    const PlacedSegment& placed = replica.files()->segments[i];
+    SegmentRef& ref = record.segments[i];
+    if (ref.end_position == 0 || !placed.damage.ok()) {
+      ref.times.reset();
+    } else if (!ref.times) {
+      ref.times = placed.segment->times();
+    }
+  }
   return record;
 }
 
@@ -160,7 +234,11 @@ absl::Status Recovery::MoveToTrash(const std::string& path, const std::string& n
 
 absl::Status Recovery::TrashStrays() {
   VARVE_ASSIGN_OR_RETURN(const auto groups, context_.files.List(paths_.groups));
-  for (const DirectoryEntry& entry : groups) VARVE_RETURN_IF_ERROR(JudgeGroupDirectory(entry));
+  options_.progress.BeginPhase("it checks the saved states of its replicas", groups.size());
+  for (const DirectoryEntry& entry : groups) {
+    VARVE_RETURN_IF_ERROR(JudgeGroupDirectory(entry));
+    options_.progress.Advance();
+  }
   return context_.files.SyncDirectory(paths_.trash);
 }
 
@@ -179,9 +257,8 @@ absl::Status Recovery::JudgeGroupDirectory(const DirectoryEntry& entry) {
     } while (context_.files.Stat(JoinPath(paths_.trash, name)).ok());
     return MoveToTrash(path, name);
   }
-  VARVE_ASSIGN_OR_RETURN(const auto listed, context_.files.List(path));
   bool gone = false;
-  for (const DirectoryEntry& file : listed)
+  for (const std::string& file : at->second->other_names())
     VARVE_RETURN_IF_ERROR(JudgeFile(*at->second, path, entry, file, &gone));
   VARVE_RETURN_IF_ERROR(at->second->JudgeStates());
   return gone || at->second->names_unsynced() ? context_.files.SyncDirectory(path)
@@ -189,27 +266,23 @@ absl::Status Recovery::JudgeGroupDirectory(const DirectoryEntry& entry) {
 }
 
 absl::Status Recovery::JudgeFile(ReplicaRecovery& replica, const std::string& directory,
-                                 const DirectoryEntry& group, const DirectoryEntry& file,
-                                 bool* gone) {
-  const auto name = ParseGroupFileName(file.name);
+                                 const DirectoryEntry& group, const std::string& file, bool* gone) {
+  const auto name = ParseGroupFileName(file);
   NameObservation seen;
-  if (const auto state = ParseStateFileName(file.name)) {
+  if (const auto state = ParseStateFileName(file)) {
     seen.name = NameSeen::kState;
     if (replica.TakeState(*state)) seen.owner = NameOwner::kKnown;
   }
-  if (name) {
-    seen.name = name->kind == GroupFileKind::kIndex ? NameSeen::kIndex : NameSeen::kSegment;
-    if (replica.InSet(name->file)) seen.owner = NameOwner::kKnown;
-  }
+  if (name) seen.name = name->kind == GroupFileKind::kIndex ? NameSeen::kIndex : NameSeen::kSegment;
   seen.replica = replica.grade();
-  const std::string path = JoinPath(directory, file.name);
+  const std::string path = JoinPath(directory, file);
   switch (Decide(seen, trace_).verdict) {
     case RecoveryVerdict::kRemove:
       *gone = true;
       return context_.files.RemoveFile(path);
     case RecoveryVerdict::kTrash:
       *gone = true;
-      return MoveToTrash(path, StrCat(group.name, "-", file.name));
+      return MoveToTrash(path, StrCat(group.name, "-", file));
     default:
       return absl::OkStatus();
   }
@@ -218,8 +291,8 @@ absl::Status Recovery::JudgeFile(ReplicaRecovery& replica, const std::string& di
 }  // namespace
 
 absl::StatusOr<Recovered> Recover(const SegmentContext& context, const DirectoryPaths& paths,
-                                  RecoveryTrace* trace) {
-  return Recovery(context, paths, trace).Run();
+                                  RecoveryOptions options) {
+  return Recovery(context, paths, std::move(options)).Run();
 }
 
 }  // namespace varve::storage

@@ -10,6 +10,8 @@
 
 #include "absl/status/statusor.h"
 #include "storage/data_directory.h"
+#include "storage/disk/io_pool.h"
+#include "storage/recovery/recovery_progress.h"
 #include "storage/recovery_table.h"
 #include "storage/segment/replica_files.h"
 
@@ -36,12 +38,22 @@ struct Recovered {
   RecoveryReport report;
 };
 
+// The defaults suit the offline tools, which read every segment.
+struct RecoveryOptions {
+  RecoveryTrace* trace = nullptr;        // counts the rows of the tables
+  size_t most_segments_read = SIZE_MAX;  // see DataDirectoryOptions
+  size_t max_unsynced_files = 512;
+  // Lists and syncs several replicas at once.
+  std::shared_ptr<IoPool> pool = std::make_shared<IoPool>(std::vector<Executor*>());
+  RecoveryProgress progress = {};
+};
+
 // Brings the segments to what the journal says and makes that durable. The directory's lock is
 // held. Every step may be repeated after another crash. DATA_LOSS names file and position; nothing
 // is shortened then.
-// Decides by the tables of recovery_table.h; `trace`, if given, counts the rows.
+// Decides by the tables of recovery_table.h.
 absl::StatusOr<Recovered> Recover(const SegmentContext& context, const DirectoryPaths& paths,
-                                  RecoveryTrace* trace = nullptr);
+                                  RecoveryOptions options = {});
 
 }  // namespace varve::storage
 

@@ -30,29 +30,48 @@ ReplicaRecovery::ReplicaRecovery(const SegmentContext& context, const ReplicaRec
       trace_(trace),
       files_(std::make_shared<ReplicaFiles>(
           record.group, record.replica_epoch,
-          JoinPath(groups_directory, GroupDirectoryName(record.group)))) {
-  for (const SegmentRef& ref : record.segments)
-    segments_[ref.file] = std::make_shared<Segment>(context_, files_->directory, record.group, ref);
+          JoinPath(groups_directory, GroupDirectoryName(record.group)))) {}
+
+absl::Status ReplicaRecovery::List(bool reads_all) {
+  for (const SegmentRef& ref : record_.segments) {
+    segments_[ref.file] =
+        std::make_shared<Segment>(context_, files_->directory, record_.group, ref);
+    highest_file_ = std::max(highest_file_, ref.file);
+  }
+  auto names = context_.files.ListNames(files_->directory);
+  directory_missing_ = absl::IsNotFound(names.status());
+  if (directory_missing_) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(names.status());
+  for (std::string& text : *names) {
+    const auto name = ParseGroupFileName(text);
+    if (name) highest_file_ = std::max(highest_file_, name->file);
+    if (name && name->kind == GroupFileKind::kSegment) present_.insert(name->file);
+    if (!name || !segments_.contains(name->file)) other_names_.push_back(std::move(text));
+  }
+  std::sort(other_names_.begin(), other_names_.end());
+  if (!reads_all && !record_.suspect && files_->suspicion.ok()) FindUnchangedSegments();
+  return absl::OkStatus();
+}
+
+// No damage in a synced and committed segment affects a vote or the end of the log, so its contents
+// can be left to readers and the scrubber. A file that is missing or has another size is not.
+void ReplicaRecovery::FindUnchangedSegments() {
+  const Index settled = std::min(record_.sync_point.index, record_.scalars.commit_index);
+  const std::vector<SegmentRef>& refs = record_.segments;
+  for (size_t i = 0; i + 1 < refs.size() && refs[i + 1].first_index <= settled; ++i) {
+    if (!refs[i].times) continue;
+    const auto stat = context_.files.Stat(segments_[refs[i].file]->path());
+    if (stat.ok() && stat->size == refs[i].end_position) unchanged_.insert(refs[i].file);
+  }
 }
 
 absl::Status ReplicaRecovery::Open(FileNumber* next_file) {
-  const auto raise = [next_file](FileNumber file) { *next_file = std::max(*next_file, file + 1); };
-  for (const auto& [file, segment] : segments_) raise(file);
-  auto listed = context_.files.List(files_->directory);
-  if (absl::IsNotFound(listed.status())) {
-    const NameObservation seen{NameSeen::kNoGroupDirectory, NameOwner::kKnown};
-    VARVE_CHECK(Decide(seen, trace_).verdict == RecoveryVerdict::kCreate);
-    names_unsynced_ = true;
-    return context_.files.CreateDirectory(files_->directory);
-  }
-  VARVE_RETURN_IF_ERROR(listed.status());
-  for (const DirectoryEntry& entry : *listed) {
-    const auto name = ParseGroupFileName(entry.name);
-    if (!name) continue;
-    raise(name->file);
-    if (name->kind == GroupFileKind::kSegment) present_.insert(name->file);
-  }
-  return absl::OkStatus();
+  *next_file = std::max(*next_file, highest_file_ + 1);
+  if (!directory_missing_) return absl::OkStatus();
+  const NameObservation seen{NameSeen::kNoGroupDirectory, NameOwner::kKnown};
+  VARVE_CHECK(Decide(seen, trace_).verdict == RecoveryVerdict::kCreate);
+  names_unsynced_ = true;
+  return context_.files.CreateDirectory(files_->directory);
 }
 
 // --- Redo
@@ -76,11 +95,24 @@ absl::Status ReplicaRecovery::Redo(const JournalFrame& frame,
       const RecoveryRowInfo& row = judge(StepSeen::kTruncate, truncate->file);
       if (row.verdict != RecoveryVerdict::kRedo) continue;
       Segment& segment = *segments_[truncate->file];
+      VARVE_RETURN_IF_ERROR(BeginRedoOf(segment));
       VARVE_ASSIGN_OR_RETURN(const bool reaches, Reaches(segment, truncate->position));
       if (reaches) VARVE_RETURN_IF_ERROR(segment.Truncate(truncate->position));
     }
   }
   return absl::OkStatus();
+}
+
+absl::Status ReplicaRecovery::BeginRedoOf(Segment& segment) {
+  if (redone_ == &segment) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(SyncRedone());
+  redone_ = &segment;
+  unchanged_.erase(segment.file());
+  return absl::OkStatus();
+}
+
+absl::Status ReplicaRecovery::SyncRedone() {
+  return redone_ == nullptr ? absl::OkStatus() : std::exchange(redone_, nullptr)->SyncData();
 }
 
 const RecoveryRowInfo& ReplicaRecovery::JudgeRedo(StepSeen step, FileNumber file, bool referenced) {
@@ -95,6 +127,7 @@ const RecoveryRowInfo& ReplicaRecovery::JudgeRedo(StepSeen step, FileNumber file
 absl::Status ReplicaRecovery::RedoAppend(const AppendStep& step, const RecoveryRowInfo& row) {
   if (row.verdict == RecoveryVerdict::kIgnore) return absl::OkStatus();
   Segment& segment = *segments_.at(step.file);
+  VARVE_RETURN_IF_ERROR(BeginRedoOf(segment));
   if (row.verdict == RecoveryVerdict::kCreate) {
     present_.insert(step.file);
     VARVE_RETURN_IF_ERROR(segment.Create());
@@ -104,6 +137,7 @@ absl::Status ReplicaRecovery::RedoAppend(const AppendStep& step, const RecoveryR
   VARVE_ASSIGN_OR_RETURN(const bool reaches, Reaches(segment, step.position));
   if (!reaches) return absl::OkStatus();
   for (const Entry& entry : step.entries) report_->bytes_replayed += entry.frame.size();
+  if (step.file == record_.sync_point.file) sync_point_redone_ = true;
   return segment.Write(step.position, step.entries);
 }
 
@@ -119,7 +153,7 @@ absl::StatusOr<bool> ReplicaRecovery::Reaches(const Segment& segment, uint64_t p
 // --- Segments
 // -------------------------------------------------------------------------------------
 
-absl::Status ReplicaRecovery::Finish() {
+absl::Status ReplicaRecovery::Finish(RecoveryProgress& progress) {
   ReplicaFiles& files = *files_;
   files.scalars = record_.scalars;
   files.configurations = record_.configurations;
@@ -127,7 +161,21 @@ absl::Status ReplicaRecovery::Finish() {
   files.durable_index = record_.scalars.end.last_index;
   files.written_index = record_.scalars.end.last_index;
   if (record_.suspect) SuspectAgain();
-  for (const SegmentRef& ref : record_.segments) VARVE_RETURN_IF_ERROR(LoadSegment(ref));
+  files.segments.reserve(record_.segments.size());
+  for (const SegmentRef& ref : record_.segments) {
+    if (ref.times && unchanged_.contains(ref.file)) {
+      const auto& segment = segments_[ref.file];
+      segment->SealUnread(ref.end_position, *ref.times);
+      files.segments.push_back(
+          {segment, ref.end_position, ref.end_position, WallTime{}, absl::OkStatus()});
+    } else {
+      VARVE_RETURN_IF_ERROR(LoadSegment(ref));
+      const PlacedSegment& placed = files.segments.back();
+      if (placed.damage.ok() && LastIndexOf(ref) < record_.scalars.commit_index)
+        placed.segment->Seal(placed.end);
+    }
+    progress.Advance();
+  }
   VARVE_RETURN_IF_ERROR(LoadTail());
   VARVE_RETURN_IF_ERROR(Sync());
   if (!files.segments.empty())
@@ -140,12 +188,15 @@ absl::Status ReplicaRecovery::Finish() {
   return absl::OkStatus();
 }
 
+Index ReplicaRecovery::LastIndexOf(const SegmentRef& ref) const {
+  const auto next =
+      std::ranges::upper_bound(record_.segments, ref.first_index, {}, &SegmentRef::first_index);
+  return next == record_.segments.end() ? record_.scalars.end.last_index : next->first_index - 1;
+}
+
 SegmentPlace ReplicaRecovery::PlaceOf(const SegmentRef& ref) const {
   if (ref.file == record_.segments.back().file) return SegmentPlace::kTail;
-  const auto next =
-      std::find_if(record_.segments.begin(), record_.segments.end(),
-                   [&](const SegmentRef& other) { return other.first_index > ref.first_index; });
-  const Index last = next->first_index - 1;
+  const Index last = LastIndexOf(ref);
   return last <= std::min(record_.sync_point.index, record_.scalars.commit_index)
              ? SegmentPlace::kSynced
              : SegmentPlace::kTail;
@@ -275,11 +326,7 @@ absl::Status ReplicaRecovery::Cut(Segment& segment, uint64_t end) {
 // The segment stays in the log, to be read as far as it verifies. Nothing of its file is changed.
 absl::Status ReplicaRecovery::AddDamaged(const SegmentRef& ref, const absl::Status& why) {
   const auto& segment = segments_[ref.file];
-  const auto next =
-      std::find_if(record_.segments.begin(), record_.segments.end(),
-                   [&](const SegmentRef& other) { return other.first_index > ref.first_index; });
-  const Index last =
-      next == record_.segments.end() ? record_.scalars.end.last_index : next->first_index - 1;
+  const Index last = LastIndexOf(ref);
   SegmentPrefix whole{kFileHeaderBytes, ref.first_index - 1};
   if (present_.contains(ref.file)) {
     VARVE_ASSIGN_OR_RETURN(whole, segment->VerifiedPrefix(last));
@@ -360,7 +407,7 @@ absl::Status ReplicaRecovery::JudgeStates() {
 // point covers the log. The directory is synced when its files were judged.
 absl::Status ReplicaRecovery::Sync() {
   const SyncPoint& point = record_.sync_point;
-  const bool covered = point.index >= record_.scalars.end.last_index;
+  const bool covered = sync_point_redone_ || point.index >= record_.scalars.end.last_index;
   for (const PlacedSegment& placed : files_->segments) {
     const FileNumber file = placed.segment->file();
     if (file == point.file && !covered && present_.contains(file))

@@ -4,19 +4,22 @@
 
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/status/statusor.h"
 #include "storage/data_directory.h"
 #include "storage/recovery/active_segment_scan.h"
+#include "storage/recovery/recovery_progress.h"
 #include "storage/recovery_table.h"
 #include "storage/segment/replica_files.h"
 
 namespace varve::storage {
 
-// Observes the replica's files and does what the tables say: Open, then Redo for its frames in
+// Observes the replica's files and does what the tables say: List, Open, Redo for its frames in
 // order, then Finish. An error refuses the directory; damage that concerns this replica alone is in
 // its files instead. One thread; blocks. Everything passed must outlive it.
 class ReplicaRecovery {
@@ -25,16 +28,21 @@ class ReplicaRecovery {
                   const std::string& groups_directory, RecoveryReport* report,
                   RecoveryTrace* trace);
 
-  // Lists the directory, or makes it. Raises `next_file` above all file numbers.
+  // Lists the directory. Unless `reads_all`, it also finds the closed segments that need not be
+  // read. Like SyncRedone, it may run beside the same call of other replicas.
+  absl::Status List(bool reads_all);
+  // Makes the directory if it is missing. Raises `next_file` above all file numbers.
   absl::Status Open(FileNumber* next_file);
   // The physical part of a frame: bytes and truncations. `referenced`: see JournalContents.
   absl::Status Redo(const JournalFrame& frame,
                     const std::map<FileNumber, FrameSequence>& referenced);
+  // Syncs and releases the one file that Redo holds open.
+  absl::Status SyncRedone();
   // The journal lost a frame of it, or may have. Before Finish, if that is known by then.
   void Suspect(std::string_view why);
   // Loads what is there, grades it, and makes the bytes that were redone durable; names are the
   // caller's to sync.
-  absl::Status Finish();
+  absl::Status Finish(RecoveryProgress& progress);
 
   // After Finish, once it is known whether the journal lost its end. Cuts the entries that were
   // written for a reference that the journal does not have, unless the replica is suspect.
@@ -54,13 +62,17 @@ class ReplicaRecovery {
   [[nodiscard]] ReplicaGrade grade() const {
     return files_->suspicion.ok() ? ReplicaGrade::kSound : ReplicaGrade::kSuspect;
   }
-  [[nodiscard]] bool InSet(FileNumber file) const { return segments_.contains(file); }
+  // The names in its directory other than those of its segments and their indexes, sorted.
+  [[nodiscard]] const std::vector<std::string>& other_names() const { return other_names_; }
   // Whether names in its directory may not be durable. Where no frame was redone, the last pass of
   // segment syncs covered them: a start must not wait for the disk once for each idle replica.
   [[nodiscard]] bool names_unsynced() const { return names_unsynced_ || !files_->suspicion.ok(); }
 
  private:
   void SuspectAgain();
+  void FindUnchangedSegments();
+  absl::Status BeginRedoOf(Segment& segment);
+  [[nodiscard]] Index LastIndexOf(const SegmentRef& ref) const;
   const RecoveryRowInfo& JudgeRedo(StepSeen step, FileNumber file, bool referenced);
   absl::Status RedoAppend(const AppendStep& step, const RecoveryRowInfo& row);
   [[nodiscard]] absl::StatusOr<bool> Reaches(const Segment& segment, uint64_t position) const;
@@ -87,11 +99,17 @@ class ReplicaRecovery {
   RecoveryReport* const report_;
   RecoveryTrace* const trace_;
   const std::shared_ptr<ReplicaFiles> files_;
-  std::map<FileNumber, std::shared_ptr<Segment>> segments_;  // of the set
+  absl::btree_map<FileNumber, std::shared_ptr<Segment>> segments_;  // of the set
   std::string suspect_why_;
   std::optional<ActiveSegmentScan> scan_;  // if PassDamage has succeeded
   std::string beyond_journal_;
-  std::set<FileNumber> present_;  // files that exist
+  absl::btree_set<FileNumber> present_;    // files that exist
+  absl::btree_set<FileNumber> unchanged_;  // closed segments that need not be read
+  std::vector<std::string> other_names_;
+  FileNumber highest_file_;
+  bool directory_missing_ = false;
+  bool sync_point_redone_ = false;  // if so, SyncRedone covers its segment
+  Segment* redone_ = nullptr;       // written by Redo, and not synced yet
   bool names_unsynced_ = false;
   bool entries_ahead_ = false;  // the active segment was seen as kAhead
 };

@@ -71,6 +71,11 @@ void DropCommittedEnds(ReplicaFiles* files);
 // held, or this is the log's shard.
 std::optional<Term> TermAt(const ReplicaFiles& files, Index index);
 
+// The position in `segments` of the last one that begins at or before the entry or offset, or 0.
+// The mutex is held.
+size_t SegmentWith(const ReplicaFiles& files, Index index);
+size_t SegmentWith(const ReplicaFiles& files, Offset offset);
+
 // Fields are guarded by `mutex`, which is held for short steps in memory only. Lock order: this
 // before a Segment's own lock and before EntryCache's.
 struct ReplicaFiles {

@@ -21,14 +21,14 @@ Segment::Segment(const SegmentContext& context, std::string directory, GroupId g
     : context_(context),
       group_(group),
       ref_(ref),
-      path_(JoinPath(directory, SegmentFileName(ref.base_offset, ref.file))),
-      index_path_(JoinPath(directory, IndexFileName(ref.base_offset, ref.file))) {}
+      path_(JoinPath(directory, SegmentFileName(ref.base_offset, ref.file))) {}
 
 // --- Index
 // ----------------------------------------------------------------------------------------
 
 void Segment::Note(const EntryHeader& entry, WallTime max_record_timestamp, uint64_t position) {
   std::lock_guard lock(mutex_);
+  if (sealed()) return;
   if (rows_.empty() || position >= rows_.back().position + limits::kIndexIntervalBytes) {
     rows_.push_back(
         {entry.first_index, entry.base_offset, position, max_append_time_, max_record_timestamp_});
@@ -39,6 +39,8 @@ void Segment::Note(const EntryHeader& entry, WallTime max_record_timestamp, uint
 
 void Segment::Forget(uint64_t position) {
   std::lock_guard lock(mutex_);
+  sealed_end_ = 0;
+  loaded_rows_.reset();
   while (!rows_.empty() && rows_.back().position >= position) rows_.pop_back();
   // The times may stay too large: they only say where not to begin a search. The index file is
   // void from here on, and goes when the file is cut.
@@ -51,46 +53,46 @@ WallTime Segment::max_append_time() const {
   return max_append_time_;
 }
 
-std::vector<IndexRow> Segment::Rows() const {
+SegmentTimes Segment::times() const {
   std::lock_guard lock(mutex_);
-  return rows_;
+  return {max_append_time_, max_record_timestamp_};
 }
 
 WalkStart Segment::LastOf(const std::vector<IndexRow>& rows, size_t count) const {
   if (count == 0) return {kFileHeaderBytes, ref_.first_index};
   return {rows[count - 1].position, rows[count - 1].first_index};
 }
+std::optional<IndexRow> Segment::LastRowWhere(
+    absl::FunctionRef<bool(const IndexRow&)> holds) const {
+  return WithRows([&](const std::vector<IndexRow>& rows) {
+    const size_t count = CountWhere(rows, holds);
+    return count == 0 ? std::nullopt : std::optional(rows[count - 1]);
+  });
+}
+WalkStart Segment::StartAt(const std::optional<IndexRow>& row) const {
+  if (!row) return {kFileHeaderBytes, ref_.first_index};
+  return {row->position, row->first_index};
+}
 WalkStart Segment::Before(Index index) const {
-  std::lock_guard lock(mutex_);
-  return LastOf(rows_,
-                CountWhere(rows_, [&](const IndexRow& r) { return r.first_index <= index; }));
+  return StartAt(LastRowWhere([&](const IndexRow& r) { return r.first_index <= index; }));
 }
 WalkStart Segment::Before(Offset offset) const {
-  std::lock_guard lock(mutex_);
-  return LastOf(rows_,
-                CountWhere(rows_, [&](const IndexRow& r) { return r.base_offset <= offset; }));
+  return StartAt(LastRowWhere([&](const IndexRow& r) { return r.base_offset <= offset; }));
 }
 WalkStart Segment::BeforeTime(WallTime time) const {
-  std::lock_guard lock(mutex_);
-  return LastOf(rows_,
-                CountWhere(rows_, [&](const IndexRow& r) { return r.max_append_time < time; }));
+  return StartAt(LastRowWhere([&](const IndexRow& r) { return r.max_append_time < time; }));
 }
 std::optional<Offset> Segment::BeforeRecordTime(WallTime time) const {
-  std::lock_guard lock(mutex_);
-  if (max_record_timestamp_ < time) return std::nullopt;
-  const size_t count =
-      CountWhere(rows_, [&](const IndexRow& r) { return r.max_record_timestamp < time; });
-  return count == 0 ? ref_.base_offset : rows_[count - 1].base_offset;
+  if (times().max_record_timestamp < time) return std::nullopt;
+  const auto row = LastRowWhere([&](const IndexRow& r) { return r.max_record_timestamp < time; });
+  return row ? row->base_offset : ref_.base_offset;
 }
-WallTime Segment::MaxRecordTimeBelow(std::optional<Offset> end) const {
-  std::lock_guard lock(mutex_);
-  if (!end) return max_record_timestamp_;
-  const size_t count = CountWhere(rows_, [&](const IndexRow& r) { return r.base_offset <= *end; });
-  return count == 0 ? WallTime(-1) : rows_[count - 1].max_record_timestamp;
+WallTime Segment::MaxRecordTimeBelow(Offset end) const {
+  const auto row = LastRowWhere([&](const IndexRow& r) { return r.base_offset <= end; });
+  return row ? row->max_record_timestamp : WallTime(-1);
 }
 WalkStart Segment::BeforePosition(uint64_t position) const {
-  std::lock_guard lock(mutex_);
-  return LastOf(rows_, CountWhere(rows_, [&](const IndexRow& r) { return r.position < position; }));
+  return StartAt(LastRowWhere([&](const IndexRow& r) { return r.position < position; }));
 }
 
 // --- Files
@@ -168,17 +170,6 @@ absl::Status Segment::WriteBackEnough() {
   return file->StartWriteBack(from, length);
 }
 
-absl::Status Segment::RemoveIndex() {
-  std::lock_guard index_lock(index_mutex_);
-  {
-    std::lock_guard lock(mutex_);
-    saved_rows_ = 0;
-    ++generation_;
-  }
-  absl::Status status = context_.files.RemoveFile(index_path_);
-  return absl::IsNotFound(status) ? absl::OkStatus() : status;
-}
-
 absl::Status Segment::Truncate(uint64_t position) {
   if (!Planted(Defect::kStaleIndexKept)) VARVE_RETURN_IF_ERROR(RemoveIndex());
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
@@ -199,6 +190,7 @@ absl::Status Segment::SyncData() {
 }
 
 absl::Status Segment::Remove() {
+  removed_ = true;
   VARVE_RETURN_IF_ERROR(RemoveIndex());
   context_.pool->Forget(path_);
   absl::Status status = context_.files.RemoveFile(path_);
@@ -209,36 +201,7 @@ absl::Status Segment::Remove() {
   return absl::OkStatus();
 }
 
-UnsavedRows Segment::TakeUnsavedRows(uint64_t end) const {
-  std::lock_guard lock(mutex_);
-  UnsavedRows out{generation_, saved_rows_, 0, {}};
-  for (size_t i = saved_rows_; i < rows_.size() && rows_[i].position < end; ++i, ++out.count)
-    EncodeIndexRow(rows_[i], ref_.file, &out.bytes);
-  return out;
-}
-
-absl::Status Segment::SaveIndex(const UnsavedRows& rows) {
-  if (rows.count == 0) return absl::OkStatus();
-  std::lock_guard index_lock(index_mutex_);
-  {
-    std::lock_guard lock(mutex_);
-    if (rows.generation != generation_) return absl::OkStatus();
-  }
-  auto file = context_.files.Open(index_path_, OpenMode::kReadWrite);
-  if (absl::IsNotFound(file.status())) {
-    file = context_.files.Open(index_path_, OpenMode::kCreate);
-    if (!file.ok()) return file.status();
-    VARVE_RETURN_IF_ERROR((*file)->WriteAt(0, HeaderBlock(FileKind::kIndex)));
-  }
-  VARVE_RETURN_IF_ERROR(file.status());
-  VARVE_RETURN_IF_ERROR(
-      (*file)->WriteAt(kFileHeaderBytes + rows.begin * kIndexRowBytes, rows.bytes));
-  std::lock_guard lock(mutex_);
-  if (rows.generation == generation_) saved_rows_ = rows.begin + rows.count;
-  return absl::OkStatus();
-}
-
-absl::Status Segment::CheckHeader() {
+absl::Status Segment::CheckHeader() const {
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   std::string block(kFileHeaderBytes, '\0');
   VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(0, block.size(), block.data()));
@@ -253,28 +216,16 @@ absl::Status Segment::CheckHeader() {
   return absl::OkStatus();
 }
 
-// Rows that validate, ascend and lie below `end`. Whatever else the file holds is ignored: it is a
-// hint.
-std::vector<IndexRow> Segment::ReadIndexFile(uint64_t end, IndexSeen* seen) {
-  std::vector<IndexRow> rows;
-  const auto bytes =
-      ReadWholeFile(context_.files, index_path_, kFileHeaderBytes + 64 * limits::kMiB);
-  *seen = absl::IsNotFound(bytes.status()) ? IndexSeen::kMissing : IndexSeen::kForeign;
-  if (!bytes.ok() || bytes->size() < kFileHeaderBytes ||
-      bytes->substr(0, kFileHeaderBytes) != HeaderBlock(FileKind::kIndex))
-    return rows;
-  const std::string_view all = std::string_view(*bytes).substr(kFileHeaderBytes);
-  for (size_t at = 0; at + kIndexRowBytes <= all.size(); at += kIndexRowBytes) {
-    const auto row = DecodeIndexRow(all.substr(at, kIndexRowBytes), ref_.file);
-    if (!row || row->position >= end || row->position < kFileHeaderBytes) break;
-    if (rows.empty()
-            ? row->position != kFileHeaderBytes
-            : row->position <= rows.back().position || row->first_index <= rows.back().first_index)
-      break;
-    rows.push_back(*row);
+absl::Status Segment::CheckHeaderOnce() const {
+  if (!header_unchecked_) return absl::OkStatus();
+  absl::Status status = CheckHeader();
+  const Reason reason = ReasonOf(status);
+  if (reason == Reason::FOREIGN_DIRECTORY || reason == Reason::NEWER_FORMAT) {
+    foreign_ = true;
+    return Damaged(0, MessageOf(status));
   }
-  *seen = all.size() == rows.size() * kIndexRowBytes ? IndexSeen::kIntact : IndexSeen::kStale;
-  return rows;
+  if (status.ok()) header_unchecked_ = false;
+  return status;
 }
 
 absl::Status Segment::Load(uint64_t end, RecoveryTrace* trace) {
@@ -293,50 +244,29 @@ absl::StatusOr<uint64_t> Segment::LoadUpTo(const LogEnd& end, RecoveryTrace* tra
   return LoadFrames(size, &end, trace);
 }
 
-// Begins the index with the rows of its file, up to the last one that fits its frame.
-absl::Status Segment::TakeIndexFile(uint64_t end, const LogEnd* log_end, WalkStart* start,
-                                    RecoveryTrace* trace) {
-  *start = {kFileHeaderBytes, ref_.first_index};
-  IndexObservation seen;
-  std::vector<IndexRow> rows = ReadIndexFile(end, &seen.index);
-  while (!rows.empty()) {
-    const IndexRow& row = rows.back();
-    bool fits = false;
-    WalkFrom({row.position, row.first_index}, end, true,
-             [&](const EntryHeader& header, uint64_t, std::string_view) {
-               fits = header.base_offset == row.base_offset;
-               return false;
-             })
-        .IgnoreError();
-    if (fits && (log_end == nullptr || row.first_index <= log_end->last_index)) break;
-    rows.pop_back();
-    seen.index = IndexSeen::kStale;
-  }
-  const bool intact = Decide(seen, trace).verdict == RecoveryVerdict::kUse;
-  // Rows that are left behind, or that come back when the power goes, would be believed once the
-  // log has grown past them.
-  if (!intact) VARVE_RETURN_IF_ERROR(RemoveIndex());
-  if (!intact && seen.index != IndexSeen::kMissing)
-    VARVE_RETURN_IF_ERROR(
-        context_.files.SyncDirectory(index_path_.substr(0, index_path_.rfind('/'))));
+WalkStart Segment::BeginIndexWith(std::vector<IndexRow> rows, bool saved) {
+  const WalkStart start = LastOf(rows, rows.size());
   std::lock_guard lock(mutex_);
-  saved_rows_ = intact ? rows.size() : 0;
+  saved_rows_ = saved ? rows.size() : 0;
   max_append_time_ = {};
   max_record_timestamp_ = WallTime(-1);
   if (!rows.empty()) {
-    *start = {rows.back().position, rows.back().first_index};
     max_append_time_ = rows.back().max_append_time;
     max_record_timestamp_ = rows.back().max_record_timestamp;
     rows.pop_back();  // noted again by the walk
   }
   rows_ = std::move(rows);
-  return absl::OkStatus();
+  return start;
 }
 
 absl::StatusOr<uint64_t> Segment::LoadFrames(uint64_t end, const LogEnd* log_end,
                                              RecoveryTrace* trace) {
-  WalkStart start;
-  VARVE_RETURN_IF_ERROR(TakeIndexFile(end, log_end, &start, trace));
+  IndexFile index = ReadIndexFile(end);
+  DropUnfitRows(end, log_end, &index);
+  const bool intact = Decide(IndexObservation{index.seen}, trace).verdict == RecoveryVerdict::kUse;
+  const bool obsolete = !intact && index.seen != IndexSeen::kMissing;
+  if (obsolete && !index.read_failed) VARVE_RETURN_IF_ERROR(RemoveIndexDurably());
+  const WalkStart start = BeginIndexWith(std::move(index.rows), intact);
   uint64_t next = start.position;
   LogEnd last;
   const auto visit = [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
@@ -356,6 +286,8 @@ absl::StatusOr<uint64_t> Segment::LoadFrames(uint64_t end, const LogEnd* log_end
                           ", differs from the journal's entry, of term ", log_end->last_term));
   if (log_end == nullptr && next != end)
     return Damaged(next, StrCat("the frames end here, but the segment should end at ", end));
+  // A failed read proves nothing against the file, which therefore stays until it can be replaced.
+  if (obsolete && index.read_failed) VARVE_RETURN_IF_ERROR(RemoveIndexDurably());
   return next;
 }
 

@@ -2,6 +2,7 @@
 #ifndef VARVE_STORAGE_SEGMENT_SEGMENT_H_
 #define VARVE_STORAGE_SEGMENT_SEGMENT_H_
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -18,6 +19,7 @@
 #include "storage/journal.h"
 #include "storage/recovery_table.h"
 #include "storage/replica_state.h"
+#include "storage/segment/index_cache.h"
 #include "storage/segment/segment_context.h"
 
 namespace varve::storage {
@@ -57,6 +59,7 @@ WallTime MaxRecordTimestamp(const EntryHeader& header, std::string_view frame);
 
 // Thread-safe. The segment has no opinion about where it ends: its owner says how far it may be
 // read. The index is a hint in memory, kept up by the owner's appends and saved beside the segment.
+// Once the segment is sealed, the index leaves memory and is loaded on demand.
 class Segment {
  public:
   Segment(const SegmentContext& context, std::string directory, GroupId group, SegmentRef ref);
@@ -66,14 +69,28 @@ class Segment {
   [[nodiscard]] Index first_index() const { return ref_.first_index; }
   [[nodiscard]] const std::string& path() const { return path_; }
 
-  // --- index, in memory
+  // --- index; these never block
   // The frame of `entry` lies at `position`, behind all noted before.
   void Note(const EntryHeader& entry, WallTime max_record_timestamp, uint64_t position);
   // Forgets what lies at or beyond `position`.
   void Forget(uint64_t position);
   // Largest append time noted.
   [[nodiscard]] WallTime max_append_time() const;
-  [[nodiscard]] std::vector<IndexRow> Rows() const;
+  [[nodiscard]] SegmentTimes times() const;
+  // Frees the index of a closed segment whose file is complete up to `end`.
+  void Seal(uint64_t end);
+  // Takes the place of Load for such a segment. The first read checks the file's header.
+  void SealUnread(uint64_t end, const SegmentTimes& times);
+  [[nodiscard]] bool sealed() const { return sealed_end_ != 0; }
+  // Whether that read found the file to be of another directory, or of a newer format. Its frames
+  // must not be served, even if they verify.
+  [[nodiscard]] bool foreign() const { return foreign_; }
+  // Null if the rows would have to be loaded.
+  [[nodiscard]] SharedRows RowsInMemory() const;
+
+  // --- index; these block if the segment is sealed, so the caller must not hold a replica's mutex.
+  // Rows that cannot be loaded make a search begin further back.
+  [[nodiscard]] SharedRows Rows() const;
   // Nearest row at or before what is sought; the segment's first frame when there is none.
   [[nodiscard]] WalkStart Before(Index index) const;
   [[nodiscard]] WalkStart Before(Offset offset) const;
@@ -81,9 +98,9 @@ class Segment {
   [[nodiscard]] WalkStart BeforeTime(WallTime time) const;
   // An offset below which every record timestamp of the segment is below `time`; none if all are.
   [[nodiscard]] std::optional<Offset> BeforeRecordTime(WallTime time) const;
-  // The largest record timestamp that the index knows of below `end`; all records count if there
-  // is no `end`. It may belong to a record that was truncated since.
-  [[nodiscard]] WallTime MaxRecordTimeBelow(std::optional<Offset> end) const;
+  // The largest record timestamp that the index knows of below `end`. It may belong to a record
+  // that was truncated since.
+  [[nodiscard]] WallTime MaxRecordTimeBelow(Offset end) const;
 
   // --- files; these block
   // Creates the file with its header; it is durable after a sync of file and directory.
@@ -91,7 +108,7 @@ class Segment {
   // Again, into a file that exists.
   absl::Status WriteHeader();
   // Whether the file begins with this segment's header.
-  absl::Status CheckHeader();
+  absl::Status CheckHeader() const;
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
   // `uncached`: see File::WriteUncached.
@@ -146,11 +163,33 @@ class Segment {
   [[nodiscard]] const SegmentContext& context() const { return context_; }
 
  private:
+  struct IndexFile {
+    std::vector<IndexRow> rows;
+    IndexSeen seen = IndexSeen::kMissing;  // kIntact: the file holds exactly these rows
+    bool read_failed = false;              // if so, the file may be intact whatever was seen
+  };
+  [[nodiscard]] std::string IndexPath() const;
   absl::Status RemoveIndex();
-  // kIntact: the file holds exactly these rows.
-  std::vector<IndexRow> ReadIndexFile(uint64_t end, IndexSeen* seen);
-  absl::Status TakeIndexFile(uint64_t end, const LogEnd* log_end, WalkStart* start,
-                             RecoveryTrace* trace);
+  absl::Status RemoveIndexDurably();
+  [[nodiscard]] IndexFile ReadIndexFile(uint64_t end) const;
+  absl::Status WriteIndexFile(size_t first_row, std::string_view bytes) const;
+  void DropUnfitRows(uint64_t end, const LogEnd* log_end, IndexFile* index) const;
+  // Returns the place from which the frames must be noted.
+  WalkStart BeginIndexWith(std::vector<IndexRow> rows, bool saved);
+  [[nodiscard]] std::vector<IndexRow> LoadSealedRows(uint64_t end) const;
+  [[nodiscard]] bool CompleteRows(uint64_t end, std::vector<IndexRow>* rows) const;
+  absl::Status RewriteIndexFile(const std::vector<IndexRow>& rows) const;
+  // Returns what `search` makes of the rows, wherever they are.
+  template <class Search>
+  auto WithRows(Search search) const {
+    if (const std::lock_guard lock(mutex_); !sealed()) return search(rows_);
+    return search(*Rows());
+  }
+  // The last of the leading rows of which `holds` is true.
+  [[nodiscard]] std::optional<IndexRow> LastRowWhere(
+      absl::FunctionRef<bool(const IndexRow&)> holds) const;
+  [[nodiscard]] WalkStart StartAt(const std::optional<IndexRow>& row) const;
+  absl::Status CheckHeaderOnce() const;
   [[nodiscard]] std::string HeaderBlock(FileKind kind) const;
   [[nodiscard]] WalkStart BeforePosition(uint64_t position) const;
   // The last of the first `count` rows, or the beginning of the file.
@@ -158,7 +197,7 @@ class Segment {
   // `prefix`: the frame's first EntryPrefixBytes.
   using PrefixVisitor =
       absl::FunctionRef<bool(const EntryHeader&, uint64_t position, std::string_view prefix)>;
-  absl::Status WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
+  absl::Status WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit) const;
   absl::Status WalkFromHint(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
   // Decodes the header of the frame that should lie at `place`.
   [[nodiscard]] absl::StatusOr<EntryHeader> HeaderAt(WalkStart place, uint64_t end,
@@ -176,12 +215,19 @@ class Segment {
   const GroupId group_;
   const SegmentRef ref_;  // its end position is not used
   const std::string path_;
-  const std::string index_path_;
 
-  std::mutex index_mutex_;    // held over changes of the index file; before mutex_
-  mutable std::mutex mutex_;  // guards all below
-  uint64_t generation_ = 0;   // grows with what makes the index file void
-  std::vector<IndexRow> rows_;
+  std::atomic<uint64_t> sealed_end_ = 0;  // 0: not sealed; changes under mutex_
+  std::atomic<bool> removed_ = false;
+  mutable std::atomic<bool> header_unchecked_ = false;
+  mutable std::atomic<bool> foreign_ = false;
+
+  std::mutex index_mutex_;      // held over changes of the index file; before mutex_
+  mutable std::mutex mutex_;    // guards all below
+  uint64_t generation_ = 0;     // grows with what makes the index file void
+  std::vector<IndexRow> rows_;  // empty while sealed
+  mutable std::weak_ptr<const std::vector<IndexRow>> loaded_rows_;  // while sealed
+  // An index file with this many valid rows need not be compared with the frames; 0: unknown.
+  mutable size_t checked_rows_ = 0;
   size_t saved_rows_ = 0;
   WallTime max_append_time_;
   WallTime max_record_timestamp_{-1};

@@ -10,11 +10,13 @@
 namespace varve::storage {
 
 class FilePool;
+class IndexCache;
 
 struct SegmentContext {
   FileSystem& files;
   std::shared_ptr<FilePool> pool;
   DirectoryIdentity identity;
+  std::shared_ptr<IndexCache> indexes = nullptr;  // null: a sealed index is read for each use
 };
 
 }  // namespace varve::storage

@@ -61,7 +61,7 @@ absl::Status Segment::WalkFromHint(WalkStart start, uint64_t end, bool verify,
 }
 
 WalkStart Segment::BeforeTermBeyond(Term term, uint64_t end, TermsRead* read) {
-  const std::vector<IndexRow> rows = Rows();
+  const std::vector<IndexRow> rows = *Rows();
   const auto term_at = [&](const IndexRow& row) {
     const auto known = read->try_emplace(row.position);
     std::optional<Term>& found = known.first->second;
@@ -94,7 +94,9 @@ absl::StatusOr<EntryHeader> Segment::HeaderAt(WalkStart place, uint64_t end,
   return header;
 }
 
-absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit) {
+absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify,
+                               PrefixVisitor visit) const {
+  VARVE_RETURN_IF_ERROR(CheckHeaderOnce());
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   std::string buffer;
   uint64_t buffer_at = start.position;
@@ -136,16 +138,17 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, Prefi
 
 // A row is where a frame begins, so a read that stops at one takes no part of a frame in vain.
 uint64_t Segment::EndOfRun(uint64_t position, uint64_t end, Index through, size_t max_bytes) const {
-  std::lock_guard lock(mutex_);
-  const size_t needed =
-      CountWhere(rows_, [&](const IndexRow& r) { return r.first_index <= through; });
-  if (needed < rows_.size()) end = std::clamp(rows_[needed].position, position, end);
-  if (max_bytes >= end - position) return end;
-  const uint64_t limit = position + max_bytes;
-  const uint64_t row =
-      LastOf(rows_, CountWhere(rows_, [&](const IndexRow& r) { return r.position <= limit; }))
-          .position;
-  return row >= position + std::max(max_bytes / 2, kWalkBytes) ? row : limit;
+  return WithRows([&](const std::vector<IndexRow>& rows) {
+    const size_t needed =
+        CountWhere(rows, [&](const IndexRow& r) { return r.first_index <= through; });
+    if (needed < rows.size()) end = std::clamp(rows[needed].position, position, end);
+    if (max_bytes >= end - position) return end;
+    const uint64_t limit = position + max_bytes;
+    const uint64_t row =
+        LastOf(rows, CountWhere(rows, [&](const IndexRow& r) { return r.position <= limit; }))
+            .position;
+    return row >= position + std::max(max_bytes / 2, kWalkBytes) ? row : limit;
+  });
 }
 
 // Only the headers up to the first frame are read by themselves. Each later one would cost a disk

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "storage/defect.h"
+#include "storage/segment/index_saves.h"
 
 namespace varve::storage {
 namespace {
@@ -196,8 +197,9 @@ void SegmentWriter::FinishWork(FileWork& work) {
 
 // The replica's mutex is held. Everything up to `end` lies in files.
 void SegmentWriter::NoteWritten(ReplicaFiles& replica, const SyncPoint& end) {
+  const size_t first = SegmentWith(replica, std::min(replica.written_index, end.index));
   replica.written_index = end.index;
-  for (PlacedSegment& placed : replica.segments) {
+  for (PlacedSegment& placed : std::span(replica.segments).subspan(first)) {
     // The end's own segment may have been trimmed meanwhile.
     if (placed.segment->first_index() > end.index) return;
     const bool last = placed.segment->file() == end.file;
@@ -385,7 +387,7 @@ absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
   WrittenMark mark;
   std::vector<std::shared_ptr<Segment>> segments;
   std::vector<std::shared_ptr<Segment>> retired;
-  std::vector<std::pair<std::shared_ptr<Segment>, UnsavedRows>> rows;
+  IndexSaves indexes;
   bool directory_changed = false;
   {
     std::lock_guard lock(replica.mutex);
@@ -396,18 +398,11 @@ absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
     unsynced_files_ -= segments.size();
     retired = std::exchange(replica.retired, {});
     directory_changed = std::exchange(replica.directory_changed, false) || !retired.empty();
-    for (const PlacedSegment& placed : replica.segments)
-      if (std::find(segments.begin(), segments.end(), placed.segment) != segments.end())
-        rows.emplace_back(placed.segment, placed.segment->TakeUnsavedRows(placed.written_end));
+    indexes.Collect(replica, segments);
   }
   for (const auto& segment : segments)
     if (!Planted(Defect::kRecycledBeforeSegmentSync)) VARVE_RETURN_IF_ERROR(segment->SyncData());
-  if (parts_.reserve->is_short()) rows.clear();  // hints; a later pass saves them
-  for (const auto& [segment, unsaved] : rows) {
-    absl::Status saved = segment->SaveIndex(unsaved);
-    // A hint that a full disk does not take; the next pass tries again.
-    if (!saved.ok() && ReasonOf(saved) != Reason::NO_SPACE) return saved;
-  }
+  VARVE_RETURN_IF_ERROR(indexes.Run(!parts_.reserve->is_short()));
   // Here and not by the writer: freeing a large file takes its time.
   for (const auto& segment : retired) VARVE_RETURN_IF_ERROR(segment->Remove());
   trimmed_segments_ += retired.size();

@@ -162,6 +162,7 @@ absl::StatusOr<std::vector<Entry>> ReadLog(const ReplicaFiles& files, Index thro
 ReplicaRecord Without(ReplicaRecord record, const Rest& rest, Term term) {
   record.segments.resize(rest.segments);
   record.segments.back().end_position = 0;
+  record.segments.back().times.reset();
   record.scalars.end = rest.end;
   record.scalars.commit_index = rest.end.last_index;  // a sole voter commits what it has
   record.scalars.consistent_from = std::min(record.scalars.consistent_from, rest.end.last_index);

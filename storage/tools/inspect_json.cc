@@ -58,6 +58,9 @@ Json Record(const ReplicaRecord& r) {
                                {"base_offset", ref.base_offset.value()},
                                {"first_index", ref.first_index.value()},
                                {"end_position", ref.end_position}});
+    if (!ref.times) continue;
+    out["segments"].back()["max_append_time"] = ref.times->max_append_time.value();
+    out["segments"].back()["max_record_timestamp"] = ref.times->max_record_timestamp.value();
   }
   return out;
 }

@@ -57,6 +57,10 @@ ClusterOptions DrawOptions(uint64_t seed) {
   out.node.shards = 1 + static_cast<uint32_t>(random->Below(4));
   out.node.directory = DrawDirectory(*random);
   if (seed % 3 != 0) out.node.directory.reference_bytes = seed % 3 == 1 ? 1 : 1000;
+  if (seed % 5 < 3) {  // as with a long history
+    out.node.directory.most_segments_read_at_start = 0;
+    out.node.directory.index_cache_bytes = 0;
+  }
   out.compacts = seed % 4 == 0;
   out.fills_disks = seed % 4 == 1;
   out.idempotent_writers = OneOf<uint32_t>(*random, {0, 1, 1, 3});

@@ -148,6 +148,18 @@ class ManyGroups : public ::testing::Test {
   Nanos most_gap = 0;
 };
 
+TEST_F(ManyGroups, AStartAfterACrashStaysWithinTheLimitsOfOpenFiles) {
+  host.Crash(true);
+  files.most = 0;
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_EQ(host.directory->recovery().frames_replayed, kIdle + 1);
+  EXPECT_LE(files.most, 32 + 16 + 4);
+  host.Crash(true);
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_EQ(host.directory->recovery().suspect, 0u);
+  EXPECT_EQ(host.logs.size(), kIdle + 1);
+}
+
 TEST_F(ManyGroups, ABusyGroupStarvesNobody) {
   size_t largest = 0;
   host.disk.SetObserver([&](const SimFileOp& op) {

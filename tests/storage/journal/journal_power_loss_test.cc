@@ -7,7 +7,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr JournalOptions kTiny = {.file_bytes = 160 << 10, .max_live_files = 4};
+const JournalOptions kTiny = {.file_bytes = 160 << 10, .max_live_files = 4};
 
 constexpr GroupId kA{65536}, kB{65537};
 

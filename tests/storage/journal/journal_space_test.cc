@@ -8,7 +8,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr JournalOptions kSmallJournal = {.file_bytes = 160 << 10, .max_live_files = 4};
+const JournalOptions kSmallJournal = {.file_bytes = 160 << 10, .max_live_files = 4};
 constexpr GroupId kSpaceGroup{65536};
 
 // Commits as many votes as fill several files, on a disk that gives no byte more.

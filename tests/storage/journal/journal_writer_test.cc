@@ -11,7 +11,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr JournalOptions kSmall = {.file_bytes = 256 << 10, .max_live_files = 4};
+const JournalOptions kSmall = {.file_bytes = 256 << 10, .max_live_files = 4};
 
 TEST(JournalWriter, AcknowledgedFramesAreRead) {
   JournalHost host(1);

@@ -39,6 +39,7 @@ DataDirectoryOptions Options(const std::string& path) {
   options.journal.file_bytes = 256 << 10;
   options.sync_interval = 50 * kMillisecond;
   options.cache_bytes = 64 << 10;
+  LeaveHistoryUnread(&options);
   UseReferencesAndTails(&options, kLargeBytes);
   return options;
 }

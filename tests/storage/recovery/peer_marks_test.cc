@@ -287,7 +287,7 @@ void ExpectFound(const MarksByNode& durable, const PeerMarks& found) {
 // At every write boundary: what was said to be durable is there after the power went, and marks
 // never fall.
 TEST(JournalMarks, PowerLossAtEveryOperationKeepsWhatWasDurable) {
-  constexpr JournalOptions kTiny = {.file_bytes = 160 << 10, .max_live_files = 4};
+  const JournalOptions kTiny = {.file_bytes = 160 << 10, .max_live_files = 4};
   JournalHost whole(9, kTiny);
   ASSERT_EQ(RunMarks(whole).size(), 2u);
   ASSERT_GT(whole.journal->stats().recycled, 0u);

@@ -150,6 +150,44 @@ TEST_F(SegmentTest, DoesWithAnIndexFileThatIsDamagedAnywhere) {
   }
 }
 
+TEST_F(SegmentTest, ASealedSegmentRestoresWhateverIsLeftOfItsIndexFile) {
+  const std::string whole = ReadWholeFile(disk, index_path, 1 << 20).value();
+  for (size_t size = 0; size < whole.size(); size += size < kFileHeaderBytes ? 2048 : 24) {
+    ASSERT_TRUE(disk.TruncateDurable(index_path, size).ok());
+    const auto again = Make();
+    again->SealUnread(end, segment->times());
+    EXPECT_EQ(*again->Rows(), *segment->Rows()) << size;
+    ASSERT_TRUE(ReadWholeFile(disk, index_path, 1 << 20).value() == whole) << size;
+  }
+}
+
+TEST_F(SegmentTest, AnIndexFileSurvivesReadErrors) {
+  const uint64_t before = disk.ContentHash();
+  for (uint64_t sound_reads = 0; sound_reads < 3; ++sound_reads) {
+    disk.AddFault({.kind = SimFault::Kind::kReadError, .path_prefix = "g", .skip = sound_reads});
+    EXPECT_FALSE(Make()->Load(end).ok());
+    const auto sealed = Make();
+    sealed->SealUnread(end, segment->times());
+    EXPECT_EQ(sealed->Before(log_end.last_index).position, kFileHeaderBytes);
+    disk.ClearFaults();
+    EXPECT_EQ(disk.ContentHash(), before);
+    ExpectFindsAll(*sealed);
+  }
+}
+
+TEST_F(SegmentTest, AnIndexFileGetsItsHeaderAfterAFullDisk) {
+  const std::string whole = ReadWholeFile(disk, index_path, 1 << 20).value();
+  ASSERT_TRUE(disk.RemoveFile(index_path).ok());
+  const auto again = Make();
+  ASSERT_TRUE(again->Load(end).ok());
+  disk.SetCapacity(disk.used_bytes() + 100);
+  EXPECT_EQ(ReasonOf(again->SaveIndex(again->TakeUnsavedRows(end))), Reason::NO_SPACE);
+  EXPECT_FALSE(disk.Stat(index_path).ok());
+  disk.SetCapacity(1 << 30);
+  ASSERT_TRUE(again->SaveIndex(again->TakeUnsavedRows(end)).ok());
+  EXPECT_TRUE(ReadWholeFile(disk, index_path, 1 << 20).value() == whole);
+}
+
 TEST_F(SegmentTest, SearchesOfTimesBeginBeforeThem) {
   for (size_t i = 0; i < entries.size(); ++i) {
     const WallTime time = entries[i].header.append_time;

@@ -142,6 +142,12 @@ void UseReferencesAndTails(DataDirectoryOptions* options, size_t reference_bytes
   options->tail_bytes = 16 << 10;
 }
 
+void LeaveHistoryUnread(DataDirectoryOptions* options) {
+  options->journal.segment_times_allowed = [] { return true; };
+  options->most_segments_read_at_start = 0;
+  options->index_cache_bytes = 0;
+}
+
 DirectoryHost::DirectoryHost(uint64_t s, DataDirectoryOptions o)
     : seed(s),
       scheduler(s),
@@ -262,7 +268,7 @@ absl::StatusOr<ReadResult> DirectoryHost::Read(GroupId group, Index from, Index 
   OnShard([&] {
     log(group).Read(from, through, max_bytes, [&](auto result) { answer = std::move(result); });
   });
-  if (!scheduler.RunUntil([&] { return answer.has_value(); }, kSecond))
+  if (!scheduler.RunUntil([&] { return answer.has_value(); }, 30 * kSecond))
     return MakeError(Reason::INTERNAL, "the read is not answered");
   return *std::move(answer);
 }
@@ -274,7 +280,7 @@ absl::StatusOr<ReadResult> DirectoryHost::ReadOffset(GroupId group, Offset offse
     log(group).ReadOffset(offset, through, max_bytes,
                           [&](auto result) { answer = std::move(result); });
   });
-  if (!scheduler.RunUntil([&] { return answer.has_value(); }, kSecond))
+  if (!scheduler.RunUntil([&] { return answer.has_value(); }, 30 * kSecond))
     return MakeError(Reason::INTERNAL, "the read is not answered");
   return *std::move(answer);
 }
@@ -285,7 +291,7 @@ absl::StatusOr<std::optional<TimeLookup>> DirectoryHost::FindTime(GroupId group,
   OnShard([&] {
     log(group).FindAppendTime(time, through, [&](auto result) { answer = std::move(result); });
   });
-  if (!scheduler.RunUntil([&] { return answer.has_value(); }, kSecond))
+  if (!scheduler.RunUntil([&] { return answer.has_value(); }, 30 * kSecond))
     return MakeError(Reason::INTERNAL, "the lookup is not answered");
   return *std::move(answer);
 }

@@ -45,6 +45,8 @@ struct LogImage {
 DataDirectoryOptions SmallOptions();
 // Switches both on, for appends of test size.
 void UseReferencesAndTails(DataDirectoryOptions* options, size_t reference_bytes);
+// Makes even a small directory start like a large one, and cache a single index.
+void LeaveHistoryUnread(DataDirectoryOptions* options);
 
 class DirectoryHost {
  public:

@@ -23,6 +23,8 @@ DataDirectoryOptions CampaignOptions(uint64_t seed) {
   DataDirectoryOptions options = SmallOptions();
   options.sync_interval = 100 * kMillisecond;
   options.cache_bytes = 0;
+  if (seed % 3 != 0) LeaveHistoryUnread(&options);
+  if (seed % 7 == 0) options.max_unsynced_files = 1;  // The journal is replayed once for each log.
   if (seed < kReferenceSeeds) return options;
   const auto random = SeededRandom(seed ^ 0x7a11);
   UseReferencesAndTails(&options, random->OneIn(3) ? 1 : 3000);
