@@ -164,8 +164,8 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
   if (phase == Phase::kClosed && !row.before_ready) return BrokerStopping();
   if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
     return MakeError(Reason::BROKER_LEFT, "the broker was removed from the cluster");
-  VARVE_RETURN_IF_ERROR(
-      CheckCurrentFor(context, row.before_ready || rpc == Rpc::kDescribePartitions));
+  VARVE_RETURN_IF_ERROR(CheckCurrentFor(
+      context, row.before_ready || rpc == Rpc::kDescribePartitions || rpc == Rpc::kWhoAmI));
   VARVE_RETURN_IF_ERROR(CheckText({"the client id", context.client_id, limits::kMaxClientIdBytes}));
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,

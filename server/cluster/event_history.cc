@@ -89,7 +89,9 @@ bool MatchesEvent(const EventQuery& query, const StoredEvent& event) {
   if (query.since && event.occurrence.time < *query.since) return false;
   if (!query.names.empty() && !contains(query.names, kind.name)) return false;
   if (query.broker != NodeId{} && !contains(event.cause->brokers, query.broker)) return false;
-  if (query.subject && !MatchesSubject(*query.subject, event.occurrence.subject)) return false;
+  if (query.subject && !MatchesSubject(*query.subject, event.occurrence.subject) &&
+      !(query.related && MatchesSubject(*query.related, event.occurrence.subject)))
+    return false;
   if (!query.may_describe) return true;
   if (kind.audience == EventAudience::kOperators && !query.may_describe({})) return false;
   return query.may_describe(event.occurrence.subject);

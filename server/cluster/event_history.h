@@ -48,6 +48,7 @@ struct EventQuery {
   NodeId broker = {};                   // events that name it; 0: all
   // Without a partition or a virtual host, it matches all of them.
   std::optional<EventSubject> subject = {};
+  std::optional<EventSubject> related = {};  // matches in place of `subject`
   // Whether the user may describe the subject; Kind::kNone stands for the cluster. Null allows all.
   // It is called without a lock.
   std::function<bool(const EventSubject&)> may_describe = nullptr;

@@ -61,6 +61,8 @@ def test_an_isolated_broker_admits_nobody_until_it_has_caught_up(make_cluster):
     assert broker.metric("varve_ready") == 0
     findings = json.loads(cluster.command_line(node=1).attempt("doctor", "-o", "json").stdout)["conditions"]
     assert [found["node"] for found in findings if found["code"] == "not_ready"] == [1]
+    events = cluster.command_line(node=1).json("cluster", "events", "--since", "1h")["events"]
+    assert (1, "broker_suspended") in {(event["node"], event["event"]) for event in events}
     # The command line is given the suspended broker first.
     cluster.varve("user", "create", "ann", "--password-stdin", stdin="a long password\n")
     ann = cluster.command_line(("ann", "a long password"), node=1)

@@ -141,6 +141,9 @@ class Upgrade:
         print(f"broker {node} runs the {'new' if varved == self.new else 'old'} version", flush=True)
         self.await_progress()
         self.cluster.await_healthy(120)
+        gaps = self.cluster.cli.json("cluster", "events", "--timeout", "30s")["gaps"]
+        assert ([gap["node"] for gap in gaps if gap["code"] == "unsupported"]
+                == [broker.node for broker in self.cluster if broker.program == self.old])
 
     def replace(self, node, varved):
         self.cluster[node].stop()

@@ -123,12 +123,14 @@ void TimelineReader::TakeAnswer(Source& source, Timeline* timeline) const {
   if (status.ok()) status = CheckEventSource(source.broker, reply);
   const Status previous = std::exchange(source.status, status);
   if (!status.ok()) {
+    // A suspended broker resets its connections. With a cursor, one failed call loses nothing.
+    if (previous.ok() && !source.cursor.empty()) return;
     TimelineGap gap = GapOfFailure(node, status);
-    if (previous.ok() || GapOfFailure(node, previous).code != gap.code)
+    if (std::exchange(source.reported, gap.code) != gap.code)
       timeline->gaps.push_back(std::move(gap));
     return;
   }
-  if (!previous.ok()) timeline->returned.push_back(node);
+  if (!std::exchange(source.reported, "").empty()) timeline->returned.push_back(node);
   AddGapsOfReply(reply, source.cursor.empty() && filter_.since_ms() < reply.started_ms(),
                  &timeline->gaps);
   source.cursor = reply.cursor();

@@ -52,7 +52,8 @@ class TimelineReader {
     QueriedBroker broker;
     std::string cursor;
     PendingQuery pending;
-    Status status;  // of the latest call
+    Status status;         // of the latest call
+    std::string reported;  // the code of the gap that lasts; empty: none
   };
 
   void SetBrokers(const std::vector<QueriedBroker>& brokers);

@@ -16,6 +16,7 @@ import { Empty, Failure, Loaded, Page } from '../ui/layout';
 import { AccessPage } from '../views/access';
 import { ClientsPage } from '../views/clients';
 import { ConsumersPage } from '../views/consumers';
+import { EventsPage } from '../views/events';
 import { ExchangePage, ExchangesPage } from '../views/exchanges';
 import { GroupPage, GroupsPage } from '../views/groups';
 import { LoginPage } from '../views/login';
@@ -28,7 +29,7 @@ import { TopicsPage } from '../views/topics';
 import { TransactionPage, TransactionsPage } from '../views/transactions';
 import { VirtualHostsPage } from '../views/virtual_hosts';
 
-const SECTIONS = ['overview', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access'] as const;
+const SECTIONS = ['overview', 'events', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access'] as const;
 
 function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
   const [section = 'overview', name, tab] = route.path;
@@ -36,6 +37,8 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
   switch (section) {
     case 'overview':
       return <OverviewPage health={health} />;
+    case 'events':
+      return <EventsPage />;
     case 'topics':
       return name ? <TopicPage name={name} tab={tab} query={route.query} /> : <TopicsPage />;
     case 'groups':
@@ -142,8 +145,12 @@ function Frame({ me, logIn }: { me: WhoAmIReply; logIn: () => void }) {
 }
 
 /** Asks who the user is until the broker answers, which it may not while it starts. */
-function Connecting({ onKnown }: { onKnown: (me: WhoAmIReply) => void }) {
+function Connecting({ onKnown, logIn }: { onKnown: (me: WhoAmIReply) => void; logIn: () => void }) {
   const asked = usePoll(() => read('SecurityService/WhoAmI', {}).then(onKnown));
+  // A suspended broker does not ask for a login, but shows the overview and the events to an operator.
+  if (asked.error?.reason === 'STARTING') {
+    return <main className="centered"><Failure error={asked.error}><button className="link" onClick={logIn}>Log in as an operator</button></Failure></main>;
+  }
   return <main className="centered"><Loaded polled={asked}>{() => null}</Loaded></main>;
 }
 
@@ -156,7 +163,7 @@ function App() {
     setLoggingIn(false);
   };
   if (loggingIn) return <LoginPage onLogin={enter} onCancel={me?.authentication === 'optional' ? logOut : undefined} />;
-  return me ? <Frame me={me} logIn={() => setLoggingIn(true)} /> : <Connecting onKnown={enter} />;
+  return me ? <Frame me={me} logIn={() => setLoggingIn(true)} /> : <Connecting onKnown={enter} logIn={() => setLoggingIn(true)} />;
 }
 
 document.addEventListener('keydown', focusSearch);

@@ -10,6 +10,7 @@ import { LiveChart } from '../ui/chart';
 import { Action, DialogButton } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded, NameLink, Page, SilentBrokers, Stats, Unknown } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
+import { Events } from './events';
 import { ResetDialog } from './reset';
 
 const totalLag = (group: DescribeGroupReply) => sum(group.partitions, (partition) => partition.lagRecords ?? 0);
@@ -149,6 +150,7 @@ export function GroupPage({ name }: { name: string }) {
           </>
         )}
       </Loaded>
+      <Events subject={{ kind: 'group', name }} />
     </Page>
   );
 }

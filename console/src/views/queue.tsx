@@ -11,6 +11,7 @@ import { Action, Fields, Input } from '../ui/dialog';
 import { Card, Empty, Facts, Loaded, NameLink, Page, Stats } from '../ui/layout';
 import { BindAction, BindingTable } from './bindings';
 import { Consumers } from './consumers';
+import { Events } from './events';
 import { Badges, hostLabel, tableFacts, TableText } from './messaging';
 import { PublishAction } from './publish';
 import { Peek } from './queue_messages';
@@ -122,6 +123,7 @@ export function QueuePage({ host, name }: { host: string; name: string }) {
           </>
         )}
       </Loaded>
+      <Events key={host} subject={{ kind: 'queue', name, virtualHost: host }} />
     </Page>
   );
 }

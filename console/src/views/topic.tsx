@@ -9,13 +9,14 @@ import { href, navigate } from '../route';
 import { Action, Checkbox, Fields, Input } from '../ui/dialog';
 import { Badge, Card, Failure, Loaded, Page, Stats, Tabs } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
+import { Events } from './events';
 import { ProduceAction } from './produce';
 import { Records } from './records';
 import { offsetCount, settingOf, topicSize } from './topics';
 
 // Beyond this, the state of the replicas is fetched only on request: it takes 1 KiB for each.
 const ALWAYS_SURVEYED_PARTITIONS = 1000;
-const TABS: [string, string][] = [['records', 'Records'], ['partitions', 'Partitions'], ['settings', 'Settings']];
+const TABS: [string, string][] = [['records', 'Records'], ['partitions', 'Partitions'], ['settings', 'Settings'], ['events', 'Events']];
 
 function Replicas({ partition, status }: { partition: Partition; status?: PartitionStatus }) {
   return (
@@ -145,6 +146,7 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
     const surveyed = surveyWanted || topic.partitionCount <= ALWAYS_SURVEYED_PARTITIONS;
     if (tab === 'partitions') return <Partitions key={String(surveyed)} topic={topic} surveyed={surveyed} survey={() => setSurveyWanted(true)} />;
     if (tab === 'settings') return <Settings topic={topic} />;
+    if (tab === 'events') return null;
     return <Records topic={name} valueFormat={settingOf(topic, 'value.format')} query={query} />;
   };
   const known = polled.error ? undefined : polled.data;
@@ -163,6 +165,8 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
           </>
         )}
       </Loaded>
+      {/* The events also explain a topic that is deleted or cannot be described now. */}
+      {tab === 'events' && <Events subject={{ kind: 'topic', name }} searchable />}
     </Page>
   );
 }

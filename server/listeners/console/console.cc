@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/broker.h"
 #include "server/listeners/console/assets.h"
 #include "server/listeners/console/console_reports.h"
 #include "server/listeners/console/console_router.h"
@@ -53,6 +54,14 @@ HttpResponse MethodNotAllowed(const std::string& allowed) {
   return {.status = 405,
           .body = StrCat("this path allows only ", allowed, "\n"),
           .headers = {{"Allow", allowed}}};
+}
+
+// The calls that the page needs to show the timeline.
+bool IsTimelineCall(const HttpRequest& request) {
+  const std::string_view method = QueryParameter(request, "method");
+  return request.path == "/console/api/call" &&
+         (method == RowOf(Rpc::kWhoAmI).method || method == RowOf(Rpc::kGetCluster).method ||
+          method == RowOf(Rpc::kListEvents).method);
 }
 
 class ConsoleImpl final : public Console {
@@ -118,7 +127,12 @@ HttpResponse ConsoleImpl::AnswerFile(const HttpRequest& request) const {
 absl::StatusOr<std::string> ConsoleImpl::AnswerApi(const HttpRequest& request) {
   VARVE_RETURN_IF_ERROR(policy_.CheckHost(request.caller));
   VARVE_RETURN_IF_ERROR(BrowserPolicy::CheckSameOrigin(request.caller));
-  VARVE_ASSIGN_OR_RETURN(const RequestContext caller, options_.admit(request.path, request.caller));
+  // A suspended broker shows the timeline to the users to whom it shows its health.
+  Broker* const broker = router_.broker();
+  const bool suspended = broker != nullptr && !broker->gate().CheckCurrent().ok();
+  const std::string path =
+      suspended && IsTimelineCall(request) ? "/console/api/health" : request.path;
+  VARVE_ASSIGN_OR_RETURN(const RequestContext caller, options_.admit(path, request.caller));
   VARVE_ASSIGN_OR_RETURN(const std::string body, ReadRequestBody(request));
   const std::string_view name = std::string_view(request.path).substr(kApiPrefix.size());
   if (name == "health") return ReportHealth(router_, caller);

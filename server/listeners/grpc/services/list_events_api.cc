@@ -5,7 +5,10 @@
 #include <string_view>
 
 #include "absl/strings/numbers.h"
+#include "common/base/murmur2.h"
 #include "common/base/text.h"
+#include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/event_history.h"
 #include "server/listeners/grpc/services/diagnostics_api.h"
 #include "varve/v1/diagnostics.pb.h"
@@ -118,6 +121,15 @@ absl::StatusOr<EventQuery> ReadQuery(const v1::ListEventsRequest& request,
   return query;
 }
 
+// A queue's leader and replicas are those of the internal partition that holds it.
+std::optional<EventSubject> PartitionHolding(const EventSubject& queue, const Security* security) {
+  if (queue.kind != EventSubject::Kind::kQueue || security == nullptr) return std::nullopt;
+  const auto host = security->FindVirtualHost(queue.virtual_host);
+  if (!host.ok()) return std::nullopt;
+  const PartitionId partition(PartitionForKey(host->Qualify(queue.name), kQueuesPartitions));
+  return EventSubject{EventSubject::Kind::kTopic, std::string(kQueuesTopic), "", partition};
+}
+
 // Clients choose some of these texts, and one that is not UTF-8 would spoil the whole reply.
 std::string WireText(std::string_view text) {
   if (text.size() <= EventHistory::kMaxTextBytes) return ToValidUtf8(text);
@@ -177,6 +189,7 @@ absl::StatusOr<v1::ListEventsReply> Answer(const DiagnosticsApi& api, const Requ
                                            const v1::ListEventsRequest& request) {
   const DiagnosticsSources& sources = api.sources();
   VARVE_ASSIGN_OR_RETURN(EventQuery query, ReadQuery(request, sources));
+  if (query.subject) query.related = PartitionHolding(*query.subject, api.parts().gate.security());
   query.may_describe = [&](const EventSubject& subject) {
     const Resource resource = ResourceOf(subject);
     return api.parts().gate.Allows(context, Operation::kDescribe,
