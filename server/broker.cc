@@ -245,6 +245,9 @@ Services Broker::services() {
 ShareDeliveryService& Broker::share_delivery() { return *share_delivery_; }
 
 void Broker::MakeServices() {
+  gate_.slow_requests().Configure(options_.slow_request, directory_->identity().node, [this] {
+    return directory_->disk_watch_stats().latency_ms * kMillisecond;
+  });
   const auto controller = [this] { return controller_.get(); };
   watch_ = std::make_unique<BrokerWatch>(directory_->identity().node, clock_);
   transactions_ = std::make_unique<LocalTransactionService>(LocalTransactionServiceParts{
@@ -400,6 +403,7 @@ void Broker::MakePeers() {
       .client = *options_.peer_client,
       .transactions = *transaction_links_,
       .readiness = *readiness_,
+      .slow_requests = gate_.slow_requests(),
       .home = *executors_.peers,
       .clock = clock_,
       .controller = [this] { return controller_.get(); },

@@ -16,6 +16,7 @@
 #include "server/api/group_service.h"
 #include "server/api/security_service.h"
 #include "server/api/services.h"
+#include "server/api/slow_requests.h"
 #include "server/api/topology.h"
 #include "server/api/work_pool.h"
 #include "server/broker_peers.h"
@@ -109,6 +110,7 @@ struct BrokerOptions {
   Nanos transactional_id_expiration = kDefaultTransactionalIdExpiration;
   // A larger step of the wall clock, or a longer downtime, does not count as age.
   Nanos max_clock_step = ClockWatch::kDefaultMaxStep;
+  Nanos slow_request = SlowRequests::kDefaultThreshold;
   ClientLimitOptions client_limits;
   SecuritySettings security;
   ClusterEntry entry;

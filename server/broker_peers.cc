@@ -181,6 +181,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   parts_.transport.SetSupported(
       from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
   disks_.NotePeer(from, note->disk_latency_ms);
+  parts_.slow_requests.NoteDiskLatency(from, note->disk_latency_ms * kMillisecond);
   CompareDisks();
   NoteAddress(from, note->peer_address);
   replica_lag_.Set(from, note->lag);

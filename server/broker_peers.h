@@ -14,6 +14,7 @@
 #include "raft/shell/peer_hub.h"
 #include "raft/transport.h"
 #include "server/api/peer_service.h"
+#include "server/api/slow_requests.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/disk_comparison.h"
 #include "server/cluster/peer_address_book.h"
@@ -41,6 +42,7 @@ struct BrokerPeersParts {
   PeerClient& client;
   TransactionLinks& transactions;
   BrokerReadiness& readiness;
+  SlowRequests& slow_requests;
   Executor& home;  // of the hub
   const Clock& clock;
   // The controller, on the metadata partition's shard; null before the broker is ready.

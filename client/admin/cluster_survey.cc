@@ -1,5 +1,6 @@
 // Admin: questions that go to every broker, since each answers for itself alone.
 #include <algorithm>
+#include <array>
 #include <map>
 #include <type_traits>
 #include <utility>
@@ -109,6 +110,31 @@ ConnectionDescription FromWire(const wire::ClientConnection& from) {
           from.sent_bytes_per_second(),
           from.memory_bytes(),
           from.virtual_host()};
+}
+
+struct FoundClients {
+  std::map<std::pair<uint32_t, uint64_t>, wire::ClientConnection> connections;
+  std::map<uint32_t, google::protobuf::RepeatedPtrField<wire::ThrottledClient>> throttled;
+};
+
+// A forwarded call is throttled at the leader, so a connection to any broker may be the client's.
+ClientSurvey JoinClients(const FoundClients& found) {
+  ClientSurvey out;
+  std::map<std::array<std::string, 4>, std::vector<size_t>> by_client;
+  for (const auto& [key, one] : found.connections) {
+    const std::string protocol = one.listener().substr(one.listener().find('_') + 1);
+    std::string host = one.address().substr(0, one.address().rfind(':'));
+    if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+    by_client[{protocol, host, one.user(), one.client_id()}].push_back(out.connections.size());
+    out.connections.push_back(FromWire(one));
+  }
+  for (const auto& [node, clients] : found.throttled)
+    for (const wire::ThrottledClient& one : clients)
+      out.throttled.push_back(
+          {node, one.protocol(), one.address(), one.user(), one.client_id(), one.quota(),
+           one.quota_bytes_per_second(), one.delay_ms(),
+           by_client[{one.protocol(), one.address(), one.user(), one.client_id()}]});
+  return out;
 }
 
 using Found = std::map<std::pair<std::string, uint32_t>, PartitionReport>;
@@ -401,16 +427,22 @@ void Admin::ListTransactionsAsync(Callback<TransactionSurvey> done) {
 }
 
 Result<ConnectionSurvey> SecurityAdmin::ListConnections() {
-  using R = Result<ConnectionSurvey>;
-  const auto found =
-      std::make_shared<std::map<std::pair<uint32_t, uint64_t>, ConnectionDescription>>();
+  Result<ClientSurvey> survey = ListClients();
+  if (!survey.ok()) return survey.status();
+  return ConnectionSurvey{std::move(survey->connections), std::move(survey->unanswered)};
+}
+
+Result<ClientSurvey> SecurityAdmin::ListClients() {
+  using R = Result<ClientSurvey>;
+  const auto found = std::make_shared<FoundClients>();
   const auto take = [found](const wire::ListConnectionsReply& reply, BrokerStatus*) {
-    for (const auto& one : reply.connections()) (*found)[{one.node(), one.id()}] = FromWire(one);
+    for (const auto& one : reply.connections()) found->connections[{one.node(), one.id()}] = one;
+    if (!reply.throttled().empty()) found->throttled[reply.throttled(0).node()] = reply.throttled();
   };
   const auto conclude = [found](Known known) -> R {
     if (Status status = CommonError(known.brokers); !status.ok()) return status;
-    ConnectionSurvey out{{}, WithoutAnswer(std::move(known.brokers))};
-    for (auto& [key, connection] : *found) out.connections.push_back(std::move(connection));
+    ClientSurvey out = JoinClients(*found);
+    out.unanswered = WithoutAnswer(std::move(known.brokers));
     return out;
   };
   return Await<R>(*core_, core_->options().request_timeout, [&](std::function<void(R)> done) {

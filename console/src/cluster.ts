@@ -1,5 +1,5 @@
 // Questions whose answer is spread over the brokers.
-import type { ClientConnection, GroupSummary, PartitionStatus, Topic, TransactionSummary } from 'wire';
+import type { ClientConnection, GroupSummary, PartitionStatus, Topic, ThrottledClient, TransactionSummary } from 'wire';
 import { allPages, callAt, read } from './api';
 
 export interface Survey<T> {
@@ -36,10 +36,10 @@ export async function listTransactions(): Promise<Survey<TransactionSummary>> {
   return distinct(survey, (transaction) => transaction.transactionalId);
 }
 
-export function listConnections(): Promise<Survey<ClientConnection>> {
-  return askEveryBroker(async (node) =>
-    (await allPages((pageToken) => callAt(node, 'SecurityService/ListConnections', { pageToken })))
-      .flatMap((page) => page.connections));
+export async function listConnections(): Promise<Survey<ClientConnection> & { throttled: ThrottledClient[] }> {
+  const { items: pages, silent } = await askEveryBroker((node) =>
+    allPages((pageToken) => callAt(node, 'SecurityService/ListConnections', { pageToken })));
+  return { items: pages.flatMap((page) => page.connections), throttled: pages.flatMap((page) => page.throttled), silent };
 }
 
 /** What the leaders say about a topic's partitions, by partition. */

@@ -166,6 +166,8 @@ log:
   format: text
   # debug, info, warn or error.
   level: info
+  # A request that takes this long makes the event slow_request.
+  slow_request: 1s
 
 # The directory of the files with which mirrors log in to their sources.
 # mirror.credentials_dir: /etc/varve/mirrors

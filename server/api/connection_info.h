@@ -40,6 +40,19 @@ struct ConnectionInfo {
   std::string virtual_host = {};          // of an open AMQP connection
   std::weak_ptr<ClientShare> share = {};  // that of the connection's requests
   std::vector<uint16_t> channels = {};    // the open ones of an AMQP connection
+  std::string client_id = {};
+};
+
+// As v1::ThrottledClient.
+struct ThrottledClientInfo {
+  NodeId node;
+  std::string protocol;
+  std::string address;
+  std::string user;
+  std::string client_id;
+  bool consumes = false;
+  uint64_t quota_bytes_per_second = 0;
+  Nanos delay = 0;
 };
 
 }  // namespace varve::server

@@ -19,10 +19,13 @@ void ConnectionRegistry::Identify(std::string_view listener, std::string_view ad
                                   const RequestContext& context, std::string_view client_name) {
   if (sockets_ == nullptr) return;
   Key key(address, listener);
-  Client client{
-      context.identity.user, std::string(client_name.substr(0, limits::kMaxClientIdBytes)),
-      context.origin.tls,    context.client,
-      clock_.Now(),          context.virtual_host};
+  Client client{context.identity.user,
+                std::string(client_name.substr(0, limits::kMaxClientIdBytes)),
+                context.origin.tls,
+                context.client,
+                clock_.Now(),
+                context.virtual_host,
+                context.client_id.substr(0, limits::kMaxClientIdBytes)};
   const std::lock_guard lock(mutex_);
   clients_.insert_or_assign(std::move(key), std::move(client));
 }
@@ -72,6 +75,7 @@ ConnectionInfo ConnectionRegistry::Describe(const SocketInfo& socket, MonoTime n
   const Client& client = found->second;
   info.user = client.user;
   info.client_name = ToValidUtf8(client.name, limits::kMaxClientIdBytes);
+  info.client_id = ToValidUtf8(client.client_id, limits::kMaxClientIdBytes);
   info.tls = client.tls;
   info.virtual_host = client.virtual_host;
   info.share = client.share;

@@ -62,6 +62,7 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
     std::weak_ptr<ClientShare> share;
     MonoTime identified_at;
     std::string virtual_host;
+    std::string client_id;
   };
   struct Sample {
     MonoTime at;

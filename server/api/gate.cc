@@ -10,6 +10,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/denial_groups.h"
 #include "server/api/security.h"
+#include "server/api/slow_requests.h"
 #include "server/api/token_login.h"
 #include "server/api/used_rights.h"
 
@@ -110,7 +111,9 @@ MemoryPermit::~MemoryPermit() {
 }
 
 Gate::Gate(const Clock& clock, size_t memory_bytes)
-    : clock_(clock), memory_(std::make_shared<BrokerMemory>()) {
+    : clock_(clock),
+      memory_(std::make_shared<BrokerMemory>()),
+      slow_requests_(std::make_shared<SlowRequests>(clock, *this)) {
   MemoryPlan plan = PlanMemory();
   plan.requests = memory_bytes;
   SetMemoryPlan(plan);

@@ -23,6 +23,7 @@
 namespace varve::server {
 
 class Security;
+class SlowRequests;
 struct BrokerMemory;
 struct MemoryPlan;
 
@@ -225,6 +226,7 @@ class Gate {
   // The broker's sink, for services and listeners. Set it before any request.
   void SetEvents(EventSink& events) { events_ = &events; }
   [[nodiscard]] EventSink& events() const { return *events_; }
+  [[nodiscard]] SlowRequests& slow_requests() const { return *slow_requests_; }
 
   // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
   // broker's budget for that use, or when the client (may be null) holds something already and
@@ -272,6 +274,7 @@ class Gate {
   std::atomic<Phase> phase_{Phase::kStarting};
   std::atomic<const char*> suspended_{nullptr};
   const std::shared_ptr<BrokerMemory> memory_;
+  const std::shared_ptr<SlowRequests> slow_requests_;
 };
 
 // Refuses the first feature of `required` that this version does not have: UNSUPPORTED_FEATURE.

@@ -213,8 +213,9 @@ struct ListConnectionsRequest {
   std::vector<std::string> required_features = {};
 };
 struct ListConnectionsReply {
-  std::vector<ConnectionInfo> connections;  // of this broker, in order of id
-  uint64_t next_id = 0;                     // 0 on the last page
+  std::vector<ConnectionInfo> connections;          // of this broker, in order of id
+  uint64_t next_id = 0;                             // 0 on the last page
+  std::vector<ThrottledClientInfo> throttled = {};  // on the first page
 };
 
 struct CloseConnectionRequest {

@@ -9,24 +9,26 @@
 
 namespace varve::server {
 
-Throttle::Throttle(const Gate& gate, Identity identity, std::string client_id, Traffic traffic)
+Throttle::Throttle(const Gate& gate, Requester client, Traffic traffic)
     : gate_(&gate),
       quotas_(gate.security() == nullptr ? nullptr : &gate.security()->quotas()),
-      identity_(std::move(identity)),
-      client_id_(std::move(client_id)),
+      client_(std::move(client)),
       traffic_(traffic) {}
 
 Throttle::Throttle(const Gate& gate, const RequestContext& context, Traffic traffic)
-    : Throttle(gate, context.identity, context.client_id, traffic) {
+    : Throttle(gate, Requester(context), traffic) {
   if (context.listener_throttles) quotas_ = nullptr;
 }
 
 uint64_t Throttle::rate() const {
-  return quotas_ == nullptr ? 0 : quotas_->Rate(identity_, client_id_, traffic_);
+  return quotas_ == nullptr ? 0 : quotas_->Rate(client_.identity, client_.client_id, traffic_);
 }
 
 Nanos Throttle::Charge(size_t bytes) const {
-  return quotas_ == nullptr ? 0 : quotas_->Charge(identity_, client_id_, traffic_, bytes);
+  if (quotas_ == nullptr) return 0;
+  const Nanos debt = quotas_->Charge(client_.identity, client_.client_id, traffic_, bytes);
+  if (debt > 0) gate_->slow_requests().NoteThrottled(client_, traffic_, rate(), debt);
+  return debt;
 }
 
 Nanos Throttle::Pause() const { return std::min(Charge(0), kMaxThrottle); }
@@ -34,8 +36,8 @@ Nanos Throttle::Pause() const { return std::min(Charge(0), kMaxThrottle); }
 Nanos Throttle::WaitOf(const WaitingTransfer& transfer, MonoTime now) const {
   const Nanos left = transfer.until ? *transfer.until - now : kQuotaRecheck;
   if (gate_->closed() || (transfer.abandoned && transfer.abandoned()) || left <= 0) return 0;
-  return std::min(
-      {quotas_->TakeTurn(identity_, client_id_, traffic_, transfer.since), kQuotaRecheck, left});
+  return std::min({quotas_->TakeTurn(client_.identity, client_.client_id, traffic_, transfer.since),
+                   kQuotaRecheck, left});
 }
 
 absl::StatusOr<Nanos> Throttle::WaitOf(const WaitingCall& call, MonoTime now) const {
@@ -53,15 +55,15 @@ absl::StatusOr<Nanos> Throttle::WaitOf(const WaitingCall& call, MonoTime now) co
   const Nanos left = std::max<Nanos>(call.deadline - now - margin, 0);
   if (debt > left + call.lead) return Refusal();
   if (left == 0) return Nanos{0};
-  return std::min(
-      {quotas_->TakeTurn(identity_, client_id_, traffic_, call.since), kQuotaRecheck, left});
+  return std::min({quotas_->TakeTurn(client_.identity, client_.client_id, traffic_, call.since),
+                   kQuotaRecheck, left});
 }
 
 // The command line of 0.3.0 recognises this error by " bytes per second".
 absl::Status Throttle::Refusal() const {
   absl::Status refusal =
-      MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(identity_.user),
-                client_id_.empty() ? "" : " with client id " + QuoteText(client_id_),
+      MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(client_.identity.user),
+                client_.client_id.empty() ? "" : " with client id " + QuoteText(client_.client_id),
                 " is over its ", traffic_ == Traffic::kProduce ? "produce" : "consume",
                 " quota of ", rate(), " bytes per second");
   SetErrorDetail("quota", "bytes", &refusal);

@@ -14,6 +14,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/gate.h"
 #include "server/api/security.h"
+#include "server/api/slow_requests.h"
 
 namespace varve::server {
 
@@ -24,9 +25,9 @@ class Throttle {
  public:
   // Does nothing if `context.listener_throttles`.
   Throttle(const Gate& gate, const RequestContext& context, Traffic traffic);
-  Throttle(const Gate& gate, Identity identity, std::string client_id, Traffic traffic);
+  Throttle(const Gate& gate, Requester client, Traffic traffic);
 
-  // As Quotas::Rate and Quotas::Charge.
+  // As Quotas::Rate and Quotas::Charge. A debt is also noted in SlowRequests.
   [[nodiscard]] uint64_t rate() const;
   Nanos Charge(size_t bytes) const;
   // The debt, but at most kMaxThrottle.
@@ -71,8 +72,7 @@ class Throttle {
 
   const Gate* gate_;
   Quotas* quotas_;  // null: no limit
-  Identity identity_;
-  std::string client_id_;
+  Requester client_;
   Traffic traffic_;
 };
 

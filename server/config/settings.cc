@@ -419,6 +419,14 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "info",
      .choices = "debug|info|warn|error",
      .description = "The lowest level that is logged. Audit events are logged at every level."},
+    {.key = "log.slow_request",
+     .type = SettingType::kDuration,
+     .initial = "1s",
+     .min = kMs,
+     .max = 3600 * kS,
+     .description =
+         "A write or read that takes this long makes the event slow_request, which names the "
+         "client and where the time went. Waiting for new records does not count."},
     {.key = "mirror.credentials_dir",
      .type = SettingType::kPath,
      .description = "The directory of the files NAME.properties with which mirrors log in to their "

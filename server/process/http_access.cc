@@ -128,10 +128,11 @@ class HttpAccess {
  private:
   [[nodiscard]] RequestContext Identified(const RequestContext& context,
                                           const HttpCaller& caller) const {
+    RequestContext named = context;
+    named.client_id = caller.Header("varve-client-id");
     if (Broker* broker = view_.broker.load(std::memory_order_acquire))
-      broker->gate().security()->connections().Identify("http",
-                                                        FormatHostPort(caller.address, caller.port),
-                                                        context, caller.Header("user-agent"));
+      broker->gate().security()->connections().Identify(
+          "http", FormatHostPort(caller.address, caller.port), named, caller.Header("user-agent"));
     return context;
   }
 

@@ -175,6 +175,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.hold_upgrade = config_.Flag("upgrade.hold");
+  options.slow_request = config_.Number("log.slow_request");
   options.max_clock_step = config_.Number("max_clock_step");
   options.offsets_retention = config_.Number("kafka.offsets_retention");
   options.transactional_id_expiration = config_.Number("transactions.id_expiration");

@@ -41,6 +41,8 @@ struct Admission {
       pending->AnswerLater(std::move(status));
       return nullptr;
     }
+    if (rpc == Rpc::kCommitOffsets) pending->ReportIfSlow(context, "commit_offsets");
+    if (rpc == Rpc::kEndTransaction) pending->ReportIfSlow(context, "end_transaction");
     pending->ArmDeadline(context.deadline);
     pending->WatchCaller(*context.cancellation);
     return pending;

@@ -116,6 +116,21 @@ void EnsureTransactionsTopic(const LocalServiceParts& parts) {
   });
 }
 
+// Followers write while the leader does, so replication is only the time beyond the leader's disk.
+RequestWaits WaitsOfAppend(const AppendTimes& times, MonoTime began, MonoTime now) {
+  const MonoTime proposed = times.proposed.value_or(now);
+  const Nanos writing = times.written ? times.durable.value_or(now) - *times.written : 0;
+  return {.queue = (proposed - began) - times.dirty_wait,
+          .disk = times.dirty_wait + writing,
+          .replication = (now - proposed) - writing};
+}
+
+void ReportSlowAppend(SlowRequests& slow, const AppendTarget& target, PartitionId partition,
+                      const RequestWaits& waits) {
+  slow.Report(target.client,
+              {"produce", waits, {EventSubject::Kind::kTopic, target.topic->name, {}, partition}});
+}
+
 // On the partition's shard.
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
@@ -126,12 +141,16 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
       .log_append_time = UsesLogAppendTime(target->topic->config),
       .restored = target->topic->partitions[batch.partition.value()].created,
       .dated_by_broker = batch.dated_by_broker,
-      .sequence_may_skip = batch.sequence_may_skip};
+      .sequence_may_skip = batch.sequence_may_skip,
+      .times = std::make_shared<AppendTimes>()};
   AppendDone done =
       [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
        records = batch.records, bytes = batch.frame.payload_bytes(),
        done = std::move(append.done)](const absl::StatusOr<AppendOutcome>& outcome) mutable {
-        if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
+        const MonoTime now = parts.clock.Now();
+        if (outcome.ok()) parts.metrics.produce_latency.Observe(now - began);
+        if (SlowRequests& slow = parts.gate.slow_requests(); slow.IsSlow(now - began))
+          ReportSlowAppend(slow, *target, number, WaitsOfAppend(*options.times, began, now));
         ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
         result.log_append_time = options.log_append_time;
         result.log_start = log_start;

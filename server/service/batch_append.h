@@ -10,6 +10,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/client_share.h"
 #include "server/api/messages.h"
+#include "server/api/slow_requests.h"
 #include "server/cluster/catalogue.h"
 
 namespace varve::server {
@@ -23,6 +24,7 @@ struct AppendTarget {
   std::string transactional_id;  // empty: the batches must not be transactional
   Acks acks = Acks::kAll;
   bool verify_only = false;  // as in ProduceRequest
+  Requester client = {};
 };
 
 struct BatchAppend {

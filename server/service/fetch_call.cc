@@ -1,6 +1,7 @@
 // LocalService::Fetch: read each partition; while there is too little, wait for more and read
 // again.
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "server/service/fetch_wait.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
+#include "server/service/read_timer.h"
 
 namespace varve::server {
 namespace {
@@ -49,10 +51,11 @@ Executor& FirstShard(const LocalServiceParts& parts, const FetchRequest& request
 // sake of the local partitions (DownloadPatience); its late result is then dropped.
 class FetchCall : public std::enable_shared_from_this<FetchCall> {
  public:
-  FetchCall(const LocalServiceParts& parts, ClientRef client, FetchRequest request,
+  FetchCall(const LocalServiceParts& parts, const RequestContext& context, FetchRequest request,
             PendingRef<FetchReply> pending)
       : parts_(parts),
-        client_(client ? std::move(client) : std::make_shared<ClientShare>()),
+        client_(context.client ? context.client : std::make_shared<ClientShare>()),
+        requester_(context),
         request_(std::move(request)),
         home_(FirstShard(parts, request_)),
         max_bytes_(
@@ -63,6 +66,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         needed_(request_.plain_records ? max_bytes_ * kPlainMemoryFactor : 0) {}
 
   void Begin(MonoTime deadline) {
+    timer_ = ReadTimer(parts_.clock.Now());
     answer_by_ = deadline - kAnswerMargin;
     give_up_ = std::min(
         parts_.clock.Now() + static_cast<Nanos>(request_.max_wait_ms) * kMillisecond, answer_by_);
@@ -204,14 +208,20 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     max_bytes_ = smaller;
     memory_pause_ = std::clamp(2 * memory_pause_, kMillisecond, kLongestMemoryPause);
     const MonoTime next = parts_.clock.Now() + memory_pause_;
-    if (next >= answer_by_) return pending_->Answer(refusal);
+    if (next >= answer_by_) {
+      ReportIfSlow();
+      return pending_->Answer(refusal);
+    }
     home_.RunAt(next, [self = shared_from_this()] {
       if (!self->pending_->answered()) self->Round();
     });
   }
 
   void ReadNext() {
-    if (pending_->answered()) return EndPatience();
+    if (pending_->answered()) {
+      ReportIfSlow();
+      return EndPatience();
+    }
     while (next_read_ < to_read_.size())
       if (ReadOne(to_read_[next_read_++])) return;
     EndPatience();
@@ -235,25 +245,39 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
       }
     }
     const auto patience = place.skippable ? patience_ : nullptr;
-    if (patience && !patience->BeginRead([weak = weak_from_this()] {
+    if (patience &&
+        !patience->BeginRead([weak = weak_from_this(), place, began = parts_.clock.Now()] {
           const auto self = weak.lock();
-          if (self && self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
+          if (!self) return;
+          self->TimeRead(place, began);
+          if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
         }))
       return false;
-    auto take = [self = shared_from_this(), item = place.item,
-                 patience](absl::StatusOr<ReadOutcome> outcome) {
+    auto take = [self = shared_from_this(), place, patience](MonoTime began,
+                                                             absl::StatusOr<ReadOutcome> outcome) {
       if (patience && !patience->EndRead()) return;
-      self->Take(item, std::move(outcome));
+      self->TimeRead(place, began);
+      self->Take(place.item, std::move(outcome));
       if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
     };
     // `take` keeps this call alive.
     parts_.host.With(place.group, [this, &asked, limit, group = place.group,
                                    take = std::move(take)](Partition* partition) {
-      if (partition == nullptr) return take(parts_.host.WhyMissing(group));
+      const MonoTime now = parts_.clock.Now();
+      if (partition == nullptr) return take(now, parts_.host.WhyMissing(group));
       partition->reader().Read({asked.offset, asked.leader_epoch}, limit, request_.isolation,
-                               request_.markers, take, asked.source);
+                               request_.markers, std::bind_front(take, now), asked.source);
     });
     return true;
+  }
+
+  void TimeRead(const Place& place, MonoTime began) {
+    const FetchPartition& asked = request_.partitions[place.item];
+    timer_.AddRead(asked.topic, asked.partition, place.archived, parts_.clock.Now() - began);
+  }
+
+  void ReportIfSlow() const {
+    timer_.ReportIfSlow(parts_.gate.slow_requests(), requester_, parts_.clock.Now());
   }
 
   // Only the first batch of all may exceed the limit.
@@ -310,6 +334,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void Wait() {
+    ReportIfSlow();
     auto positions =
         Positions([this](const Place& place) { return results_[place.item].next_offset; });
     // Read again when there is enough: a fetch that waits holds nothing.
@@ -319,6 +344,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void Wake() {
+    timer_ = ReadTimer(parts_.clock.Now());
     const MonoTime next = std::min(round_began_ + kRoundInterval, give_up_);
     if (!woken_ || parts_.clock.Now() >= next) {
       woken_ = true;
@@ -351,6 +377,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     if (pending_->answered()) return;
     if (decoder_ && !KeepWhatWasRead(decoder_->bytes())) return;
     Count(reply_);
+    ReportIfSlow();
     // The client's next request may arrive before Answer returns, and must find the reserve free.
     Hold(decoder_ ? decoder_->bytes() : bytes_);
     pending_->Answer(std::move(reply_));
@@ -371,6 +398,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 
   const LocalServiceParts& parts_;
   const ClientRef client_;
+  const Requester requester_;
   const FetchRequest request_;
   Executor& home_;  // starts the rounds that no partition wakes
   size_t max_bytes_;
@@ -396,6 +424,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   bool woken_ = false;
   std::optional<size_t> bytes_before_;  // read by the round before
   MonoTime round_began_;
+  ReadTimer timer_;
 };
 
 }  // namespace
@@ -447,7 +476,7 @@ void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<Fet
   Executor& home = parts_.host.requests();
   if (const absl::Status status = CheckItemCount(request.partitions.size()); !status.ok())
     return pending->AnswerLater(status);
-  auto call = std::make_shared<FetchCall>(parts_, context.client, std::move(request), pending);
+  auto call = std::make_shared<FetchCall>(parts_, context, std::move(request), pending);
   if (!in_debt) return call->Begin(context.deadline);
   const auto begin = [call, pending, deadline = context.deadline](const absl::Status& status) {
     status.ok() ? call->Begin(deadline) : pending->Answer(status);

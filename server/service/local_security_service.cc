@@ -491,6 +491,10 @@ void LocalSecurityService::ListConnections(RequestContext context, ListConnectio
     std::erase_if(out.connections, [&](const ConnectionInfo& one) {
       return one.socket.id < first || (only_own && one.user != context.identity.user);
     });
+    if (first == 0) out.throttled = parts_.gate.slow_requests().Throttled(parts_.security.quotas());
+    std::erase_if(out.throttled, [&](const ThrottledClientInfo& one) {
+      return only_own && one.user != context.identity.user;
+    });
     if (out.connections.size() > kConnectionsPerPage) {
       out.next_id = out.connections[kConnectionsPerPage].socket.id;
       out.connections.resize(kConnectionsPerPage);

@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <mutex>
+#include <string_view>
 #include <utility>
 
 #include "common/base/error.h"
@@ -13,6 +14,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/api/slow_requests.h"
 
 namespace varve::server {
 
@@ -60,6 +62,11 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
         self->Answer(MakeError(Reason::CANCELLED, "the caller went away"));
     };
     if (!caller.Notify(cancel)) home_.Post(cancel);
+  }
+  // For a request that waits for a coordinator's commit. Call it before the work begins.
+  void ReportIfSlow(const RequestContext& context, std::string_view name) {
+    requester_ = std::make_unique<Requester>(context);
+    name_ = name;
   }
   // Runs `task` once answered, on whichever thread that is; on this one when it is already.
   void WhenAnswered(Task task) {
@@ -111,7 +118,10 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
     auto& cells = metrics_.rpc(rpc_, api_);
     --metrics_.requests_in_flight;
     cells.requests.Add(1);
-    cells.latency.Observe(clock_.Now() - began_);
+    const Nanos duration = clock_.Now() - began_;
+    cells.latency.Observe(duration);
+    if (SlowRequests& slow = gate_.slow_requests(); requester_ && slow.IsSlow(duration))
+      slow.ReportCommit(*requester_, {.name = name_, .broker = slow.self()}, duration);
     if (!result.ok()) metrics_.CountError(rpc_, ReasonOf(result.status()), api_);
     reply(std::move(result));
     if (when_answered) when_answered();
@@ -126,6 +136,8 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   const Rpc rpc_;
   const MetricsApi api_;
   const MonoTime began_;
+  std::unique_ptr<Requester> requester_;
+  std::string_view name_;
   mutable std::mutex mutex_;  // guards the next four; never held while calling out
   MemoryPermit permit_;
   MemoryPermit reply_memory_;

@@ -14,9 +14,9 @@ namespace {
 
 void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
                  ProduceRequest request, PendingRef<ProduceReply> pending, const TopicRef& topic) {
-  const auto target = std::make_shared<const AppendTarget>(
-      AppendTarget{topic, parts.metrics.TopicsOf(pending->api()).Of(topic->name),
-                   request.transactional_id, request.acks, request.verify_only});
+  const auto target = std::make_shared<const AppendTarget>(AppendTarget{
+      topic, parts.metrics.TopicsOf(pending->api()).Of(topic->name), request.transactional_id,
+      request.acks, request.verify_only, Requester(context)});
   const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
   const auto retries = std::make_shared<RetryCheck>(parts, client, topic, request.items, pending);
   auto gathering = std::make_shared<Gathering<ProduceResult>>(

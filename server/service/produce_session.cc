@@ -143,6 +143,7 @@ absl::StatusOr<TopicRef> LocalProduceSession::OpenTopic(uint32_t handle, const s
       MemoryPermit memory,
       parts_.gate.Reserve(shared_->client, MemoryUse::kStreams, kOpenTopicBytes));
   AppendTarget target{topic, parts_.metrics.topics.Of(name), std::move(transactional_id), acks};
+  target.client = Requester(context_);
   topics_[handle] = {std::make_shared<const AppendTarget>(std::move(target)), std::move(memory)};
   return topic;
 }
@@ -197,7 +198,8 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
   if (TopicRef now = parts_.catalogue.Find(target->topic->name);
       now && now != target->topic && now->id == target->topic->id)
     target = std::make_shared<const AppendTarget>(
-        AppendTarget{std::move(now), target->cells, target->transactional_id, target->acks});
+        AppendTarget{std::move(now), target->cells, target->transactional_id, target->acks,
+                     target->verify_only, target->client});
   if (absl::Status allowed = Authorize(*target); !allowed.ok())
     return Refuse(slot, std::move(allowed));
   // Credit stays valid, unless the client has collected it in very many streams.

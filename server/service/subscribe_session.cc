@@ -12,6 +12,7 @@
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
+#include "server/service/read_timer.h"
 #include "server/service/subscribe_lane.h"
 
 namespace varve::server {
@@ -107,6 +108,7 @@ class SubscribeState : public std::enable_shared_from_this<SubscribeState> {
 
   const LocalServiceParts& parts_;
   const RequestContext context_;
+  const Requester requester_{context_};
   const Throttle throttle_;
   const size_t message_bytes_;
   const Isolation isolation_;
@@ -376,7 +378,8 @@ size_t SubscribeState::ReadBytes() const {
 void SubscribeState::Read(Lane& lane, Lane::Read read, const Handle& handle) {
   parts_.host.With(handle.group, [self = shared_from_this(), &lane, ticket = read.ticket,
                                   max_bytes = read.max_bytes, group = handle.group,
-                                  from = handle.next, assumed = handle.tier](Partition* partition) {
+                                  from = handle.next, assumed = handle.tier, topic = handle.topic,
+                                  timer = ReadTimer(parts_.clock.Now())](Partition* partition) {
     if (partition == nullptr)
       return self->OnRead(lane, ticket, assumed, self->parts_.host.WhyMissing(group));
     const Tier tier = partition->reader().IsArchived(from.offset) ? Tier::kArchived : Tier::kLocal;
@@ -384,10 +387,15 @@ void SubscribeState::Read(Lane& lane, Lane::Read read, const Handle& handle) {
       partition->reader().Prefetch(from.offset);
       return self->OnRead(lane, ticket, tier, std::nullopt);
     }
-    partition->Read(from, max_bytes, self->isolation_,
-                    [self, &lane, ticket, tier](absl::StatusOr<ReadOutcome> outcome) {
-                      self->OnRead(lane, ticket, tier, std::move(outcome));
-                    });
+    partition->Read(
+        from, max_bytes, self->isolation_,
+        [self, &lane, ticket, tier, topic, timer = timer,
+         began = self->parts_.clock.Now()](absl::StatusOr<ReadOutcome> outcome) mutable {
+          const MonoTime now = self->parts_.clock.Now();
+          timer.AddRead(topic->name, std::nullopt, tier == Tier::kArchived, now - began);
+          timer.ReportIfSlow(self->parts_.gate.slow_requests(), self->requester_, now);
+          self->OnRead(lane, ticket, tier, std::move(outcome));
+        });
   });
 }
 

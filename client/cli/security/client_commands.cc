@@ -11,6 +11,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
+#include "common/base/strings.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
 
@@ -24,6 +25,11 @@ struct ClientCommandOptions {
   std::string sort;
   std::string id;
   bool dry_run = false;
+  bool throttled = false;
+};
+
+struct ListedConnection : ConnectionDescription {
+  std::vector<const ThrottledClient*> throttled = {};
 };
 
 std::string ConnectionId(const ConnectionDescription& one) {
@@ -35,7 +41,21 @@ std::string ConnectionProtocol(const ConnectionDescription& one) {
   return one.listener.substr(one.listener.find('_') + 1);
 }
 
-Json ConnectionJson(const ConnectionDescription& one) {
+Json ThrottleJson(const ThrottledClient* client) {
+  return {{"node", client->node},
+          {"quota", client->quota},
+          {"quota_bytes_per_second", client->quota_bytes_per_second},
+          {"delay_ms", client->delay_ms}};
+}
+
+// "produce 24 s", for the quota with the longest delay.
+std::string ThrottleText(const ListedConnection& one) {
+  if (one.throttled.empty()) return "-";
+  const ThrottledClient* longest = std::ranges::max(one.throttled, {}, &ThrottledClient::delay_ms);
+  return longest->quota + " " + AgeText(longest->delay_ms);
+}
+
+Json ConnectionJson(const ListedConnection& one) {
   Json json;
   json["id"] = ConnectionId(one);
   json["protocol"] = ConnectionProtocol(one);
@@ -52,10 +72,11 @@ Json ConnectionJson(const ConnectionDescription& one) {
   json["received_bytes_per_second"] = one.received_bytes_per_second;
   json["sent_bytes_per_second"] = one.sent_bytes_per_second;
   json["memory_bytes"] = one.memory_bytes;
+  json["throttled"] = EachAsJson(one.throttled, ThrottleJson);
   return json;
 }
 
-Status ShowConnections(const GlobalOptions& global, const std::vector<ConnectionDescription>& all) {
+Status ShowConnections(const GlobalOptions& global, const std::vector<ListedConnection>& all) {
   if (global.output != OutputFormat::kTable)
     return WriteOut(DumpJson(EachAsJson(all, ConnectionJson), global.output));
   const bool with_hosts = std::ranges::any_of(all, [](const ConnectionDescription& one) {
@@ -71,8 +92,11 @@ Status ShowConnections(const GlobalOptions& global, const std::vector<Connection
                                         {"MEMORY", Align::kRight},
                                         {"CLIENT"}};
   if (with_hosts) columns.insert(columns.end() - 1, Table::Column{"VHOST"});
+  const bool with_throttles =
+      std::ranges::any_of(all, [](const ListedConnection& one) { return !one.throttled.empty(); });
+  if (with_throttles) columns.insert(columns.end() - 1, Table::Column{"THROTTLED"});
   Table table(std::move(columns));
-  for (const ConnectionDescription& one : all) {
+  for (const ListedConnection& one : all) {
     std::vector<std::string> row = {ConnectionId(one),
                                     one.listener + (one.tls ? "+tls" : ""),
                                     one.user.empty() ? "-" : one.user,
@@ -83,18 +107,40 @@ Status ShowConnections(const GlobalOptions& global, const std::vector<Connection
                                     HumanSize(one.memory_bytes),
                                     one.client_name.empty() ? "-" : one.client_name};
     if (with_hosts) row.insert(row.end() - 1, one.virtual_host.empty() ? "-" : one.virtual_host);
+    if (with_throttles) row.insert(row.end() - 1, ThrottleText(one));
     table.AddRow(std::move(row));
   }
   return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
 }
 
+// Such a client opens a connection for each request, or has given up.
+void NoteThrottledWithoutConnection(const GlobalOptions& global,
+                                    const ClientCommandOptions& options,
+                                    const ThrottledClient& client) {
+  if ((!options.user.empty() && client.user != options.user) || !options.virtual_host.empty() ||
+      (!options.protocol.empty() && client.protocol != options.protocol))
+    return;
+  Note(global, StrCat("user ", QuoteText(client.user), " with client id ",
+                      QuoteText(client.client_id), " (", client.protocol, " from ", client.address,
+                      ") is not connected now; its ", client.quota, " quota on broker ",
+                      client.node, " has delayed it by ", AgeText(client.delay_ms)));
+}
+
 CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
                          const ClientCommandOptions& options) {
-  Result<ConnectionSurvey> survey = admin.ListConnections();
+  const Result<ClientSurvey> survey = admin.ListClients();
   if (!survey.ok()) return survey.status();
   WarnUnanswered(global, survey->unanswered);
-  std::erase_if(survey->connections, [&](const ConnectionDescription& one) {
-    return (!options.user.empty() && one.user != options.user) ||
+  std::vector<ListedConnection> listed;
+  listed.reserve(survey->connections.size());
+  for (const ConnectionDescription& one : survey->connections) listed.push_back({one});
+  for (const ThrottledClient& client : survey->throttled) {
+    for (const size_t index : client.connections) listed[index].throttled.push_back(&client);
+    if (client.connections.empty()) NoteThrottledWithoutConnection(global, options, client);
+  }
+  std::erase_if(listed, [&](const ListedConnection& one) {
+    return (options.throttled && one.throttled.empty()) ||
+           (!options.user.empty() && one.user != options.user) ||
            (!options.virtual_host.empty() && one.virtual_host != options.virtual_host) ||
            (!options.protocol.empty() && ConnectionProtocol(one) != options.protocol);
   });
@@ -103,9 +149,9 @@ CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
                      : options.sort == "out" ? &ConnectionDescription::sent_bytes_per_second
                      : options.sort == "age" ? &ConnectionDescription::age_ms
                                              : &ConnectionDescription::memory_bytes;
-    std::ranges::sort(survey->connections, std::greater(), key);
+    std::ranges::sort(listed, std::greater(), key);
   }
-  return ShowConnections(global, survey->connections);
+  return ShowConnections(global, listed);
 }
 
 Result<std::optional<ConnectionDescription>> FindConnection(SecurityAdmin& admin, uint32_t node,
@@ -136,7 +182,7 @@ CommandEnd RunClientClose(SecurityAdmin& admin, const GlobalOptions& global,
     return NothingMatched("there is no connection " + QuoteText(options.id), kAdvice);
   Note(global, options.dry_run ? "nothing was changed; this connection would be closed"
                                : "this connection was closed");
-  return ShowConnections(global, {*connection});
+  return ShowConnections(global, {ListedConnection{*connection}});
 }
 
 }  // namespace
@@ -153,6 +199,8 @@ void AddClientCommands(CLI::App& root, CommandContext& context) {
       ->check(CLI::IsMember({"grpc", "kafka", "amqp", "http"}));
   AddVirtualHostOption(*list, options->virtual_host,
                        "List only the AMQP connections to this virtual host");
+  list->add_flag("--throttled", options->throttled,
+                 "List only the connections of clients that a quota delays");
   list->add_option("--sort", options->sort, "Sort by this column, largest first")
       ->check(CLI::IsMember({"age", "in", "out", "memory"}));
   RunWithSecurityAdmin(*list, context, options, RunClientList);

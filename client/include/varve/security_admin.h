@@ -134,6 +134,24 @@ struct ConnectionSurvey {
   std::vector<BrokerStatus> unanswered;
 };
 
+// A client that a byte quota delays on one broker, or has delayed in the last 10 seconds.
+struct ThrottledClient {
+  uint32_t node = 0;
+  std::string protocol;  // "grpc", "kafka", "amqp" or "http"
+  std::string address;   // its IP address
+  std::string user;
+  std::string client_id;  // chosen by the client: escape it before you display it
+  std::string quota;      // "produce" or "consume"
+  uint64_t quota_bytes_per_second = 0;
+  uint64_t delay_ms = 0;  // the sum of its delays since it became throttled
+  // Its connections to any broker, as indexes into ClientSurvey::connections.
+  std::vector<size_t> connections = {};
+};
+
+struct ClientSurvey : ConnectionSurvey {
+  std::vector<ThrottledClient> throttled;
+};
+
 struct LoginDescription {
   std::string user;            // "anonymous" without a login
   std::string method;          // "anonymous", "password" or "certificate"
@@ -180,6 +198,8 @@ class VARVE_API SecurityAdmin {
 
   // The client connections of all brokers. Requires kDescribe on the cluster.
   Result<ConnectionSurvey> ListConnections();
+  // The same, with the throttled clients. Brokers up to 0.4.0 report none.
+  Result<ClientSurvey> ListClients();
   // Resets a connection and returns it, or nothing if there is none. Requires kAlter.
   Result<std::optional<ConnectionDescription>> CloseConnection(uint32_t node, uint64_t id);
 

@@ -1,5 +1,5 @@
 // Clients: the connections of every protocol to every broker.
-import type { ClientConnection } from 'wire';
+import type { ClientConnection, ThrottledClient } from 'wire';
 import { callAt } from '../api';
 import { listConnections } from '../cluster';
 import { count, duration, size, sum } from '../format';
@@ -37,16 +37,32 @@ const COLUMNS: Column<ClientConnection>[] = [
   { title: 'Actions', kind: 'actions', cell: (row) => <Close row={row} /> },
 ];
 
+const THROTTLED_COLUMNS: Column<ThrottledClient>[] = [
+  { title: 'Client id', cell: (row) => <Clipped text={row.clientId} />, sort: (row) => row.clientId },
+  { title: 'User', cell: (row) => <Clipped text={row.user} />, sort: (row) => row.user },
+  { title: 'Protocol', cell: (row) => <Badge>{row.protocol}</Badge>, sort: (row) => row.protocol },
+  { title: 'Address', kind: 'address', cell: (row) => row.address, sort: (row) => row.address },
+  numberColumn('Broker', (row) => row.node),
+  { title: 'Quota', cell: (row) => `${row.quota} ${rate(row.quotaBytesPerSecond)}`, sort: (row) => row.quota },
+  numberColumn('Delayed by', (row) => row.delayMs, duration),
+];
+const throttleKey = (row: ThrottledClient) => JSON.stringify([row.node, row.protocol, row.address, row.user, row.clientId, row.quota]);
+
 export function ClientsPage() {
   const connections = usePoll(listConnections);
   return (
     <Page title="Clients">
       <Loaded polled={connections}>
-        {({ items, silent }) => (
+        {({ items, throttled, silent }) => (
           <>
             <SilentBrokers nodes={silent} what="its connections" />
             <Stats items={[['Connections', count(items.length)], ['In', rate(sum(items, (row) => row.receivedBytesPerSecond))],
               ['Out', rate(sum(items, (row) => row.sentBytesPerSecond))], ['Memory held', size(sum(items, (row) => row.memoryBytes))]]} />
+            {throttled.length > 0 && (
+              <Card title="Throttled by a quota">
+                <Table label="throttled clients" rows={throttled} columns={THROTTLED_COLUMNS} sortedBy="User" rowKey={throttleKey} empty={null} />
+              </Card>
+            )}
             <Card>
               <Table label="connections" rows={items} columns={COLUMNS} sortedBy="User" rowKey={idOf}
                 searchText={(row) => [idOf(row), row.clientName, row.user, row.listener, row.address, row.virtualHost].join(' ')}

@@ -9,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/error_outcome.h"
 #include "common/base/limits.h"
+#include "server/api/slow_requests.h"
 
 namespace varve::server {
 namespace {
@@ -20,6 +21,22 @@ constexpr Nanos kLivenessInterval = 250 * kMillisecond;
 
 MonoTime GiveUpTime(MonoTime now, MonoTime deadline) {
   return deadline - std::min((deadline - now) / 10, kLongestReplyMargin);
+}
+
+// Empty for the calls that may take long by design.
+std::string_view TimedCallName(Rpc rpc) {
+  switch (rpc) {
+    case Rpc::kProduce:
+      return "produce";
+    case Rpc::kFetch:
+      return "consume";
+    case Rpc::kCommitOffsets:
+      return "commit_offsets";
+    case Rpc::kEndTransaction:
+      return "end_transaction";
+    default:
+      return {};
+  }
 }
 
 }  // namespace
@@ -97,6 +114,7 @@ void ForwardedCall::BeginAttempt(NodeId node, Items items) {
   if (end_) return;
   const auto attempt =
       attempts_.insert(attempts_.end(), {node, std::move(items), std::make_shared<Cancellation>()});
+  attempt->began = parts_.clock.Now();
   attempt->repeatable = std::ranges::all_of(
       attempt->items, [this](size_t item) { return items_[item].repeat() != Repeat::kNever; });
   if (node != parts_.cluster.Self()) {
@@ -106,7 +124,7 @@ void ForwardedCall::BeginAttempt(NodeId node, Items items) {
     attempt->state_memory = *std::move(memory);
     if (!std::exchange(watching_, true)) After(kLivenessInterval, [this] { WatchBrokers(); });
   }
-  std::string request = plan_->Request(attempt->items, parts_.clock.Now());
+  std::string request = plan_->Request(attempt->items, attempt->began);
   if (node != parts_.cluster.Self() && request.size() > limits::kUncountedCallBytes)
     attempt->request_memory =
         parts_.gate.Charge(caller_.client, MemoryUse::kRequests, request.size());
@@ -136,6 +154,9 @@ absl::StatusOr<MemoryPermit> ForwardedCall::HoldReply(
 void ForwardedCall::EndAttempt(AttemptRef ended, const absl::StatusOr<std::string>& reply) {
   const Attempt attempt = std::move(*ended);
   attempts_.erase(ended);
+  // Only the leader knows whether a fetch has waited for records.
+  if (rpc_ != Rpc::kFetch && attempt.node != parts_.cluster.Self())
+    NoteLeaderWait(attempt.node, attempt.began, parts_.clock.Now());
   if (end_) return;
   absl::StatusOr<CallPlan::Statuses> statuses =
       reply.ok() ? plan_->Take(attempt.items, attempt.node, *reply)
@@ -181,6 +202,7 @@ void ForwardedCall::Judge(const Attempt& attempt, const CallPlan::Statuses& stat
   if (retried.empty() || end_) return;
   // The items of one attempt have failed equally often.
   const Nanos pause = items_[retried.front()].next_attempt() - now;
+  NoteLeaderWait(attempt.node, now, now + pause);
   After(pause, [this, retried = std::move(retried)] { Send(retried); });
 }
 
@@ -228,12 +250,28 @@ void ForwardedCall::End(absl::Status status) {
   std::erase_if(timers_, [this](TimerId timer) { return parts_.timers.Cancel(timer); });
 }
 
+void ForwardedCall::NoteLeaderWait(NodeId node, MonoTime from, MonoTime until) {
+  if (until <= leader_wait_ends_) return;
+  leader_wait_ += until - std::max(from, leader_wait_ends_);
+  leader_wait_ends_ = until;
+  awaited_leader_ = node;
+}
+
+// The leader reports where its own time went, under the same client's name.
+void ForwardedCall::ReportIfSlow() const {
+  SlowRequests& slow = parts_.gate.slow_requests();
+  if (!slow.IsSlow(leader_wait_)) return;
+  if (const std::string_view name = TimedCallName(rpc_); !name.empty())
+    slow.Report(Requester(caller_), {name, {.leader = leader_wait_}, {}, awaited_leader_});
+}
+
 // Runs after every step.
 void ForwardedCall::Advance() {
   if (!end_ && open_items_ == 0 && plan_->BeginNextRound(parts_.clock.Now())) BeginRound();
   if (!end_ && (open_items_ == 0 || plan_->Satisfied()))
     End(call_errors_ == items_.size() ? call_error_ : absl::OkStatus());
   if (!end_ || !attempts_.empty() || !timers_.empty() || !done_) return;
+  ReportIfSlow();
   // Other brokers cannot see that the caller's token has expired during the call.
   if (end_->ok() && read_only_)
     end_ = parts_.gate.Authorize(caller_, Operation::kNone, kClusterResource);

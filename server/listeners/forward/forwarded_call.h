@@ -46,6 +46,7 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
     bool refused_here = false;  // The caller has too many calls in flight.
     MemoryPermit state_memory = {};
     MemoryPermit request_memory = {};
+    MonoTime began = {};
   };
   using AttemptRef = std::list<Attempt>::iterator;
 
@@ -63,6 +64,8 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
   void FailItem(size_t item, absl::Status error, bool of_call);
   void End(absl::Status status);
   void Advance();
+  void NoteLeaderWait(NodeId node, MonoTime from, MonoTime until);
+  void ReportIfSlow() const;
 
   const ForwardingParts parts_;
   const Rpc rpc_;
@@ -82,6 +85,10 @@ class ForwardedCall : public std::enable_shared_from_this<ForwardedCall> {
   std::list<Attempt> attempts_;
   std::list<TimerId> timers_;
   bool watching_ = false;
+  // The time in which some item waited for a retry, or a write waited for another broker.
+  Nanos leader_wait_ = 0;
+  MonoTime leader_wait_ends_;
+  NodeId awaited_leader_;
   std::optional<absl::Status> end_;
 };
 

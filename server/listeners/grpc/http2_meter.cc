@@ -66,10 +66,11 @@ class Http2Cursor {
 class Http2Meter final : public RelayMeter {
  public:
   Http2Meter(Gate& gate, const Clock& clock, ClientRef client, std::function<std::string()> tenant,
-             std::function<void()> wake)
+             std::function<void()> wake, std::function<void(std::string_view why)> report)
       : gate_(gate),
         clock_(clock),
         client_(std::move(client)),
+        report_(std::move(report)),
         memory_(&gate, std::move(tenant), std::move(wake)) {
     memory_.ShowIn(client_);
   }
@@ -90,7 +91,7 @@ class Http2Meter final : public RelayMeter {
           if (input_.is(Http2Cursor::kData) && call != calls_.end()) AddData(call->second, payload);
         });
     if (headers_.exceeded())
-      failure_.Update(MakeErrorText(Reason::REQUEST_TOO_LARGE, HeaderLimit::Describe()));
+      FailOn(MakeErrorText(Reason::REQUEST_TOO_LARGE, HeaderLimit::Describe()));
     memory_.Allowance(level_);
   }
   void OnOutput(std::string_view bytes) override {
@@ -107,7 +108,7 @@ class Http2Meter final : public RelayMeter {
   void OnTick(bool library_reads) override {
     progress_.unsent = unsent();
     progress_.awaits_client = library_reads;
-    failure_.Update(memory_.Check(clock_.Now(), progress_));
+    FailOn(memory_.Check(clock_.Now(), progress_));
   }
   [[nodiscard]] bool failed() const override { return !failure_.ok(); }
   [[nodiscard]] std::string Farewell() const override {
@@ -127,6 +128,12 @@ class Http2Meter final : public RelayMeter {
 
   [[nodiscard]] size_t unsent() const { return Gate::memory_used(*client_, MemoryUse::kReplies); }
 
+  void FailOn(absl::Status status) {
+    if (status.ok() || failed()) return;
+    failure_ = std::move(status);
+    report_(MessageOf(failure_));
+  }
+
   void BeginCall(uint32_t stream) {
     if (stream <= last_stream_ || stream % 2 == 0 || failed()) return;
     absl::StatusOr<MemoryPermit> memory = MemoryPermit();
@@ -134,7 +141,7 @@ class Http2Meter final : public RelayMeter {
       memory = gate_.Reserve(client_, MemoryUse::kStreams, kGrpcCallBytes);
     if (!memory.ok()) {
       ++gate_.memory().evictions;
-      failure_ = AddContext(memory.status(), "there is no memory for another call");
+      FailOn(AddContext(memory.status(), "there is no memory for another call"));
       return;
     }
     last_stream_ = stream;
@@ -150,8 +157,8 @@ class Http2Meter final : public RelayMeter {
       cancellations_ = 0;
     }
     if (++cancellations_ > kMaxCancellationsPerSecond)
-      failure_.Update(MakeError(Reason::INVALID_REQUEST, "a connection may cancel at most ",
-                                kMaxCancellationsPerSecond, " calls in a second"));
+      FailOn(MakeError(Reason::INVALID_REQUEST, "a connection may cancel at most ",
+                       kMaxCancellationsPerSecond, " calls in a second"));
   }
 
   void EndCall(uint32_t stream) {
@@ -184,6 +191,7 @@ class Http2Meter final : public RelayMeter {
   Gate& gate_;
   const Clock& clock_;
   const ClientRef client_;
+  const std::function<void(std::string_view why)> report_;
   ConnectionMemory memory_;
   Http2Cursor input_{http2::kPrefaceBytes}, output_{0};
   HeaderLimit headers_;
@@ -200,9 +208,10 @@ class Http2Meter final : public RelayMeter {
 
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
                                           std::function<std::string()> tenant,
-                                          std::function<void()> wake) {
+                                          std::function<void()> wake,
+                                          std::function<void(std::string_view why)> report) {
   return std::make_unique<Http2Meter>(gate, clock, std::move(client), std::move(tenant),
-                                      std::move(wake));
+                                      std::move(wake), std::move(report));
 }
 
 }  // namespace varve::server

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/env/executor.h"
+#include "server/listeners/grpc/closed_connections.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {
@@ -17,8 +18,9 @@ namespace varve::server {
 // what the connection of a proxy looks like while its client is busy.
 class StalledConnections : public std::enable_shared_from_this<StalledConnections> {
  public:
-  StalledConnections(std::shared_ptr<ConnectionBudget> budget, std::string listener)
-      : budget_(std::move(budget)), listener_(std::move(listener)) {}
+  StalledConnections(std::shared_ptr<ConnectionBudget> budget, std::string listener,
+                     std::shared_ptr<ClosedConnections> closed)
+      : budget_(std::move(budget)), listener_(std::move(listener)), closed_(std::move(closed)) {}
 
   // Checks on `timers` until this object is destroyed. It counts its checks instead of the time, so
   // a pause of the broker ends no connection.
@@ -48,12 +50,16 @@ class StalledConnections : public std::enable_shared_from_this<StalledConnection
       const auto last = before.find(socket.inode);
       if (last != before.end() && last->second.moved_bytes == now.moved_bytes)
         now.stalled_checks = last->second.stalled_checks + 1;
-      if (now.stalled_checks < kMostStalledChecks || !socket.Reset()) waiting_[socket.inode] = now;
+      if (now.stalled_checks < kMostStalledChecks || !socket.Reset())
+        waiting_[socket.inode] = now;
+      else
+        closed_->Report(traffic->address, "the client has neither read nor sent anything for 30 s");
     }
   }
 
   const std::shared_ptr<ConnectionBudget> budget_;
   const std::string listener_;
+  const std::shared_ptr<ClosedConnections> closed_;
   std::map<uint64_t, Waiting> waiting_;  // by inode
 };
 

@@ -12,6 +12,7 @@
 #include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
+#include "server/api/slow_requests.h"
 #include "server/listeners/kafka/produce_pipeline.h"
 #include "server/listeners/kafka/produce_window.h"
 #include "server/listeners/kafka/record_apis.h"
@@ -106,11 +107,13 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       }
     }
     const Nanos debt = call_->CountAgainstQuota(Traffic::kProduceAhead, received);
+    const MonoTime now = call_->clock().Now();
     const ProducePacer::Pause pause =
-        pipeline_->pacer().Charge(PacedRequestOf(request_), debt, call_->clock().Now());
+        pipeline_->pacer().Charge(PacedRequestOf(request_), debt, now);
     response_.throttle_time_ms = call_->PauseConnection(pause.enforced, pause.announced);
-    const bool granted = claim_->Acquire(
-        [self = shared_from_this()] { self->call_->Post([self] { self->SubmitAll(); }); });
+    const bool granted = claim_->Acquire([self = shared_from_this(), now] {
+      self->call_->Post([self, now] { self->SubmitAfterWait(now); });
+    });
     if (granted) SubmitAll();
   }
 
@@ -120,6 +123,13 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
     PartitionResponse* out;
     std::optional<ProducePipeline::SequencedBatch> sequenced;
   };
+
+  void SubmitAfterWait(MonoTime since) {
+    SlowRequests& slow = call_->services().gate.slow_requests();
+    if (const Nanos waited = call_->clock().Now() - since; slow.IsSlow(waited))
+      slow.Report(Requester(call_->Context(0)), {"produce", {.queue = waited}});
+    SubmitAll();
+  }
 
   void SubmitAll() {
     // The batches are copied, so the request's frame is freed on return.

@@ -91,6 +91,7 @@ void Session::Identify(const std::string& client_id) {
   client_id_ = client_id;
   RequestContext context = login_.context();
   context.client = client_;
+  context.client_id = client_id;
   if (identity.method == LoginMethod::kAnonymous &&
       security->mode() == AuthenticationMode::kRequired)
     context.identity.user.clear();
@@ -99,7 +100,9 @@ void Session::Identify(const std::string& client_id) {
 }
 
 Throttle Session::ThrottleOf(const RequestHeader& header, Traffic traffic) const {
-  return {shared_->services.gate, login_.context().identity, header.client_id, traffic};
+  Requester client(login_.context());
+  client.client_id = header.client_id;
+  return {shared_->services.gate, std::move(client), traffic};
 }
 
 void Session::Pause(Nanos pause) {

@@ -2,13 +2,23 @@
 #ifndef VARVE_SERVER_PARTITION_LOG_APPEND_OUTCOME_H_
 #define VARVE_SERVER_PARTITION_LOG_APPEND_OUTCOME_H_
 
+#include <memory>
 #include <optional>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "common/env/clock.h"
 
 namespace varve::server {
+
+// How far a batch has come, and when. Confined to the partition's shard.
+struct AppendTimes {
+  Nanos dirty_wait = 0;  // before the proposal, until the disk had written earlier batches
+  std::optional<MonoTime> proposed;
+  std::optional<MonoTime> written;  // handed to the leader's journal
+  std::optional<MonoTime> durable;  // on the leader
+};
 
 struct AppendOptions {
   // An unknown producer may begin at any sequence, as in Kafka, unless the log never had records.
@@ -26,6 +36,7 @@ struct AppendOptions {
   bool dated_by_broker = false;
   // The producer has one counter for the topic, so the batch may have any later sequence.
   bool sequence_may_skip = false;
+  std::shared_ptr<AppendTimes> times = {};  // The appender fills it in, unless it is null.
 };
 
 struct AppendOutcome {

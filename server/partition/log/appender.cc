@@ -61,8 +61,8 @@ void Appender::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   VARVE_CHECK(view.ok(), "a batch that was not validated");
   const ProducedBatch produced = ProducedBatchOf(*view);
   if (Planted(Defect::kTermOfDecisionIgnored)) expected_term.reset();
-  waiting_.push_back(
-      {std::move(batch), records, std::move(done), expected_term, produced, options});
+  waiting_.push_back({std::move(batch), records, std::move(done), expected_term, produced,
+                      std::move(options), DirtyWait()});
   Admit();
 }
 
@@ -149,11 +149,40 @@ bool Appender::ReserveDirty(size_t bytes) {
   if (room_requested_) return false;
   // Room is announced on any thread; the appender is only touched on its shard, which outlives it.
   Task on_room = lifetime_.GuardOn(parts_.shard, [this] {
+    past_dirty_wait_ = DirtyWait();
     room_requested_ = false;
     Admit();
   });
   room_requested_ = !parts_.directory.TryReserveDirty(bytes, std::move(on_room));
+  if (room_requested_) room_requested_at_ = parts_.clock.Now();
   return !room_requested_;
+}
+
+Nanos Appender::DirtyWait() const {
+  return past_dirty_wait_ + (room_requested_ ? parts_.clock.Now() - room_requested_at_ : 0);
+}
+
+void Appender::NoteWritten(raft::ProposalId id, Index index) {
+  const auto append = proposed_.find(id);
+  if (append == proposed_.end() || append->second.times == nullptr) return;
+  append->second.times->written = parts_.clock.Now();
+  not_durable_.emplace_back(index, append->second.times);
+  NoteDurable();
+}
+
+void Appender::NoteDurable() {
+  if (not_durable_.empty()) return;
+  const Index durable = raft_->core().durable_index();
+  auto next = not_durable_.begin();
+  if (next->first > durable) return;
+  const MonoTime now = parts_.clock.Now();
+  for (; next != not_durable_.end() && next->first <= durable; ++next) next->second->durable = now;
+  not_durable_.erase(not_durable_.begin(), next);
+}
+
+void Appender::OnCommitted(Index index) {
+  NoteDurable();
+  state_.Advance(index);
 }
 
 void Appender::Propose(Waiting next) {
@@ -173,7 +202,13 @@ void Appender::Propose(Waiting next) {
   const raft::ProposalId id = raft_->Propose(std::move(next.batch), EntryKind::kData, next.records,
                                              next.expected_term, next.options.mirror_offset);
   if (next.produced.idempotent()) ledger_.Proposed(id, next.produced);
-  proposed_.emplace(id, Proposed{frame_bytes, parts_.clock.Now(), std::move(next.done), {}});
+  const MonoTime now = parts_.clock.Now();
+  if (AppendTimes* const times = next.options.times.get()) {
+    times->proposed = now;
+    times->dirty_wait = DirtyWait() - next.earlier_dirty_wait;
+  }
+  proposed_.emplace(
+      id, Proposed{frame_bytes, now, std::move(next.done), {}, std::move(next.options.times)});
 }
 
 // --- Segments
@@ -244,6 +279,7 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
   if (!change.leader.empty()) NameLeader();
   segment_wanted_ = asked_for_segment_ = false;
   if (change.role == raft::Role::kLeader) {
+    not_durable_.clear();  // The entries of an earlier term may have been truncated.
     bytes_in_segment_ = parts_.log.active_segment_bytes();
     return;
   }
@@ -256,6 +292,7 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
 void Appender::OnProposal(const raft::ProposalResult& result) {
   if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result)) {
     ledger_.Accepted(result.id, accepted->index, accepted->base_offset, accepted->append_time);
+    NoteWritten(result.id, accepted->index);
     return Admit();
   }
   const bool refused = std::holds_alternative<raft::ProposalRefused>(result.result);

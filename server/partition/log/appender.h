@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -110,8 +111,8 @@ class Appender {
   void OnProposal(const raft::ProposalResult& result);
   void OnRoleChange(const raft::RoleChange& change);
   void OnLeadershipConfirmed();
-  // Before anybody is told of the commit.
-  void OnCommitted(Index index) { state_.Advance(index); }
+  // Before anybody is told of the commit, and whenever more of the log is durable.
+  void OnCommitted(Index index);
   // Answers everything that is left; afterwards nothing may be asked.
   void Stop();
 
@@ -123,12 +124,14 @@ class Appender {
     std::optional<Term> expected_term;
     ProducedBatch produced;
     AppendOptions options;
+    Nanos earlier_dirty_wait = 0;  // DirtyWait() when the batch arrived
   };
   struct Proposed {
     size_t dirty_bytes;  // reserved; the log gives them back once the entry is in a segment
     MonoTime begun;
     AppendDone done;
     std::vector<AppendDone> repeated;  // later attempts, answered with the first one
+    std::shared_ptr<AppendTimes> times;
   };
   enum class Admission : uint8_t { kAppend, kAnswered, kWait };
 
@@ -138,6 +141,10 @@ class Appender {
   bool QueueGap();
   void OnGapDecided(Term term, const absl::Status& status);
   bool ReserveDirty(size_t bytes);
+  // How long this appender has waited for the dirty budget in all.
+  [[nodiscard]] Nanos DirtyWait() const;
+  void NoteWritten(raft::ProposalId id, Index index);
+  void NoteDurable();
   // If proposals are held, Admit runs again afterwards.
   bool IsHeld();
   void Propose(Waiting next);
@@ -171,6 +178,9 @@ class Appender {
   TransactionGate gate_;
   std::deque<Waiting> waiting_;
   bool room_requested_ = false;
+  MonoTime room_requested_at_;
+  Nanos past_dirty_wait_ = 0;
+  std::vector<std::pair<Index, std::shared_ptr<AppendTimes>>> not_durable_;  // ascending
   bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;
   std::multimap<int64_t, ProducerDone> questions_;  // about producers

@@ -146,12 +146,19 @@ void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply
       self->Get(request, std::move(later));
     });
   };
-  Task submit = [scope = scope_, partition, command = std::move(command),
+  Task submit = [scope = scope_, partition, queue = request.queue, command = std::move(command),
                  finish = std::move(finish)]() mutable {
     // The client may have left while it waited, and must then take no message.
     if (pb::QueueReply none; scope->closing && scope->connection->delivery_throttle().Pause() > 0)
       return finish(absl::OkStatus(), none);
-    scope->backend.session(partition).Submit(std::move(command), std::move(finish));
+    PartitionSession& session = scope->backend.session(partition);
+    auto timed = [scope, queue = std::move(queue), leader = session.leader(),
+                  began = scope->backend.parts().clock.Now(), finish = std::move(finish)](
+                     const absl::Status& status, pb::QueueReply& got) mutable {
+      scope->ReportIfSlow("get", queue, leader, began);
+      finish(status, got);
+    };
+    session.Submit(std::move(command), std::move(timed));
   };
   WhenPaid(std::move(submit));
 }

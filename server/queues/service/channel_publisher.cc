@@ -141,7 +141,7 @@ void ChannelPublisher::PublishNext() {
   if (!refusal.ok()) return AddFailure(request.message, refusal, cost);
   absl::StatusOr<Prepared> prepared = Prepare(request);
   if (!prepared.ok()) return AddFailure(request.message, prepared.status(), cost);
-  const uint64_t number = AddSlot(*prepared, cost);
+  const uint64_t number = AddSlot(*prepared, cost, began_);
   scope_->backend.dispatcher().Send(
       std::move(prepared->routed), shared_from_this(),
       [self = shared_from_this(), number](const absl::Status& error, bool stored) {
@@ -150,7 +150,7 @@ void ChannelPublisher::PublishNext() {
 }
 
 void ChannelPublisher::SendAtOnce(Prepared prepared, StatusDone done) {
-  const uint64_t number = AddSlot(prepared, 0);
+  const uint64_t number = AddSlot(prepared, 0, scope_->backend.parts().clock.Now());
   prepared.routed.joined = true;
   scope_->backend.dispatcher().Send(std::move(prepared.routed), shared_from_this(),
                                     [self = shared_from_this(), number, done = std::move(done)](
@@ -275,10 +275,14 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
   return prepared;
 }
 
-uint64_t ChannelPublisher::AddSlot(Prepared& prepared, size_t cost) {
+uint64_t ChannelPublisher::AddSlot(Prepared& prepared, size_t cost, MonoTime began) {
   Slot& slot = slots_.emplace_back();
   slot.outcome.returned = std::move(prepared.returned);
   slot.cost = cost;
+  slot.began = began;
+  if (const routes::Targets& to = prepared.routed.targets;
+      to.queues.size() == 1 && to.topics.empty())
+    slot.leader = scope_->backend.session(PartitionOfQueue(to.queues.front().name)).leader();
   slot.place = std::move(prepared.place);
   slot.fan_out_cost = scope_->backend.dispatcher().FanOutCostOf(prepared.routed);
   fan_out_.Add(slot.fan_out_cost);
@@ -307,8 +311,7 @@ void ChannelPublisher::OnOutcome(uint64_t number, const absl::Status& error, boo
   if (slot.outcome.kind != Kind::kStored && slot.outcome.returned == nullptr) {
     const auto reason =
         error.ok() ? queues::DropReason::kPublishUnroutable : queues::DropReason::kPublishRefused;
-    scope_->backend.parts().count_drop(
-        {reason, std::move(slot.place), 1, std::string(MessageOf(error))});
+    scope_->backend.parts().count_drop({reason, slot.place, 1, std::string(MessageOf(error))});
   }
   // The message may have been stored or not, and the client must find out even without confirms.
   if (!error.ok() && ReasonOf(error) == Reason::QUEUE_SESSION_ENDED)
@@ -323,6 +326,14 @@ void ChannelPublisher::ScheduleReport() {
 
 void ChannelPublisher::Report() {
   report_scheduled_ = false;
+  // The oldest publish has waited longest, and has held up the confirms of the others.
+  if (!slots_.empty() && slots_.front().decided &&
+      slots_.front().outcome.kind != PublishOutcome::Kind::kFailed) {
+    const Slot& oldest = slots_.front();
+    const std::string_view queue =
+        oldest.place.is_exchange ? std::string_view() : queues::PlainName(oldest.place.name);
+    scope_->ReportIfSlow("publish", queue, oldest.leader, oldest.began);
+  }
   std::vector<PublishOutcome> outcomes;
   size_t cost = 0;
   for (; !slots_.empty() && slots_.front().decided; ++first_slot_) {

@@ -50,6 +50,8 @@ class ChannelPublisher final : public PatientPublisher,
     size_t fan_out_cost = 0;
     bool decided = false;
     queues::DropPlace place = {};
+    MonoTime began = {};
+    NodeId leader = {};  // of its queue, if that is its only target
   };
   void Continue();
   void PublishNext();
@@ -60,7 +62,7 @@ class ChannelPublisher final : public PatientPublisher,
   absl::StatusOr<routes::Targets> FindTargets(const pb::QueueMessage& message) const;
   // Lets the dispatcher route the message again. Call it while the message still has its BCC.
   void AllowRerouting(const pb::QueueMessage& message, RoutedMessage& routed) const;
-  uint64_t AddSlot(Prepared& prepared, size_t cost);
+  uint64_t AddSlot(Prepared& prepared, size_t cost, MonoTime began);
   void AddFailure(const pb::QueueMessage& message, const absl::Status& why, size_t cost);
   void OnOutcome(uint64_t number, const absl::Status& error, bool stored);
   void ScheduleReport();

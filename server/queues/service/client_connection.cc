@@ -181,6 +181,18 @@ absl::Status ChannelScope::refusal() const {
   return absl::OkStatus();
 }
 
+void ChannelScope::ReportIfSlow(std::string_view request, std::string_view queue, NodeId leader,
+                                MonoTime began) const {
+  SlowRequests& slow = backend.parts().gate.slow_requests();
+  const Nanos duration = backend.parts().clock.Now() - began;
+  if (!slow.IsSlow(duration)) return;
+  SlowRequest report{.name = request, .broker = leader};
+  if (!queue.empty())
+    report.subject = {EventSubject::Kind::kQueue, std::string(queue),
+                      std::string(virtual_host().name())};
+  slow.ReportCommit(Requester(connection->context()), std::move(report), duration);
+}
+
 pb::QueueCommand ChannelScope::CommandFor(const std::string& queue) const {
   pb::QueueCommand command;
   command.set_queue(virtual_host().Qualify(queue));

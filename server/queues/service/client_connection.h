@@ -136,6 +136,9 @@ struct ChannelScope {
   [[nodiscard]] PartitionSession& SessionOf(std::string_view queue) const {
     return backend.session(PartitionOfQueue(virtual_host().Qualify(queue)));
   }
+  // For a command that was sent at `began`. `leader` may be 0, and the plain name `queue` empty.
+  void ReportIfSlow(std::string_view request, std::string_view queue, NodeId leader,
+                    MonoTime began) const;
   // Checks the length of the name and the user's right.
   [[nodiscard]] absl::Status AdmitQueue(Operation operation, std::string_view queue) const;
 };

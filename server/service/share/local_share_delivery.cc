@@ -21,7 +21,7 @@ void LocalShareDelivery::Fetch(RequestContext context, ShareFetchRequest request
   StartShareFetch(partitions_, std::move(context), std::move(request), std::move(reply));
 }
 
-void LocalShareDelivery::Acknowledge(RequestContext /*context*/, ShareAcknowledgeRequest request,
+void LocalShareDelivery::Acknowledge(RequestContext context, ShareAcknowledgeRequest request,
                                      Reply<ShareAcknowledgeReply> reply) {
   const size_t count = request.partitions.size();
   if (count == 0)
@@ -30,7 +30,12 @@ void LocalShareDelivery::Acknowledge(RequestContext /*context*/, ShareAcknowledg
   const auto call = std::make_shared<const ShareAcknowledgeRequest>(std::move(request));
   const auto lock_duration = std::make_shared<std::atomic<Nanos>>(0);
   const auto results = std::make_shared<Gathering<absl::Status>>(
-      count, [lock_duration, reply = std::move(reply)](std::vector<absl::Status> all) mutable {
+      count, [lock_duration, partitions = partitions_, client = Requester(context),
+              began = partitions_->clock().Now(),
+              reply = std::move(reply)](std::vector<absl::Status> all) mutable {
+        const Nanos duration = partitions->clock().Now() - began;
+        if (SlowRequests* slow = partitions->slow_requests(); slow && slow->IsSlow(duration))
+          slow->ReportCommit(client, {"share_acknowledge"}, duration);
         ShareAcknowledgeReply answer;
         answer.results = std::move(all);
         answer.lock_duration = lock_duration->load();

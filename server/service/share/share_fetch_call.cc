@@ -150,6 +150,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
     const size_t item = ready_.front();
     ready_.pop_front();
     claim_ = std::make_shared<std::atomic<bool>>(false);
+    claimed_at_ = partitions_->clock().Now();
     SharePartition::Request asked;
     asked.demand = {ShareMemberOf(request_.member), request_.max_records - records_, request_.exact,
                     request_.range_records, /*has_records=*/records_ > 0};
@@ -181,6 +182,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   void Take(size_t item, Outcome outcome, bool had_min_bytes) {
     claim_.reset();
     if (!reply_) return;
+    ReportSlowAcquisition();
     if (outcome.lock_duration > 0) answer_.lock_duration = outcome.lock_duration;
     ShareFetchResult& result = answer_.results[item];
     result = std::move(outcome.result);
@@ -233,7 +235,17 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
                             [self = shared_from_this()] { self->GiveUp(); });
   }
 
+  // An acquisition reads the records, and does not wait for new ones.
+  void ReportSlowAcquisition() const {
+    const Nanos duration = partitions_->clock().Now() - claimed_at_;
+    if (SlowRequests* slow = partitions_->slow_requests(); slow && slow->IsSlow(duration))
+      slow->Report(
+          Requester(context_),
+          {"share_fetch", {.disk = duration}, {EventSubject::Kind::kGroup, request_.group}});
+  }
+
   void Finish() {
+    if (claim_) ReportSlowAcquisition();
     home_.Cancel(deadline_);
     if (records_ == 0 && context_.cancellation->cancelled())
       for (ShareFetchResult& result : answer_.results)
@@ -256,6 +268,7 @@ class ShareFetchCall : public std::enable_shared_from_this<ShareFetchCall> {
   std::vector<size_t> deferred_;
   size_t surveys_ = 0;                        // in flight
   std::shared_ptr<std::atomic<bool>> claim_;  // of the acquisition in flight
+  MonoTime claimed_at_;
   uint32_t records_ = 0;
   size_t bytes_ = 0;
   Nanos pause_ = 0;

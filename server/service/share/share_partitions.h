@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/gate.h"
+#include "server/api/slow_requests.h"
 #include "server/service/share/share_partition.h"
 
 namespace varve::server {
@@ -40,6 +42,10 @@ class SharePartitions : public std::enable_shared_from_this<SharePartitions> {
   // The same, but returns null instead of making a window.
   absl::StatusOr<SharePartition*> Find(const std::string& group, const SharePlace& place);
 
+  // On a shard. Null once the broker has stopped.
+  [[nodiscard]] SlowRequests* slow_requests() const {
+    return stopped_.load() ? nullptr : &parts_.gate.slow_requests();
+  }
   [[nodiscard]] const Clock& clock() const { return parts_.clock; }
   [[nodiscard]] Executor& any_shard() const { return *shards_.back().executor; }
 

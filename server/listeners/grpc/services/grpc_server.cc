@@ -108,16 +108,20 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
   if (security != nullptr || options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc)
     logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
   parts_.logins = logins_.get();
-  const auto meter = [this](const RelayClient& client, std::function<void()> wake) {
+  const auto closed = std::make_shared<ClosedConnections>(parts_.clock, parts_.gate.events());
+  const auto meter = [this, closed](const RelayClient& client, std::function<void()> wake) {
     return NewHttp2Meter(
         parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
-        [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake));
+        [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake),
+        [closed, from = client.address](std::string_view why) {
+          closed->Report(FormatHostPort(from.host, from.port), why);
+        });
   };
   const char* const name = options.external != nullptr ? "external_grpc" : "grpc";
   const auto budget = options.budget != nullptr
                           ? options.budget
                           : std::make_shared<ConnectionBudget>(kOwnGrpcConnections);
-  stalled_ = std::make_shared<StalledConnections>(budget, name);
+  stalled_ = std::make_shared<StalledConnections>(budget, name, closed);
   stalled_->Watch(parts_.clock, parts_.timers);
   drain_ = std::make_unique<ConnectionDrain>(port_, streams_, budget, name);
   return port_.Open(

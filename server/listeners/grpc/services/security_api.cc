@@ -248,6 +248,7 @@ void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
   out->set_unsent_bytes(in.socket.unsent_bytes);
   out->set_user(in.user);
   out->set_client_name(in.client_name);
+  out->set_client_id(in.client_id);
   out->set_tls(in.tls);
   out->set_virtual_host(in.virtual_host);
   out->set_received_bytes_per_second(in.received_bytes_per_second);
@@ -256,7 +257,19 @@ void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
   for (const uint16_t number : in.channels) out->add_channels(number);
   out->set_age_ms(static_cast<uint64_t>(in.age / kMillisecond));
 }
+void Write(const ThrottledClientInfo& in, v1::ThrottledClient* out) {
+  out->set_node(in.node.value());
+  out->set_protocol(in.protocol);
+  out->set_address(in.address);
+  out->set_user(in.user);
+  out->set_client_id(in.client_id);
+  out->set_quota(in.consumes ? "consume" : "produce");
+  out->set_quota_bytes_per_second(in.quota_bytes_per_second);
+  out->set_delay_ms(static_cast<uint64_t>(in.delay / kMillisecond));
+}
+
 void Write(const ListConnectionsReply& in, v1::ListConnectionsReply* out) {
+  for (const ThrottledClientInfo& client : in.throttled) Write(client, out->add_throttled());
   for (const ConnectionInfo& connection : in.connections) Write(connection, out->add_connections());
   if (in.next_id != 0) out->set_next_page_token(std::to_string(in.next_id));
 }
