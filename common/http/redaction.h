@@ -8,7 +8,13 @@
 
 namespace varve {
 
-// The URL in double quotes, without its query, which may hold a key.
+// Replaces the user, password, query and fragment with "[hidden]". It hides more if the URL is
+// ambiguous, as with a password that is not percent-encoded.
+std::string UrlWithoutSecrets(std::string_view url);
+// The same for each word of `text` that contains "://".
+std::string HideUrlSecrets(std::string_view text);
+
+// The URL in double quotes, without its password and its query, which may hold a key.
 std::string QuoteUrl(std::string_view url);
 
 // Replaces each secret in `text` with "[hidden]". Call it before the text is escaped or shortened.

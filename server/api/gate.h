@@ -126,6 +126,7 @@ enum class Rpc : uint8_t {
   kDeleteMirror,
   kAlterMirror,
   kListEvents,
+  kGetBrokerReport,
   kGetGroupConfig,
   kAlterGroupConfig,
   kConsumeGroup,  // the last one

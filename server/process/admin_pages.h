@@ -38,6 +38,7 @@ struct AdminView {
     std::atomic<int> amqp{0}, http{0}, grpc{0}, kafka{0};
   };
   Ports ports = {};
+  std::string commit = "unknown";  // of the build
   std::atomic<bool> draining{false};
   std::shared_ptr<std::atomic<size_t>> http_memory = std::make_shared<std::atomic<size_t>>(0);
 };

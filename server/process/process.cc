@@ -25,6 +25,7 @@
 #include "server/process/mirror_setup.h"
 #include "server/process/node_reports.h"
 #include "server/process/paced_deletion.h"
+#include "server/process/process_report.h"
 #include "server/process/processors.h"
 #include "server/process/protocol_port.h"
 #include "server/process/queue_logs.h"
@@ -249,7 +250,8 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                                        .process_epoch = directory.process_epoch(),
                                        .started = view_.started,
                                        .metrics = broker_->metrics(),
-                                       .events = broker_->events()};
+                                       .events = broker_->events(),
+                                       .process = MakeProcessReport(config_, view_)};
   return GrpcServer::Start({.address = address,
                             .faults = faults_,
                             .budget = view_.connections.clients,

@@ -55,6 +55,8 @@ class BrokerProcess {
                 AnswerFaults* faults = nullptr);
   ~BrokerProcess();
 
+  // Call it before Run. Only programs link BuildCommit, so that a commit relinks no library.
+  void SetCommit(const char* commit) { view_.commit = commit; }
   // OK after a requested stop; else why the broker could not start or ended.
   absl::Status Run();
   // False, and nothing happens, before Run is ready: then there is nothing to drain. `abruptly`: to

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "absl/strings/str_split.h"
+#include "client/cli/cluster/bundle.h"
 #include "client/cli/cluster/doctor_output.h"
 #include "client/cli/cluster/kafka_probe.h"
 #include "client/cli/cluster/replication_notes.h"
@@ -124,8 +125,10 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
 }
 
 CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t shown,
-                  std::chrono::nanoseconds queue_wait) {
+                  std::chrono::nanoseconds queue_wait, const std::string& bundle) {
   Result<ClusterHealth> cluster = Admin(client).DescribeHealth();
+  if (!cluster.ok() && !bundle.empty())
+    return WriteBundle(global, client, bundle, cluster.status());
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";
@@ -139,6 +142,9 @@ CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t show
         std::cerr << "note: " << note << "\n";
   }
   CheckQueues(global, queue_wait, *cluster);
+  if (!bundle.empty())
+    return WriteBundle(global, client, bundle,
+                       RenderDoctor(*cluster, shown, OutputFormat::kJson, false));
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
   if (!written.ok()) return written;
@@ -217,13 +223,21 @@ void AddDoctorCommand(CLI::App& root, CommandContext& context) {
   auto shown = std::make_shared<size_t>(50);
   CLI::App* command = AddCommand(
       root, "doctor", "Report the cluster's problems, their age and what to do about them",
-      {"varve doctor", "varve doctor -o json | jq '.conditions[] | select(.age_ms > 60000)'"});
+      {"varve doctor", "varve doctor -o json | jq '.conditions[] | select(.age_ms > 60000)'",
+       "varve doctor --bundle bundle.json"});
   AddNumber(*command, "--limit", *shown, "Maximum number of conditions in the table");
   auto queue_wait = std::make_shared<std::chrono::nanoseconds>(std::chrono::minutes(5));
   AddDuration(*command, "--queue-wait", *queue_wait,
               "Report a queue whose messages nobody has taken for this long");
+  auto bundle = std::make_shared<std::string>();
+  command
+      ->add_option("--bundle", *bundle,
+                   "Write the conditions, events, settings and metrics of all brokers to this new "
+                   "file, for a bug report; - is standard output")
+      ->type_name("FILE")
+      ->check([](const std::string& path) { return path.empty() ? "the name is empty" : ""; });
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  SetClientAction(*command, context, Doctor, shown, queue_wait);
+  SetClientAction(*command, context, Doctor, shown, queue_wait, bundle);
 }
 
 }  // namespace varve::cli

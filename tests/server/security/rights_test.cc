@@ -67,6 +67,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"CreateAcls", "cluster:alter"},
     {"DeleteAcls", "cluster:alter"},
     {"ListEvents", ""},
+    {"GetBrokerReport", "cluster:describe"},
     {"DescribeBroker", "cluster:describe"},
     {"ListUsers", "cluster:describe"},
     {"ListAcls", "cluster:describe"},

@@ -20,12 +20,14 @@ class DiagnosticsApi final : public UnaryService {
   DiagnosticsApi(const DoorParts& parts, DiagnosticsSources sources)
       : UnaryService(parts), sources_(std::move(sources)) {
     BindListEvents();
+    BindGetBrokerReport();
   }
 
   [[nodiscard]] const DiagnosticsSources& sources() const { return sources_; }
 
  private:
   void BindListEvents();
+  void BindGetBrokerReport();
 
   // Binds a method that changes nothing. The Gate admits it with the result of `scope`, and then
   // `answer` runs on a worker.
