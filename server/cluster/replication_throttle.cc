@@ -48,7 +48,7 @@ void ReplicationThrottle::ComputeShares() {
     if (!at) continue;
     const NodeId leader = view_.LeaderOf(group).value_or(ClusterView::Leader{}).node;
     for (const ReplicaId replica : at->placement().goal()) {
-      if (!IsAddedByMove(at->placement(), replica) || !view_.IsLive(replica.node)) continue;
+      if (!IsAddedByMove(at->placement(), replica)) continue;
       if (paused && at->placement().rebalancing()) {
         shares_[{group, replica.node}] = 0;
         continue;
@@ -64,7 +64,11 @@ void ReplicationThrottle::ComputeShares() {
   for (const auto& [limit, copies] : limited) {
     const std::optional<int64_t> rate = settings_.Effective(limit.first, limit.second);
     if (!rate) continue;
-    const double share = static_cast<double>(*rate) / static_cast<double>(copies.size());
+    // A target that seems to be down takes nothing from the others' shares. It is still limited,
+    // because a copy can begin before the target's first heartbeat arrives.
+    const auto live = std::ranges::count_if(
+        copies, [this](const Copy& copy) { return view_.IsLive(copy.second); });
+    const double share = static_cast<double>(*rate) / std::max(static_cast<double>(live), 1.0);
     for (const Copy& copy : copies) {
       double& lowest = shares_.try_emplace(copy, share).first->second;
       lowest = std::min(lowest, share);
