@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
+#include "server/controller/move_events.h"
 #include "server/controller/replica_growth.h"
 
 namespace varve::server {
@@ -21,6 +22,18 @@ constexpr Nanos kBetweenPlansPerPartition = 100'000;
 // Disks change all the time, so a plan that they limit is renewed this often.
 constexpr Nanos kBetweenPlansForSpace = 5 * kSecond;
 constexpr size_t kMostPinsAtOnce = 1000;
+
+constexpr EventKind kRebalanceControlled{"rebalance_controlled", EventLevel::kInfo,
+                                         "rebalancing was paused, resumed, cancelled or limited"};
+
+Event RebalanceControlEvent(const RebalanceRequest& request) {
+  static constexpr std::string_view kActions[] = {"limit", "pause", "resume", "cancel"};
+  Event event(kRebalanceControlled, "an operator asked for it");
+  event.Field("action", kActions[static_cast<size_t>(request.action)]);
+  if (request.rate) event.Field("rate", *request.rate);
+  if (request.max_disk_use) event.Field("max_disk_use", *request.max_disk_use);
+  return event;
+}
 
 std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<NodeId> to) {
   std::erase_if(
@@ -201,6 +214,7 @@ bool Rebalancer::IsStillValid(const PlannedMove& move, const PartitionPlacement&
 void Rebalancer::StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, const Busy& busy) {
   const auto is_full = [&](NodeId node) { return incoming[node] >= settings_.moves_per_broker; };
   std::vector<EntityChange> changes;
+  std::vector<Event> events;
   for (auto& [receiver, moves] : waiting_) {
     for (; !moves.empty(); moves.pop_front(), --planned_) {
       const PlannedMove& move = moves.front();
@@ -218,56 +232,61 @@ void Rebalancer::StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, 
         ++incoming[node];
         brokers.Count(node, 1, load_.SizeOf(move.group));
       }
-      changes.push_back(PartitionChange(
-          topic, at->partition, Reassigned(at->placement(), move.to, brokers, move.reason)));
+      const PartitionPlacement next = Reassigned(at->placement(), move.to, brokers, move.reason);
+      changes.push_back(PartitionChange(topic, at->partition, next));
+      events.push_back(PlannedMoveStarted(at->placement(), next, move.reason));
       started_[move.group] = move.reason;
     }
   }
   if (changes.empty()) return;
   const size_t count = changes.size();
-  Propose(std::move(changes), [this, count](const absl::Status& status) {
+  Propose({std::move(changes), std::move(events)}, [this, count](const absl::Status& status) {
     if (status.ok()) metrics_.started_moves.Add(count);
   });
 }
 
 // The mover calls back only while it exists, and the controller destroys both together.
-void Rebalancer::Propose(std::vector<EntityChange> changes, ReplicaMover::Done done) {
+void Rebalancer::Propose(Proposal proposal, ReplicaMover::Done done) {
   proposing_ = true;
-  mover_.ProposePartitions(std::move(changes),
-                           [this, done = std::move(done)](absl::Status status) mutable {
-                             proposing_ = false;
-                             if (!status.ok()) stale_ = true;
-                             done(std::move(status));
-                           });
+  auto ended = [this, done = std::move(done)](absl::Status status) mutable {
+    proposing_ = false;
+    if (!status.ok()) stale_ = true;
+    done(std::move(status));
+  };
+  mover_.ProposePartitions(std::move(proposal.changes),
+                           mover_.Announcing(std::move(proposal.events), std::move(ended)));
 }
 
-std::vector<EntityChange> Rebalancer::Undone(
-    const Brokers& brokers, absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const {
-  std::vector<EntityChange> changes;
+Rebalancer::Proposal Rebalancer::Undone(
+    const Brokers& brokers, const std::string& why,
+    absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const {
+  Proposal proposal;
   for (const GroupId group : catalogue_.MovingGroups()) {
     const auto at = catalogue_.FindPlacement(group);
     if (!at || !at->placement().rebalancing() || !chosen(*at)) continue;
     const PartitionPlacement& now = at->placement();
-    changes.push_back(
-        PartitionChange(at->topic->id, at->partition, Reassigned(now, now.moved_from, brokers)));
+    const PartitionPlacement next = Reassigned(now, now.moved_from, brokers);
+    proposal.changes.push_back(PartitionChange(at->topic->id, at->partition, next));
+    proposal.events.push_back(MoveCancelled(now, next, why));
   }
-  return changes;
+  return proposal;
 }
 
 // Writes can use up the space that a long copy was counting on. The copy is given up once it would
 // take half of what the limit keeps free.
 void Rebalancer::UndoOverfillingMoves(const Brokers& brokers, const Busy& busy) {
-  std::vector<EntityChange> changes = Undone(brokers, [&](const Catalogue::GroupAt& at) {
+  const auto must_end = [&](const Catalogue::GroupAt& at) {
     const auto overfills = [&](NodeId node) {
       const Disk* disk = brokers.disks.Find(node);
       return disk != nullptr && 2 * disk->peak > disk->limit + disk->capacity;
     };
     return !busy(at.topic->id) && !mover_.IsChanging(at.topic->id) &&
            std::ranges::any_of(ReceiversOf(at.placement()), overfills);
-  });
-  if (changes.empty()) return;
+  };
+  Proposal proposal = Undone(brokers, "the target disk no longer has the space", must_end);
+  if (proposal.changes.empty()) return;
   stale_ = true;
-  Propose(std::move(changes), [](const absl::Status&) {});
+  Propose(std::move(proposal), [](const absl::Status&) {});
 }
 
 bool Rebalancer::MustWait(const RebalanceRequest& request, const Busy& busy) const {
@@ -279,21 +298,23 @@ bool Rebalancer::MustWait(const RebalanceRequest& request, const Busy& busy) con
 }
 
 void Rebalancer::Control(const RebalanceRequest& request, ReplicaMover::Done done) {
-  std::vector<EntityChange> changes;
+  Proposal proposal;
   if (request.action == RebalanceAction::kCancel) {
-    changes = Undone(LookAtBrokers(), [](const Catalogue::GroupAt&) { return true; });
+    proposal = Undone(LookAtBrokers(), "an operator cancelled the rebalancing",
+                      [](const Catalogue::GroupAt&) { return true; });
     requested_ = false;
   }
   const auto set = [&](std::string_view name, uint64_t value) {
-    changes.push_back({BrokerSettingKey(NodeId{}, std::string(name)),
-                       value == 0 ? std::nullopt : std::optional(StrCat(value))});
+    proposal.changes.push_back({BrokerSettingKey(NodeId{}, std::string(name)),
+                                value == 0 ? std::nullopt : std::optional(StrCat(value))});
   };
   if (request.action != RebalanceAction::kStart)
     set(kRebalancePaused, request.action == RebalanceAction::kResume ? 0 : 1);
   if (request.rate) set(kRebalanceRate, *request.rate);
   if (request.max_disk_use) set(kRebalanceMaxDiskUse, *request.max_disk_use);
-  Propose(std::move(changes), [this, cancels = request.action == RebalanceAction::kCancel,
-                               done = std::move(done)](absl::Status status) mutable {
+  proposal.events.push_back(RebalanceControlEvent(request));
+  Propose(std::move(proposal), [this, cancels = request.action == RebalanceAction::kCancel,
+                                done = std::move(done)](absl::Status status) mutable {
     stale_ = true;
     if (cancels) progress_ = {};
     done(std::move(status));

@@ -64,6 +64,10 @@ class Rebalancer {
 
  private:
   enum class Standing : uint8_t { kLive, kDown, kDead, kLeaving, kMaintenance };
+  struct Proposal {
+    std::vector<EntityChange> changes;
+    std::vector<Event> events;  // emitted once the changes are applied
+  };
 
   [[nodiscard]] bool running() const { return enabled() && !mover_.control().paused; }
   Brokers LookAtBrokers();
@@ -77,11 +81,11 @@ class Rebalancer {
                                   const Brokers& brokers) const;
   void StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, const Busy& busy);
   // The changes that take the plan's moves in progress back, where `chosen` holds.
-  [[nodiscard]] std::vector<EntityChange> Undone(
-      const Brokers& brokers, absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const;
+  [[nodiscard]] Proposal Undone(const Brokers& brokers, const std::string& why,
+                                absl::FunctionRef<bool(const Catalogue::GroupAt&)> chosen) const;
   void UndoOverfillingMoves(const Brokers& brokers, const Busy& busy);
   // No move starts until the proposal has ended.
-  void Propose(std::vector<EntityChange> changes, ReplicaMover::Done done);
+  void Propose(Proposal proposal, ReplicaMover::Done done);
   [[nodiscard]] MoveProgress::Move ProgressOf(const PartitionPlacement& placement) const;
   void NoteProgress(const Brokers& brokers, const std::set<GroupId>& moving);
   void RecordInferredPins(const Brokers& brokers, const Busy& busy);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/controller/move_events.h"
 
 namespace varve::server {
 namespace {
@@ -99,7 +100,7 @@ size_t ReplicaMover::FreeSlots(const Brokers& brokers) const {
 }
 
 bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
-                              std::vector<EntityChange>* changes) {
+                              std::vector<EntityChange>* changes, std::vector<Event>* events) {
   bool clean = true;
   for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
     const PartitionPlacement& placement = topic.partitions[i];
@@ -111,6 +112,7 @@ bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* br
     if (renewal.lacks_space) lacking_space_.insert(placement.group);
     if (!renewal.next) continue;
     changes->push_back(PartitionChange(topic.id, PartitionId(i), *renewal.next));
+    events->push_back(RenewalStarted(placement, *renewal.next, *brokers));
     --slots;
   }
   return clean;
@@ -127,15 +129,17 @@ void ReplicaMover::Review(const std::function<bool(TopicId)>& busy) {
   Brokers brokers = LookAtBrokers();
   const size_t slots = FreeSlots(brokers);
   std::vector<EntityChange> changes;
+  std::vector<Event> events;
   for (auto at = unchecked_.begin(); at != unchecked_.end() && changes.size() < slots;) {
     const TopicRef topic = catalogue_.Find(*at);
-    const bool clean = !topic || (!changing_.contains(topic->id) && !busy(topic->id) &&
-                                  RenewTopic(*topic, slots - changes.size(), &brokers, &changes));
+    const bool clean =
+        !topic || (!changing_.contains(topic->id) && !busy(topic->id) &&
+                   RenewTopic(*topic, slots - changes.size(), &brokers, &changes, &events));
     at = clean ? unchecked_.erase(at) : std::next(at);
   }
   ReviewBrokers(brokers);
   ForgetRemovalsOfTheGone();
-  if (!changes.empty()) ProposePartitions(std::move(changes), [](const absl::Status&) {});
+  if (!changes.empty()) ProposePartitions(std::move(changes), Announcing(std::move(events)));
 }
 
 // A broker that leaves is gone when no partition knows it any more; what it still has to remove
@@ -184,6 +188,15 @@ void ReplicaMover::ProposePartitions(std::vector<EntityChange> changes, Done don
              });
 }
 
+ReplicaMover::Done ReplicaMover::Announcing(std::vector<Event> events, Done done) const {
+  return [&sink = view_.events(), events = std::move(events),
+          done = std::move(done)](absl::Status status) mutable {
+    if (status.ok())
+      for (const Event& event : events) sink.Emit(event);
+    if (done) done(std::move(status));
+  };
+}
+
 void ReplicaMover::ProposeFor(const std::set<TopicId>& topics, std::vector<EntityChange> changes,
                               Done done) {
   changing_.insert(topics.begin(), topics.end());
@@ -206,6 +219,7 @@ void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
   std::vector<EntityChange> changes;
   std::set<TopicId> topics;
   Removed removed;
+  std::vector<Event> events;
   bool postponed = false;
   for (const ReplicaReport& report : reports) {
     const auto at = catalogue_.FindPlacement(report.group);
@@ -225,7 +239,7 @@ void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
     } else if (changing_.contains(at->topic->id) || busy(at->topic->id)) {
       postponed = true;
     } else {
-      OnGoalReached(report, &changes, &topics, &removed);
+      OnGoalReached(report, &changes, &topics, &removed, &events);
     }
   }
   for (const auto& [group, replicas] : removed)
@@ -237,10 +251,11 @@ void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
   if (changes.empty()) return done(answer);
   reporting_ = true;
   ProposeFor(topics, std::move(changes),
-             [self = self_, answer, done = std::move(done)](absl::Status status) mutable {
+             Announcing(std::move(events), [self = self_, answer,
+                                            done = std::move(done)](absl::Status status) mutable {
                if (*self != nullptr) (*self)->reporting_ = false;
                done(status.ok() ? answer : std::move(status));
-             });
+             }));
 }
 
 std::vector<ReplicaId>& ReplicaMover::RemovedOf(GroupId group, Removed* removed) const {
@@ -252,7 +267,8 @@ std::vector<ReplicaId>& ReplicaMover::RemovedOf(GroupId group, Removed* removed)
 
 // The report may be of a goal that is not the goal any more.
 void ReplicaMover::OnGoalReached(const ReplicaReport& report, std::vector<EntityChange>* changes,
-                                 std::set<TopicId>* topics, Removed* removed) const {
+                                 std::set<TopicId>* topics, Removed* removed,
+                                 std::vector<Event>* events) const {
   const auto at = catalogue_.FindPlacement(report.group);
   PartitionPlacement next = at->placement();
   if ((next.leaving.empty() && next.moved_from.empty()) || next.goal() != report.replicas) return;
@@ -264,6 +280,7 @@ void ReplicaMover::OnGoalReached(const ReplicaReport& report, std::vector<Entity
       gone.push_back(placed.replica);
   changes->push_back(PartitionChange(at->topic->id, at->partition, next));
   topics->insert(at->topic->id);
+  events->push_back(MoveCompleted(next));
 }
 
 void ReplicaMover::OnRemoved(const ReplicaReport& report, Removed* removed) const {

@@ -49,6 +49,8 @@ class ReplicaMover {
   // Proposes changes of partitions whose topics are neither busy nor changing. `done` is not called
   // once the mover is destroyed.
   void ProposePartitions(std::vector<EntityChange> changes, Done done);
+  // Returns a callback for a proposal that emits the events on success, and then calls any `done`.
+  [[nodiscard]] Done Announcing(std::vector<Event> events, Done done = {}) const;
 
   // Answered when what follows from the reports is decided, or nothing follows; OVERLOADED while
   // other changes are under way.
@@ -67,7 +69,7 @@ class ReplicaMover {
   [[nodiscard]] size_t FreeSlots(const Brokers& brokers) const;
   // Appends at most `slots` changes. Returns whether no partition of the topic needs one.
   bool RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
-                  std::vector<EntityChange>* changes);
+                  std::vector<EntityChange>* changes, std::vector<Event>* events);
   void ReviewBrokers(const Brokers& brokers);
   [[nodiscard]] bool HasLeft(NodeId node) const;
   void ForgetRemovalsOfTheGone();
@@ -76,7 +78,7 @@ class ReplicaMover {
   using Removed = std::map<GroupId, std::vector<ReplicaId>>;
   std::vector<ReplicaId>& RemovedOf(GroupId group, Removed* removed) const;
   void OnGoalReached(const ReplicaReport& report, std::vector<EntityChange>* changes,
-                     std::set<TopicId>* topics, Removed* removed) const;
+                     std::set<TopicId>* topics, Removed* removed, std::vector<Event>* events) const;
   void OnRemoved(const ReplicaReport& report, Removed* removed) const;
 
   const MetadataFold& fold_;
