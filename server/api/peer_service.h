@@ -89,10 +89,22 @@ struct ReplicaReport {
   bool operator==(const ReplicaReport&) const = default;
 };
 
+// Where a replica's log ends, including the entries that are not known to be committed.
+struct ReplicaEnd {
+  ReplicaEpoch epoch = {};
+  Term last_term = {};
+  Index last_index = {};
+  Offset next_offset = {};
+  bool suspect = false;
+  bool damaged = false;
+  bool operator==(const ReplicaEnd&) const = default;
+};
+
 struct ReplicaLoad {
   GroupId group;
   uint64_t bytes = 0;          // on the broker's disk; 0: the replica is gone
   uint64_t traffic_bytes = 0;  // that clients have written and read since the previous report
+  std::optional<ReplicaEnd> end = {};  // in every report while the replica has no live leader
 };
 inline constexpr size_t kMaxReplicaLoads = 10'000;  // in one report
 // A broker's disk space, and its replicas that have changed since the previous report.

@@ -1,6 +1,7 @@
 #include "server/controller/cluster_load.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/error.h"
 
@@ -85,12 +86,19 @@ absl::StatusOr<ReportReply> ClusterLoad::Take(const LoadReport& report) {
   if (report.first) Forget(report.node);
   if (!report.first && !reports_.contains(report.node)) return ReportReply{.wants_all_loads = true};
   Report& known = reports_[report.node];
-  known = {report.directory, ReportedDiskBytes(report.total_bytes),
-           ReportedDiskBytes(report.free_bytes), known.complete || report.last};
+  known.directory = report.directory;
+  known.total_bytes = ReportedDiskBytes(report.total_bytes);
+  known.free_bytes = ReportedDiskBytes(report.free_bytes);
   for (const ReplicaLoad& replica : report.replicas) {
     SetBytes(replica.group, report.node, ReportedReplicaBytes(replica.bytes));
     if (replica.traffic_bytes > 0 && catalogue_.HasGroup(replica.group))
       traffic_[replica.group] += static_cast<double>(replica.traffic_bytes);
+    if (replica.end) known.next_ends[replica.group] = *replica.end;
+  }
+  if (report.last) {
+    known.complete = true;
+    known.completed_at = clock_.Now();
+    known.ends = std::exchange(known.next_ends, {});
   }
   return ReportReply{};
 }
@@ -207,6 +215,16 @@ int64_t ClusterLoad::BytesOn(GroupId group, NodeId node) const {
   if (at == partitions_.end()) return 0;
   const auto copy = std::ranges::find(at->second, node, &Copy::node);
   return copy == at->second.end() ? 0 : copy->bytes;
+}
+
+std::optional<ReplicaEnd> ClusterLoad::EndOn(GroupId group, NodeId node, MonoTime since) const {
+  const auto report = reports_.find(node);
+  if (report == reports_.end() || !report->second.complete || report->second.completed_at < since)
+    return std::nullopt;
+  const auto end = report->second.ends.find(group);
+  if (end != report->second.ends.end()) return end->second;
+  if (BytesOn(group, node) == 0) return ReplicaEnd{};
+  return std::nullopt;
 }
 
 void ClusterLoad::Describe(int64_t planned_bytes, BrokerBalance* broker) const {

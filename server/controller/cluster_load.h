@@ -52,6 +52,9 @@ class ClusterLoad {
   // The bytes of the largest replica; 0 if no broker has reported one.
   [[nodiscard]] int64_t SizeOf(GroupId group) const;
   [[nodiscard]] int64_t BytesOn(GroupId group, NodeId node) const;
+  // Where the log of a leaderless replica ends, by a report that arrived after `since`. A broker
+  // without that log has an empty one. Absent if the broker has not said it.
+  [[nodiscard]] std::optional<ReplicaEnd> EndOn(GroupId group, NodeId node, MonoTime since) const;
   // The bytes of the broker's replicas in the target assignments.
   [[nodiscard]] int64_t AssignedTo(NodeId node) const { return SumsOf(node).assigned; }
   // Fills the fields about the disk. The planned moves add `planned_bytes` to it.
@@ -73,6 +76,9 @@ class ClusterLoad {
     int64_t total_bytes = 0;
     int64_t free_bytes = 0;
     bool complete = false;
+    MonoTime completed_at;                    // when the last part of a report last arrived
+    std::map<GroupId, ReplicaEnd> ends;       // of that report
+    std::map<GroupId, ReplicaEnd> next_ends;  // of the parts since then
   };
   struct Sums {
     int64_t held = 0;

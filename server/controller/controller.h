@@ -194,8 +194,12 @@ class Controller final : private KeyedState {
   // Accepts the loss of replicas for topics with unclean.leader.election.enable.
   void ElectUncleanLeaders();
   // The change with which the partition continues without its lost replicas, or why it may not.
-  absl::StatusOr<EntityChange> RecoveryOf(const TopicEntry& topic, PartitionId partition,
-                                          const Brokers& brokers) const;
+  struct Recovery {
+    EntityChange change;
+    Event event;
+  };
+  absl::StatusOr<Recovery> RecoveryOf(const TopicEntry& topic, PartitionId partition,
+                                      const Brokers& brokers, std::string_view cause) const;
   // controller_brokers.cc
   void ArmMembership();
   void ReviewMembership();

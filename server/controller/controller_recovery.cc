@@ -13,6 +13,29 @@ namespace {
 
 constexpr size_t kMostRestartsAtOnce = 1000;
 
+constexpr EventKind kPartitionRecovered{"partition_recovered", EventLevel::kWarn,
+                                        "a partition continues without its lost replicas"};
+
+Event RecoveryEvent(const PartitionPlacement& next, const LostReplicas& lost, std::string why) {
+  return Event(kPartitionRecovered, std::move(why))
+      .Broker(next.founders.front().node)
+      .Partition(next.group)
+      .Detail("survivors", SurvivorsText(lost));
+}
+
+// A log may have grown until the last of the lost brokers went down, so earlier reports are
+// ignored.
+LostReplicas ExamineReplicas(const PartitionPlacement& placement, const Brokers& brokers,
+                             const ClusterView& view, const ClusterLoad& load) {
+  LostReplicas lost = FindLostReplicas(placement, brokers);
+  if (!lost.majority) return lost;
+  MonoTime since;
+  for (const NodeId node : lost.nodes)
+    since = std::max(since, view.LostSince(node).value_or(since));
+  RankSurvivors([&](NodeId node) { return load.EndOn(placement.group, node, since); }, &lost);
+  return lost;
+}
+
 bool IsLedByLiveBroker(const ClusterView& view, GroupId group) {
   const auto leader = view.LeaderOf(group);
   return leader && view.IsLive(leader->node);
@@ -106,7 +129,7 @@ std::vector<Condition> Controller::DescribeLostReplicas() const {
   if (!MayHaveLostReplicas(brokers.records)) return out;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (const PartitionPlacement& placement : topic->partitions) {
-      LostReplicas lost = FindLostReplicas(placement, brokers);
+      LostReplicas lost = ExamineReplicas(placement, brokers, view_, load_);
       lost.majority = lost.majority && !IsLedByLiveBroker(view_, placement.group);
       for (const PlacedReplica& placed : placement.leaving)
         if (placement.IsAbandoned(placed.replica)) lost.nodes.insert(placed.replica.node);
@@ -118,12 +141,14 @@ std::vector<Condition> Controller::DescribeLostReplicas() const {
   return out;
 }
 
-absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, PartitionId partition,
-                                                    const Brokers& brokers) const {
+absl::StatusOr<Controller::Recovery> Controller::RecoveryOf(const TopicEntry& topic,
+                                                            PartitionId partition,
+                                                            const Brokers& brokers,
+                                                            std::string_view cause) const {
   const PartitionPlacement& placement = topic.partitions[partition.value()];
-  const LostReplicas lost = FindLostReplicas(placement, brokers);
-  const auto refuse = [&](std::string_view why) {
-    return MakeError(Reason::INVALID_REQUEST, "partition ", partition, " of topic \"", topic.name,
+  const LostReplicas lost = ExamineReplicas(placement, brokers, view_, load_);
+  const auto refuse = [&](std::string_view why, Reason reason = Reason::INVALID_REQUEST) {
+    return MakeError(reason, "partition ", partition, " of topic \"", topic.name,
                      "\" is not recovered: ", why);
   };
   if (IsLedByLiveBroker(view_, placement.group)) return refuse("it has a leader");
@@ -133,20 +158,29 @@ absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, Par
         "are down");
   if (brokers.feature_level < kFeatureLevel6)
     VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition"));
+  if (const auto awaited = AwaitedSurvivor(lost)) {
+    if (brokers.records.at(*awaited).info.max_feature_level <= kFeatureLevel10)
+      return refuse(StrCat("node ", *awaited, " needs release 0.5.0 to report where its log ends"));
+    return refuse(StrCat("node ", *awaited, " has not reported where its log ends yet"),
+                  Reason::OVERLOADED);
+  }
   const NodeId preferred = placement.replicas.front().replica.node;
-  const NodeId node =
-      lost.survivor.value_or(brokers.live.contains(preferred) ? preferred : options_.self.node);
+  NodeId node = brokers.live.contains(preferred) ? preferred : options_.self.node;
+  if (!lost.survivors.empty()) node = lost.survivors.front().replica.node;
   const PartitionPlacement next =
       RecoveredPlacement(topic, partition, node, brokers, clock_.Wall());
   if (mover_->suspects().contains({placement.group, next.founders.front()}))
     return refuse(StrCat("the remaining replica on node ", node, " is suspect"));
-  return PartitionChange(topic.id, partition, next);
+  return Recovery{PartitionChange(topic.id, partition, next),
+                  RecoveryEvent(next, lost, std::string(cause))};
 }
 
 void Controller::AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done) {
-  const absl::StatusOr<EntityChange> change = RecoveryOf(topic, partition, BrokersForRecovery());
-  if (!change.ok()) return done(change.status());
-  ProposeOperatorsChoice(topic.id, {*change}, std::move(done));
+  const absl::StatusOr<Recovery> recovery =
+      RecoveryOf(topic, partition, BrokersForRecovery(), "an operator accepted the loss");
+  if (!recovery.ok()) return done(recovery.status());
+  ProposeOperatorsChoice(topic.id, {recovery->change},
+                         mover_->Announcing({recovery->event}, std::move(done)));
 }
 
 void Controller::ElectUncleanLeaders() {
@@ -154,17 +188,22 @@ void Controller::ElectUncleanLeaders() {
   // Missing brokers do not count as lost here, because a survivor may start late.
   const Brokers brokers = mover_->LookAtBrokers();
   std::vector<EntityChange> changes;
+  std::vector<Event> events;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     if (!AllowsUncleanElection(topic->config) || IsBusy(topic->id) || mover_->IsChanging(topic->id))
       continue;
     for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
-      absl::StatusOr<EntityChange> change = RecoveryOf(*topic, PartitionId(i), brokers);
-      if (change.ok() && unclean_election_.NoteStuck(topic->partitions[i].group) &&
-          changes.size() < kMostRestartsAtOnce)
-        changes.push_back(*std::move(change));
+      absl::StatusOr<Recovery> recovery =
+          RecoveryOf(*topic, PartitionId(i), brokers, "the topic allows unclean leader elections");
+      if (!recovery.ok() || !unclean_election_.NoteStuck(topic->partitions[i].group) ||
+          changes.size() == kMostRestartsAtOnce)
+        continue;
+      changes.push_back(std::move(recovery->change));
+      events.push_back(std::move(recovery->event));
     }
   }
-  if (!changes.empty()) mover_->ProposePartitions(std::move(changes), [](const absl::Status&) {});
+  if (!changes.empty())
+    mover_->ProposePartitions(std::move(changes), mover_->Announcing(std::move(events)));
 }
 
 // The command leaves this broker as the only member of the metadata group. The others are not added
@@ -185,6 +224,7 @@ bool Controller::RestartLostPartitions() {
   const NodeId self = options_.self.node;
   bool unfinished = false;
   std::vector<EntityChange> changes;
+  std::vector<Event> events;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     const bool busy = IsBusy(topic->id) || mover_->IsChanging(topic->id);
     for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
@@ -199,9 +239,12 @@ bool Controller::RestartLostPartitions() {
       if (busy || changes.size() == kMostRestartsAtOnce) break;
       const auto next = RecoveredPlacement(*topic, PartitionId(i), self, brokers, clock_.Wall());
       changes.push_back(PartitionChange(topic->id, PartitionId(i), next));
+      events.push_back(RecoveryEvent(next, ExamineReplicas(placement, brokers, view_, load_),
+                                     "an operator declared this broker the only survivor"));
     }
   }
-  if (!changes.empty()) mover_->ProposePartitions(std::move(changes), [](const absl::Status&) {});
+  if (!changes.empty())
+    mover_->ProposePartitions(std::move(changes), mover_->Announcing(std::move(events)));
   return unfinished;
 }
 

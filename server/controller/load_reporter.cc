@@ -13,6 +13,18 @@ namespace {
 constexpr Nanos kLoadReportInterval = kSecond;
 constexpr Nanos kLoadReportIntervalPerReplica = 40'000;
 
+std::optional<ReplicaEnd> EndIfLeaderless(const Partition& partition, const ClusterView& view) {
+  const auto leader = view.LeaderOf(partition.group());
+  if (leader && view.IsLive(leader->node)) return std::nullopt;
+  const LogEnd end = partition.log().end();
+  return ReplicaEnd{partition.self().epoch,
+                    end.last_term,
+                    end.last_index,
+                    end.next_offset,
+                    !partition.suspicion().ok(),
+                    !partition.log().damaged_ranges().empty()};
+}
+
 }  // namespace
 
 std::shared_ptr<LoadReporter> LoadReporter::Start(ReplicaReporter& sender, PartitionHost& host,
@@ -36,11 +48,12 @@ void LoadReporter::Measure() {
   for (const storage::LogStats& log : directory_.log_stats())
     measured->push_back({log.group, log.bytes});
   std::ranges::sort(*measured, {}, &ReplicaLoad::group);
-  const auto visit = [measured](Partition& partition) {
+  const auto visit = [measured, &view = host_.view()](Partition& partition) {
     const auto at = std::ranges::lower_bound(*measured, partition.group(), {}, &ReplicaLoad::group);
     if (at == measured->end() || at->group != partition.group()) return;
     at->bytes += partition.staged_bytes();
     at->traffic_bytes = partition.TakeTrafficBytes();
+    at->end = EndIfLeaderless(partition, view);
   };
   host_.ForEach(visit, [weak = weak_from_this(), measured, &home = host_.ShardOf(kMetadataGroup)] {
     home.Post([weak, measured] {
@@ -60,7 +73,7 @@ void LoadReporter::Send(const Loads& measured) {
       report.replicas.push_back({known->first});
     const bool is_known = known != reported_.end() && known->first == now.group;
     const uint64_t before = is_known ? (known++)->second : 0;
-    if (now.bytes != before || now.traffic_bytes > 0) report.replicas.push_back(now);
+    if (now.bytes != before || now.traffic_bytes > 0 || now.end) report.replicas.push_back(now);
   }
   for (; known != reported_.end(); ++known) report.replicas.push_back({known->first});
   const Nanos interval = static_cast<Nanos>(measured.size()) * kLoadReportIntervalPerReplica;

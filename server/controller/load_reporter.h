@@ -21,6 +21,7 @@ class ReplicaReporter;
 
 // Sends a report every second. A report names only the replicas that have changed, so an idle
 // broker sends a few bytes however many it has. Nothing is stored: a new controller asks for all.
+// A replica without a leader also says where its log ends, in case the partition needs a recovery.
 //
 // Confined to the metadata partition's shard. Its owner must release it there before the host and
 // the ReplicaReporter stop.

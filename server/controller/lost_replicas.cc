@@ -1,5 +1,8 @@
 #include "server/controller/lost_replicas.h"
 
+#include <algorithm>
+#include <tuple>
+
 #include "common/base/strings.h"
 #include "server/cluster/new_history.h"
 
@@ -19,7 +22,6 @@ const PlacedReplica* RemainingReplica(const PartitionPlacement& placement, NodeI
 LostReplicas FindLostReplicas(const PartitionPlacement& placement, const Brokers& brokers) {
   LostReplicas lost;
   bool may_return = false;
-  const PlacedReplica* oldest = nullptr;
   for (const auto* list : {&placement.replicas, &placement.leaving}) {
     for (const PlacedReplica& placed : *list) {
       if (placement.IsAbandoned(placed.replica)) continue;
@@ -29,15 +31,49 @@ LostReplicas FindLostReplicas(const PartitionPlacement& placement, const Brokers
         lost.nodes.insert(node);
       } else if (!live) {
         may_return = true;
-      } else if (RemainingReplica(placement, node, brokers) == &placed &&
-                 (oldest == nullptr || placed.replica.epoch < oldest->replica.epoch)) {
-        oldest = &placed;
+      } else if (RemainingReplica(placement, node, brokers) == &placed) {
+        lost.survivors.push_back({placed.replica});
       }
     }
   }
   lost.majority = !may_return && 2 * lost.nodes.size() >= placement.replicas.size();
-  if (oldest != nullptr) lost.survivor = oldest->replica.node;
   return lost;
+}
+
+void RankSurvivors(absl::FunctionRef<std::optional<ReplicaEnd>(NodeId)> end_on,
+                   LostReplicas* lost) {
+  for (auto& [replica, end] : lost->survivors) {
+    end = end_on(replica.node);
+    // The broker still has the replica's predecessor, which is suspect or was given up.
+    if (end && end->epoch != replica.epoch) end = ReplicaEnd{};
+  }
+  const auto rank = [](const LostReplicas::Survivor& survivor) {
+    const ReplicaEnd end = survivor.end.value_or(ReplicaEnd{});
+    return std::tuple(end.last_index != Index{}, !end.suspect, end.last_term, end.last_index,
+                      !end.damaged, -int64_t{survivor.replica.epoch.value()});
+  };
+  std::ranges::stable_sort(lost->survivors, std::ranges::greater(), rank);
+}
+
+std::optional<NodeId> AwaitedSurvivor(const LostReplicas& lost) {
+  if (lost.survivors.size() < 2) return std::nullopt;
+  for (const auto& [replica, end] : lost.survivors)
+    if (!end) return replica.node;
+  return std::nullopt;
+}
+
+std::string SurvivorsText(const LostReplicas& lost) {
+  std::string text;
+  for (const auto& [replica, end] : lost.survivors) {
+    text += StrCat(text.empty() ? "" : ", ", "node ", replica.node);
+    if (!end) {
+      text += " has not reported its end";
+      continue;
+    }
+    text += StrCat(" ends at offset ", end->next_offset, " in term ", end->last_term);
+    if (end->suspect || end->damaged) text += end->suspect ? " and is suspect" : " and is damaged";
+  }
+  return text.empty() ? "none" : text;
 }
 
 std::string LossText(const LostReplicas& lost) {
@@ -47,9 +83,12 @@ std::string LossText(const LostReplicas& lost) {
                                ? StrCat("the replica on node ", nodes, " is lost")
                                : StrCat("the replicas on nodes ", nodes, " are lost");
   if (!lost.majority) return text + " and not rebuilt yet";
-  if (lost.survivor)
-    return StrCat(text, "; the partition can continue with what node ", *lost.survivor, " holds");
-  return text + "; the partition can only start again empty, so keep any old data directory";
+  if (lost.survivors.empty())
+    return text + "; the partition can only start again empty, so keep any old data directory";
+  const std::string source =
+      AwaitedSurvivor(lost) ? "the newest surviving log"
+                            : StrCat("what node ", lost.survivors.front().replica.node, " holds");
+  return StrCat(text, "; the partition can continue with ", source, " (", SurvivorsText(lost), ")");
 }
 
 PartitionPlacement RecoveredPlacement(const TopicEntry& topic, PartitionId partition, NodeId node,

@@ -5,7 +5,10 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
+#include "absl/functional/function_ref.h"
+#include "server/api/peer_service.h"
 #include "server/controller/placement.h"
 
 namespace varve::server {
@@ -16,10 +19,23 @@ struct LostReplicas {
   std::set<NodeId> nodes;
   // They are too many for an election, and the brokers of all other replicas are running.
   bool majority = false;
-  // The broker of the oldest remaining replica, since newer ones may not have caught up.
-  std::optional<NodeId> survivor;
+  // The remaining replicas on live brokers.
+  struct Survivor {
+    ReplicaId replica;
+    std::optional<ReplicaEnd> end = {};  // absent: unknown
+  };
+  std::vector<Survivor> survivors;
 };
 LostReplicas FindLostReplicas(const PartitionPlacement& placement, const Brokers& brokers);
+
+// Fills in the survivors' ends and sorts them, the one to continue from first. As in an election,
+// that is the log with the highest last term, and of those the longest. A suspect replica cannot
+// lead, and comes after all others that hold anything.
+void RankSurvivors(absl::FunctionRef<std::optional<ReplicaEnd>(NodeId)> end_on, LostReplicas* lost);
+// A survivor whose unknown end leaves the choice open, if there is one.
+std::optional<NodeId> AwaitedSurvivor(const LostReplicas& lost);
+// Says where each survivor ends.
+std::string SurvivorsText(const LostReplicas& lost);
 // Names the lost replicas and, if they are a majority, says what remains.
 std::string LossText(const LostReplicas& lost);
 

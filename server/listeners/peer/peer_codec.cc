@@ -55,6 +55,15 @@ void WriteLoadReport(const LoadReport& in, pb::LoadReport* out) {
     out->add_group_ids(replica.group.value());
     out->add_bytes(replica.bytes);
     out->add_traffic_bytes(replica.traffic_bytes);
+    if (!replica.end) continue;
+    pb::ReplicaEnd* end = out->add_ends();
+    end->set_position(static_cast<uint32_t>(out->group_ids_size() - 1));
+    end->set_epoch(replica.end->epoch.value());
+    end->set_last_term(replica.end->last_term.value());
+    end->set_last_index(replica.end->last_index.value());
+    end->set_next_offset(replica.end->next_offset.value());
+    end->set_suspect(replica.end->suspect);
+    end->set_damaged(replica.end->damaged);
   }
 }
 
@@ -68,6 +77,13 @@ absl::StatusOr<LoadReport> ReadLoadReport(const pb::LoadReport& in) {
   VARVE_RETURN_IF_ERROR(ReadId(in.directory_id(), "load.directory_id", &out.directory));
   for (int i = 0; i < count; ++i)
     out.replicas.push_back({GroupId(in.group_ids(i)), in.bytes(i), in.traffic_bytes(i)});
+  for (const pb::ReplicaEnd& end : in.ends()) {
+    if (end.position() >= out.replicas.size())
+      return MakeError(Reason::INVALID_REQUEST, "a log end belongs to no replica of the report");
+    out.replicas[end.position()].end =
+        ReplicaEnd{ReplicaEpoch(end.epoch()), Term(end.last_term()), Index(end.last_index()),
+                   Offset(end.next_offset()), end.suspect(),         end.damaged()};
+  }
   return out;
 }
 
