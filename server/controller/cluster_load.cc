@@ -117,7 +117,21 @@ void ClusterLoad::Reserve(const std::vector<EntityChange>& changes) {
     // A new partition has no bytes.
     if (const auto placement = ReadPartitionValue(*change.value);
         placement.ok() && partitions_.contains(placement->group))
-      Assign(placement->group, placement->replicas);
+      ReservePartition(*placement);
+  }
+}
+
+void ClusterLoad::ReservePartition(const PartitionPlacement& placement) {
+  std::vector<NodeId> added = placement.nodes();
+  for (const Copy& copy : partitions_.at(placement.group))
+    if (copy.assigned) std::erase(added, copy.node);
+  Assign(placement.group, placement.replicas);
+  for (const NodeId node : added) {
+    const auto report = reports_.find(node);
+    if (report == reports_.end()) continue;
+    const Disk disk = DiskOf(node, report->second, std::nullopt);
+    const int64_t bytes = disk.peak > disk.limit ? SizeOf(placement.group) : 0;
+    Edit(placement.group, [&](Copies& copies) { CopyOn(node, copies).beyond_limit = bytes; });
   }
 }
 
@@ -184,7 +198,19 @@ void ClusterLoad::AddToSums(const Copies& copies, int sign) {
     if (!copy.assigned) continue;
     sums.assigned += sign * size;
     sums.missing += sign * (size - copy.bytes);
+    sums.beyond_limit += sign * std::min(copy.beyond_limit, size);
   }
+}
+
+Disk ClusterLoad::DiskOf(NodeId node, const Report& report,
+                         std::optional<uint32_t> max_disk_use) const {
+  const Sums sums = SumsOf(node);
+  const int64_t capacity = report.free_bytes + sums.held;
+  Disk disk{capacity, DiskLimit(report.total_bytes, capacity, max_disk_use), sums.assigned,
+            sums.held + sums.missing};
+  if (!max_disk_use)
+    disk.repair_limit = RepairLimit(disk, disk.peak > disk.limit ? sums.beyond_limit : 0);
+  return disk;
 }
 
 Disks ClusterLoad::LookAtDisks(std::optional<uint32_t> max_disk_use) const {
@@ -194,11 +220,7 @@ Disks ClusterLoad::LookAtDisks(std::optional<uint32_t> max_disk_use) const {
     if (IsAwaited(broker)) {
       disks.Put(node, {}, /*in_mean=*/false);
     } else if (report != reports_.end()) {
-      const Sums sums = SumsOf(node);
-      const int64_t capacity = report->second.free_bytes + sums.held;
-      disks.Put(node,
-                {capacity, DiskLimit(report->second.total_bytes, capacity, max_disk_use),
-                 sums.assigned, sums.held + sums.missing},
+      disks.Put(node, DiskOf(node, report->second, max_disk_use),
                 broker.duty == BrokerDuty::kActive && !broker.maintenance);
     }
   }

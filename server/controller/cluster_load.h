@@ -69,6 +69,7 @@ class ClusterLoad {
     NodeId node;
     int64_t bytes = 0;
     bool assigned = false;
+    int64_t beyond_limit = 0;  // its size when it was assigned, if that passed the disk's limit
   };
   using Copies = std::vector<Copy>;
   struct Report {
@@ -84,9 +85,13 @@ class ClusterLoad {
     int64_t held = 0;
     int64_t assigned = 0;
     int64_t missing = 0;  // of the assigned bytes
+    int64_t beyond_limit = 0;
   };
 
   [[nodiscard]] Sums SumsOf(NodeId node) const;
+  [[nodiscard]] Disk DiskOf(NodeId node, const Report& report,
+                            std::optional<uint32_t> max_disk_use) const;
+  void ReservePartition(const PartitionPlacement& placement);
   [[nodiscard]] bool IsAwaited(const BrokerRecord& broker) const;
   void Assign(GroupId group, const std::vector<PlacedReplica>& replicas);
   void SetBytes(GroupId group, NodeId node, int64_t bytes);

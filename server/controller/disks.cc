@@ -19,6 +19,13 @@ int64_t DiskLimit(int64_t total_bytes, int64_t capacity, std::optional<uint32_t>
   return std::max(limit, std::min(capacity - kAmpleFreeBytes, capacity / 2));
 }
 
+int64_t RepairLimit(const Disk& disk, int64_t spent) {
+  // Queues are the first to refuse writes.
+  constexpr auto kKeptFree = static_cast<int64_t>(2 * kHeadroomBytes);
+  const int64_t budget = (disk.capacity - disk.peak + spent) / 10;
+  return std::min(disk.peak + std::max<int64_t>(budget - spent, 0), disk.capacity - kKeptFree);
+}
+
 void Disks::Put(NodeId node, const Disk& disk, bool in_mean) {
   in_mean = in_mean && disk.capacity > 0;
   disks_[node] = {disk, in_mean};
@@ -36,6 +43,13 @@ bool Disks::Fits(NodeId node, int64_t bytes, double margin) const {
   const Disk* disk = Find(node);
   return disk == nullptr || static_cast<double>(disk->limit - disk->peak - bytes) >=
                                 margin * static_cast<double>(disk->capacity);
+}
+
+bool Disks::Admits(NodeId node, int64_t bytes, CopyPurpose purpose) const {
+  if (Fits(node, bytes)) return true;
+  const Disk& disk = *Find(node);
+  return purpose == CopyPurpose::kRepair && disk.repair_limit > 0 &&
+         disk.peak + bytes <= disk.repair_limit;
 }
 
 double Disks::AboveMean(NodeId node, int64_t bytes) const {

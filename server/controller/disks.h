@@ -21,16 +21,24 @@ inline constexpr double kDiskRelievedTo = 0.04;
 // A choice that only evens out replica counts keeps disks this close to the mean.
 inline constexpr double kDiskLeeway = 0.03;
 
+// Why a replica is copied. A repair gives a partition a copy that it lacks.
+enum class CopyPurpose : uint8_t { kMove, kRepair };
+
 // All in bytes.
 struct Disk {
   int64_t capacity = 0;  // of replicas and free space together; 0: the broker has not reported yet
-  int64_t limit = 0;     // the most that moves and repairs may bring the replicas to
+  int64_t limit = 0;     // the most that moves may bring the replicas to
   int64_t assigned = 0;  // of the replicas in the target assignments
   int64_t peak = 0;  // on the disk now or still to be copied; a move frees nothing until it ends
+  int64_t repair_limit = 0;  // replaces `limit` for repairs, if it is positive and higher
 };
 
 // Returns Disk::limit. By default, a move never causes the condition `disk_filling`.
 int64_t DiskLimit(int64_t total_bytes, int64_t capacity, std::optional<uint32_t> max_disk_use);
+
+// Returns Disk::repair_limit, unless an operator has set a limit. The repairs beyond Disk::limit
+// may together take a tenth of the free space. `spent` is what they have taken so far.
+int64_t RepairLimit(const Disk& disk, int64_t spent);
 
 // A plain value. A broker that was not put, such as one of an earlier release, has room for
 // everything and counts as average.
@@ -42,6 +50,8 @@ class Disks {
 
   // Whether the disk stays within its limit with `bytes` more, and `margin` of its capacity below.
   [[nodiscard]] bool Fits(NodeId node, int64_t bytes, double margin = 0) const;
+  // Whether the limit for that purpose allows `bytes` more.
+  [[nodiscard]] bool Admits(NodeId node, int64_t bytes, CopyPurpose purpose) const;
   // How far above the mean use the disk is with `bytes` more, as a share of its capacity.
   [[nodiscard]] double AboveMean(NodeId node, int64_t bytes = 0) const;
   // Whether `bytes` more keep the disk within kDiskLeeway of the mean, and as far from its limit.

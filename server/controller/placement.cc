@@ -26,11 +26,12 @@ void BeginAnew(NodeId node, const Brokers& brokers, PartitionPlacement* placemen
 }
 
 // Chooses another broker in place of `node`, which is one of `nodes`. Returns whether there is one.
-bool Substitute(NodeId& node, const std::vector<NodeId>& nodes, int64_t bytes, Brokers* brokers) {
+bool Substitute(NodeId& node, const std::vector<NodeId>& nodes, int64_t bytes, CopyPurpose purpose,
+                Brokers* brokers) {
   const NodeId named = brokers->records.at(node).replacement;
   const bool takes = brokers->IsActive(named) && std::ranges::count(nodes, named) == 0 &&
-                     brokers->disks.Fits(named, bytes);
-  const std::optional<NodeId> other = takes ? named : brokers->LeastLoaded(nodes, bytes);
+                     brokers->disks.Admits(named, bytes, purpose);
+  const std::optional<NodeId> other = takes ? named : brokers->LeastLoaded(nodes, bytes, purpose);
   if (!other) return false;
   brokers->Count(node, -1);
   brokers->Count(*other, 1, bytes);
@@ -93,19 +94,20 @@ bool Brokers::HasSpare(const std::vector<NodeId>& others) const {
       live, [&](NodeId node) { return IsActive(node) && std::ranges::count(others, node) == 0; });
 }
 
-std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others, int64_t bytes) const {
+std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others, int64_t bytes,
+                                           CopyPurpose purpose) const {
   const auto count = [](const std::map<NodeId, int64_t>& counts, NodeId node) -> int64_t {
     const auto at = counts.find(node);
     return at == counts.end() ? 0 : at->second;
   };
   std::optional<NodeId> best;
-  std::tuple<bool, size_t, bool, int64_t, int64_t> least;
+  std::tuple<bool, size_t, bool, bool, int64_t, int64_t> least;
   for (const auto& [node, record] : records) {
     if (record.duty != BrokerDuty::kActive || !live.contains(node)) continue;
-    if (std::ranges::count(others, node) > 0 || !disks.Fits(node, bytes)) continue;
+    if (std::ranges::count(others, node) > 0 || !disks.Admits(node, bytes, purpose)) continue;
     const std::tuple cost(record.maintenance, racks.CountBeside(node, others),
-                          !disks.IsRoomy(node, bytes), count(in_topic, node),
-                          count(replicas, node));
+                          !disks.Fits(node, bytes), !disks.IsRoomy(node, bytes),
+                          count(in_topic, node), count(replicas, node));
     if (best && cost >= least) continue;
     best = node;
     least = cost;
@@ -289,19 +291,22 @@ Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& s
   for (size_t i = 0; i < nodes.size(); ++i) {
     const PlacedReplica& placed = now.replicas[i];
     if (!brokers->records.contains(nodes[i])) continue;
+    const bool wiped = IsOfFormerDirectory(placed, *brokers);
+    const CopyPurpose purpose =
+        wiped || !brokers->live.contains(nodes[i]) ? CopyPurpose::kRepair : CopyPurpose::kMove;
     if (!brokers->IsActive(nodes[i])) {
-      if (!Substitute(nodes[i], nodes, bytes, brokers)) out.lacks_space |= brokers->HasSpare(nodes);
+      if (!Substitute(nodes[i], nodes, bytes, purpose, brokers))
+        out.lacks_space |= brokers->HasSpare(nodes);
       continue;
     }
-    const bool wiped = IsOfFormerDirectory(placed, *brokers);
     if ((!wiped && !suspects.contains({now.group, placed.replica})) || !can_lose(placed.replica))
       continue;
     // The size of a new disk is known only while its broker is live.
     if (wiped && bytes > 0 && !brokers->live.contains(nodes[i])) continue;
-    if (!wiped || brokers->disks.Fits(nodes[i], bytes)) {
+    if (!wiped || brokers->disks.Admits(nodes[i], bytes, purpose)) {
       anew.push_back(nodes[i]);
       if (wiped) brokers->disks.Assign(nodes[i], bytes, bytes);
-    } else if (!IsPinned(now, *brokers) && Substitute(nodes[i], nodes, bytes, brokers)) {
+    } else if (!IsPinned(now, *brokers) && Substitute(nodes[i], nodes, bytes, purpose, brokers)) {
       reason = MoveReason::kOther;
     } else {
       out.lacks_space = true;

@@ -39,8 +39,10 @@ struct Brokers {
   // The best live active broker with space for a replica of `bytes` beside `others`: not in
   // maintenance, then in the rack with the fewest of them, then with a disk that is not fuller than
   // most, then with the fewest replicas of the topic, then in all, then with the lowest node id.
+  // A repair takes a disk beyond its limit only if no other is as good for the racks.
   [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& others,
-                                                  int64_t bytes = 0) const;
+                                                  int64_t bytes = 0,
+                                                  CopyPurpose purpose = CopyPurpose::kMove) const;
   // Whether a live active broker is not among `others`, whatever space it has.
   [[nodiscard]] bool HasSpare(const std::vector<NodeId>& others) const;
 };

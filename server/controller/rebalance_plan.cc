@@ -71,7 +71,7 @@ class RebalancePlanner {
     return parts_[replicas_[replica].part].bytes;
   }
   bool Fits(uint32_t replica, uint32_t host, double margin = 0);
-  std::optional<uint32_t> BestHost(uint32_t replica);
+  std::optional<uint32_t> BestHost(uint32_t replica, CopyPurpose purpose);
   void Rebuild(uint32_t replica);
   bool SeparateOne(const Part& part);
   [[nodiscard]] int64_t Load(uint32_t host, Scope scope) const;
@@ -203,14 +203,16 @@ bool RebalancePlanner::Fits(uint32_t replica, uint32_t host, double margin) {
   return fits;
 }
 
-std::optional<uint32_t> RebalancePlanner::BestHost(uint32_t replica) {
+std::optional<uint32_t> RebalancePlanner::BestHost(uint32_t replica, CopyPurpose purpose) {
   std::optional<uint32_t> best;
-  std::tuple<size_t, bool, int64_t, int64_t> least;
+  std::tuple<size_t, bool, bool, int64_t, int64_t> least;
   for (uint32_t host = 0; host < hosts_.size(); ++host) {
     if (!hosts_[host].usable || host == replicas_[replica].host) continue;
     const std::optional<size_t> neighbours = Neighbours(replica, host);
-    if (!neighbours || !Fits(replica, host)) continue;
-    const std::tuple cost(*neighbours, !disks_.IsRoomy(hosts_[host].node, BytesOf(replica)),
+    if (!neighbours) continue;
+    const bool fits = Fits(replica, host);
+    if (!fits && !disks_.Admits(hosts_[host].node, BytesOf(replica), purpose)) continue;
+    const std::tuple cost(*neighbours, !fits, !disks_.IsRoomy(hosts_[host].node, BytesOf(replica)),
                           hosts_[host].in_topic, hosts_[host].total);
     if (best && cost >= least) continue;
     best = host;
@@ -230,7 +232,8 @@ void RebalancePlanner::Rebuild(uint32_t replica) {
     replicas_[replica].mobility = Mobility::kFixed;
     return;
   }
-  if (const auto host = BestHost(replica)) return Move(replica, *host, MoveReason::kDeadBroker);
+  if (const auto host = BestHost(replica, CopyPurpose::kRepair))
+    return Move(replica, *host, MoveReason::kDeadBroker);
   for (uint32_t host = 0; host < hosts_.size(); ++host)
     if (hosts_[host].usable && Neighbours(replica, host))
       return lacking_space_.push_back(parts_[replicas_[replica].part].placement->group);
@@ -249,7 +252,7 @@ bool RebalancePlanner::SeparateOne(const Part& part) {
     most = cost;
   }
   if (std::get<0>(most) == 0) return false;
-  const std::optional<uint32_t> to = BestHost(worst);
+  const std::optional<uint32_t> to = BestHost(worst, CopyPurpose::kMove);
   if (!to || Neighbours(worst, *to) >= std::get<0>(most)) return false;
   Move(worst, *to, MoveReason::kRack);
   return true;

@@ -38,7 +38,7 @@ using LeaderLookup = absl::FunctionRef<std::optional<NodeId>(GroupId)>;
 //   4. evens out the totals, without the internal topics, in the same way, and
 //   5. relieves the disks that are far fuller than the mean, or beyond their limit.
 //
-// No move takes a disk past its limit. No step undoes step 1 or 2, and steps 3 and 4 keep the disks
+// Only step 1 may pass a disk's limit. No step undoes step 1 or 2, and steps 3 and 4 keep the disks
 // near the mean, so repeated planning ends with an empty plan. Steps 3 to 5 wait while a broker is
 // leaving. A broker in maintenance neither gives nor takes. Pinned partitions and those without a
 // leader never move, and those that are moving or have a replica on a silent broker take part only

@@ -203,8 +203,10 @@ std::map<NodeId, size_t> Rebalancer::CountIncoming(const std::set<GroupId>& movi
 
 bool Rebalancer::IsStillValid(const PlannedMove& move, const PartitionPlacement& now,
                               const Brokers& brokers) const {
+  const CopyPurpose purpose =
+      move.reason == MoveReason::kDeadBroker ? CopyPurpose::kRepair : CopyPurpose::kMove;
   const auto fits = [&](NodeId node) {
-    return now.MayBeOn(node) || brokers.disks.Fits(node, load_.SizeOf(move.group));
+    return now.MayBeOn(node) || brokers.disks.Admits(node, load_.SizeOf(move.group), purpose);
   };
   return now.nodes() == move.from && std::ranges::all_of(move.to, fits) &&
          !IsPinned(now, brokers) && HasLeader(move.group) &&
@@ -273,12 +275,15 @@ Rebalancer::Proposal Rebalancer::Undone(
 }
 
 // Writes can use up the space that a long copy was counting on. The copy is given up once it would
-// take half of what the limit keeps free.
+// take half of what the limit keeps free. A small repair goes on, because it may pass the limit.
 void Rebalancer::UndoOverfillingMoves(const Brokers& brokers, const Busy& busy) {
   const auto must_end = [&](const Catalogue::GroupAt& at) {
     const auto overfills = [&](NodeId node) {
       const Disk* disk = brokers.disks.Find(node);
-      return disk != nullptr && 2 * disk->peak > disk->limit + disk->capacity;
+      if (disk == nullptr || 2 * disk->peak <= disk->limit + disk->capacity) return false;
+      const bool small = load_.SizeOf(at.placement().group) <= (disk->capacity - disk->peak) / 4;
+      return at.placement().move_reason != MoveReason::kDeadBroker || !small ||
+             !brokers.disks.Admits(node, 0, CopyPurpose::kRepair);
     };
     return !busy(at.topic->id) && !mover_.IsChanging(at.topic->id) &&
            std::ranges::any_of(ReceiversOf(at.placement()), overfills);

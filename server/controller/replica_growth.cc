@@ -9,7 +9,7 @@ namespace varve::server {
 Growth GrowReplicas(GroupId group, size_t replicas, std::vector<NodeId>* nodes, Brokers* brokers) {
   while (nodes->size() < replicas) {
     const int64_t bytes = brokers->size_of(group);
-    const auto node = brokers->LeastLoaded(*nodes, bytes);
+    const auto node = brokers->LeastLoaded(*nodes, bytes, CopyPurpose::kRepair);
     if (!node) return brokers->HasSpare(*nodes) ? Growth::kLacksSpace : Growth::kLacksBrokers;
     brokers->Count(*node, 1, bytes);
     nodes->push_back(*node);
