@@ -75,6 +75,10 @@ RebalanceProgress RebalanceProgressOf(const client::wire::RebalanceReply& reply)
   return out;
 }
 
+std::vector<std::string> RebalanceObstaclesOf(const client::wire::RebalanceReply& reply) {
+  return {reply.obstacles().begin(), reply.obstacles().end()};
+}
+
 client::wire::RebalanceAction WireActionOf(RebalanceOrder::Action action) {
   switch (action) {
     case RebalanceOrder::Action::kPause:
@@ -162,6 +166,13 @@ Result<RebalanceProgress> PlacementAdmin::DescribeRebalanceProgress() {
   request.set_dry_run(true);
   return client::AwaitCall<client::wire::RebalanceReply>(
       *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceProgressOf);
+}
+
+Result<std::vector<std::string>> PlacementAdmin::ListRebalanceObstacles() {
+  client::wire::RebalanceRequest request;
+  request.set_dry_run(true);
+  return client::AwaitCall<client::wire::RebalanceReply>(
+      *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceObstaclesOf);
 }
 
 Result<RebalanceProgress> PlacementAdmin::ControlRebalance(const RebalanceOrder& order) {

@@ -65,6 +65,7 @@ enum class ConditionCode : uint8_t {
   kMirrorBehind,
   kMirrorIncomplete,
   kSingleReplica,
+  kRebalancePaused,
   kRepairWaiting,
   kInMaintenance,
   kUpgradeHeld,

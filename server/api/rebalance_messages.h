@@ -79,6 +79,7 @@ struct RebalanceReply {
   uint64_t copied_bytes = 0;
   std::optional<uint64_t> remaining_seconds;
   uint64_t waiting_repairs = 0;
+  std::vector<std::string> obstacles;
 };
 
 struct PinPartitionsRequest {

@@ -1,6 +1,7 @@
 #include "server/controller/disks.h"
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "server/cluster/queue_headroom.h"
 
@@ -71,6 +72,15 @@ bool Disks::NeedsRelief(NodeId node) const {
 
 bool Disks::AnyNeedsRelief() const {
   return std::ranges::any_of(disks_, [this](const auto& each) { return NeedsRelief(each.first); });
+}
+
+bool Disks::ResizedSince(const Disks& earlier) const {
+  return std::ranges::any_of(disks_, [&](const auto& each) {
+    const Disk* before = earlier.Find(each.first);
+    const int64_t capacity = each.second.disk.capacity;
+    return before == nullptr || static_cast<double>(std::abs(capacity - before->capacity)) >
+                                    kDiskLeeway * static_cast<double>(capacity);
+  });
 }
 
 void Disks::Assign(NodeId node, int64_t bytes, int64_t copied) {

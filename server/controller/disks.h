@@ -59,6 +59,8 @@ class Disks {
   // Whether replicas should leave the disk.
   [[nodiscard]] bool NeedsRelief(NodeId node) const;
   [[nodiscard]] bool AnyNeedsRelief() const;
+  // Whether the capacity of some disk differs from that in `earlier` by more than kDiskLeeway.
+  [[nodiscard]] bool ResizedSince(const Disks& earlier) const;
 
   // Records that `bytes` more (or fewer, if negative) are assigned, and that `copied` more are to
   // be copied.

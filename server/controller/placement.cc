@@ -204,6 +204,12 @@ bool IsPinned(const PartitionPlacement& placement, const Brokers& brokers) {
   return reordered && kept == placement.founders.size();
 }
 
+std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<NodeId> to) {
+  std::erase_if(
+      to, [&](NodeId node) { return std::find(from.begin(), from.end(), node) != from.end(); });
+  return to;
+}
+
 // Without a record, the newest replica is taken for the one that replaces a departing one.
 std::vector<NodeId> NodesBeforeMove(const PartitionPlacement& placement) {
   if (!placement.moved_from.empty()) return placement.moved_from;

@@ -90,6 +90,9 @@ std::vector<NodeId> KeptNodes(std::vector<NodeId> nodes, size_t count, const Rac
 // replicas.
 bool IsPinned(const PartitionPlacement& placement, const Brokers& brokers);
 
+// Those of `to` that are not in `from`.
+std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<NodeId> to);
+
 // Where a moving partition was before its move.
 std::vector<NodeId> NodesBeforeMove(const PartitionPlacement& placement);
 

@@ -20,7 +20,7 @@ class RebalancePlanner {
  public:
   RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead);
 
-  void AddTopic(const TopicEntry& topic, LeaderLookup leader_of);
+  void AddTopic(const TopicEntry& topic, LeaderLookup leader_of, bool obeys_pins = true);
   RebalancePlan Plan();
 
  private:
@@ -123,7 +123,7 @@ uint32_t RebalancePlanner::HostOf(NodeId node) {
   return at->second;
 }
 
-void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of) {
+void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of, bool obeys_pins) {
   const auto end = [this] { return static_cast<uint32_t>(replicas_.size()); };
   const uint32_t first = end();
   const bool internal = IsInternalTopic(topic.name);
@@ -140,7 +140,7 @@ void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of)
                       static_cast<uint32_t>(topics_.size()),
                       {begin, end()},
                       brokers_.size_of(placement.group)});
-    SetMobility(parts_.back(), leader && !IsPinned(placement, brokers_));
+    SetMobility(parts_.back(), leader && !(obeys_pins && IsPinned(placement, brokers_)));
   }
   topics_.push_back({{first, end()}, internal});
 }
@@ -298,11 +298,13 @@ bool RebalancePlanner::IsCheapToMove(uint32_t replica) const {
 // Refuses a move that would crowd a rack, make its topic less even, or take a disk far from the
 // mean.
 bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope) {
-  if (replicas_[replica].host != from || !KeepsRacksApart(replica, to) ||
-      !Fits(replica, to, kDiskLeeway) ||
+  if (replicas_[replica].host != from || !KeepsRacksApart(replica, to)) return false;
+  if (!Fits(replica, to, kDiskLeeway) ||
       disks_.AboveMean(hosts_[to].node, BytesOf(replica)) > kDiskLeeway ||
-      disks_.AboveMean(hosts_[from].node, -BytesOf(replica)) < -kDiskLeeway)
+      disks_.AboveMean(hosts_[from].node, -BytesOf(replica)) < -kDiskLeeway) {
+    limited_by_space_ = true;
     return false;
+  }
   if (scope == Scope::kCluster) {
     const uint32_t topic = parts_[replicas_[replica].part].topic;
     if (TopicCount(topic, from) <= TopicCount(topic, to)) return false;
@@ -458,6 +460,19 @@ RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& 
   RebalancePlanner planner(brokers, dead);
   for (const TopicRef& topic : topics) planner.AddTopic(*topic, leader_of);
   return planner.Plan();
+}
+
+std::vector<PlannedMove> PlanUnhindered(const std::vector<TopicRef>& topics, Brokers brokers,
+                                        const std::set<NodeId>& dead) {
+  brokers.disks = {};
+  for (auto& [node, record] : brokers.records) {
+    if (record.maintenance || !dead.contains(node)) brokers.live.insert(node);
+    record.maintenance = false;
+  }
+  const auto any_leader = [](GroupId) { return std::optional(NodeId{}); };
+  RebalancePlanner planner(brokers, dead);
+  for (const TopicRef& topic : topics) planner.AddTopic(*topic, any_leader, /*obeys_pins=*/false);
+  return planner.Plan().moves;
 }
 
 }  // namespace varve::server

@@ -24,7 +24,7 @@ struct PlannedMove {
 struct RebalancePlan {
   std::vector<PlannedMove> moves;      // at most one for each partition, the most urgent first
   std::vector<GroupId> lacking_space;  // on a dead broker, and no disk has room for the replica
-  bool limited_by_space = false;       // more free space might give another plan
+  bool limited_by_space = false;       // other disk sizes might give another plan
 };
 
 // The live leader of a partition, if it has one.
@@ -48,6 +48,10 @@ using LeaderLookup = absl::FunctionRef<std::optional<NodeId>(GroupId)>;
 // Equal inputs give equal plans. The time is at most proportional to replicas times brokers.
 RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
                             const std::set<NodeId>& dead, LeaderLookup leader_of);
+
+// The moves of the plan if no pin, disk, missing leader or absent broker were in the way.
+std::vector<PlannedMove> PlanUnhindered(const std::vector<TopicRef>& topics, Brokers brokers,
+                                        const std::set<NodeId>& dead);
 
 }  // namespace varve::server
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
-#include <tuple>
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
@@ -33,12 +32,6 @@ Event RebalanceControlEvent(const RebalanceRequest& request) {
   if (request.rate) event.Field("rate", *request.rate);
   if (request.max_disk_use) event.Field("max_disk_use", *request.max_disk_use);
   return event;
-}
-
-std::vector<NodeId> AddedNodes(const std::vector<NodeId>& from, std::vector<NodeId> to) {
-  std::erase_if(
-      to, [&](NodeId node) { return std::find(from.begin(), from.end(), node) != from.end(); });
-  return to;
 }
 
 // The brokers that copy the partition. A replacement on the same broker is one of them.
@@ -83,6 +76,7 @@ void Rebalancer::End() {
 
 void Rebalancer::DropPlan() {
   waiting_.clear();
+  obstacles_.reset();
   planned_ = 0;
   stale_ = true;
 }
@@ -127,11 +121,13 @@ bool Rebalancer::HasLeader(GroupId group) const {
 // The plan's own moves change the metadata and the leaders, so those count only once it is used up.
 bool Rebalancer::PlanIsOld(const Brokers& brokers) const {
   if (stale_ || partitions_ != catalogue_.partition_count()) return true;
+  if (brokers.disks.ResizedSince(disks_)) return true;
   if (planned_ > 0 && running()) return false;
   return revision_ != catalogue_.revision() ||
          (lacked_leaders_ && view_changes_ != view_.changes()) ||
          (clock_.Now() - planned_at_ >= kBetweenPlansForSpace &&
-          (limited_by_space_ || brokers.disks.AnyNeedsRelief()));
+          (limited_by_space_ || planned_ > 0 || (obstacles_ && !obstacles_->empty()) ||
+           brokers.disks.AnyNeedsRelief()));
 }
 
 void Rebalancer::Replan(const Brokers& brokers) {
@@ -139,6 +135,7 @@ void Rebalancer::Replan(const Brokers& brokers) {
   stale_ = false;
   revision_ = catalogue_.revision();
   view_changes_ = view_.changes();
+  disks_ = brokers.disks;
   partitions_ = catalogue_.partition_count();
   next_plan_ = clock_.Now() + std::max(kLeastBetweenPlans,
                                        static_cast<Nanos>(partitions_) * kBetweenPlansPerPartition);
@@ -348,26 +345,6 @@ void Rebalancer::NoteProgress(const Brokers& brokers, const std::set<GroupId>& m
   progress_.Note(clock_.Now(), std::move(moves));
 }
 
-void Rebalancer::AddConditions(std::vector<Condition>* out) const {
-  std::set<GroupId> groups = mover_.lacking_space();
-  groups.insert(lacking_space_.begin(), lacking_space_.end());
-  int64_t bytes = 0;
-  for (const GroupId group : groups) bytes += load_.SizeOf(group);
-  if (!groups.empty())
-    out->push_back({ConditionCode::kRepairWaiting, 0,
-                    StrCat("replicas of ", groups.size(), " partitions need ", (bytes >> 20) + 1,
-                           " MiB, and no other disk can take one and stay below ",
-                           mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse), " %",
-                           mover_.control().max_disk_use ? "" : " with room for queues"),
-                    NodeId{}, *groups.begin()});
-  if (!mover_.control().paused) return;
-  for (const auto& [receiver, moves] : waiting_)
-    if (!moves.empty() && moves.front().reason == MoveReason::kDeadBroker)
-      return out->push_back({ConditionCode::kRepairWaiting, 0,
-                             "rebalancing is paused, so no replica of a dead broker is rebuilt",
-                             NodeId{}, moves.front().group});
-}
-
 // The inference depends on brokers that may leave later, so its result is written down.
 void Rebalancer::RecordInferredPins(const Brokers& brokers, const Busy& busy) {
   std::vector<EntityChange> changes;
@@ -385,103 +362,6 @@ void Rebalancer::RecordInferredPins(const Brokers& brokers, const Busy& busy) {
     }
   }
   if (!changes.empty()) mover_.ProposePartitions(std::move(changes), [](const absl::Status&) {});
-}
-
-RebalanceReply Rebalancer::Describe() {
-  const Brokers brokers = LookAtBrokers();
-  if (PlanIsOld(brokers) && !proposing_) Replan(brokers);
-  // A run that is reported as complete has ended, and does not act on the operator's next change.
-  if (clock_.Now() >= settled_ && !proposing_ && load_.settled() && planned_ == 0 &&
-      catalogue_.MovingGroups().empty())
-    requested_ = false;
-  RebalanceReply reply;
-  reply.automatic = settings_.automatic;
-  reply.running = running();
-  reply.paused = mover_.control().paused;
-  reply.rate = mover_.control().rate;
-  reply.max_disk_use = mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse);
-  reply.waiting_repairs = lacking_space_.size() + mover_.lacking_space().size();
-  NoteProgress(brokers, catalogue_.MovingGroups());
-  reply.copied_bytes = progress_.copied();
-  reply.remaining_bytes = progress_.remaining();
-  DescribeBrokers(&reply);
-  DescribeMoves(&reply);
-  if (!reply.paused) reply.remaining_seconds = progress_.SecondsFor(reply.remaining_bytes);
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
-    for (uint32_t i = 0; i < topic->partitions.size(); ++i)
-      if (IsPinned(topic->partitions[i], brokers) && ++reply.pinned_partitions <= kMaxListedMoves)
-        reply.pinned.push_back({topic->name, PartitionId(i)});
-  return reply;
-}
-
-void Rebalancer::DescribeBrokers(RebalanceReply* reply) const {
-  static constexpr std::string_view kNames[] = {"live", "down", "dead", "leaving", "maintenance"};
-  std::map<NodeId, NodeLoad> loads = catalogue_.Loads();
-  std::map<NodeId, uint64_t> leaders = view_.LeaderCounts();
-  std::map<NodeId, int64_t> gains, gained_bytes;
-  for (const auto& [receiver, moves] : waiting_) {
-    for (const PlannedMove& move : moves) {
-      const int64_t bytes = load_.SizeOf(move.group);
-      reply->remaining_bytes += AddedNodes(move.from, move.to).size() * bytes;
-      for (const NodeId node : move.from) gained_bytes[node] -= bytes;
-      for (const NodeId node : move.to) gained_bytes[node] += bytes;
-      if (move.group < kFirstTopicGroup) continue;
-      for (const NodeId node : move.from) --gains[node];
-      for (const NodeId node : move.to) ++gains[node];
-    }
-  }
-  std::map<NodeId, double> rates;
-  for (const auto& [group, rate] : load_.Rates())
-    if (const auto leader = view_.LeaderOf(group)) rates[leader->node] += rate;
-  for (const auto& [node, standing] : standings_) {
-    const int64_t replicas = loads[node].replicas;
-    BrokerBalance broker{node,
-                         standing.second,
-                         kNames[static_cast<size_t>(standing.first)],
-                         static_cast<uint64_t>(replicas),
-                         static_cast<uint64_t>(replicas + gains[node]),
-                         view_.IsLive(node) ? leaders[node] : 0};
-    broker.leader_bytes_per_second = static_cast<uint64_t>(rates[node]);
-    load_.Describe(gained_bytes[node], &broker);
-    if (standing.first == Standing::kLeaving) reply->remaining_bytes += load_.AssignedTo(node);
-    reply->brokers.push_back(std::move(broker));
-  }
-}
-
-void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
-  std::set<GroupId> moving = catalogue_.MovingGroups();
-  // The newest moves are not in the catalogue until their proposal is applied.
-  if (proposing_)
-    for (const auto& [group, reason] : started_) moving.insert(group);
-  reply->active_moves = moving.size();
-  reply->planned_moves = planned_;
-  for (const GroupId group : moving) {
-    const auto at = catalogue_.FindPlacement(group);
-    if (!at || !at->placement().moving()) continue;
-    if (reply->moves.size() == kMaxListedMoves) return;
-    const auto started = started_.find(group);
-    const PartitionPlacement& now = at->placement();
-    // Below feature level 10, only the controller that started a move knows its reason.
-    const bool remembered = started != started_.end() && !now.moved_from.empty();
-    const MoveProgress::Move progress = ProgressOf(now);
-    reply->moves.push_back({at->topic->name, at->partition, NodesBeforeMove(now), now.nodes(),
-                            remembered ? started->second : now.move_reason, true, progress.bytes,
-                            progress.copied});
-  }
-  std::vector<const PlannedMove*> planned;
-  planned.reserve(planned_);
-  for (const auto& [receiver, moves] : waiting_)
-    for (const PlannedMove& move : moves) planned.push_back(&move);
-  std::sort(planned.begin(), planned.end(), [](const PlannedMove* a, const PlannedMove* b) {
-    return std::tie(a->reason, a->group) < std::tie(b->reason, b->group);
-  });
-  for (const PlannedMove* move : planned) {
-    if (reply->moves.size() == kMaxListedMoves) return;
-    if (const auto at = catalogue_.FindPlacement(move->group))
-      reply->moves.push_back({at->topic->name, at->partition, move->from, move->to, move->reason,
-                              false,
-                              AddedNodes(move->from, move->to).size() * load_.SizeOf(move->group)});
-  }
 }
 
 }  // namespace varve::server

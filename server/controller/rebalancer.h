@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -52,7 +53,8 @@ class Rebalancer {
   void Control(const RebalanceRequest& request, ReplicaMover::Done done);
   // Brings the plan up to date first.
   RebalanceReply Describe();
-  // Appends `repair_waiting` if a replica cannot be replaced for lack of space or during a pause.
+  // Appends `repair_waiting` if a replica cannot be replaced for lack of space or during a pause,
+  // and the note `rebalance_paused`.
   void AddConditions(std::vector<Condition>* out) const;
 
   // Whether the plan is to be carried out, apart from a pause.
@@ -91,6 +93,7 @@ class Rebalancer {
   void RecordInferredPins(const Brokers& brokers, const Busy& busy);
   void DescribeBrokers(RebalanceReply* reply) const;
   void DescribeMoves(RebalanceReply* reply) const;
+  std::vector<std::string> FindObstacles(const Brokers& brokers);
 
   const RebalanceSettings settings_;
   ReplicaMover& mover_;
@@ -112,9 +115,11 @@ class Rebalancer {
   size_t planned_ = 0;
   std::map<GroupId, MoveReason> started_;
   std::vector<GroupId> lacking_space_;
+  std::optional<std::vector<std::string>> obstacles_;  // of an empty plan, once somebody has asked
   MoveProgress progress_;
   // What the plan was computed from.
   Index revision_;
+  Disks disks_;
   uint64_t view_changes_ = 0;
   uint64_t partitions_ = 0;
   bool lacked_leaders_ = false;

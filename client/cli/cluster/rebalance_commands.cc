@@ -68,8 +68,10 @@ CommandEnd RebalanceCluster(const GlobalOptions& global, const Client& client,
   if (progress.ok() && options.wait)
     progress = AwaitRebalanced(WaitLoop(global, options.patience), admin, std::move(progress));
   if (!progress.ok()) return progress.status();
-  const Status written =
-      WriteOut(RenderRebalance(*progress, options.shown, global.output, UseColour(STDOUT_FILENO)));
+  const Result<std::vector<std::string>> obstacles = admin.ListRebalanceObstacles();
+  if (!obstacles.ok()) return obstacles.status();
+  const Status written = WriteOut(RenderRebalance(*progress, options.shown, global.output,
+                                                  UseColour(STDOUT_FILENO), *obstacles));
   const bool wants_moves = options.wait || (!options.dry_run && options.order.only_starts());
   return written.ok() && wants_moves ? RebalanceObstacle(*progress) : written;
 }

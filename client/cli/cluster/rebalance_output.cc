@@ -32,7 +32,7 @@ Json PartitionMoveJson(const PartitionMove& move, const MoveSize& size) {
           {"bytes", size.bytes},           {"copied_bytes", size.copied_bytes}};
 }
 
-Json RebalanceJson(const RebalanceProgress& progress) {
+Json RebalanceJson(const RebalanceProgress& progress, const std::vector<std::string>& obstacles) {
   const RebalanceStatus& plan = progress.plan;
   Json json = {{"automatic", plan.automatic},
                {"running", plan.running},
@@ -42,6 +42,7 @@ Json RebalanceJson(const RebalanceProgress& progress) {
                {"active_moves", plan.active_moves},
                {"planned_moves", plan.planned_moves},
                {"waiting_repairs", progress.waiting_repairs},
+               {"obstacles", obstacles},
                {"copied_bytes", progress.copied_bytes},
                {"remaining_bytes", progress.remaining_bytes},
                {"remaining_seconds", OrNull(progress.remaining_seconds)},
@@ -126,9 +127,11 @@ std::string WaitingRepairsText(uint64_t partitions) {
   return StrCat("the repair of ", CountText(partitions, "partition"), " waits for disk space");
 }
 
-std::string RebalanceRemarks(const RebalanceProgress& progress) {
+std::string RebalanceRemarks(const RebalanceProgress& progress,
+                             const std::vector<std::string>& obstacles) {
   const RebalanceStatus& plan = progress.plan;
   std::string text;
+  for (const std::string& obstacle : obstacles) text += obstacle + "\n";
   if (progress.paused) {
     text += "rebalancing is paused; 'varve cluster rebalance --resume' continues it\n";
   } else if (!plan.running && plan.planned_moves > 0) {
@@ -176,11 +179,14 @@ Status RebalanceObstacle(const RebalanceProgress& progress) {
 }
 
 std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
-                            bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(progress), 2);
+                            bool bold, const std::vector<std::string>& obstacles) {
+  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(progress, obstacles), 2);
+  const bool stuck =
+      !obstacles.empty() && progress.plan.active_moves + progress.plan.planned_moves == 0;
+  const std::string summary = stuck ? "no partition can move" : RebalanceProgressText(progress);
   return ShareTable(progress, bold) + MoveTable(progress, shown, bold) +
-         PinTable(progress.plan, shown, bold) + "\n" + RebalanceProgressText(progress) + "\n" +
-         RebalanceRemarks(progress);
+         PinTable(progress.plan, shown, bold) + "\n" + summary + "\n" +
+         RebalanceRemarks(progress, obstacles);
 }
 
 }  // namespace varve::cli

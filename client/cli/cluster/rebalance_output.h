@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <string>
+#include <vector>
 
 #include "client/cli/core/command.h"
 #include "varve/placement_admin.h"
@@ -18,7 +19,7 @@ std::string RebalanceProgressText(const RebalanceProgress& progress);
 Status RebalanceObstacle(const RebalanceProgress& progress);
 // A table lists at most `shown` moves, and as many pinned partitions.
 std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
-                            bool bold);
+                            bool bold, const std::vector<std::string>& obstacles = {});
 
 }  // namespace varve::cli
 

@@ -147,6 +147,9 @@ class VARVE_API PlacementAdmin {
   Result<RebalanceStatus> StartRebalance();
   // DescribeRebalance with sizes, limits and an estimate.
   Result<RebalanceProgress> DescribeRebalanceProgress();
+  // Sentences that say what holds up the moves, or keeps the cluster from being balanced. A
+  // controller before 0.5.0 names none.
+  Result<std::vector<std::string>> ListRebalanceObstacles();
   // Returns once the order is recorded. All but a plain start need feature level 10.
   Result<RebalanceProgress> ControlRebalance(const RebalanceOrder& order);
 

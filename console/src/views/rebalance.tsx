@@ -26,7 +26,7 @@ export function RebalanceCard() {
   if (!data || error) return null;
   const moves = Number(data.activeMoves) + Number(data.plannedMoves);
   const repairs = Number(data.waitingRepairs);
-  if (moves + repairs === 0 && !data.paused) return null;
+  if (moves + repairs + data.obstacles.length === 0 && !data.paused) return null;
   const copied = Number(data.copiedBytes);
   const total = copied + Number(data.remainingBytes);
   const state = data.paused ? 'paused' : moves === 0 ? 'waiting' : data.running || Number(data.activeMoves) > 0 ? 'running' : 'not started';
@@ -50,6 +50,7 @@ export function RebalanceCard() {
       )}
       {data.paused && <Notice tone="warning"><p>Rebalancing is paused. Continue it with <code>varve cluster rebalance --resume</code>.</p></Notice>}
       {state === 'not started' && <Notice tone="warning"><p>Start these moves with <code>varve cluster rebalance</code>.</p></Notice>}
+      {data.obstacles.map((obstacle) => <Notice key={obstacle} tone="warning">Held up: {obstacle}.</Notice>)}
       {repairs > 0 && <Notice tone="warning">The repair of {plural(repairs, 'partition')} waits for disk space.</Notice>}
     </Card>
   );

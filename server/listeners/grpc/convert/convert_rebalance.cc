@@ -43,6 +43,7 @@ void ToProto(const RebalanceReply& in, v1::RebalanceReply* out) {
   out->set_copied_bytes(in.copied_bytes);
   if (in.remaining_seconds) out->set_remaining_seconds(*in.remaining_seconds);
   out->set_waiting_repairs(in.waiting_repairs);
+  for (const std::string& obstacle : in.obstacles) out->add_obstacles(obstacle);
   for (const BrokerBalance& broker : in.brokers) {
     v1::BrokerBalance* to = out->add_brokers();
     to->set_node(broker.node.value());
