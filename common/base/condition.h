@@ -66,6 +66,7 @@ enum class ConditionCode : uint8_t {
   kMirrorIncomplete,
   kSingleReplica,
   kRebalancePaused,
+  kBrokerUnstable,
   kRepairWaiting,
   kInMaintenance,
   kUpgradeHeld,

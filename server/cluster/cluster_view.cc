@@ -15,6 +15,7 @@ void ClusterView::PutBroker(const BrokerInfo& broker) {
 void ClusterView::RemoveBroker(NodeId node) {
   std::lock_guard lock(mutex_);
   brokers_.erase(node);
+  failures_.Forget(node);
   in_maintenance_.erase(node);
   leaving_.erase(node);
 }
@@ -54,6 +55,7 @@ void ClusterView::SetMaintenance(NodeId node, bool maintenance) {
   std::lock_guard lock(mutex_);
   if (maintenance) {
     in_maintenance_.insert(node);
+    failures_.Forget(node);
   } else {
     in_maintenance_.erase(node);
   }
@@ -124,9 +126,18 @@ void ClusterView::SetLive(NodeId node, bool live, MonoTime now) {
   if (now != MonoTime{}) liveness_changed_ = now;
   if (live) {
     lost_since_.erase(node);
+    failures_.NoteUp(node, now);
   } else {
     lost_since_[node] = now;
+    if (brokers_.contains(node) && !in_maintenance_.contains(node)) failures_.NoteDown(node, now);
+    // A broker that stalls or is cut off sees all others fail.
+    if (2 * live_.size() <= brokers_.size()) failures_.ExcuseOutages();
   }
+}
+
+std::map<NodeId, LeadershipHold> ClusterView::LeadershipHolds(MonoTime now) const {
+  std::shared_lock lock(mutex_);
+  return failures_.Holds(now, brokers_.empty() ? 0 : (brokers_.size() - 1) / 2);
 }
 
 std::optional<MonoTime> ClusterView::liveness_changed() const {

@@ -14,6 +14,7 @@
 #include "common/env/clock.h"
 #include "common/env/event_sink.h"
 #include "server/api/peer_service.h"
+#include "server/cluster/failure_history.h"
 
 namespace varve::server {
 
@@ -60,6 +61,8 @@ class ClusterView {
   [[nodiscard]] bool IsLive(NodeId node) const;
   // When it ceased to live, as far as that was seen here.
   [[nodiscard]] std::optional<MonoTime> LostSince(NodeId node) const;
+  // The brokers that should not lead now, because they keep failing. They are always a minority.
+  [[nodiscard]] std::map<NodeId, LeadershipHold> LeadershipHolds(MonoTime now) const;
   // When another node last began or ceased to live.
   [[nodiscard]] std::optional<MonoTime> liveness_changed() const;
   // Grows whenever a group gets another leader, a doubt of one ends, or a node begins or ceases to
@@ -90,6 +93,7 @@ class ClusterView {
   std::set<GroupId> doubts_;  // of these
   std::set<NodeId> live_;
   std::map<NodeId, MonoTime> lost_since_;
+  FailureHistory failures_;
   std::map<NodeId, uint32_t> running_levels_;
   std::map<NodeId, bool> holds_upgrade_;
   uint64_t changes_ = 0;

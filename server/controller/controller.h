@@ -81,7 +81,7 @@ class Controller final : private KeyedState {
   // decides.
   [[nodiscard]] std::vector<Condition> DescribeLostReplicas() const;
 
-  // Appends `repair_waiting`, if this broker decides.
+  // Appends `repair_waiting`, `rebalance_paused` and `broker_unstable`, if this broker decides.
   void AddRepairConditions(std::vector<Condition>* out) const;
 
   // Takes what a broker reports of its replicas or its load; answered when what follows is decided.

@@ -37,7 +37,9 @@ void Controller::Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply
 }
 
 void Controller::AddRepairConditions(std::vector<Condition>* out) const {
-  if (CheckDeciding().ok()) rebalancer_.AddConditions(out);
+  if (!CheckDeciding().ok()) return;
+  rebalancer_.AddConditions(out);
+  balancer_.AddConditions(out);
 }
 
 bool Controller::WaitsForLoads(const ForwardRequest& request) const {

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <iterator>
-#include <tuple>
-#include <unordered_map>
 #include <utility>
 
 #include "server/controller/placement.h"
+#include "server/controller/topic_leaders.h"
 #include "server/controller/traffic_balance.h"
 
 namespace varve::server {
@@ -37,202 +35,12 @@ constexpr int kMostSweeps = 4;
 // Between two reviews. After a longer time another broker may have been the controller.
 constexpr Nanos kLongestBreak = kSecond;
 
-constexpr uint32_t kNoPosition = UINT32_MAX;
-
-// Numbers the live brokers from 0, in the order of their node ids.
-class LivePositions {
- public:
-  explicit LivePositions(const std::set<NodeId>& live) : nodes_(live.begin(), live.end()) {
-    for (uint32_t i = 0; i < nodes_.size(); ++i) positions_[nodes_[i].value()] = i;
-  }
-  // kNoPosition for a broker that is not live.
-  [[nodiscard]] uint32_t Of(NodeId node) const {
-    const auto at = positions_.find(node.value());
-    return at == positions_.end() ? kNoPosition : at->second;
-  }
-  [[nodiscard]] const std::vector<NodeId>& nodes() const { return nodes_; }
-
- private:
-  std::vector<NodeId> nodes_;
-  std::unordered_map<uint32_t, uint32_t> positions_;  // never iterated
-};
-
-bool DifferByOneAtMost(const std::vector<int64_t>& counts) {
-  const auto [least, most] = std::minmax_element(counts.begin(), counts.end());
-  return counts.empty() || *most - *least <= 1;
-}
-
-// The leaders of one topic, on trial: a flow of least cost. A hand-over costs 1 when it takes the
-// partition from the broker that leads it in fact, -1 when it gives it back, and else nothing.
-// Brokers are positions in `nodes_`.
-class TopicLeaders {
- public:
-  // Partitions without a live leader stay out of it.
-  TopicLeaders(const std::vector<LedPartition>& partitions, const LivePositions& live);
-  // Call it once.
-  std::vector<LeaderMove> Balance();
-
- private:
-  struct Led {
-    GroupId group;
-    uint32_t before = 0;  // the leader in fact
-    uint32_t leader = 0;
-    // Its live replicas are `holders_` from `begin` up to, but not including, `end`.
-    size_t begin = 0;
-    size_t end = 0;
-  };
-  // What one broker could hand over to another.
-  struct Way {
-    uint32_t giver = 0;
-    uint32_t taker = 0;
-    // The cheapest of its offers, if it is open.
-    bool open = false;
-    int cost = 0;
-    size_t partition = 0;
-  };
-  // The end of a chain, and the hand-over that led there; `giver` is itself where the chain begins.
-  struct ChainEnd {
-    int64_t cost = 0;
-    size_t giver = 0;
-    size_t partition = 0;
-  };
-  uint32_t& WayBetween(size_t giver, size_t taker) {
-    return way_between_[giver * nodes_.size() + taker];
-  }
-  void AddWays();
-  [[nodiscard]] std::vector<ChainEnd> FindChains() const;
-  // Tries the best chain of hand-overs. False: none makes the spread more even, nor cheaper.
-  bool Improve();
-  void SetOffered(size_t partition, bool offered);
-  void HandOver(size_t partition, size_t to);
-
-  std::vector<Led> partitions_;
-  std::vector<uint32_t> holders_;
-  std::vector<NodeId> nodes_;  // the live brokers with a replica, in order
-  std::vector<int64_t> led_;
-  std::vector<Way> ways_;                                 // in order of giver and taker
-  std::vector<uint32_t> way_between_;                     // positions in `ways_`
-  std::vector<std::set<std::pair<int, size_t>>> offers_;  // of each way: cost and partition
-  // What a broker's first leader costs; the second costs twice that, and so on. It is more than all
-  // hand-overs together: an even spread comes first.
-  int64_t leader_cost_;
-};
-
-TopicLeaders::TopicLeaders(const std::vector<LedPartition>& partitions, const LivePositions& live)
-    : leader_cost_(static_cast<int64_t>(partitions.size()) + 1) {
-  std::vector<uint32_t> position(live.nodes().size(), kNoPosition);
-  partitions_.reserve(partitions.size());
-  for (const LedPartition& partition : partitions) {
-    const size_t begin = holders_.size();
-    for (const NodeId node : partition.nodes)
-      if (const uint32_t holder = live.Of(node); holder != kNoPosition) holders_.push_back(holder);
-    if (const uint32_t leader = live.Of(partition.leader); leader != kNoPosition)
-      partitions_.push_back({partition.group, leader, leader, begin, holders_.size()});
-  }
-  for (const uint32_t holder : holders_) position[holder] = 0;
-  for (size_t i = 0; i < position.size(); ++i) {
-    if (position[i] == kNoPosition) continue;
-    position[i] = static_cast<uint32_t>(nodes_.size());
-    nodes_.push_back(live.nodes()[i]);
-  }
-  for (uint32_t& holder : holders_) holder = position[holder];
-  std::erase_if(partitions_, [&](const Led& each) { return position[each.leader] == kNoPosition; });
-  led_.resize(nodes_.size());
-  for (Led& partition : partitions_) {
-    partition.before = partition.leader = position[partition.leader];
-    ++led_[partition.leader];
-  }
-}
-
-void TopicLeaders::AddWays() {
-  way_between_.assign(nodes_.size() * nodes_.size(), kNoPosition);
-  for (const Led& partition : partitions_) {
-    for (size_t to = partition.begin; to < partition.end; ++to) {
-      WayBetween(partition.leader, holders_[to]) = 0;
-      for (size_t from = partition.begin; from < partition.end; ++from)
-        WayBetween(holders_[from], holders_[to]) = 0;
-    }
-  }
-  for (uint32_t giver = 0; giver < nodes_.size(); ++giver) {
-    for (uint32_t taker = 0; taker < nodes_.size(); ++taker) {
-      if (giver == taker || WayBetween(giver, taker) == kNoPosition) continue;
-      WayBetween(giver, taker) = static_cast<uint32_t>(ways_.size());
-      ways_.push_back({giver, taker});
-    }
-  }
-  offers_.resize(ways_.size());
-  for (size_t i = 0; i < partitions_.size(); ++i) SetOffered(i, true);
-}
-
-void TopicLeaders::SetOffered(size_t partition, bool offered) {
-  const Led& led = partitions_[partition];
-  for (size_t i = led.begin; i < led.end; ++i) {
-    const uint32_t to = holders_[i];
-    if (to == led.leader) continue;
-    const int cost = int{to != led.before} - int{led.leader != led.before};
-    Way& way = ways_[WayBetween(led.leader, to)];
-    std::set<std::pair<int, size_t>>& offers = offers_[WayBetween(led.leader, to)];
-    if (offered) {
-      offers.emplace(cost, partition);
-    } else {
-      offers.erase({cost, partition});
-    }
-    way.open = !offers.empty();
-    if (way.open) std::tie(way.cost, way.partition) = *offers.begin();
-  }
-}
-
-void TopicLeaders::HandOver(size_t partition, size_t to) {
-  SetOffered(partition, false);
-  --led_[std::exchange(partitions_[partition].leader, static_cast<uint32_t>(to))];
-  ++led_[to];
-  SetOffered(partition, true);
-}
-
-// The cheapest chain to each broker, less what its first one saves (Bellman-Ford). This ends
-// because no circle of hand-overs costs less than nothing: at first each costs 1, and taking the
-// cheapest chains only does not bring such a circle about.
-std::vector<TopicLeaders::ChainEnd> TopicLeaders::FindChains() const {
-  std::vector<ChainEnd> ends(nodes_.size());
-  for (size_t i = 0; i < ends.size(); ++i) ends[i] = {-leader_cost_ * led_[i], i, 0};
-  for (bool cheaper = true; cheaper;) {
-    cheaper = false;
-    for (const Way& way : ways_) {
-      const int64_t cost = ends[way.giver].cost + way.cost;
-      if (!way.open || cost >= ends[way.taker].cost) continue;
-      ends[way.taker] = {cost, way.giver, way.partition};
-      cheaper = true;
-    }
-  }
-  return ends;
-}
-
-bool TopicLeaders::Improve() {
-  const std::vector<ChainEnd> ends = FindChains();
-  int64_t least = 0;
-  size_t to = 0;
-  for (size_t i = 0; i < ends.size(); ++i) {
-    const int64_t cost = ends[i].cost + leader_cost_ * (led_[i] + 1);
-    if (cost >= least) continue;
-    least = cost;
-    to = i;
-  }
-  if (least == 0) return false;
-  for (; ends[to].giver != to; to = ends[to].giver) HandOver(ends[to].partition, to);
-  return true;
-}
-
-std::vector<LeaderMove> TopicLeaders::Balance() {
-  std::vector<LeaderMove> moves;
-  if (DifferByOneAtMost(led_)) return moves;  // as most topics do
-  AddWays();
-  while (Improve()) {
-  }
-  for (const Led& partition : partitions_)
-    if (partition.leader != partition.before)
-      moves.push_back({partition.group, nodes_[partition.leader]});
-  return moves;
-}
+constexpr EventKind kLeaderMoveRequested{"leader_move_requested", EventLevel::kInfo,
+                                         "the controller asked another broker to lead"};
+constexpr EventKind kLeadershipWithheld{"leadership_withheld", EventLevel::kWarn,
+                                        "a broker waits before it leads again"};
+constexpr EventKind kLeadershipAllowed{"leadership_allowed", EventLevel::kInfo,
+                                       "a broker no longer waits to lead"};
 
 // One pass over a topic. A leadership goes to a broker that leads at least two fewer in all, and
 // fewer of this topic; only from a broker above `givers_above` to one below `takers_below`.
@@ -352,7 +160,7 @@ std::deque<LeaderMove> MovesAcrossTopics(const TopicsWithLeaders& topics,
 
 std::vector<LeaderMove> BalanceTopic(const std::vector<LedPartition>& partitions,
                                      const std::set<NodeId>& live) {
-  return TopicLeaders(partitions, LivePositions(live)).Balance();
+  return SpreadLeaders(partitions, LivePositions(live));
 }
 
 void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
@@ -394,32 +202,39 @@ std::vector<LeaderMove> LeaderBalancer::FindTrafficMoves() const {
 }
 
 // Each round asks another replica, because one may lag or refuse.
-void LeaderBalancer::Evacuate(const TopicEntry& topic, std::deque<LeaderMove>* moves) {
-  if (in_maintenance_.empty()) return;
+void LeaderBalancer::Evacuate(const TopicEntry& topic, std::deque<Request>* moves) {
+  if (in_maintenance_.empty() && held_.empty()) return;
   for (const PartitionPlacement& placement : topic.partitions) {
     const auto leader = view_.LeaderOf(placement.group);
-    if (!leader || !in_maintenance_.contains(leader->node)) continue;
+    if (!leader) continue;
+    const bool maintained = in_maintenance_.contains(leader->node);
+    if (!maintained && !held_.contains(leader->node)) continue;
     // A replica that is still being copied cannot lead.
     std::vector<NodeId> takers = NodesBeforeMove(placement);
-    std::erase_if(takers, [this](NodeId node) { return !live_.contains(node); });
+    const bool has_sound =
+        std::ranges::any_of(takers, [this](NodeId node) { return live_.contains(node); });
+    const std::set<NodeId>& allowed = maintained && !has_sound ? held_ : live_;
+    std::erase_if(takers, [&](NodeId node) { return !allowed.contains(node); });
     if (takers.empty()) continue;
-    moves->push_back({placement.group, takers[(rounds_ + moves->size()) % takers.size()]});
+    moves->push_back({{placement.group, takers[(rounds_ + moves->size()) % takers.size()]},
+                      maintained ? "the leader is in maintenance" : "the leader keeps failing"});
   }
 }
 
-std::deque<LeaderMove> LeaderBalancer::FindMoves() {
+std::deque<LeaderBalancer::Request> LeaderBalancer::FindMoves() {
   const LivePositions live(live_);
   std::erase_if(even_, [](const auto& each) { return each.second.topic.expired(); });
   ++rounds_;
   TopicsWithLeaders user_topics;
-  std::deque<LeaderMove> moves, by_count;
+  std::deque<Request> moves;
+  std::deque<LeaderMove> by_count;
   for (TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     std::vector<NodeId> leaders = CountableLeaders(*topic, view_);
     Evacuate(*topic, &moves);
     EvenTopic& even = even_[topic->id];
     if (even.topic.lock() != topic || even.leaders != leaders) {
       const std::vector<LeaderMove> found =
-          TopicLeaders(LedPartitionsOf(*topic, leaders, busy_), live).Balance();
+          SpreadLeaders(LedPartitionsOf(*topic, leaders, busy_), live);
       if (found.empty()) even = {topic, leaders};
       by_count.insert(by_count.end(), found.begin(), found.end());
     }
@@ -431,8 +246,10 @@ std::deque<LeaderMove> LeaderBalancer::FindMoves() {
   if (by_count.empty())
     by_count = MovesAcrossTopics(user_topics, live, busy_,
                                  catalogue_.MovingGroups().empty() ? kMostSweeps : 1);
-  std::ranges::copy(FindTrafficMoves(), std::back_inserter(moves));
-  moves.insert(moves.end(), by_count.begin(), by_count.end());
+  for (const LeaderMove& move : FindTrafficMoves())
+    moves.push_back({move, "the leaders' traffic is uneven"});
+  for (const LeaderMove& move : by_count)
+    moves.push_back({move, "the brokers lead uneven numbers of partitions"});
   return moves;
 }
 
@@ -441,13 +258,57 @@ bool LeaderBalancer::IsRoundDue(MonoTime now) const {
   return now >= (catalogue_.MovingGroups().empty() ? settled_ : overdue_);
 }
 
+void LeaderBalancer::NoticeHolds(MonoTime now) {
+  const auto before = std::exchange(holds_, view_.LeadershipHolds(now));
+  for (const auto& [node, hold] : holds_) {
+    if (before.contains(node) && before.at(node).until == hold.until) continue;
+    view_.events().Emit(Event(kLeadershipWithheld, "the broker keeps failing")
+                            .Broker(node)
+                            .Field("failures", hold.failures)
+                            .Field("wait_seconds", (hold.until - hold.since) / kSecond));
+  }
+  for (const auto& [node, hold] : before)
+    if (!holds_.contains(node))
+      view_.events().Emit(Event(kLeadershipAllowed, "its wait has ended").Broker(node));
+}
+
+void LeaderBalancer::AddConditions(std::vector<Condition>* out) const {
+  const MonoTime now = clock_.Now();
+  for (const auto& [node, hold] : view_.LeadershipHolds(now))
+    out->push_back({ConditionCode::kBrokerUnstable, now - hold.since,
+                    StrCat("node ", node, " has failed ", hold.failures,
+                           " times in a row, and gets its leaderships back in ",
+                           (hold.until - now) / kSecond + 1, " s"),
+                    node, GroupId{}});
+}
+
+// A request that is refused comes again in each round, and is one event.
+void LeaderBalancer::Send(const Request& request) {
+  const auto leader = view_.LeaderOf(request.move.group);
+  if (leader && std::exchange(announced_[request.move.group], leader->term) != leader->term)
+    view_.events().Emit(Event(kLeaderMoveRequested, request.reason)
+                            .Broker("from", leader->node)
+                            .Broker("to", request.move.to)
+                            .Partition(request.move.group));
+  transfer_(request.move.group, request.move.to);
+}
+
 void LeaderBalancer::NoticeChanges(MonoTime now) {
+  if (now - reviewed_ > kLongestBreak) holds_.clear();
+  NoticeHolds(now);
   std::set<NodeId> live;
   in_maintenance_.clear();
-  for (const BrokerInfo& broker : view_.brokers())
-    if (view_.IsLive(broker.node))
-      (view_.InMaintenance(broker.node) ? in_maintenance_ : live).insert(broker.node);
+  held_.clear();
+  for (const BrokerInfo& broker : view_.brokers()) {
+    if (!view_.IsLive(broker.node)) continue;
+    if (view_.InMaintenance(broker.node)) {
+      in_maintenance_.insert(broker.node);
+    } else {
+      (holds_.contains(broker.node) ? held_ : live).insert(broker.node);
+    }
+  }
   if (std::exchange(live_, live) != live) {
+    balanced_ = false;
     round_.clear();
     even_.clear();
     overdue_ = now + kLongestSettleWhileMoving;
@@ -473,6 +334,7 @@ void LeaderBalancer::Review(bool across_topics) {
     if (!IsRoundDue(now)) return;
     round_ = FindMoves();
     balanced_ = round_.empty();
+    if (balanced_) announced_.clear();
     pace_ =
         std::max(kMovesAtOnce, std::min((round_.size() + kReviewsPerRound - 1) / kReviewsPerRound,
                                         kMostMovesAtOncePerBroker * live_.size()));
@@ -483,9 +345,8 @@ void LeaderBalancer::Review(bool across_topics) {
     overdue_ =
         now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
   for (size_t left = pace_; left > 0 && !round_.empty(); --left) {
-    const LeaderMove move = round_.front();
+    Send(round_.front());
     round_.pop_front();
-    transfer_(move.group, move.to);
   }
 }
 

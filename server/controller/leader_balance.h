@@ -11,6 +11,7 @@
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
+#include "server/api/status_messages.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 
@@ -44,6 +45,7 @@ void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
 // Decides on hand-overs when leaders have been where they are for a while: elections settle by
 // themselves, and a broker that comes back gets its leaders back. Busy partitions are balanced by
 // their traffic and all others by their number, and a broker in maintenance gives up all of them.
+// So does a broker that keeps failing, for the time that FailureHistory sets.
 // Confined to the metadata partition's shard; looks at the topics only after a leader, a broker,
 // the metadata or the traffic changed.
 class LeaderBalancer {
@@ -58,6 +60,8 @@ class LeaderBalancer {
   void Review(bool across_topics = false);
   // Takes the bytes per second of each partition. Until they are `reliable`, busy partitions stay.
   void SetTraffic(std::map<GroupId, double> rates, bool reliable);
+  // Appends the note `broker_unstable` for each broker that waits to lead.
+  void AddConditions(std::vector<Condition>* out) const;
 
  private:
   // A version of a topic, and leaders with which BalanceTopic found nothing to do.
@@ -66,11 +70,18 @@ class LeaderBalancer {
     std::vector<NodeId> leaders;
   };
 
+  struct Request {
+    LeaderMove move;
+    const char* reason;
+  };
+
+  void Send(const Request& request);
+  void NoticeHolds(MonoTime now);
   void NoticeChanges(MonoTime now);
   [[nodiscard]] bool IsRoundDue(MonoTime now) const;
-  std::deque<LeaderMove> FindMoves();
-  // Appends the hand-overs of the brokers in maintenance.
-  void Evacuate(const TopicEntry& topic, std::deque<LeaderMove>* moves);
+  std::deque<Request> FindMoves();
+  // Appends the hand-overs of the brokers that are in maintenance or held.
+  void Evacuate(const TopicEntry& topic, std::deque<Request>* moves);
   [[nodiscard]] std::vector<LeaderMove> FindTrafficMoves() const;
 
   const Catalogue& catalogue_;
@@ -85,14 +96,17 @@ class LeaderBalancer {
   MonoTime next_round_;
   MonoTime reviewed_;
   bool across_topics_ = false;
-  std::set<NodeId> live_;  // without those in maintenance
+  std::set<NodeId> live_;  // without those in maintenance, and those that are held
   std::set<NodeId> in_maintenance_;
+  std::set<NodeId> held_;  // the live ones of `holds_`
+  std::map<NodeId, LeadershipHold> holds_;
+  std::map<GroupId, Term> announced_;  // the term in which an event last told of a request
   size_t rounds_ = 0;
   std::map<GroupId, double> rates_;
   bool rates_reliable_ = false;
   std::set<GroupId> busy_;
   std::map<TopicId, EvenTopic> even_;  // for these live brokers and busy partitions
-  std::deque<LeaderMove> round_;       // not asked for yet
+  std::deque<Request> round_;          // not asked for yet
   size_t pace_ = 0;                    // hand-overs of this round in one call
 };
 
