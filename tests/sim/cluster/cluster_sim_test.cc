@@ -176,9 +176,12 @@ TEST(ClusterSim, AClusterSurvivesItsOperatorAndMishaps) {
     EXPECT_GT(sum.operated.Of(step), 0u) << step;
   EXPECT_GT(sum.operated.Of(OperatorCounts::kStopsWhileHealthy), wanted);
   EXPECT_GT(sum.operated.Of(OperatorCounts::kRetiredProcesses), 0u);
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kRecoveriesChecked), 0u);
   EXPECT_GT(sum.found, wanted * 50);
   if (!Slow()) return;
   EXPECT_GT(sum.operated.Of(OperatorCounts::kMovesTakenBack), 0u);
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kRacksSilenced), 0u);
+  EXPECT_GT(sum.operated.Of(OperatorCounts::kStopsRefused), 0u);
   EXPECT_GT(sum.operated.Of(OperatorCounts::kRepairsThatWaited), 0u);
 }
 

@@ -99,6 +99,14 @@ std::string Judge::Unbalanced() {
   const server::Broker& broker = AnyBroker();
   std::set<NodeId> live;
   for (const size_t i : world_.Members()) live.insert(world_.cluster.node(i).id());
+  const auto controller = world_.cluster.Controller();
+  if (!controller) return "there is no controller";
+  const server::ClusterView& view = world_.cluster.node(*controller).broker().cluster_view();
+  for (const auto& [node, hold] : view.LeadershipHolds(world_.Now())) {
+    // Leaders must not move during the checks that follow.
+    if (hold.until - world_.Now() < 10 * kSecond) return StrCat("node ", node, " will lead again");
+    live.erase(node);
+  }
   for (const server::TopicRef& topic : broker.catalogue().List("", 1000)) {
     std::vector<server::LedPartition> led;
     for (const server::PartitionPlacement& placement : topic->partitions) {
@@ -108,11 +116,14 @@ std::string Judge::Unbalanced() {
       led.push_back({placement.group, leader->node, {}});
       for (const server::PlacedReplica& placed : placement.replicas)
         led.back().nodes.push_back(placed.replica.node);
+      const auto may_lead = [&](NodeId node) { return live.contains(node); };
+      if (!may_lead(leader->node) && std::ranges::any_of(led.back().nodes, may_lead))
+        return StrCat("group ", placement.group, " is led by a broker that keeps failing");
     }
     if (!HasBusyLeaders(*plan) && !server::BalanceTopic(led, live).empty())
       return StrCat("the leaders of topic ", topic->name, " are spread unevenly");
   }
-  return world_.options.node.rebalance.automatic ? PendingRebalance(broker, *plan) : "";
+  return world_.options.node.rebalance.automatic ? PendingRebalance(broker, *plan, live) : "";
 }
 
 std::string Judge::Unsettled() {

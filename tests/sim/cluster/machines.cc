@@ -26,14 +26,17 @@ server::SimVolume Machines::SwapVolume(size_t node, server::SimVolume other) {
   return world_.cluster.node(node).SwapVolume(std::move(other));
 }
 
-void Machines::Isolate(size_t node) {
-  isolated_ = node;
+void Machines::Isolate(const std::set<size_t>& nodes) {
+  isolated_ = nodes;
   world_.cluster.calls().ObeyCuts(world_.cluster.network);
-  world_.cluster.Isolate(node);
+  std::vector<NodeId> others = world_.cluster.Ids();
+  for (const size_t node : nodes) std::erase(others, world_.cluster.node(node).id());
+  for (const size_t node : nodes)
+    world_.cluster.network.Isolate(world_.cluster.node(node).id(), others);
 }
 
 void Machines::Reconnect() {
-  isolated_.reset();
+  isolated_.clear();
   world_.cluster.network.Heal();
 }
 
@@ -76,7 +79,8 @@ void Machines::HandleExit(size_t node) {
 
 std::vector<size_t> Machines::Reachable() const {
   std::vector<size_t> out = world_.Members();
-  std::erase_if(out, [this](size_t node) { return node == isolated_ || !world_.Serves(node); });
+  std::erase_if(out,
+                [this](size_t node) { return isolated_.contains(node) || !world_.Serves(node); });
   return out;
 }
 

@@ -24,7 +24,8 @@ class Machines {
   void Kill(size_t node);
   // Kills the process and gives the node another disk, by default an empty one.
   server::SimVolume SwapVolume(size_t node, server::SimVolume other = {});
-  void Isolate(size_t node);
+  // The nodes still reach each other, but no other.
+  void Isolate(const std::set<size_t>& nodes);
   void Reconnect();
 
   // The node's process may exit once, and `then` follows. Any other exit is a violation.
@@ -51,7 +52,7 @@ class Machines {
   std::map<size_t, std::function<void()>> on_exit_;
   std::set<size_t> joining_;
   std::set<size_t> leaving_;
-  std::optional<size_t> isolated_;
+  std::set<size_t> isolated_;
 };
 
 }  // namespace varve::clustersim

@@ -152,6 +152,17 @@ void ReplaceLostBrokers(Operator& op, const std::set<size_t>& lost) {
   }
 }
 
+// The brokers that the controller names as unstable.
+std::set<size_t> UnstableBrokers(Operator& op) {
+  std::set<size_t> named;
+  const auto reply = op.admin.AskController(&server::BrokerService::DescribeBroker,
+                                            server::DescribeBrokerRequest{});
+  if (!op.admin.Require("the controller's description", reply.status())) return named;
+  for (const server::Condition& note : reply->notes)
+    if (note.code == ConditionCode::kBrokerUnstable) named.insert(note.node.value() - 1);
+  return named;
+}
+
 }  // namespace
 
 void BootWithoutVolume(Operator& op) {
@@ -258,7 +269,7 @@ void LoseBrokerOfSmallDisks(Operator& op) {
 void IsolateBroker(Operator& op) {
   if (!op.GrowTo(3)) return;
   const size_t node = op.AnyMember();
-  op.machines.Isolate(node);
+  op.machines.Isolate({node});
   // This changes the metadata, and the monitor reports a broker that stays ready without that.
   if (CheckAllServe(op.world, op.machines, op.admin, StrCat("without broker ", node + 1)))
     op.admin.Await("the isolated broker is not ready", [&] {
@@ -266,6 +277,57 @@ void IsolateBroker(Operator& op) {
     });
   CheckLeaderlessVerdicts(op.world, op.machines, op.admin);
   op.machines.Reconnect();
+}
+
+void StallRepeatedly(Operator& op) {
+  if (!op.GrowTo(3) || !op.AwaitMoves()) return;
+  const size_t node = op.AnyMember();
+  for (int stall = 0; stall < 3; ++stall) {
+    op.world.cluster.node(node).Freeze();
+    op.admin.Wait(3 * kSecond + static_cast<Nanos>(op.world.random->Below(kSecond)));
+    op.world.cluster.node(node).Thaw();
+    op.admin.Wait(7 * kSecond);
+  }
+  // Only a minority waits, and earlier steps may have made other brokers fail more often.
+  const std::set<size_t> named = UnstableBrokers(op);
+  if (named.contains(node)) {
+    op.admin.Await(
+        StrCat("broker ", node + 1, ", which keeps stalling, leads nothing"),
+        [&] { return named.size() < 3 ? LeadershipOf(op, node) : ""; }, 10 * kSecond);
+  } else if (named.size() < (op.world.Members().size() - 1) / 2) {
+    op.world.oracle.Violate("doctor does not name broker ", node + 1, ", which keeps stalling");
+  }
+}
+
+void LoseMajorityOfFive(Operator& op) {
+  if (!op.GrowTo(5)) return;
+  const auto place = op.world.AnyPlace();
+  if (!place || !op.SetReplication(place->topic, 5) || !op.AwaitMoves()) return;
+  const GroupId group =
+      *op.machines.Newest()->catalogue().FindGroup(place->topic, place->partition);
+  std::vector<size_t> holders;
+  if (!op.admin.Await("five replicas vote", [&] {
+        holders = VoterCensus(op.world, op.machines).VotersOf(group);
+        return holders.size() == 5 ? "" : "fewer do";
+      }))
+    return;
+  std::ranges::rotate(holders, holders.begin() + static_cast<ptrdiff_t>(op.world.random->Below(5)));
+  const std::set<size_t> lost(holders.begin(), holders.begin() + 3);
+  const size_t lagging = holders[3 + op.world.random->Below(2)];
+  op.machines.Kill(lagging);
+  if (!CheckAllServe(op.world, op.machines, op.admin, "without one of five replicas")) return;
+  const bool keeps_controller = VoterCensus(op.world, op.machines).Without(kMetadataGroup, lost) ==
+                                VoterCensus::Survivors::kMajority;
+  op.PredictLoss(lost);
+  op.monitor.SetControllerLost(true);
+  for (const size_t node : lost) op.machines.SwapVolume(node);
+  op.machines.Start(lagging);
+  const auto starting = [&] { return op.world.Serves(lagging) ? "" : "it has not started"; };
+  if (!op.admin.Await("the lagging survivor is back", starting)) return;
+  if (!keeps_controller && !RecoverController(op)) return;
+  op.monitor.SetControllerLost(false);
+  for (const size_t node : lost) op.machines.Start(node);
+  if (op.AwaitHealthy()) op.SetReplication(place->topic, 3);
 }
 
 void LoseMajority(Operator& op) {

@@ -17,6 +17,10 @@ void FillDisk(Operator& op);
 // A broker dies in a cluster whose disks may lack the space for its replicas.
 void LoseBrokerOfSmallDisks(Operator& op);
 void IsolateBroker(Operator& op);
+// A broker stalls again and again. It must be named, and lead nothing for a while.
+void StallRepeatedly(Operator& op);
+// Three of five replicas are lost with their disks, and one of the survivors has missed records.
+void LoseMajorityOfFive(Operator& op);
 // The majority of the metadata's voters is lost with its disks.
 void LoseMajority(Operator& op);
 

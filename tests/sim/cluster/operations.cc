@@ -50,15 +50,6 @@ std::set<GroupId> AssignedTo(Operator& op, size_t node) {
   return out;
 }
 
-std::string LeadershipOf(Operator& op, size_t node) {
-  if (op.machines.LeaderOf(kMetadataGroup) == node) return "it is the controller";
-  for (const server::TopicRef& topic : op.machines.Topics())
-    for (const server::PartitionPlacement& placement : topic->partitions)
-      if (placement.replicas.size() > 1 && op.machines.LeaderOf(placement.group) == node)
-        return StrCat("it leads group ", placement.group);
-  return "";
-}
-
 std::optional<server::RebalanceReply> AskRebalance(Operator& op,
                                                    const server::RebalanceRequest& request) {
   auto reply = op.admin.AskController(&BrokerService::Rebalance, request);
@@ -109,7 +100,40 @@ void PauseMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
                             plan->paused ? "is paused" : "runs", " with ", plan->active_moves);
 }
 
+// The rule of `varve broker can-stop` for a healthy cluster: the brokers whose maintenance the
+// controller recorded earlier count as stopped.
+bool MayStop(Operator& op, size_t node) {
+  const auto cluster = op.admin.AskController(&BrokerService::GetCluster,
+                                              server::GetClusterRequest{.from_controller = true});
+  if (!op.admin.Require("the list of reservations", cluster.status())) return false;
+  std::map<size_t, uint64_t> orders;
+  for (const server::ClusterBroker& broker : cluster->brokers)
+    if (broker.maintenance) orders[broker.node.value() - 1] = broker.maintenance_order;
+  const uint64_t own = orders[node];
+  if (own == 0) op.world.oracle.Violate("the maintenance of broker ", node + 1, " has no order");
+  std::set<size_t> stopped;
+  for (const auto& [other, order] : orders)
+    if (order <= own) stopped.insert(other);
+  const VoterCensus census(op.world, op.machines);
+  const auto survives = [&](GroupId group) {
+    return census.Without(group, stopped) == VoterCensus::Survivors::kMajority;
+  };
+  for (const server::TopicRef& topic : op.machines.Topics())
+    for (const server::PartitionPlacement& placement : topic->partitions)
+      if (placement.replicas.size() > 1 && !survives(placement.group)) return false;
+  return survives(kMetadataGroup);
+}
+
 }  // namespace
+
+std::string LeadershipOf(Operator& op, size_t node) {
+  if (op.machines.LeaderOf(kMetadataGroup) == node) return "it is the controller";
+  for (const server::TopicRef& topic : op.machines.Topics())
+    for (const server::PartitionPlacement& placement : topic->partitions)
+      if (placement.replicas.size() > 1 && op.machines.LeaderOf(placement.group) == node)
+        return StrCat("it leads group ", placement.group);
+  return "";
+}
 
 bool RemoveBrokers(Operator& op, const std::set<size_t>& nodes, NodeId replacement) {
   return std::ranges::all_of(nodes,
@@ -168,6 +192,34 @@ void Maintain(Operator& op) {
                             " were rebuilt during its maintenance");
   op.machines.Start(node);
   op.admin.Require("the end of maintenance", SetDuty(op, node, {.maintenance = false}));
+}
+
+void MaintainTwoAtOnce(Operator& op) {
+  if (!op.GrowTo(3) || !op.AwaitMoves() || !op.AwaitHealthy()) return;
+  std::vector<size_t> nodes = {op.AnyMember(), op.AnyMember()}, allowed;
+  while (nodes[1] == nodes[0]) nodes[1] = op.AnyMember();
+  // The second operator's request may be in flight together with the first one's.
+  if (const auto controller = op.machines.LeaderOf(kMetadataGroup);
+      controller && op.world.random->OneIn(2))
+    op.world.Call<server::SetBrokerDutyReply>(
+        *controller, &BrokerService::SetBrokerDuty,
+        server::SetBrokerDutyRequest{.node = op.world.cluster.node(nodes[1]).id(),
+                                     .maintenance = true},
+        [](const absl::StatusOr<server::SetBrokerDutyReply>&) {});
+  for (const size_t node : nodes) {
+    if (!op.admin.Require("the start of maintenance", SetDuty(op, node, {.maintenance = true})))
+      return;
+    if (MayStop(op, node)) allowed.push_back(node);
+    // A controller in maintenance hands over meanwhile, and the next must know the same order.
+    op.admin.Wait(static_cast<Nanos>(op.world.random->Below(3 * kSecond)));
+  }
+  if (allowed.empty()) return op.world.oracle.Violate("neither of two operators may stop a broker");
+  op.counts.Count(OperatorCounts::kStopsRefused, nodes.size() - allowed.size());
+  for (const size_t node : allowed) op.machines.Kill(node);
+  if (!CheckAllServe(op.world, op.machines, op.admin, "while two operators work")) return;
+  for (const size_t node : allowed) op.machines.Start(node);
+  for (const size_t node : nodes)
+    op.admin.Require("the end of maintenance", SetDuty(op, node, {.maintenance = false}));
 }
 
 void RestartInTurn(Operator& op) {

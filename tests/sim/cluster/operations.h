@@ -4,6 +4,7 @@
 #define VARVE_TESTS_SIM_CLUSTER_OPERATIONS_H_
 
 #include <set>
+#include <string>
 
 #include "tests/sim/cluster/operator.h"
 
@@ -15,6 +16,8 @@ void Decommission(Operator& op);
 // Replaces a broker under the same or a new node id.
 void Replace(Operator& op);
 void Maintain(Operator& op);
+// Two operators, who know nothing of each other, each want to stop a broker for maintenance.
+void MaintainTwoAtOnce(Operator& op);
 void RestartInTurn(Operator& op);
 // Slows down the moves to a new broker, and pauses or cancels them.
 void Rebalance(Operator& op);
@@ -23,6 +26,9 @@ void ChangeTopics(Operator& op);
 
 // `varve broker decommission --wait`, or with a replacement, `varve broker replace --wait`.
 bool RemoveBrokers(Operator& op, const std::set<size_t>& nodes, NodeId replacement = {});
+
+// Names something that the broker leads although another could; empty if there is nothing.
+std::string LeadershipOf(Operator& op, size_t node);
 
 }  // namespace varve::clustersim
 

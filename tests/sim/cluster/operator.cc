@@ -21,12 +21,15 @@ constexpr std::array<void (*)(Operator&), kOperatorSteps> kStepFunctions = {Grow
                                                                             Rebalance,
                                                                             ChangeReplication,
                                                                             ChangeTopics,
+                                                                            MaintainTwoAtOnce,
                                                                             BootWithoutVolume,
                                                                             ReturnOldMachine,
                                                                             RestoreOldImage,
                                                                             FillDisk,
                                                                             LoseBrokerOfSmallDisks,
                                                                             IsolateBroker,
+                                                                            StallRepeatedly,
+                                                                            LoseMajorityOfFive,
                                                                             LoseMajority};
 
 bool NeedsBulkTopic(OperatorStep step) {
@@ -80,6 +83,12 @@ bool Operator::Attend(std::string_view goal,
 void Operator::FollowAdvice(const Diagnosis& diagnosis) {
   for (const server::Condition& condition : diagnosis.conditions)
     if (condition.code == ConditionCode::kReplicasLost) AcceptLoss(condition.group);
+  for (const server::Condition& condition : diagnosis.conditions) {
+    const auto topic = world.topics.find(condition.topic);
+    if (condition.code == ConditionCode::kEssentialRack && topic != world.topics.end() &&
+        topic->second.replicas > 3)
+      SetReplication(topic->first, 3);
+  }
   if (!diagnosis.Has(ConditionCode::kTwoReplicas)) return;
   if (world.Members().size() < 3) machines.Add();
   if (machines.Reachable().size() < 3) return;
@@ -124,8 +133,43 @@ size_t Operator::MostNeededMember() {
   return AnyMember();
 }
 
+std::vector<std::set<size_t>> Operator::Racks() {
+  const server::ClusterView& view = machines.Newest()->cluster_view();
+  std::map<std::string, std::set<size_t>> members;
+  std::set<std::string> staying;
+  for (const server::BrokerInfo& broker : view.brokers()) {
+    members[broker.rack].insert(broker.node.value() - 1);
+    if (!view.LeavingFor(broker.node)) staying.insert(broker.rack);
+  }
+  std::vector<std::set<size_t>> racks;
+  if (staying.size() >= 3)
+    for (auto& [name, nodes] : members) racks.push_back(std::move(nodes));
+  return racks;
+}
+
+// Brokers that miss the controller suspend themselves only after a while, so it checks twice.
+bool Operator::SilenceRack(const std::set<size_t>& rack) {
+  counts.Count(OperatorCounts::kRacksSilenced);
+  const std::string situation = StrCat("without the rack of broker ", *rack.begin() + 1,
+                                       ", which failed in a healthy cluster");
+  const MonoTime end = world.Now() + 60 * kSecond;
+  machines.Isolate(rack);
+  if (!CheckAllServe(world, machines, admin, situation)) return false;
+  admin.Wait(end - world.Now());
+  if (!CheckAllServe(world, machines, admin, situation + " a minute ago")) return false;
+  machines.Reconnect();
+  return admin.Await("the rack is back", [this] {
+    const Diagnosis diagnosis = admin.Doctor();
+    return diagnosis.Has(ConditionCode::kBrokerUnreachable) ? diagnosis.text : "";
+  }) && AwaitHealthy();
+}
+
 bool Operator::ProveHealthy() {
   if (!AwaitHealthy()) return false;
+  counts.Count(OperatorCounts::kRecoveriesChecked, surviving_.Check());
+  if (world.oracle.broken()) return false;
+  if (const std::vector<std::set<size_t>> racks = Racks(); !racks.empty())
+    return SilenceRack(racks[world.random->Below(racks.size())]);
   if (world.Members().size() < 3) return true;
   const size_t node = MostNeededMember();
   counts.Count(OperatorCounts::kStopsWhileHealthy);
@@ -192,13 +236,17 @@ bool Operator::FillBulkTopic() {
 void Operator::PredictLoss(const std::set<size_t>& nodes, bool rested) {
   using Survivors = VoterCensus::Survivors;
   const VoterCensus census(world, machines);
-  if (census.Without(kMetadataGroup, nodes) != Survivors::kMajority) checker.Excuse(kMetadataGroup);
+  if (census.Without(kMetadataGroup, nodes) != Survivors::kMajority) {
+    checker.Excuse(kMetadataGroup);
+    surviving_.Record(kMetadataGroup, nodes);
+  }
   for (const server::TopicRef& topic : machines.Topics()) {
     for (uint32_t p = 0; p < topic->partitions.size(); ++p) {
       const GroupId group = topic->partitions[p].group;
       const Survivors survivors = census.Without(group, nodes);
       if (survivors == Survivors::kMajority) continue;
       without_majority_.insert(group);
+      surviving_.Record(group, nodes);
       checker.Excuse(group);
       if (rested && survivors == Survivors::kMinority) continue;
       counts.Count(OperatorCounts::kPartitionsExcused);

@@ -8,6 +8,7 @@
 
 #include "tests/sim/cluster/admin.h"
 #include "tests/sim/cluster/step.h"
+#include "tests/sim/cluster/surviving_entries.h"
 
 namespace varve::clustersim {
 
@@ -36,6 +37,7 @@ class Operator {
   bool AwaitHealthy();
   // Waits for the first moment of health. With three or more brokers, one of them then fails,
   // everything must serve without it, and the cluster must become healthy again.
+  // With three racks or more, a whole rack is silent for a minute instead.
   bool ProveHealthy();
   // Waits until no replica moves or is planned to move.
   bool AwaitMoves();
@@ -58,8 +60,12 @@ class Operator {
   void FollowAdvice(const Diagnosis& diagnosis);
   void AcceptLoss(GroupId group);
   size_t MostNeededMember();
+  // The members by rack; empty if fewer than three racks have a broker that stays.
+  std::vector<std::set<size_t>> Racks();
+  bool SilenceRack(const std::set<size_t>& rack);
 
   std::set<GroupId> without_majority_;  // by PredictLoss
+  SurvivingEntries surviving_{world, machines};
 };
 
 // Carries out the steps of the world's options, until the end or the first violation.

@@ -19,6 +19,7 @@ class OperatorChecksTest : public ::testing::Test {
     options.steps = {OperatorStep::kFullDisk};
     options.group_members = 0;
     options.queues = false;
+    options.node.rack_letters.clear();
     options.node.rebalance.automatic = false;
     return options;
   }
@@ -75,6 +76,21 @@ TEST_F(OperatorChecksTest, ALossThatWasNotPredicted) {
   op.machines.Start(*owner);
   EXPECT_FALSE(op.AwaitHealthy());
   EXPECT_THAT(world.oracle.violations(), Contains(HasSubstr("as lost")));
+}
+
+TEST_F(OperatorChecksTest, ARecoveryThatLosesWhatASurvivorHeld) {
+  ASSERT_TRUE(op.SetReplication("t1", 1));
+  ASSERT_TRUE(op.AwaitMoves());
+  const GroupId group = *op.machines.Newest()->catalogue().FindGroup("t1", {});
+  const size_t owner = op.machines.LeaderOf(group).value();
+  SurvivingEntries surviving(world, op.machines);
+  surviving.Record(group, {});  // as if the owner survived
+  op.PredictLoss({owner});
+  op.machines.SwapVolume(owner);
+  op.machines.Start(owner);
+  ASSERT_TRUE(op.AwaitHealthy()) << world.oracle.violations().front();
+  EXPECT_EQ(surviving.Check(), 1u);
+  EXPECT_THAT(world.oracle.violations(), Contains(HasSubstr("which a survivor held")));
 }
 
 TEST_F(OperatorChecksTest, AnExitThatWasNotExpected) {

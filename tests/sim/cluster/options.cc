@@ -167,6 +167,8 @@ ClusterOptions OperatorOptions(uint64_t seed) {
   out.queues = random->OneIn(5);
   out.node.shards = 1;
   out.node.rebalance = {.dead_after = 5 * kSecond};
+  if (random->OneIn(3))
+    out.node.rack_letters = OneOf<const char*>(*random, {"abcaa", "abacaab", "aabcb", "abcdaaa"});
   storage::DataDirectoryOptions& directory = out.node.directory;
   directory.journal.file_bytes = 128 << 10;
   directory.journal.max_live_files = 3;

@@ -16,7 +16,8 @@ bool HasBusyLeaders(const server::RebalanceReply& plan) {
   });
 }
 
-std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan) {
+std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan,
+                             const std::set<NodeId>& may_lead) {
   const server::ClusterView& view = broker.cluster_view();
   server::Brokers brokers;
   for (const server::BrokerInfo& info : view.brokers()) {
@@ -39,7 +40,7 @@ std::string PendingRebalance(const server::Broker& broker, const server::Rebalan
   if (!plan.moves.empty())
     return StrCat(plan.moves[0].topic, "/", plan.moves[0].partition, " is still to move");
   if (HasBusyLeaders(plan)) return "";
-  server::BalanceAcrossTopics(&led, brokers.live);
+  server::BalanceAcrossTopics(&led, may_lead);
   for (const std::vector<server::LedPartition>& topic : led)
     for (const server::LedPartition& partition : topic)
       if (view.LeaderOf(partition.group)->node != partition.leader)

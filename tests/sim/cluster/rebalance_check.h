@@ -2,6 +2,7 @@
 #ifndef VARVE_TESTS_SIM_CLUSTER_REBALANCE_CHECK_H_
 #define VARVE_TESTS_SIM_CLUSTER_REBALANCE_CHECK_H_
 
+#include <set>
 #include <string>
 
 #include "server/api/rebalance_messages.h"
@@ -15,7 +16,8 @@ bool HasBusyLeaders(const server::RebalanceReply& plan);
 
 // What is still to move by the controller's plan and the metadata of `broker`; empty if nothing is.
 // Every broker must be live, and every partition must have a leader.
-std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan);
+std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan,
+                             const std::set<NodeId>& may_lead);
 
 }  // namespace varve::clustersim
 

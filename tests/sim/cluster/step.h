@@ -21,6 +21,7 @@ enum class OperatorStep : uint8_t {
   kRebalance,
   kChangeReplication,
   kChangeTopics,
+  kTwoOperators,
   // Mishaps.
   kMissingVolume,
   kOldMachine,
@@ -28,6 +29,8 @@ enum class OperatorStep : uint8_t {
   kFullDisk,
   kSmallDisks,
   kIsolation,
+  kRepeatedStalls,
+  kLaggingSurvivor,
   kLostMajority,
 };
 inline constexpr size_t kOperatorSteps = static_cast<size_t>(OperatorStep::kLostMajority) + 1;
@@ -40,18 +43,24 @@ inline constexpr std::array<std::string_view, kOperatorSteps> kOperatorStepNames
     "rebalance",
     "change of replication",
     "change of topics",
+    "two operators",
     "missing volume",
     "old machine",
     "old image",
     "full disk",
     "small disks",
     "isolation",
+    "repeated stalls",
+    "lagging survivor",
     "lost majority"};
 
 // How often each step ran, and how often a run reached the situation that a check is about.
 class OperatorCounts {
  public:
   static constexpr std::string_view kStopsWhileHealthy = "stops while healthy";
+  static constexpr std::string_view kRacksSilenced = "racks silenced";
+  static constexpr std::string_view kStopsRefused = "stops refused for a reservation";
+  static constexpr std::string_view kRecoveriesChecked = "recoveries checked";
   static constexpr std::string_view kRetiredProcesses = "exits of retired directories";
   static constexpr std::string_view kMovesTakenBack = "moves taken back";
   static constexpr std::string_view kRepairsThatWaited = "repairs that waited";

@@ -67,6 +67,8 @@ void SimNode::Start() {
   const auto glance = storage::GlanceAtDirectory(*disk_, "data");
   ASSERT_TRUE(glance.ok()) << glance.status();
   self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_), KafkaAddress(id_), max_feature_level_};
+  if (const std::string& letters = options_.rack_letters; !letters.empty())
+    self_.rack = letters.substr((id_.value() - 1) % letters.size(), 1);
   if (options_.racks > 0) self_.rack = StrCat("r", (id_.value() - 1) % options_.racks);
   if (moved_to_rack_) self_.rack = *moved_to_rack_;
   for (uint8_t& byte : self_.directory.bytes) byte = static_cast<uint8_t>(random_->Next());

@@ -93,6 +93,8 @@ struct SimNodeOptions {
   // Off, unlike in varved: most tests choose their victims by where the replicas were placed.
   RebalanceSettings rebalance = {.automatic = false};
   uint32_t racks = 0;  // node n is in rack "r" + (n - 1) % racks; 0: no racks
+  std::string rack_letters =
+      {};  // in place of `racks`: "aab" puts nodes 1, 2, 4, 5, ... in rack "a"
   // Each process connects to the object store anew. Without it there is no backup and no restore.
   std::function<std::unique_ptr<ObjectStore>(Executor&)> connect_store = {};
   BackupOptions backup = {};                     // but for the store
