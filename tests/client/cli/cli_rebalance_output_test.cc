@@ -53,5 +53,12 @@ TEST(RebalanceOutputTest, APauseAndALackOfSpaceAreObstacles) {
   EXPECT_THAT(RebalanceBytesText(progress), testing::EndsWith("copied"));
 }
 
+TEST(RebalanceObstaclesTest, OnlyABalancedClusterNeedsNoMove) {
+  EXPECT_THAT(RenderRebalance({}, 50, OutputFormat::kTable, false),
+              testing::HasSubstr("no partition needs to move"));
+  EXPECT_THAT(RenderRebalance({}, 50, OutputFormat::kTable, false, {"node 4 is down"}),
+              testing::HasSubstr("no partition can move\nnode 4 is down\n"));
+}
+
 }  // namespace
 }  // namespace varve::cli

@@ -91,6 +91,70 @@ TEST_F(LeaderBalancerTest, HandsOverWhenLeadersHaveStayedForAWhile) {
   EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
 }
 
+class FailingBrokerTest : public LeaderBalancerTest {
+ protected:
+  static constexpr NodeId kThird{3};
+
+  FailingBrokerTest() {
+    view.PutBroker({.node = kThird});
+    view.SetLive(kThird, true);
+    PutTopic(false, Index{5});
+  }
+  void GiveAllTo(NodeId node) {
+    for (const GroupId group : {kOne, kTwo}) {
+      view.ForgetLeader(group, view.LeaderOf(group)->node);
+      view.NoteLeader(group, node, Term{1});
+    }
+  }
+  void Stall(const std::vector<NodeId>& nodes) {
+    MovesWithin(6 * kSecond);
+    for (const NodeId node : nodes) view.SetLive(node, false, scheduler.Now());
+    GiveAllTo(kOld);
+    MovesWithin(kSecond);
+    for (const NodeId node : nodes) view.SetLive(node, true, scheduler.Now());
+  }
+  int SecondsUntilItLeadsAfter(const std::vector<NodeId>& stalled) {
+    Stall(stalled);
+    int seconds = 1;
+    while (MovesWithin(kSecond) == 0 && seconds < 2000) ++seconds;
+    return seconds;
+  }
+};
+
+TEST_F(FailingBrokerTest, WaitsLongerEachTimeUntilItHasBeenWell) {
+  for (const int wait : {4, 30, 60, 120, 240, 480, 960, 960})
+    EXPECT_EQ(SecondsUntilItLeadsAfter({kNew}), wait);
+  MovesWithin(FailureHistory::kMemory);
+  EXPECT_EQ(SecondsUntilItLeadsAfter({kNew}), 4);
+}
+
+TEST_F(FailingBrokerTest, AnObserverThatMissesTheMajorityBlamesNobody) {
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(SecondsUntilItLeadsAfter({kNew, kThird}), 4);
+}
+
+TEST_F(FailingBrokerTest, IsNamedUntilMaintenanceEndsItsWait) {
+  for (int i = 0; i < 2; ++i) Stall({kNew});
+  std::vector<Condition> notes;
+  balancer.AddConditions(&notes);
+  ASSERT_EQ(notes.size(), 1u);
+  EXPECT_EQ(notes[0].node, kNew);
+  view.SetMaintenance(kNew, true);
+  for (int i = 0; i < 2; ++i) Stall({kNew});
+  view.SetMaintenance(kNew, false);
+  EXPECT_EQ(MovesWithin(5 * kSecond), 1u);
+}
+
+TEST_F(FailingBrokerTest, LeadsOnlyWhereNoOtherCan) {
+  for (int i = 0; i < 3; ++i) Stall({kNew});
+  GiveAllTo(kNew);
+  MovesWithin(5 * kSecond);
+  EXPECT_EQ(moves, (std::vector<LeaderMove>{{kOne, kOld}, {kTwo, kOld}}));
+  GiveAllTo(kOld);
+  view.SetMaintenance(kOld, true);
+  MovesWithin(15 * kSecond);
+  EXPECT_EQ(moves, (std::vector<LeaderMove>{{kOne, kNew}, {kTwo, kNew}}));
+}
+
 TEST_F(LeaderBalancerTest, HandsOverTwoAtATime) {
   PutLargeTopic(100);
   size_t all = 0;

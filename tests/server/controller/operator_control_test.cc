@@ -104,6 +104,56 @@ TEST_F(OperatorControlTest, ARebuildThatDoesNotFitWaitsAndSaysSo) {
   EXPECT_THAT(Conditions(), Not(Contains(ConditionCode::kRepairWaiting)));
 }
 
+TEST_F(OperatorControlTest, ThePlanSaysWhatHoldsItUpAndFollowsAGrownDisk) {
+  const auto held_by = [](const char* text) { return Contains(testing::HasSubstr(text)); };
+  Start(3);
+  Fill(4, 3);
+  EXPECT_THAT(Rebalance().obstacles, IsEmpty());
+  ASSERT_TRUE(Ask(&BrokerService::PinPartitions, PinPartitionsRequest{"t"}).ok());
+  cluster_->AddNode();
+  Run(5);
+  EXPECT_THAT(Rebalance().obstacles, held_by("3 partitions should move, but a pin"));
+  ASSERT_TRUE(SetMaintenance(3, true).ok());
+  ASSERT_TRUE(Ask(&BrokerService::PinPartitions, PinPartitionsRequest{"t", {}, true}).ok());
+  EXPECT_THAT(Rebalance().obstacles, held_by("node 4 is in maintenance"));
+
+  // One replica fits, but would make this disk much fuller than the others.
+  Rebalance({.max_disk_use = 99});
+  SimFileSystem& disk = cluster_->node(3).disk();
+  disk.SetCapacity(disk.used_bytes() + 10 * kPartitionBytes);
+  ASSERT_TRUE(SetMaintenance(3, false).ok());
+  Run(8);
+  EXPECT_THAT(Rebalance().obstacles, held_by("unevenly full"));
+  disk.SetCapacity(uint64_t{1} << 32);
+  Run(10);
+  EXPECT_EQ(ReplicasOn(3), 3u);
+  EXPECT_THAT(Rebalance().obstacles, IsEmpty());
+}
+
+TEST_F(OperatorControlTest, APauseIsANote) {
+  Start(1);
+  Rebalance({.action = RebalanceAction::kPause});
+  EXPECT_THAT(Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
+              Contains(Field(&Condition::code, ConditionCode::kRebalancePaused)));
+  EXPECT_THAT(Conditions(), IsEmpty());
+}
+
+TEST_F(OperatorControlTest, TheRateAndThePauseHoldForATargetThatIsNotSeenAsLive) {
+  Start(3);
+  Fill(2, 3);
+  Rebalance({.rate = 10'000});
+  cluster_->AddNode();
+  Run(8);
+  ASSERT_EQ(Rebalance().active_moves, 1u);
+  const std::pair copy(*Leader().catalogue().MovingGroups().begin(), NodeId(4));
+  cluster_->node(3).Crash();
+  Run(2);
+  EXPECT_EQ(Leader().partitions().throttle().RateOf(copy), 10'000.0);
+  EXPECT_THAT(Rebalance({.action = RebalanceAction::kPause}).obstacles,
+              Contains("1 partition began to move, but node 4 is down"));
+  EXPECT_EQ(Leader().partitions().throttle().RateOf(copy), 0.0);
+}
+
 TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   Start(3);
   Fill(1, 1);

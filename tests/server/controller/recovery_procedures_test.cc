@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/controller/lost_replicas.h"
 #include "server/controller/survivor_wait.h"
 #include "storage/format/segment_names.h"
 #include "storage/tools/accept_loss.h"
@@ -222,6 +223,72 @@ TEST_F(RecoveryTest, TwoOfFiveDisksAreLostAndThePowerFailsDuringTheRecovery) {
   for (size_t i = 0; i < 5; ++i) cluster_->node(i).Start();
   Settle(4);
   ExpectRecovered();
+}
+
+// Seven brokers keep their controller. Nodes 1 and 2 survive of the five replicas of "t", and the
+// parameter is the one that has missed a record.
+class LaggingSurvivorTest : public RecoveryTest, public testing::WithParamInterface<size_t> {
+ protected:
+  void LoseMajority(std::vector<TopicSetting> settings) {
+    cluster_ = std::make_unique<SimCluster>(41, 5);
+    Settle(3);
+    while (cluster_->size() < 7) cluster_->AddNode();
+    Settle(3);
+    CreateTopicRequest request;
+    request.name = "t";
+    request.settings = std::move(settings);
+    request.assignments = {{NodeId(1), NodeId(2), NodeId(5), NodeId(6), NodeId(7)}};
+    ASSERT_EQ(AskAny(&Broker::service, &BrokerService::CreateTopic, request).status(),
+              absl::OkStatus());
+    ASSERT_TRUE(cluster_->Append("t", 0, "early").ok());
+    Settle(1);
+    cluster_->node(GetParam()).Stop();
+    ASSERT_TRUE(cluster_->Append("t", 0, "late").ok());
+    Settle(1);
+    for (size_t i = 4; i < 7; ++i) LoseDisk(i);
+    Settle(4);
+    cluster_->node(GetParam()).Start();
+    for (size_t i = 4; i < 7; ++i) cluster_->node(i).Start();
+  }
+  void ExpectBothRecords() {
+    ASSERT_NO_FATAL_FAILURE(AwaitHealthy());
+    EXPECT_THAT(cluster_->ReadAll("t", 0).value(), testing::ElementsAre("early", "late"));
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Survivors, LaggingSurvivorTest, testing::Values(0, 1));
+
+TEST_P(LaggingSurvivorTest, TheDryRunShowsBothEndsAndTheRecoveryKeepsTheNewestLog) {
+  ASSERT_NO_FATAL_FAILURE(LoseMajority({}));
+  Settle(3);
+  for (const std::string& end : {StrCat("node ", GetParam() + 1, " ends at offset 1 "),
+                                 StrCat("node ", 2 - GetParam(), " ends at offset 2 ")})
+    EXPECT_THAT(Doctor(), Contains(testing::Field(&Condition::cause, testing::HasSubstr(end))));
+  RecoverPartitions();
+  ExpectBothRecords();
+}
+
+TEST_P(LaggingSurvivorTest, AnUncleanElectionKeepsTheNewestLog) {
+  ASSERT_NO_FATAL_FAILURE(LoseMajority({{"unclean.leader.election.enable", "true"}}));
+  Settle(1);
+  ExpectBothRecords();
+}
+
+TEST(SurvivorRankTest, TheTermCountsBeforeTheLengthAndAnUnknownEndIsAwaited) {
+  const ReplicaEpoch epoch(1);
+  LostReplicas lost{.survivors = {{{NodeId(1), epoch}}, {{NodeId(2), epoch}}}};
+  const auto best = [&](std::optional<ReplicaEnd> second) {
+    const std::optional first = ReplicaEnd{epoch, Term(2), Index(50)};
+    RankSurvivors([&](NodeId node) { return node == NodeId(1) ? first : second; }, &lost);
+    return lost.survivors.front().replica.node.value();
+  };
+  EXPECT_EQ(best(ReplicaEnd{epoch, Term(3), Index(20)}), 2u);
+  EXPECT_EQ(best(ReplicaEnd{epoch, Term(2), Index(50), {}, false, /*damaged=*/true}), 1u);
+  EXPECT_EQ(best(ReplicaEnd{epoch, Term(3), Index(60), {}, /*suspect=*/true}), 1u);
+  EXPECT_EQ(best(ReplicaEnd{ReplicaEpoch(2), Term(3), Index(60)}), 1u);
+  EXPECT_EQ(AwaitedSurvivor(lost), std::nullopt);
+  best(std::nullopt);
+  EXPECT_EQ(AwaitedSurvivor(lost), NodeId(2));
 }
 
 TEST_F(RecoveryTest, OnlyAPartitionThatIsLostForGoodIsGivenUp) {
