@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/controller.h"
+#include "server/controller/move_events.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 
@@ -80,7 +81,15 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
   if (request.accept_loss) return AcceptLoss(topic, request.partition, std::move(done));
   const auto changes = topics_->PlanMove(topic, request);
   if (!changes.ok()) return done(changes.status());
-  ProposeOperatorsChoice(topic.id, *changes, std::move(done));
+  const PartitionPlacement& now = topic.partitions[request.partition.value()];
+  const PartitionPlacement next =
+      WithReplicasOn(now, request.cancel ? now.moved_from : request.nodes, mover_->LookAtBrokers());
+  std::vector<Event> events;
+  if (next.goal() != now.goal())
+    events.push_back(
+        (request.cancel ? MoveCancelled : MoveStarted)(now, next, "an operator asked for it"));
+  ProposeOperatorsChoice(topic.id, *changes,
+                         mover_->Announcing(std::move(events), std::move(done)));
 }
 
 void Controller::Execute(ForwardRequest request, TopicDone done) {
