@@ -311,9 +311,10 @@ void LoseMajorityOfFive(Operator& op) {
         return holders.size() == 5 ? "" : "fewer do";
       }))
     return;
-  std::ranges::rotate(holders, holders.begin() + static_cast<ptrdiff_t>(op.world.random->Below(5)));
+  for (size_t i = 1; i < holders.size(); ++i)
+    std::swap(holders[i], holders[op.world.random->Below(i + 1)]);
   const std::set<size_t> lost(holders.begin(), holders.begin() + 3);
-  const size_t lagging = holders[3 + op.world.random->Below(2)];
+  const size_t lagging = holders[3];
   op.machines.Kill(lagging);
   if (!CheckAllServe(op.world, op.machines, op.admin, "without one of five replicas")) return;
   const bool keeps_controller = VoterCensus(op.world, op.machines).Without(kMetadataGroup, lost) ==
