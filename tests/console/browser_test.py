@@ -91,6 +91,19 @@ def test_a_connection_to_another_broker_is_shown_and_closed():
         page.see("Closed connection 2-", "No connections match")
 
 
+def test_a_throttled_client_is_shown():
+    cluster, _, page = world()
+    leader = cluster.api.leader("orders")
+    cluster.api.call("AlterQuota", client_id=MARKUP, consume_bytes_per_second=1)
+    wait_for(lambda: leader.call("ListQuotas", with_client_ids=True).quotas, "the quota")
+    with WireClient(leader.kafka, client_id=MARKUP) as client:
+        client.ask("Fetch", 12, topics=[{"topic": "orders", "partitions": [{"partition_max_bytes": 1}]}])
+    page.open("clients")
+    (row,) = page.rows("throttled clients", lambda rows: len(rows) == 1)
+    cluster.api.call("AlterQuota", client_id=MARKUP, consume_bytes_per_second=0)
+    assert row[:3] + row[4:6] == [MARKUP, "anonymous", "kafka", str(leader.node), "consume 1 B/s"], row
+
+
 def test_a_topic_is_created_altered_written_and_deleted():
     cluster, api, page = world()
     page.open("topics")

@@ -1,33 +1,15 @@
 """While a majority works, stock clients make progress: with slow disks, and with a cut link between two brokers."""
-import subprocess
-
 import confluent_kafka
 import pytest
 
 from varve_harness import wait_for
-
-# Delays each sync by as many milliseconds as the file SYNC_DELAY has bytes.
-SLOW_SYNC = """
-#include <stdlib.h>
-#include <sys/stat.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-int fdatasync(int fd) {
-  struct stat file;
-  if (stat(getenv("SYNC_DELAY"), &file) == 0) usleep(file.st_size * 1000);
-  return syscall(SYS_fdatasync, fd);
-}
-"""
+from varve_harness.slow_disk import delay_syncs, make_slowable
 
 
 @pytest.fixture
 def slowable(make_cluster):
     cluster = make_cluster(3, {"storage.stall_after": "1500ms"}, start=False)
-    library = cluster.directory / "slow_sync.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=SLOW_SYNC, text=True, check=True)
-    for broker in cluster:
-        broker.environment |= {"LD_PRELOAD": str(library), "ASAN_OPTIONS": "verify_asan_link_order=0",
-                               "SYNC_DELAY": str(cluster.directory / f"delay{broker.node}")}
+    make_slowable(cluster)
     cluster.start()
     cluster.create_topic("orders", partitions=3, replicas=3)
     await_spread_leaders(cluster)
@@ -36,12 +18,6 @@ def slowable(make_cluster):
 
 def await_spread_leaders(cluster):
     wait_for(lambda: len({cluster.api.leader("orders", p) for p in range(3)}) == 3, "a leader on every broker")
-
-
-def delay_syncs(brokers, milliseconds):
-    for broker in brokers:
-        with open(broker.environment["SYNC_DELAY"], "w") as file:
-            file.truncate(milliseconds)
 
 
 def kafka_producer(cluster, settings=None):

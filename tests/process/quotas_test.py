@@ -118,6 +118,28 @@ def test_removing_a_quota_releases_a_waiting_transfer(transfers, kind):
         second.result(30)
 
 
+def test_every_kind_of_transfer_shows_that_it_is_throttled(make_cluster):
+    """The cluster is new, because a broker reports only ten clients a minute."""
+    cluster = make_cluster(1)
+    kinds = [kind for kind in vars(Transfers) if kind[0] != "_"]
+    expected = {(kind, kind.split("_")[0], "produce" if kind.endswith(("produce", "publish", "send")) else "consume")
+                for kind in kinds}
+    with contextlib.ExitStack() as connections:
+        for kind in kinds:
+            transfers = Transfers(cluster, kind, connections)
+            set_quota(cluster, kind, len(BODY) // 1000)
+            getattr(transfers, kind)()
+        listed = cluster[1].call("ListConnections").throttled
+        events = [{field.name: field.value for field in each.fields} for each in cluster[1].call("ListEvents").events]
+        rows = cluster.cli.json("client", "list", "--throttled", "--protocol", "amqp")
+        for kind in kinds:
+            set_quota(cluster, kind, None)
+    assert {(each.client_id, each.protocol, each.quota) for each in listed} == expected
+    assert {(each["client_id"], each["protocol"], each["request"]) for each in events if "quota_ms" in each} == expected
+    assert {row["client_name"] for row in rows} == {"amqp_publish", "amqp_get", "amqp_consume"}
+    assert not cluster[1].call("ListConnections").throttled
+
+
 def test_producers_that_share_a_quota_are_answered_before_their_timeout(transfers):
     """Each request costs 100 s of the quota. The producers are told to pause for three timeouts."""
     set_quota(transfers.cluster, transfers.name, len(BODY) // 100)

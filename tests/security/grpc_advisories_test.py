@@ -81,6 +81,16 @@ def test_the_limits_apply_to_each_call_and_allow_large_metadata(broker):
     assert SERVING in replies and b"at most" not in replies
 
 
+@pytest.mark.parametrize("broker", ["optional"], indirect=True)
+def test_closed_connections_are_logged_at_a_limited_rate(broker):
+    for _ in range(15):
+        outcome(broker, ENDLESS_BLOCKS["empty frames"])
+    broker.await_log("event=grpc_connection_closed")
+    events = [each for each in broker.call("ListEvents").events if each.name == "grpc_connection_closed"]
+    assert sum(each.count for each in events) == 10
+    assert "headers" in events[0].reason and events[0].fields[0].value.startswith("127.")
+
+
 def test_calls_that_are_reset_at_once_do_not_pile_up(broker):
     before = broker.memory_mib("VmHWM")
     streams = range(1, 40_000, 2)  # Open at the same time, they would take 400 MiB.

@@ -97,6 +97,7 @@ class IdentityProvider:
 
     def _answer(self, path: str, authorization: str, body: str) -> tuple[int, object]:
         self.requests.append(path)
+        path = path.partition("?")[0]
         if self.down:
             return 503, {}
         if self.bearer and authorization != f"Bearer {self.bearer}":
