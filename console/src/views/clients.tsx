@@ -43,7 +43,7 @@ const THROTTLED_COLUMNS: Column<ThrottledClient>[] = [
   { title: 'Protocol', cell: (row) => <Badge>{row.protocol}</Badge>, sort: (row) => row.protocol },
   { title: 'Address', kind: 'address', cell: (row) => row.address, sort: (row) => row.address },
   numberColumn('Broker', (row) => row.node),
-  { title: 'Quota', cell: (row) => `${row.quota} ${rate(row.quotaBytesPerSecond)}`, sort: (row) => row.quota },
+  { title: 'Quota', cell: (row) => `${row.quota} ${rate(Number(row.quotaBytesPerSecond))}`, sort: (row) => row.quota },
   numberColumn('Delayed by', (row) => row.delayMs, duration),
 ];
 const throttleKey = (row: ThrottledClient) => JSON.stringify([row.node, row.protocol, row.address, row.user, row.clientId, row.quota]);
