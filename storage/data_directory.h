@@ -65,8 +65,11 @@ struct DataDirectoryOptions {
   // has `tail_bytes` of them or they are `tail_delay` old. 0 bytes: they are written at once.
   size_t tail_bytes = 128ull << 10;
   Nanos tail_delay = 30 * kSecond;
-  // A write or sync of the journal that takes so long is told to the disk's listeners.
+  // A read, or a write or sync of the journal, that takes so long is told to the disk's listeners.
   Nanos stall_after = 3 * kSecond;
+  // Blocks the journal's thread for a moment, if it cannot overwrite its file and the reserve is
+  // used up. Returns whether to try again. Otherwise, or if this is null, the journal fails.
+  std::function<bool()> pause_for_space = nullptr;
   // Time in which every closed segment is read and verified once; 0: never.
   Nanos scrub_period = 0;
   // How long removed replicas stay in the trash.

@@ -62,6 +62,9 @@ struct JournalOptions {
   // Whether checkpoints may begin to store the times of segments; null means no. Called on the
   // journal's executor while the journal exists. It must not block.
   std::function<bool()> segment_times_allowed = nullptr;
+  // Called when a copy-on-write file system has no space to overwrite a journal file. It frees so
+  // many bytes or waits, and returns whether to repeat the write. May be null.
+  std::function<bool(uint64_t bytes)> free_space = nullptr;
 };
 
 struct JournalStats {

@@ -26,6 +26,16 @@ Entry SealEmptyBatch(std::string batch, const EntryHeader& header) {
   return FrameBuffer::Copy(batch).Seal(header);
 }
 
+absl::Status WithGap(const absl::Status& error, const LogGap& gap) {
+  std::string bytes;
+  ByteWriter out(&bytes);
+  out.Put<uint64_t>(gap.first_index.value());
+  out.Put<uint64_t>(gap.next_index.value());
+  out.Put<int64_t>(gap.first_offset.value());
+  out.Put<int64_t>(gap.next_offset.value());
+  return WithFact(error, Fact::kLogGap, bytes);
+}
+
 }  // namespace
 
 absl::Status GapError(const LogGap& gap, const absl::Status& cause) {
@@ -37,14 +47,13 @@ absl::Status GapError(const LogGap& gap, const absl::Status& cause) {
           : MakeError(Reason::DATA_LOSS, "entries ", gap.first_index, " to ", gap.next_index - 1,
                       ", which hold no records, cannot be read (", MessageOf(cause), ")");
   SetErrorDetail("next_offset", StrCat(gap.next_offset), &error);
-  std::string bytes;
-  ByteWriter out(&bytes);
-  out.Put<uint64_t>(gap.first_index.value());
-  out.Put<uint64_t>(gap.next_index.value());
-  out.Put<int64_t>(gap.first_offset.value());
-  out.Put<int64_t>(gap.next_offset.value());
-  error = WithFact(WithFact(error, Fact::kLogGap, bytes), Fact::kAdviceToSkip, advice);
+  error = WithFact(WithGap(error, gap), Fact::kAdviceToSkip, advice);
   return IsFileMissing(cause) ? WithFact(error, Fact::kFileMissing) : error;
+}
+
+absl::Status UnreadableGapError(const LogGap& gap, const absl::Status& error) {
+  return WithGap(AddContext(error, StrCat("entries ", gap.first_index, " to ", gap.next_index - 1)),
+                 gap);
 }
 
 std::optional<LogGap> GapOf(const absl::Status& status) {
@@ -58,6 +67,12 @@ std::optional<LogGap> GapOf(const absl::Status& status) {
 // Recovery marks the files that it misses. One that goes later is simply not found.
 bool IsFileMissing(const absl::Status& why) {
   return absl::IsNotFound(why) || FactOf(why, Fact::kFileMissing).has_value();
+}
+
+bool IsReadFailure(const absl::Status& why) { return FactOf(why, Fact::kReadFailed).has_value(); }
+
+bool ShowsDamage(const absl::Status& why) {
+  return ReasonOf(why) == Reason::DATA_LOSS || IsReadFailure(why);
 }
 
 Entry MakePlaceholder(EntryHeader header, WallTime max_timestamp) {

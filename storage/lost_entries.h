@@ -23,9 +23,16 @@ struct LogGap {
 
 // DATA_LOSS with the text of `cause`, which names the gap and carries it for GapOf.
 absl::Status GapError(const LogGap& gap, const absl::Status& cause);
+// The failed read `error`, which then names the gap and carries it for GapOf.
+absl::Status UnreadableGapError(const LogGap& gap, const absl::Status& error);
 std::optional<LogGap> GapOf(const absl::Status& status);
 // Whether a segment file is absent rather than damaged. An absent file may come back whole.
 bool IsFileMissing(const absl::Status& why);
+// Whether the disk has failed a read. That says nothing about the stored bytes, so they may be
+// replaced by another copy, but must never be given up.
+bool IsReadFailure(const absl::Status& why);
+// Whether a read has met wrong bytes, or bytes that the disk does not return.
+bool ShowsDamage(const absl::Status& why);
 
 // A valid entry with this header and no records, for entries that are damaged on every replica
 // (docs/internals/formats.md, "Lost batches"). One without offsets is a plain barrier.

@@ -15,9 +15,10 @@ struct ScrubStats {
   uint64_t bytes = 0;          // verified since the start
   uint64_t passes = 0;         // over everything
   uint64_t damaged = 0;        // ranges found
-  uint64_t errors = 0;         // reads that the disk refused
+  uint64_t errors = 0;         // reads that the disk failed, for any reader
   Nanos last_pass = 0;         // time that the newest whole pass took
   MonoTime last_damaged = {};  // when `damaged` last grew
+  MonoTime last_error = {};    // when `errors` last grew
 };
 
 struct ScrubFinding {

@@ -58,6 +58,9 @@ class ForwardingFileSystem : public FileSystem {
   absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) override {
     return base_.List(path);
   }
+  absl::StatusOr<std::vector<std::string>> ListNames(const std::string& path) override {
+    return base_.ListNames(path);
+  }
   absl::StatusOr<DirectoryEntry> Stat(const std::string& path) override { return base_.Stat(path); }
   absl::Status Rename(const std::string& from, const std::string& to) override {
     return base_.Rename(from, to);

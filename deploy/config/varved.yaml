@@ -153,7 +153,7 @@ storage:
   # The time after which writes to segments are synced, or up to seven times that while hundreds of partitions are written.
   # Acknowledged records are already durable in the journal.
   sync_interval: 5s
-  # If a journal write or sync takes this long, the broker gives up its leaderships until the disk responds.
+  # If a read, write or sync takes this long, the broker gives up its leaderships until the disk responds.
   stall_after: 3s
   # The broker reads and verifies every segment once in this period. 0s disables that.
   scrub_period: 7d

@@ -57,8 +57,7 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   if (sight.room.ok()) add_if_caused(ConditionCode::kDiskNearlyFull, sight.disk_nearly_full);
   if (sight.room.ok()) add_if_caused(ConditionCode::kDiskFilling, sight.disk_filling);
   if (sight.not_joined.empty()) add_if_caused(ConditionCode::kNotReady, sight.not_ready);
-  if (sight.disk_slow)
-    add(ConditionCode::kDiskSlow, "a write or sync of the journal does not come back");
+  if (sight.disk_slow) add(ConditionCode::kDiskSlow, "a read, write or sync does not come back");
   add_if_caused(ConditionCode::kNotJoined, sight.not_joined);
   add_if_caused(ConditionCode::kClockOff, sight.clock_off);
   add_if_caused(ConditionCode::kDeletionPaused, sight.deletion_pause);

@@ -393,7 +393,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "3s",
      .min = 100 * kMs,
      .max = 3600 * kS,
-     .description = "If a journal write or sync takes this long, the broker gives up its "
+     .description = "If a read, write or sync takes this long, the broker gives up its "
                     "leaderships, unless the other disks are slow too."},
     {.key = "storage.scrub_period",
      .type = SettingType::kDuration,

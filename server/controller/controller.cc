@@ -13,6 +13,7 @@
 #include "server/cluster/topic_settings.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
+#include "storage/lost_entries.h"
 #include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
@@ -167,7 +168,7 @@ bool Controller::survives_a_loss() const {
 // takes as long as the other brokers are down.
 bool Controller::AwaitsRepair() {
   const Reason reason = ReasonOf(log_.failure());
-  if (reason != Reason::DATA_LOSS && reason != Reason::OFFSET_NOT_AVAILABLE) return false;
+  if (!storage::ShowsDamage(log_.failure()) && reason != Reason::OFFSET_NOT_AVAILABLE) return false;
   const Configuration& members = metadata_.core().log().configuration();
   const auto is_other = [this](NodeId node) { return node != options_.self.node; };
   const bool knows_others = view_.brokers().size() > 1 ||

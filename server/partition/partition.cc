@@ -257,7 +257,7 @@ void Partition::OnStateChanged() {
   const bool failed = !state.failure().ok();
   if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
   if (failed && !replica_->is_sole_voter() && !storage::GapOf(state.failure()) &&
-      log_->damaged_ranges().empty())
+      log_->damaged_ranges().empty() && !repair_->StateAwaitsDisk())
     members_->ReportSuspect();
 }
 
@@ -469,7 +469,10 @@ absl::Status Partition::TransferTo(NodeId node, const char* why) {
 }
 bool Partition::has_successor() const { return leadership_->has_successor(); }
 absl::Status Partition::WouldLead() const { return leadership_->WouldLead(); }
-void Partition::SetDiskSlow(bool slow) { leadership_->SetDiskSlow(slow); }
+void Partition::SetDiskSlow(bool slow) {
+  leadership_->SetDiskSlow(slow);
+  reader_->SetDiskSlow(slow);
+}
 uint64_t Partition::staged_bytes() const { return repair_->staged_bytes(); }
 uint64_t Partition::TakeTrafficBytes() {
   return std::exchange(appended_bytes_, 0) + reader_->TakeDeliveredBytes();

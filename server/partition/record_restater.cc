@@ -74,7 +74,7 @@ void RecordRestater::ReadNext() {
 
 void RecordRestater::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
   absl::Status status = read.status();
-  if (storage::IsFileMissing(status)) return Finish(status);
+  if (storage::IsFileMissing(status) || storage::IsReadFailure(status)) return Finish(status);
   if (const std::optional<storage::LogGap> gap = storage::GapOf(status)) {
     gaps_.push_back(*gap);
     next_ = gap->next_index;

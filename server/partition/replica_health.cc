@@ -167,7 +167,10 @@ void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere, Nod
   }
   if (!gap || !gap->has_records()) return;
   unreadable_ = StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1);
-  if (!everywhere) {
+  if (storage::IsReadFailure(why)) {
+    unreadable_ +=
+        " cannot be read from the disk, and are kept until it or another replica supplies them; ";
+  } else if (!everywhere) {
     unreadable_ += " are damaged; ";
   } else if (replica_.group() >= kFirstTopicGroup) {
     unreadable_ += StrCat(" are damaged on every replica, and consumers can continue at offset ",

@@ -226,6 +226,7 @@ void ReplicaRepair::ServeState(const raft::StateRequest& request) {
     --pieces_being_read_;
     const bool trimmed = request.from < replica_.log().start().index;
     if (trimmed) replica_.raft().Give(raft::InstallFailed{request.from_replica});
+    if (storage::IsReadFailure(loaded.status())) GiveWay();
     // "There is no state" would make the receiver install a log whose producers it cannot know.
     if (!loaded.ok() || (trimmed && !*loaded))
       return parts_.peers->SendPiece(raft::Piece{
@@ -290,6 +291,12 @@ void ReplicaRepair::NoteLoss(const std::vector<Entry>& entries) {
   if (!loss.ok()) parts_.health.NoteLoss(loss);
 }
 
+// Transfers leadership only once, because the next leader may be damaged as well.
+void ReplicaRepair::GiveWay() {
+  if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true))
+    replica_.HandOver();
+}
+
 void ReplicaRepair::RepairDamage() {
   if (!std::exchange(sought_placeholder_, true)) FindPlaceholder();
   const std::vector<storage::DamagedRange> damaged = replica_.log().damaged_ranges();
@@ -302,9 +309,7 @@ void ReplicaRepair::RepairDamage() {
     restated_.reset();
   }
   if (replica_.stopped() || damaged.empty() || !replica_.log().suspicion().ok()) return;
-  // Transfer leadership only once, because the next leader may be damaged as well.
-  if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true))
-    replica_.HandOver();
+  GiveWay();
   if (surveying_ || restater_ != nullptr || mender_ != nullptr || (puller_ && puller_->pulling()))
     return ArmRepair();
   if (restated_ != nullptr) return MendRestated();
@@ -423,7 +428,22 @@ void ReplicaRepair::CloseSegmentOf(Index index) {
     parts_.appender.WantSegment();
 }
 
+// The error may pass, so a reader is advised to skip records only after a long time.
+absl::Status ReplicaRepair::ExplainReadFailure(const absl::Status& why) {
+  const MonoTime now = replica_.clock().Now();
+  const std::string partition = PartitionNameOf(replica_);
+  const std::string failing = StrCat("the disk of node ", replica_.self().node, " fails to read");
+  if (const auto gap = storage::GapOf(why); gap && !replica_.log().damaged_ranges().empty()) {
+    unreadable_since_ = unreadable_since_.value_or(now);
+    if (now - *unreadable_since_ >= kLossPatience)
+      return AddContext(storage::GapError(*gap, MakeError(Reason::DATA_LOSS, failing, " them")),
+                        partition);
+  }
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE, failing, " a part of ", partition);
+}
+
 absl::Status ReplicaRepair::WhyUnreadable(absl::Status why) {
+  if (storage::IsReadFailure(why)) return ExplainReadFailure(why);
   if (ReasonOf(why) != Reason::DATA_LOSS) return why;
   const std::optional<storage::LogGap> gap = storage::GapOf(why);
   const bool lost = !ErrorDetail("lost", why).empty();

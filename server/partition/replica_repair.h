@@ -52,8 +52,9 @@ class ReplicaRepair {
   void SetAppliedValues(std::weak_ptr<AppliedValues> values) { values_ = std::move(values); }
   // Call when the derived state has changed.
   void ReviewState() { rescue_.Review(); }
-  // Names the partition in a DATA_LOSS, or turns it into a retriable error for as long as a repair
-  // may still succeed.
+  [[nodiscard]] bool StateAwaitsDisk() const { return rescue_.AwaitsDisk(); }
+  // Names the partition in a DATA_LOSS or a failed read, or turns it into a retriable error for as
+  // long as a repair may still succeed.
   absl::Status WhyUnreadable(absl::Status why);
   [[nodiscard]] uint64_t staged_bytes() const { return puller_ ? puller_->staged_bytes() : 0; }
   void Stop();
@@ -66,6 +67,8 @@ class ReplicaRepair {
   void SearchUnlisted(const raft::PieceRequest& request, Index next, absl::Status why);
   void Answer(const raft::PieceRequest& request, uint64_t edition, std::vector<Entry> entries);
   void ServeState(const raft::StateRequest& request);
+  absl::Status ExplainReadFailure(const absl::Status& why);
+  void GiveWay();
   void FindPlaceholder();
   void AskForDamaged(Index index, const absl::Status& local);
   void OnSurveyed(Index index, const absl::Status& local, const EntryFinder::Found& found);

@@ -109,7 +109,9 @@ void SegmentMender::OnGap(const storage::LogGap& gap, const absl::Status& why) {
   }
   if (options_.restated != nullptr) {
     const std::vector<storage::LogGap>& gaps = options_.restated->gaps;
-    if (restated_gaps_ == gaps.size() || gaps[restated_gaps_++] != gap) return Finish(why);
+    if (storage::IsReadFailure(why) || restated_gaps_ == gaps.size() ||
+        gaps[restated_gaps_++] != gap)
+      return Finish(why);
     lost_from_ = lost_from_.value_or(next_);
     next_ = gap.next_index;
     return ReadNext();
@@ -123,7 +125,7 @@ void SegmentMender::OnGap(const storage::LogGap& gap, const absl::Status& why) {
     return ReadNext();
   }
   damaged_until_ = gap.next_index;
-  file_missing_ = storage::IsFileMissing(why);
+  may_return_ = storage::IsFileMissing(why) || storage::IsReadFailure(why);
   AskOthers();
 }
 
@@ -141,7 +143,7 @@ void SegmentMender::OnFound(EntryFinder::Found found) {
     if (!fits) return Finish(Blocked(next_, "the other copy was compacted differently"));
     return Take(std::move(found.entries));
   }
-  if (found.silent || !options_.accepts_loss || file_missing_)
+  if (found.silent || !options_.accepts_loss || may_return_)
     return Finish(CannotMend(next_, "no replica that answers has it"));
   lost_from_ = lost_from_.value_or(next_);
   next_ = found.next;

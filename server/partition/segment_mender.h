@@ -81,7 +81,7 @@ class SegmentMender {
   ConfigurationAt configuration_;            // No later one lies within the range.
   size_t restated_gaps_ = 0;                 // that were met
   Index damaged_until_;                      // the first local entry behind the current damage
-  bool file_missing_ = false;                // The current damage is a file that may come back.
+  bool may_return_ = false;                  // The damage is a missing file or a failed read.
   std::optional<Index> lost_from_;           // no replica has the entries from here up to `next_`
   std::optional<storage::LogGap> last_gap_;  // as the first of two reads found it
   std::vector<Entry> placeholders_;

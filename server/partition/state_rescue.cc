@@ -13,7 +13,7 @@ namespace varve::server {
 namespace {
 
 constexpr Nanos kRescueRetry = kSecond;
-// The only replica retries a read that its disk fails for this long.
+// A replica retries a read that its disk fails for this long.
 constexpr Nanos kReadErrorPatience = 120 * kSecond;
 
 }  // namespace
@@ -36,10 +36,19 @@ void StateRescue::Review() {
   const std::optional<storage::LogGap> gap = storage::GapOf(state.failure());
   if (replica_.is_sole_voter() && (!gap || OtherMembers(replica_).empty()))
     return ReviewSoleVoter();
-  if (!gap || finder_.busy() || saving_ || timer_.armed() || !replica_.log().suspicion().ok())
-    return;
+  if (finder_.busy() || saving_ || timer_.armed() || !replica_.log().suspicion().ok()) return;
+  if (!gap && storage::IsReadFailure(state.failure())) {
+    read_errors_since_ = read_errors_since_.value_or(replica_.clock().Now());
+    RetryLater();
+  }
+  if (!gap) return;
   const Index from = std::clamp(state.folded() + 1, gap->first_index, gap->next_index - 1);
   Search(*gap, from, from);
+}
+
+bool StateRescue::AwaitsDisk() const {
+  return storage::IsReadFailure(replica_.state().failure()) &&
+         (!read_errors_since_ || replica_.clock().Now() - *read_errors_since_ < kReadErrorPatience);
 }
 
 // No other voter can replace this replica, but a read error may pass and a file may come back.
@@ -96,6 +105,8 @@ void StateRescue::Search(const storage::LogGap& gap, Index from, Index index) {
 void StateRescue::OnFound(const storage::LogGap& gap, Index from, Index index,
                           const EntryFinder::Found& found) {
   if (storage::GapOf(replica_.state().failure()) != gap) return Review();
+  if (found.entries.empty() && storage::IsReadFailure(replica_.state().failure()))
+    return RetryLater();
   if (found.silent || (found.nowhere() && storage::IsFileMissing(replica_.state().failure())))
     return WaitOrBeginBehind(gap.next_index);
   if (!found.entries.empty()) {
@@ -171,7 +182,10 @@ void StateRescue::SaveAndRestart(const DerivedState& state) {
 }
 
 void StateRescue::RetryLater() {
-  timer_.Arm(kRescueRetry, [this] { Review(); });
+  timer_.Arm(kRescueRetry, [this] {
+    if (!storage::IsReadFailure(replica_.state().failure())) return Review();
+    replica_.state().Restart(replica_.commit_index());
+  });
 }
 
 }  // namespace varve::server

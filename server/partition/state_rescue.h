@@ -23,9 +23,11 @@ class StateRescue {
   // The references must outlive this object. `peers` may be null.
   StateRescue(const LocalReplica& replica, raft::GroupPeers* peers, const ReplicaGoal& goal);
 
-  // Call when the state has changed. Does nothing unless the state has stopped at damage, or has
-  // failed on the only voter.
+  // Call when the state has changed. Does nothing unless the state has stopped at damage or a
+  // failed read, or has failed on the only voter.
   void Review();
+  // Whether the state has stopped at a failed read that may still pass.
+  [[nodiscard]] bool AwaitsDisk() const;
   void OnPiece(const raft::Piece& piece) { finder_.OnPiece(piece); }
   void Stop();
 

@@ -33,6 +33,7 @@
 #include "server/process/suspension_watch.h"
 #include "server/process/time_slices.h"
 #include "storage/directory/set_aside.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -64,6 +65,18 @@ void LogDamage(const storage::ScrubFinding& finding) {
        {"last_index", finding.range.last.value()}});
 }
 
+// Only a read error that lasts may cost the directory.
+absl::Status RetryFailedReads(absl::FunctionRef<absl::Status()> open_directory) {
+  absl::Status opened = open_directory();
+  for (int seconds = 1; seconds <= 16 && storage::IsReadFailure(opened); seconds *= 2) {
+    Log(LogLevel::kWarn, "storage", "the disk failed a read that the start needs; trying again",
+        {{"because", MessageOf(opened)}});
+    std::this_thread::sleep_for(std::chrono::seconds(seconds));
+    opened = open_directory();
+  }
+  return opened;
+}
+
 }  // namespace
 
 BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::function<void()> on_ready,
@@ -92,6 +105,10 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
             .shortage = &shortage_} {}
 
 BrokerProcess::~BrokerProcess() {
+  {
+    const std::lock_guard lock(mutex_);
+    stop_ = true;  // The journal may be waiting for space.
+  }
   if (mirrors_ != nullptr) mirrors_->Stop();
   // Pages may be looking at the broker.
   if (console_ != nullptr) console_->Stop();
@@ -306,6 +323,10 @@ absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* 
   BrokerOptions options = MakeOptions();
   VARVE_ASSIGN_OR_RETURN(options.security, ReadSecuritySettings(config_, RealFileSystem()));
   options.directory.recovery_trace = trace;
+  options.directory.pause_for_space = [this] {
+    std::unique_lock lock(mutex_);
+    return !changed_.wait_for(lock, kShortageRetry, [this] { return stop_; });
+  };
   // Config::Check has refused a malformed id; an empty one expects no cluster.
   (void)ClusterId::Parse(config_.Text("cluster_id"), &options.directory.expected_cluster);
   if (peer_door_ != nullptr) {
@@ -325,7 +346,7 @@ absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* 
 absl::Status BrokerProcess::OpenBroker() {
   bool formed = false;
   storage::RecoveryTrace trace;
-  absl::Status opened = OpenDirectory(&formed, &trace);
+  absl::Status opened = RetryFailedReads([&] { return OpenDirectory(&formed, &trace); });
   if (peer_door_ != nullptr && storage::IsDamage(opened, trace)) {
     VARVE_RETURN_IF_ERROR(GiveUpDirectory(opened));
     opened = OpenDirectory(&formed, nullptr);

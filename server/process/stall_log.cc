@@ -10,15 +10,14 @@ void StallLog::OnDisk(const storage::DiskEvent& event) {
   switch (event.kind) {
     case storage::DiskEvent::Kind::kSlow:
       return Log(LogLevel::kWarn, "storage",
-                 "the disk does not respond: nothing is acknowledged until it does; check the "
+                 "the disk does not respond: reads or acknowledgements wait for it; check the "
                  "kernel log and what else uses the disk",
                  {directory, {"waiting_ms", ms}});
     case storage::DiskEvent::Kind::kOk:
       return Log(LogLevel::kInfo, "storage", "the disk answers again",
                  {directory, {"stalled_ms", ms}});
     case storage::DiskEvent::Kind::kBrief:
-      return LogShort("storage", "a write or sync of the journal took long", directory,
-                      event.duration);
+      return LogShort("storage", "a read, write or sync took long", directory, event.duration);
   }
 }
 

@@ -131,27 +131,22 @@ void ExplainPausedMove(const LocalServiceParts& parts, GroupId group, std::vecto
   }
 }
 
-// A refused read marks no replica as damaged, and nothing repairs it.
-void AddReadErrors(const LocalServiceParts& parts, std::vector<Condition>* out) {
-  const uint64_t errors = parts.directory.scrub_stats().errors;
-  if (errors == 0) return;
-  out->push_back(
-      {ConditionCode::kDamaged, 0,
-       StrCat("the disk of node ", parts.self, " has refused to read stored data (", errors,
-              " times since the start); check the disk, and then restart the broker"),
-       parts.self, GroupId{}});
-}
-
 // A repair ends the condition `damaged` within seconds, but the disk that has lost the data stays.
 void AddRecentDamage(const LocalServiceParts& parts, std::vector<Condition>* out) {
   constexpr Nanos kReportedFor = 3600 * kSecond;  // as long as the alert VarveDamagedSegment fires
   const storage::ScrubStats stats = parts.directory.scrub_stats();
-  const Nanos age = parts.clock.Now() - stats.last_damaged;
-  if (stats.damaged == 0 || age >= kReportedFor) return;
-  out->push_back({ConditionCode::kDamageFound, age,
-                  StrCat("data on the disk of node ", parts.self, " has failed its checksum (",
-                         stats.damaged, " times since the start)"),
-                  parts.self, GroupId{}});
+  const auto is_recent = [&](uint64_t count, MonoTime last) {
+    return count > 0 && parts.clock.Now() - last < kReportedFor;
+  };
+  const bool refused = is_recent(stats.errors, stats.last_error);
+  if (!refused && !is_recent(stats.damaged, stats.last_damaged)) return;
+  const std::string what = refused ? StrCat("the disk of node ", parts.self,
+                                            " has refused to read stored data (", stats.errors)
+                                   : StrCat("data on the disk of node ", parts.self,
+                                            " has failed its checksum (", stats.damaged);
+  out->push_back({ConditionCode::kDamageFound,
+                  parts.clock.Now() - std::max(stats.last_error, stats.last_damaged),
+                  StrCat(what, " times since the start)"), parts.self, GroupId{}});
 }
 
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
@@ -272,7 +267,6 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     auto out = std::make_shared<Gathered>();
     out->reply = DescribeSelf(sight);
     out->reply.conditions = parts_.watch.Look(sight);
-    AddReadErrors(parts_, &out->reply.conditions);
     AddRecentDamage(parts_, &out->reply.conditions);
     if (const Controller* controller = parts_.controller()) {
       controller->AddUpgradeConditions(&out->reply.conditions);

@@ -77,8 +77,11 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
       options_(std::move(options)),
       executors_(std::move(executors)),
       paths_(options_.path),
-      context_{files_,
-               std::make_shared<FilePool>(files, options_.max_open_files),
+      watch_(std::make_shared<DiskWatch>(options_.path, executors_.watch, clock_,
+                                         options_.stall_after)),
+      reads_(std::make_shared<ReadMonitor>(files, clock, watch_, *options_.events, options_.node)),
+      context_{*reads_,
+               std::make_shared<FilePool>(reads_, options_.max_open_files),
                {},
                std::make_shared<IndexCache>(options_.index_cache_bytes)},
       budget_(std::make_shared<DirtyBudget>(options_.dirty_budget_bytes)),
@@ -86,8 +89,6 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
           files_, paths_.reserve,
           SpaceReserve::Sizes{options_.dirty_budget_bytes, options_.reserve_bytes},
           *executors_.sync, clock_)),
-      watch_(std::make_shared<DiskWatch>(options_.path, executors_.watch, clock_,
-                                         options_.stall_after)),
       cold_readers_(std::make_shared<IoPool>(executors_.cold_readers.empty()
                                                  ? std::vector{executors_.reader}
                                                  : executors_.cold_readers)),
@@ -109,6 +110,7 @@ LocalDirectory::~LocalDirectory() {
   syncers_->Detach();
   scrubber_->Detach();
   watch_->Detach();
+  reads_->Detach();
   reserve_->Detach();
   if (references_) references_->Detach();
   if (writer_) writer_->Detach();
@@ -153,9 +155,13 @@ absl::Status LocalDirectory::StartJournal(bool fresh) {
       options_.sync_interval, std::max<size_t>(options_.max_unsynced_files, 1),
       TailBuffer::Limits{options_.tail_bytes, options_.dirty_budget_bytes / 4, options_.tail_delay},
       syncers_});
+  JournalOptions journal = options_.journal;
+  journal.free_space = [reserve = reserve_, pause = options_.pause_for_space](uint64_t bytes) {
+    return reserve->Draw(bytes).ok() || (reserve->started() && pause && pause());
+  };
   VARVE_ASSIGN_OR_RETURN(
       journal_,
-      Journal::Begin(files_, paths_.journal, identity_, options_.journal, std::move(state),
+      Journal::Begin(files_, paths_.journal, identity_, std::move(journal), std::move(state),
                      *executors_.journal, clock_, executors_.sync, watch_));
   return absl::OkStatus();
 }
@@ -394,6 +400,14 @@ void LocalDirectory::CreateLog(
 absl::Status LocalDirectory::health() const {
   VARVE_RETURN_IF_ERROR(journal_->health());
   return writer_->health();
+}
+
+ScrubStats LocalDirectory::scrub_stats() const {
+  ScrubStats stats = scrubber_->stats();
+  const ReadMonitor::Failures failures = reads_->failures();
+  stats.errors += failures.count;
+  stats.last_error = std::max(stats.last_error, failures.last);
+  return stats;
 }
 
 std::vector<LogStats> LocalDirectory::log_stats() const {

@@ -11,6 +11,7 @@
 
 #include "storage/data_directory.h"
 #include "storage/disk/dirty_budget.h"
+#include "storage/disk/read_monitor.h"
 #include "storage/log/scrubber.h"
 #include "storage/log/segment_log.h"
 #include "storage/recovery/recovery.h"
@@ -64,7 +65,7 @@ class LocalDirectory final : public DataDirectory {
   void AddScrubListener(ScrubListener listener) override {
     scrubber_->AddListener(std::move(listener));
   }
-  [[nodiscard]] ScrubStats scrub_stats() const override { return scrubber_->stats(); }
+  [[nodiscard]] ScrubStats scrub_stats() const override;
   [[nodiscard]] JournalStats journal_stats() const override { return journal_->stats(); }
   [[nodiscard]] size_t dirty_bytes() const override { return budget_->used(); }
   [[nodiscard]] size_t cached_index_bytes() const override { return context_.indexes->bytes(); }
@@ -124,10 +125,11 @@ class LocalDirectory final : public DataDirectory {
   WallTime newest_append_time_;
   PeerMark recovered_;        // what this start recovered from
   uint64_t incarnation_ = 0;  // of this start
-  SegmentContext context_;    // complete once the identity is known
+  const std::shared_ptr<DiskWatch> watch_;
+  const std::shared_ptr<ReadMonitor> reads_;
+  SegmentContext context_;  // complete once the identity is known
   const std::shared_ptr<DirtyBudget> budget_;
   const std::shared_ptr<SpaceReserve> reserve_;
-  const std::shared_ptr<DiskWatch> watch_;
   const std::shared_ptr<IoPool> cold_readers_;
   const std::shared_ptr<IoPool> syncers_;
   const std::shared_ptr<Scrubber> scrubber_;

@@ -10,6 +10,7 @@
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/journal/journal_files.h"
+#include "storage/lost_entries.h"
 #include "storage/recovery/recovery.h"
 
 namespace varve::storage {
@@ -117,7 +118,7 @@ void MoveBack(FileSystem& files, const std::string& path, const std::string& asi
 }  // namespace
 
 bool IsDamage(const absl::Status& opened, const RecoveryTrace& trace) {
-  if (ReasonOf(opened) == Reason::REPLICA_SUSPECT) return true;
+  if (ReasonOf(opened) == Reason::REPLICA_SUSPECT || IsReadFailure(opened)) return true;
   if (ReasonOf(opened) != Reason::DATA_LOSS) return false;
   const auto rows = AllRecoveryRows();
   return std::any_of(rows.begin(), rows.end(), [&](const RecoveryRowInfo& row) {

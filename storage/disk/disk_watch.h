@@ -15,19 +15,19 @@
 
 namespace varve::storage {
 
-// A write or sync of the journal that takes so long may explain what happens to leaders elsewhere:
+// A read, write or sync that takes so long may explain what happens to leaders elsewhere:
 // it is told and counted, whatever is done about it.
 inline constexpr Nanos kNotableStall = 500 * kMillisecond;
 
 struct DiskEvent {
   enum class Kind : uint8_t {
-    kSlow,   // a write or sync of the journal is under way for too long
+    kSlow,   // a read, write or sync is under way for too long
     kOk,     // it came back
     kBrief,  // one took kNotableStall or longer, not too long, and is over: nothing is to be done
   };
   Kind kind = Kind::kOk;
   std::string directory;  // path of the data directory
-  Nanos duration = 0;     // of the write or sync so far
+  Nanos duration = 0;     // of the call so far
 };
 
 struct DiskWatchStats {

@@ -19,6 +19,9 @@ namespace varve::storage {
 class FilePool {
  public:
   FilePool(FileSystem& files, size_t capacity) : files_(files), capacity_(capacity) {}
+  // Keeps `files` alive for the tasks that hold the pool.
+  FilePool(const std::shared_ptr<FileSystem>& files, size_t capacity)
+      : owned_(files), files_(*files), capacity_(capacity) {}
   // Waits for the disk when it opens the file, and lets others through meanwhile.
   absl::StatusOr<std::shared_ptr<File>> Get(const std::string& path);
   // A file that was just created.
@@ -35,6 +38,7 @@ class FilePool {
   std::shared_ptr<File> FindLocked(const std::string& path);  // null when it is not open
   void PutLocked(const std::string& path, std::shared_ptr<File> file);
 
+  const std::shared_ptr<FileSystem> owned_;  // may be null
   FileSystem& files_;
   const size_t capacity_;
   mutable std::mutex mutex_;  // guards all below; never held while a file is opened

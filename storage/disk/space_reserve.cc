@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/env/random.h"
 
 namespace varve::storage {
 namespace {
@@ -16,6 +18,29 @@ constexpr Nanos kFillRetry = 500 * kMillisecond;
 constexpr uint64_t kReplicaStep = 16;
 
 uint64_t RoundUp(uint64_t value, uint64_t step) { return (value + step - 1) / step * step; }
+
+// Random bytes, because the file system may compress or deduplicate any others.
+absl::Status WriteNoise(File& file, uint64_t from, uint64_t to) {
+  const std::unique_ptr<Random> random = SeededRandom(from);
+  std::string noise(limits::kMiB, '\0');
+  for (; from < to; from += noise.size()) {
+    for (size_t at = 0; at < noise.size(); at += sizeof(uint64_t))
+      StoreLittle(noise.data() + at, random->Next());
+    VARVE_RETURN_IF_ERROR(file.WriteAt(from, std::string_view(noise).substr(0, to - from)));
+  }
+  return absl::OkStatus();
+}
+
+// Some file systems accept an allocation and reserve nothing.
+absl::Status ExtendWithOwnSpace(File& file, uint64_t from, uint64_t to) {
+  VARVE_ASSIGN_OR_RETURN(const uint64_t before, file.AllocatedBytes());
+  VARVE_RETURN_IF_ERROR(file.Allocate(to, /*zero_fill=*/false));
+  VARVE_ASSIGN_OR_RETURN(const uint64_t after, file.AllocatedBytes());
+  if (after >= before + (to - from)) return absl::OkStatus();
+  absl::Status written = WriteNoise(file, from, to);
+  if (!written.ok()) file.Truncate(from).IgnoreError();
+  return written;
+}
 
 }  // namespace
 
@@ -30,7 +55,10 @@ absl::Status SpaceReserve::Open() {
   if (absl::IsNotFound(file.status())) file = files_.Open(path_, OpenMode::kCreate);
   if (!file.ok()) return file.status();
   file_ = *std::move(file);
-  VARVE_ASSIGN_OR_RETURN(const uint64_t size, file_->Size());
+  VARVE_ASSIGN_OR_RETURN(uint64_t size, file_->Size());
+  VARVE_ASSIGN_OR_RETURN(const uint64_t allocated, file_->AllocatedBytes());
+  // Cutting a sparse or cloned copy would free nothing.
+  if (allocated < size && file_->Truncate(0).ok()) size = 0;
   const std::lock_guard lock(mutex_);
   stats_.reserve = size;
   return absl::OkStatus();
@@ -48,6 +76,7 @@ absl::Status SpaceReserve::ReleaseAll() {
 
 void SpaceReserve::Start(uint64_t replicas) {
   const std::lock_guard lock(mutex_);
+  started_ = true;
   running_ = file_ != nullptr;
   replicas_ = replicas;
   stats_.reserve_target = Target();
@@ -63,7 +92,12 @@ void SpaceReserve::SetReplicas(uint64_t replicas) {
 
 void SpaceReserve::Detach() {
   const std::lock_guard lock(mutex_);
-  running_ = false;
+  started_ = running_ = false;
+}
+
+bool SpaceReserve::started() const {
+  const std::lock_guard lock(mutex_);
+  return started_;
 }
 
 // mutex_ held, as in the following two.
@@ -126,7 +160,7 @@ absl::Status SpaceReserve::Grow() {
   if (space.free_bytes < target - present) {
     target = present + space.free_bytes / 2 / limits::kBlockBytes * limits::kBlockBytes;
   }
-  return target == present ? absl::OkStatus() : file_->Allocate(target, /*zero_fill=*/false);
+  return target == present ? absl::OkStatus() : ExtendWithOwnSpace(*file_, present, target);
 }
 
 absl::Status SpaceReserve::Draw(uint64_t bytes) {

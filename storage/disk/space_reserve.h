@@ -36,12 +36,13 @@ class SpaceReserve : public std::enable_shared_from_this<SpaceReserve> {
   SpaceReserve(FileSystem& files, std::string path, Sizes sizes, Executor& executor,
                const Clock& clock);
 
-  // Takes what a former process left.
+  // Takes what a former process left, unless that file lacks space of its own.
   absl::Status Open();
   // Gives all of it to the disk: recovery comes before everything else.
   absl::Status ReleaseAll();
   // From now on the file is filled up, now and whenever it is not whole.
   void Start(uint64_t replicas);
+  [[nodiscard]] bool started() const;  // and not yet detached
   void SetReplicas(uint64_t replicas);
   // Nothing is posted any more.
   void Detach();
@@ -78,6 +79,7 @@ class SpaceReserve : public std::enable_shared_from_this<SpaceReserve> {
   std::mutex file_mutex_;  // held over changes of the file; before mutex_
   std::unique_ptr<File> file_;
   mutable std::mutex mutex_;  // guards all below
+  bool started_ = false;
   bool running_ = false;
   bool fill_posted_ = false;
   bool retry_armed_ = false;

@@ -54,6 +54,14 @@ absl::Status GrowWithZeros(File& file, uint64_t from, uint64_t size) {
   return absl::OkStatus();
 }
 
+// A copy of the directory may be sparse, or share its blocks. If the disk has no space for them
+// now, the writes draw on the reserve.
+void ReallocateIfCopied(FileSystem& files, const std::string& path, uint64_t size) {
+  const auto file = files.Open(path, OpenMode::kReadWrite);
+  if (file.ok() && (*file)->AllocatedBytes().value_or(size) < size)
+    (*file)->Allocate(size, /*zero_fill=*/false).IgnoreError();
+}
+
 }  // namespace
 
 std::string JournalName(FileNumber file) {
@@ -75,12 +83,14 @@ std::optional<FileNumber> JournalNumberOf(std::string_view name) {
 }
 
 JournalFiles::JournalFiles(FileSystem& files, std::string directory, DirectoryIdentity identity,
-                           uint64_t file_bytes, std::atomic<uint64_t>* next_file)
+                           uint64_t file_bytes, std::atomic<uint64_t>* next_file,
+                           std::function<bool(uint64_t)> free_space)
     : files_(files),
       directory_(std::move(directory)),
       identity_(identity),
       file_bytes_(file_bytes),
-      next_file_(next_file) {}
+      next_file_(next_file),
+      free_space_(std::move(free_space)) {}
 
 std::string JournalFiles::PathOf(FileNumber file) const {
   return JoinPath(directory_, JournalName(file));
@@ -100,6 +110,7 @@ absl::Status JournalFiles::Inherit(const std::vector<JournalFileRef>& listed) {
   for (const DirectoryEntry& entry : *list) {
     const auto number = JournalNumberOf(entry.name);
     if (!number) continue;
+    ReallocateIfCopied(files_, PathOf(*number), entry.size);
     if (entry.size < whole_bytes) {
       unfinished_.push_back(*number);
     } else if (is_listed(entry)) {
@@ -126,19 +137,32 @@ absl::Status JournalFiles::OpenMark() {
   return Failed(files_.SyncDirectory(directory_));
 }
 
+// Nothing else may be written before this write has succeeded, so it is repeated in place.
+absl::Status JournalFiles::Overwrite(File& file, uint64_t position,
+                                     std::span<const std::string_view> pieces) {
+  for (uint64_t part = 256 * limits::kKiB;; part = std::min(2 * part, file_bytes_)) {
+    const absl::Status status = file.WriteAt(position, pieces);
+    if (ReasonOf(status) != Reason::NO_SPACE || !free_space_ || !free_space_(part))
+      return Failed(status);
+  }
+}
+
+absl::Status JournalFiles::WriteMarkSlot(uint64_t position, std::string_view slot) {
+  VARVE_RETURN_IF_ERROR(Overwrite(*mark_, position, {&slot, 1}));
+  return Failed(mark_->SyncData());
+}
+
 // Before the first commit in `target`, behind its head: a mark names a file that was there. Without
 // it, a directory whose newest journal file is lost would pass for an older, whole one.
 absl::Status JournalFiles::WriteMark(const LiveFile& target) {
   const std::string slot = EncodeJournalMark({target.ref, target.size});
-  VARVE_RETURN_IF_ERROR(Failed(mark_->WriteAt(JournalMarkPosition(target.ref.generation), slot)));
-  return Failed(mark_->SyncData());
+  return WriteMarkSlot(JournalMarkPosition(target.ref.generation), slot);
 }
 
 absl::Status JournalFiles::MarkDurable(CommitSequence durable) {
   const Generation generation = active_.ref.generation;
-  VARVE_RETURN_IF_ERROR(Failed(mark_->WriteAt(JournalMarkPosition(generation) + kDurableMarkAt,
-                                              EncodeDurableMark(generation, durable))));
-  return Failed(mark_->SyncData());
+  return WriteMarkSlot(JournalMarkPosition(generation) + kDurableMarkAt,
+                       EncodeDurableMark(generation, durable));
 }
 
 absl::Status JournalFiles::MakeReserve() {
@@ -153,7 +177,7 @@ absl::Status JournalFiles::MakeReserve() {
     LiveFile reserve;
     reserve.ref = {number, Generation{1}};
     reserve.position = kFileHeaderBytes + 2 * limits::kBlockBytes;
-    if (status.ok()) status = Failed((*file)->WriteAt(0, HeaderOf(reserve)));
+    if (status.ok()) status = FailedOrFull((*file)->WriteAt(0, HeaderOf(reserve)));
     if (status.ok()) status = Failed((*file)->SyncData());
     if (!status.ok()) {
       file->reset();
@@ -243,7 +267,7 @@ absl::Status JournalFiles::WriteHead(const LiveFile& target, std::string_view ch
                                      bool created) {
   const std::string block = HeaderOf(target);
   const std::array<std::string_view, 2> pieces = {block, checkpoint};
-  VARVE_RETURN_IF_ERROR(Failed(target.file->WriteAt(0, pieces)));
+  VARVE_RETURN_IF_ERROR(Overwrite(*target.file, 0, pieces));
   VARVE_RETURN_IF_ERROR(Failed(target.file->SyncData()));
   if (created) VARVE_RETURN_IF_ERROR(SyncNames());
   bytes_written_ += target.position;
@@ -346,7 +370,7 @@ bool JournalFiles::HasRoom(uint64_t bytes) const {
 }
 
 absl::Status JournalFiles::Append(std::span<const std::string_view> pieces, uint64_t bytes) {
-  VARVE_RETURN_IF_ERROR(Failed(active_.file->WriteAt(active_.position, pieces)));
+  VARVE_RETURN_IF_ERROR(Overwrite(*active_.file, active_.position, pieces));
   active_.position += bytes;
   bytes_written_ += bytes;
   return absl::OkStatus();

@@ -4,6 +4,7 @@
 #define VARVE_STORAGE_JOURNAL_JOURNAL_FILES_H_
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -33,9 +34,11 @@ std::optional<FileNumber> JournalNumberOf(std::string_view name);
 // the journal.
 class JournalFiles {
  public:
-  // `next_file` gives numbers to new files; it must outlive this.
+  // `next_file` gives numbers to new files; it must outlive this. For `free_space`, see
+  // JournalOptions.
   JournalFiles(FileSystem& files, std::string directory, DirectoryIdentity identity,
-               uint64_t file_bytes, std::atomic<uint64_t>* next_file);
+               uint64_t file_bytes, std::atomic<uint64_t>* next_file,
+               std::function<bool(uint64_t)> free_space = nullptr);
 
   // Takes stock of what a former process left: spare files, and those that are so after the first
   // Roll. Raises the next file number above all names. Makes the mark, if there is none. `listed`:
@@ -128,6 +131,8 @@ class JournalFiles {
   void AddSpare(const Spare& spare);
   absl::Status OpenTarget(LiveFile* target, bool* created);
   absl::Status PrepareTarget(LiveFile* target, bool created, uint64_t size, uint64_t least);
+  absl::Status Overwrite(File& file, uint64_t position, std::span<const std::string_view> pieces);
+  absl::Status WriteMarkSlot(uint64_t position, std::string_view slot);
   absl::Status SyncNames();
   absl::Status OpenMark();
   absl::Status WriteMark(const LiveFile& target);
@@ -144,6 +149,7 @@ class JournalFiles {
   const DirectoryIdentity identity_;
   const uint64_t file_bytes_;
   std::atomic<uint64_t>* const next_file_;
+  const std::function<bool(uint64_t)> free_space_;
   std::unique_ptr<File> mark_;
   LiveFile active_;
   std::vector<LiveFile> older_;        // oldest first; all that the durable checkpoint lists

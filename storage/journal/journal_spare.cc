@@ -86,7 +86,8 @@ absl::Status JournalSpare::ClearSlice(uint64_t slice_bytes) {
   }
   const std::string zeros(std::min(bytes_ - filled_, slice_bytes), '\0');
   std::string found = zeros;
-  VARVE_RETURN_IF_ERROR(file_->ReadAt(filled_, found.size(), found.data()).status());
+  // Nobody needs these bytes, and a write makes the disk replace a bad sector.
+  if (!file_->ReadAt(filled_, found.size(), found.data()).ok()) found.clear();
   if (found != zeros) VARVE_RETURN_IF_ERROR(file_->WriteAt(filled_, zeros));
   filled_ += zeros.size();
   // A process that crashed may have left its zeros in the page cache.

@@ -61,7 +61,8 @@ JournalWriter::JournalWriter(FileSystem& files, std::string directory, Directory
       settled_epoch_(state.settled_epoch),
       marks_(state.peers),
       durable_marks_(state.peers),
-      files_(files, std::move(directory), identity, options.file_bytes, &next_file_),
+      files_(files, std::move(directory), identity, options.file_bytes, &next_file_,
+             options.free_space),
       state_(std::move(state)) {}
 
 absl::Status JournalWriter::Begin() {

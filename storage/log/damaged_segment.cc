@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -13,6 +14,8 @@ namespace {
 
 constexpr size_t kDamageWindowBytes = 256 * limits::kKiB;
 constexpr size_t kFrameGroupAt = 16;
+// A failing read can take seconds, so a search gives up behind so many.
+constexpr size_t kMostUnreadableBlocks = 16;
 
 struct PlacedFrame {
   uint64_t position = 0;
@@ -20,7 +23,8 @@ struct PlacedFrame {
 };
 using MaybeFrame = std::optional<PlacedFrame>;
 
-// Finds the frames of a segment that verify. Its errors are those of the disk.
+// Finds the frames of a segment that verify. A few unreadable blocks count as zeros. Its errors are
+// those of the disk.
 class FrameFinder {
  public:
   explicit FrameFinder(const DamagedSegment& damaged) : damaged_(damaged) {}
@@ -50,6 +54,9 @@ class FrameFinder {
     }
     return MaybeFrame();
   }
+
+  // Of the first unreadable block, or OK.
+  [[nodiscard]] const absl::Status& read_failure() const { return read_failure_; }
 
  private:
   // 0 if the frame's header is damaged.
@@ -86,14 +93,47 @@ class FrameFinder {
       window_at_ = position;
       window_.resize(
           std::min<uint64_t>(std::max(length, kDamageWindowBytes), damaged_.end - position));
-      VARVE_ASSIGN_OR_RETURN(const size_t read,
-                             file->ReadAt(position, window_.size(), window_.data()));
+      VARVE_ASSIGN_OR_RETURN(const size_t read, ReadWindow(*file, length));
       window_.resize(read);
     }
     return std::string_view(window_).substr(position - window_at_);
   }
 
+  // After a failure, reads only the blocks with the `needed` bytes, one at a time.
+  absl::StatusOr<size_t> ReadWindow(File& file, size_t needed) {
+    if (window_at_ >= careful_until_) {
+      auto read = file.ReadAt(window_at_, window_.size(), window_.data());
+      if (!IsReadFailure(read.status())) return read;
+      careful_until_ = window_at_ + window_.size();
+    }
+    size_t done = 0;
+    while (done < std::min(needed, window_.size())) {
+      const uint64_t at = window_at_ + done;
+      const size_t length =
+          std::min<uint64_t>(limits::kBlockBytes - at % limits::kBlockBytes, window_.size() - done);
+      VARVE_ASSIGN_OR_RETURN(const size_t read,
+                             ReadInBlock(file, at, length, window_.data() + done));
+      done += read;
+      if (read < length) break;
+    }
+    return done;
+  }
+
+  absl::StatusOr<size_t> ReadInBlock(File& file, uint64_t position, size_t length, char* out) {
+    if (const uint64_t block = position / limits::kBlockBytes; !unreadable_.contains(block)) {
+      auto read = file.ReadAt(position, length, out);
+      if (!IsReadFailure(read.status()) || unreadable_.size() == kMostUnreadableBlocks) return read;
+      unreadable_.insert(block);
+      read_failure_.Update(read.status());
+    }
+    std::fill_n(out, length, '\0');
+    return length;
+  }
+
   const DamagedSegment& damaged_;
+  uint64_t careful_until_ = 0;     // the end of the last window that failed
+  std::set<uint64_t> unreadable_;  // block numbers
+  absl::Status read_failure_;
   std::string window_;
   uint64_t window_at_ = 0;
 };
@@ -140,12 +180,17 @@ absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damage
   std::vector<Entry> entries;
   size_t bytes = 0;
   while (at.index < damaged.next_index && at.index <= through) {
-    VARVE_ASSIGN_OR_RETURN(MaybeFrame frame, finder.At(at.position));
+    absl::StatusOr<MaybeFrame> found = finder.At(at.position);
+    if (!found.ok() && !entries.empty()) break;
+    VARVE_ASSIGN_OR_RETURN(MaybeFrame frame, std::move(found));
     if (!frame || frame->entry.header.first_index != at.index) {
       if (!entries.empty()) break;
       VARVE_ASSIGN_OR_RETURN(const FrameCursor next, EndOfGap(damaged, finder, at));
-      if (is_wanted(next.index, next.offset))
-        return GapError({at.index, next.index, at.offset, next.offset}, damaged.cause);
+      if (is_wanted(next.index, next.offset)) {
+        const LogGap gap{at.index, next.index, at.offset, next.offset};
+        return finder.read_failure().ok() ? GapError(gap, damaged.cause)
+                                          : UnreadableGapError(gap, finder.read_failure());
+      }
       at = next;
       continue;
     }

@@ -26,7 +26,7 @@ struct DamagedSegment {
 
 // Like Segment::Read, but verifies every frame on the way and finds the sound ones behind a damaged
 // frame. A result ends before the next damaged frame. Fails with a GapError only if the first entry
-// that is asked for is damaged itself. Blocks.
+// that is asked for is damaged itself, or with an UnreadableGapError if a read has failed. Blocks.
 absl::StatusOr<std::vector<Entry>> ReadAroundDamage(const DamagedSegment& damaged, Index from,
                                                     Index through, std::optional<Offset> skip_to,
                                                     size_t max_bytes);

@@ -6,9 +6,11 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
+#include "storage/disk/read_monitor.h"
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -77,6 +79,7 @@ void Scrubber::BeginPass() {
   group_ = GroupId{};
   index_ = Index{};
   place_ = {};
+  pieces_left_ = 0;
   begun_ = clock_.Now();
 }
 
@@ -123,18 +126,25 @@ std::vector<std::shared_ptr<ReplicaFiles>> Scrubber::TakeReplicas() const {
   return replicas_();
 }
 
-// Spreads what is left of the pass over what is left of the period; both change meanwhile.
-Nanos Scrubber::WaitBetweenPieces() const {
-  Nanos pieces = 1;
+int64_t Scrubber::PiecesOfLaterSegments() const {
+  int64_t pieces = 0;
   for (const auto& replica : TakeReplicas()) {
     std::lock_guard lock(replica->mutex);
     for (const PlacedSegment& placed : replica->segments) {
       if (!IsBehind(replica->group, *placed.segment)) continue;
-      pieces += static_cast<Nanos>(placed.end / kScrubBytes + 1);
+      pieces += static_cast<int64_t>(placed.end / kScrubBytes + 1);
     }
   }
+  return pieces;
+}
+
+// Spreads what is left of the pass over what is left of the period; both change meanwhile. A count
+// visits every segment, so it is made only between two segments.
+Nanos Scrubber::WaitBetweenPieces() {
+  pieces_left_ =
+      place_.segment == nullptr || pieces_left_ == 0 ? PiecesOfLaterSegments() : pieces_left_ - 1;
   const Nanos left = std::max<Nanos>(begun_ + period_ - clock_.Now(), 0);
-  return std::clamp(left / pieces, kShortestWait, std::min(kLongestWait, period_));
+  return std::clamp(left / (pieces_left_ + 1), kShortestWait, std::min(kLongestWait, period_));
 }
 
 // What is not in the file yet comes with a later pass, and damage is known once.
@@ -183,7 +193,7 @@ void Scrubber::ExamineOn(Place place) {
     const auto self = weak.lock();
     if (self == nullptr) return;
     const FileNumber file = place.segment->file();
-    self->VerifyPiece(place);
+    self->VerifyPiece(place, *place.segment);
     if (place.segment != nullptr) return self->ExamineOn(std::move(place));
     self->examined_.erase(file);
   });
@@ -213,7 +223,7 @@ void Scrubber::Step() {
   if (place_.segment == nullptr && !states_.empty()) {
     VerifyState();
   } else if (place_.segment != nullptr || FindNext()) {
-    VerifyPiece(place_);
+    VerifyPieceOnDevice();
   } else {
     return EndPass();
   }
@@ -235,10 +245,20 @@ void Scrubber::EndPass() {
   Arm(std::max(left, kShortestWait));
 }
 
-void Scrubber::VerifyPiece(Place& place) {
+// Opens the file by itself, so that a pass does not displace the files of readers from their pool.
+void Scrubber::VerifyPieceOnDevice() {
+  const Segment& segment = *place_.segment;
+  const std::shared_ptr<FileSystem> device = ReadingTheDevice(segment.context().files);
+  Segment stored({*device, std::make_shared<FilePool>(device, 1), segment.context().identity},
+                 place_.replica->directory, place_.replica->group,
+                 {segment.file(), segment.base_offset(), segment.first_index()});
+  VerifyPiece(place_, stored);
+}
+
+void Scrubber::VerifyPiece(Place& place, Segment& source) {
   const uint64_t from = place.next.position;
-  const absl::Status status = place.segment->Walk(
-      place.next, place.end, true, [&](const EntryHeader& header, uint64_t position) {
+  const absl::Status status =
+      source.Verify(place.next, place.end, [&](const EntryHeader& header, uint64_t position) {
         place.next = {position + header.frame_bytes(), header.last_index + 1};
         return place.next.position - from < kScrubBytes;
       });
@@ -256,8 +276,8 @@ void Scrubber::VerifyState() {
   const StatePlace place = std::move(states_.front());
   states_.pop_front();
   const std::string path = JoinPath(place.replica->directory, StateFileName(place.name));
-  const auto read = ReadStateFile(place.context.files, place.context.identity, path,
-                                  place.replica->group, place.name, nullptr);
+  const auto read = ReadStateFile(*ReadingTheDevice(place.context.files), place.context.identity,
+                                  path, place.replica->group, place.name, nullptr);
   if (!read.ok() && ReasonOf(read.status()) == Reason::DATA_LOSS) {
     std::lock_guard lock(place.replica->mutex);
     if (place.replica->removed || std::erase(place.replica->states, place.name) == 0) return;
@@ -266,8 +286,6 @@ void Scrubber::VerifyState() {
     std::lock_guard lock(mutex_);
     if (read.ok()) {
       stats_.bytes += kFileHeaderBytes + read->size();
-    } else if (ReasonOf(read.status()) == Reason::DISK_FAILED) {
-      ++stats_.errors;
     } else if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
       ++stats_.damaged;
       stats_.last_damaged = clock_.Now();
@@ -285,9 +303,10 @@ void Scrubber::VerifyState() {
 // written anew: then it is nobody's damage, or the next pass's.
 void Scrubber::Report(const Place& place, const absl::Status& why) {
   if (absl::IsNotFound(why)) return;  // trimmed or compacted; a missing file is recovery's find
-  if (ReasonOf(why) != Reason::DATA_LOSS) {
+  if (!ShowsDamage(why)) {
     std::lock_guard lock(mutex_);
     ++stats_.errors;
+    stats_.last_error = clock_.Now();
     return;
   }
   const FileNumber file = place.segment->file();

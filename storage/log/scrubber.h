@@ -21,8 +21,8 @@ namespace varve::storage {
 
 // A pass takes about `period`: pieces of one pass are spread evenly over it. It goes on where it
 // was when the broker was started again: a file says so, which is a hint and never synced; without
-// it the pass begins anew. What is verified is what a read gives; a page that is still in memory
-// says nothing about the disk below.
+// it the pass begins anew. A pass reads the device, not the page cache. A frame that the disk
+// repeatedly fails to read counts as damaged.
 //
 // Saved states are verified, too; a damaged one is of no more use until it is saved again.
 //
@@ -43,7 +43,8 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   // Nothing is posted any more, and `replicas` is not called.
   void Detach();
   void AddListener(ScrubListener listener);
-  // A read of this segment failed. It is verified now, also without a period.
+  // A read of this segment failed. It is verified now, also without a period, and through the
+  // page cache, which may hold the wrong bytes.
   void Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   [[nodiscard]] ScrubStats stats() const;
 
@@ -71,7 +72,8 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   [[nodiscard]] bool FindNext();
   [[nodiscard]] bool IsBehind(GroupId group, const Segment& segment) const;
   [[nodiscard]] std::vector<std::shared_ptr<ReplicaFiles>> TakeReplicas() const;
-  [[nodiscard]] Nanos WaitBetweenPieces() const;
+  [[nodiscard]] int64_t PiecesOfLaterSegments() const;
+  [[nodiscard]] Nanos WaitBetweenPieces();
   void BeginPass();
   void ResumePass();
   void SavePlace();
@@ -81,7 +83,8 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   void BeginExamination(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   void ExamineOn(Place place);
   // Moves the place on; empties it when the segment is done.
-  void VerifyPiece(Place& place);
+  void VerifyPiece(Place& place, Segment& source);
+  void VerifyPieceOnDevice();
   void VerifyState();
   void Report(const Place& place, const absl::Status& why);
   // The replica's mutex is held.
@@ -101,6 +104,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   Place place_;
   std::deque<StatePlace> states_;  // of the replica under way, still to be verified
   MonoTime begun_;
+  int64_t pieces_left_ = 0;
   std::set<FileNumber> examined_;  // at present, out of turn
   std::set<FileNumber> named_;     // damaged segments that are active, or were when they were named
 

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "storage/log/log_compaction.h"
 #include "storage/log/segment_log.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 
@@ -60,7 +61,7 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
       LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions, parts_.pacer},
       std::move(host), options, std::move(sources), nothing.through,
       [this, examine, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
-        if (ReasonOf(report.status()) == Reason::DATA_LOSS) examine();
+        if (ShowsDamage(report.status())) examine();
         compaction_ = nullptr;
         done(std::move(report));
       });

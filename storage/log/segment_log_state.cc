@@ -9,6 +9,7 @@
 #include "storage/format/segment_names.h"
 #include "storage/log/segment_log.h"
 #include "storage/log/state_files.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -42,17 +43,22 @@ bool DrawForState(SpaceReserve& reserve, const DirtyBudget& budget, size_t state
   return reserve.Admit(SpaceClass::kSystem, budget.used() + bytes).ok() && reserve.Draw(bytes).ok();
 }
 
-// Returns the newest state that verifies. It runs on a cold reader.
+// Returns the newest state that verifies. It runs on a cold reader. A state that the disk cannot
+// read is kept, and passed over only if the log can make up for it.
 absl::StatusOr<std::optional<LoadedState>> LoadBlocking(const SegmentContext& context,
                                                         ReplicaFiles& replica, Index at_most) {
   std::vector<SavedState> states;
+  Index replayable;  // The log has every entry behind this one as it was written.
   {
     std::lock_guard lock(replica.mutex);
     states = UsableStates(replica);
+    replayable = std::max(replica.scalars.consistent_from + 1, replica.scalars.start.index) - 1;
   }
   LoadedState out;
+  absl::Status unreadable;
   for (auto state = states.rbegin(); state != states.rend(); ++state) {
     if (state->index > at_most) continue;
+    if (!unreadable.ok() && state->index < replayable) break;
     auto read = ReadStateFile(context.files, context.identity,
                               JoinPath(replica.directory, StateFileName(*state)), replica.group,
                               *state, nullptr);
@@ -61,12 +67,17 @@ absl::StatusOr<std::optional<LoadedState>> LoadBlocking(const SegmentContext& co
       out.state = *std::move(read);
       return out;
     }
+    if (IsReadFailure(read.status())) {
+      unreadable.Update(read.status());
+      continue;
+    }
     const Reason why = ReasonOf(read.status());
     if (why == Reason::DISK_FAILED || why == Reason::OVERLOADED) return read.status();
     out.refused.emplace_back(MessageOf(read.status()));
     std::lock_guard lock(replica.mutex);
     std::erase(replica.states, *state);
   }
+  if (!unreadable.ok() && replayable > Index{}) return unreadable;
   return std::nullopt;
 }
 

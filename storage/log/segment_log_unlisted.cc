@@ -8,6 +8,7 @@
 #include "storage/format/segment_names.h"
 #include "storage/log/damaged_segment.h"
 #include "storage/log/segment_log.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -48,7 +49,7 @@ struct UnlistedRead {
       auto entries = ReadAroundDamage(whole, next, through, std::nullopt, max_bytes);
       context.pool->Forget(path);
       const std::optional<LogGap> gap = GapOf(entries.status());
-      if (!gap) return entries;
+      if (!gap || IsReadFailure(entries.status())) return entries;
       next = gap->next_index;
     }
     return std::vector<Entry>();

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "storage/format/journal_mark.h"
 #include "storage/journal/journal_files.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 
@@ -141,6 +142,7 @@ absl::StatusOr<MarkSeen> JournalRecovery::LookAtMark(std::string* what) {
   const auto bytes = ReadWholeFile(files_, JoinPath(directory_, kJournalMarkName), 1 << 20);
   if (absl::IsNotFound(bytes.status())) return MarkSeen::kMissing;
   if (absl::IsPermissionDenied(bytes.status())) return bytes.status();
+  if (IsReadFailure(bytes.status())) return bytes.status();
   if (!bytes.ok()) return MakeError(Reason::DISK_FAILED, MessageOf(bytes.status()));
   const auto mark = DecodeJournalMark(*bytes);
   if (!mark) return MarkSeen::kDamaged;

@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "storage/format/checkpoint.h"
 #include "storage/journal/journal_files.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -19,6 +20,7 @@ absl::StatusOr<std::string> Read(const JournalSource& source, uint64_t position,
   if (position > source.size) return std::string();
   std::string bytes(std::min(length, source.size - position), '\0');
   auto count = source.file->ReadAt(position, bytes.size(), bytes.data());
+  if (IsReadFailure(count.status())) return count.status();
   if (!count.ok()) return MakeError(Reason::DISK_FAILED, MessageOf(count.status()));
   bytes.resize(*count);
   return bytes;
@@ -70,7 +72,7 @@ absl::StatusOr<JournalSource> OpenJournalSource(FileSystem& files, const std::st
   source.number = number;
   source.path = JoinPath(directory, JournalName(number));
   auto file = files.Open(source.path, OpenMode::kRead);
-  if (absl::IsPermissionDenied(file.status())) return file.status();
+  if (absl::IsPermissionDenied(file.status()) || IsReadFailure(file.status())) return file.status();
   if (!file.ok()) return MakeError(Reason::DISK_FAILED, MessageOf(file.status()));
   source.file = *std::move(file);
   const auto size = source.file->Size();

@@ -10,6 +10,7 @@
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -256,7 +257,9 @@ absl::StatusOr<SegmentSeen> ReplicaRecovery::LookBehind(Segment& segment, uint64
 absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
   uint64_t end = 0;
   absl::Status why;
-  VARVE_ASSIGN_OR_RETURN(SegmentSeen segment_seen, Observe(ref, &end, &why));
+  const absl::StatusOr<SegmentSeen> observed = Observe(ref, &end, &why);
+  if (!observed.ok()) return AddUnreadable(ref, observed.status());
+  SegmentSeen segment_seen = *observed;
   if (segment_seen == SegmentSeen::kAhead) {
     entries_ahead_ = true;
     segment_seen = SegmentSeen::kWhole;  // up to the log end; JudgeEntriesAhead does the rest
@@ -339,6 +342,29 @@ absl::Status ReplicaRecovery::AddDamaged(const SegmentRef& ref, const absl::Stat
   return absl::OkStatus();
 }
 
+// A failed read may pass, so it never makes a replica suspect. If the end of the log depends on the
+// segment, the start fails instead.
+absl::Status ReplicaRecovery::AddUnreadable(const SegmentRef& ref, const absl::Status& why) {
+  const Index last = LastIndexOf(ref);
+  if (!IsReadFailure(why) || PlaceOf(ref) != SegmentPlace::kSynced ||
+      last >= record_.scalars.commit_index)
+    return why;
+  const auto& segment = segments_[ref.file];
+  WalkStart bad{kFileHeaderBytes, ref.first_index};
+  const auto pass = [&](const EntryHeader& header, uint64_t position) {
+    if (header.last_index < last) bad = {position + header.frame_bytes(), header.last_index + 1};
+    return true;
+  };
+  segment->Verify(bad, ref.end_position, pass).IgnoreError();
+  files_->segments.push_back(
+      {segment, bad.position, bad.position, WallTime{}, why, ref.end_position});
+  files_->damaged.push_back({bad.first_index, last, std::string(MessageOf(why))});
+  ++report_->damaged;
+  report_->notes.push_back(StrCat("group ", record_.group, ", entries ", bad.first_index, " to ",
+                                  last, ": ", MessageOf(why)));
+  return absl::OkStatus();
+}
+
 // The first reason stays, whatever is found besides.
 void ReplicaRecovery::SuspectAgain() {
   if (!files_->suspicion.ok()) return;
@@ -373,6 +399,7 @@ absl::Status ReplicaRecovery::JudgeStates() {
     const std::string path = JoinPath(files_->directory, StateFileName(states.back()));
     const auto read = ReadStateFile(context_.files, context_.identity, path, files_->group,
                                     states.back(), nullptr);
+    if (IsReadFailure(read.status())) break;  // Its next reader tries again.
     StateObservation seen;
     switch (ReasonOf(read.status())) {
       case Reason::OK:

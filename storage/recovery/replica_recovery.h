@@ -81,6 +81,7 @@ class ReplicaRecovery {
   absl::StatusOr<SegmentSeen> LookBehind(Segment& segment, uint64_t end, absl::Status* why) const;
   absl::Status LoadSegment(const SegmentRef& ref);
   absl::Status Cut(Segment& segment, uint64_t end);
+  absl::Status AddUnreadable(const SegmentRef& ref, const absl::Status& why);
   absl::Status AddDamaged(const SegmentRef& ref, const absl::Status& why);
   absl::Status LoadTail();
   absl::Status ReadTail();

@@ -5,6 +5,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/log/meta_entry.h"
+#include "storage/lost_entries.h"
 #include "storage/recovery/replica_recovery.h"
 
 namespace varve::storage {
@@ -74,8 +75,7 @@ absl::Status ReplicaRecovery::ReadTail() {
 }
 
 absl::StatusOr<bool> ReplicaRecovery::PassDamage(const absl::Status& why) {
-  if (ReasonOf(why) != Reason::DATA_LOSS || scan_ || !files_->suspicion.ok() ||
-      record_.segments.empty())
+  if (!ShowsDamage(why) || scan_ || !files_->suspicion.ok() || record_.segments.empty())
     return false;
   std::optional<std::vector<EpochStart>> earlier;
   if (const size_t closed = record_.segments.size() - 1; closed == 0) {
@@ -148,8 +148,7 @@ absl::Status ReplicaRecovery::LoadEpochs() {
     if (files.segments[i - 1].segment->first_index() >= known.index) continue;
     // A damaged segment keeps its terms to itself.
     auto earlier = EpochsIn(&files.segments[i - 1], known.term);
-    if (!earlier.ok())
-      return ReasonOf(earlier.status()) == Reason::DATA_LOSS ? absl::OkStatus() : earlier.status();
+    if (!earlier.ok()) return ShowsDamage(earlier.status()) ? absl::OkStatus() : earlier.status();
     std::erase_if(*earlier, [&](const EpochStart& epoch) { return epoch.index >= known.index; });
     files.epochs.insert(files.epochs.begin(), earlier->begin(), earlier->end());
   }

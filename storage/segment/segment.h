@@ -151,6 +151,10 @@ class Segment {
   // decoded; with `verify`, whole frames are verified.
   absl::Status Walk(WalkStart start, uint64_t end, bool verify,
                     absl::FunctionRef<bool(const EntryHeader&, uint64_t position)> visit);
+  // Like Walk with `verify`, but a frame must begin at `start`, and the index is not used. From the
+  // first frame on, it checks the file's header too.
+  absl::Status Verify(WalkStart start, uint64_t end,
+                      absl::FunctionRef<bool(const EntryHeader&, uint64_t position)> visit);
   // For who believes what headers say: frames whose header fails its checksum are left out, which
   // shows as a gap between indices. Records are not read.
   absl::Status WalkHeaders(WalkStart start, uint64_t end,

@@ -8,6 +8,7 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "storage/defect.h"
+#include "storage/lost_entries.h"
 #include "storage/segment/segment.h"
 
 namespace varve::storage {
@@ -15,6 +16,18 @@ namespace {
 
 // Reads so much at once while walking: several frames of usual size.
 constexpr size_t kWalkBytes = 256 * limits::kKiB;
+
+// Fills the buffer, and cuts it to what was read. After a failure it reads only the `needed` bytes,
+// so that a walk reaches the frame with the bad sector.
+absl::Status ReadAtLeast(File& file, uint64_t position, size_t needed, std::string* buffer,
+                         bool* reads_ahead) {
+  needed = std::min(needed, buffer->size());
+  auto read = file.ReadAt(position, *reads_ahead ? buffer->size() : needed, buffer->data());
+  if (IsReadFailure(read.status()) && std::exchange(*reads_ahead, false))
+    read = file.ReadAt(position, needed, buffer->data());
+  buffer->resize(read.value_or(0));
+  return read.status();
+}
 
 }  // namespace
 
@@ -55,7 +68,8 @@ absl::Status Segment::WalkFromHint(WalkStart start, uint64_t end, bool verify,
                    begun = true;
                    return visit(header, position, prefix);
                  });
-    if (status.ok() || begun || start.position == kFileHeaderBytes) return status;
+    if (status.ok() || begun || start.position == kFileHeaderBytes || IsReadFailure(status))
+      return status;
     start = BeforePosition(start.position);
   }
 }
@@ -100,15 +114,15 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify,
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   std::string buffer;
   uint64_t buffer_at = start.position;
+  bool reads_ahead = true;
   const auto fill = [&](uint64_t position, size_t bytes) -> absl::Status {
     if (position >= buffer_at && position + bytes <= buffer_at + buffer.size())
       return absl::OkStatus();
     buffer.resize(
         std::min<uint64_t>(std::max(bytes, verify ? kWalkBytes : size_t{4096}), end - position));
-    VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(position, buffer.size(), buffer.data()));
-    buffer.resize(read);
+    VARVE_RETURN_IF_ERROR(ReadAtLeast(*file, position, bytes, &buffer, &reads_ahead));
     buffer_at = position;
-    if (read < bytes) return Damaged(position, "the file ends within a frame");
+    if (buffer.size() < bytes) return Damaged(position, "the file ends within a frame");
     return absl::OkStatus();
   };
   Index expected = start.first_index;

@@ -6,6 +6,21 @@
 
 namespace varve::storage {
 
+absl::Status Segment::Verify(WalkStart start, uint64_t end,
+                             absl::FunctionRef<bool(const EntryHeader&, uint64_t)> visit) {
+  if (start.position == kFileHeaderBytes) {
+    const absl::Status header = CheckHeader();
+    const Reason reason = ReasonOf(header);
+    if (reason == Reason::FOREIGN_DIRECTORY || reason == Reason::NEWER_FORMAT)
+      return Damaged(0, MessageOf(header));
+    VARVE_RETURN_IF_ERROR(header);
+  }
+  return WalkFrom(start, end, true,
+                  [&](const EntryHeader& header, uint64_t position, std::string_view) {
+                    return visit(header, position);
+                  });
+}
+
 absl::StatusOr<SegmentPrefix> Segment::VerifiedPrefix(Index through) {
   SegmentPrefix prefix{kFileHeaderBytes, ref_.first_index - 1};
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));

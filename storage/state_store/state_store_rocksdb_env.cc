@@ -43,6 +43,21 @@ class RetryableWritableFile final : public rocksdb::FSWritableFileOwnerWrapper {
   }
 };
 
+// A table that cannot be read twice in a row counts as damaged, so that the store is rebuilt.
+class RereadTableFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
+ public:
+  using FSRandomAccessFileOwnerWrapper::FSRandomAccessFileOwnerWrapper;
+
+  IOStatus Read(uint64_t offset, size_t length, const IOOptions& options, rocksdb::Slice* result,
+                char* scratch, IODebugContext* debug) const override {
+    IOStatus status = target()->Read(offset, length, options, result, scratch, debug);
+    if (status.IsIOError())
+      status = target()->Read(offset, length, options, result, scratch, debug);
+    if (!status.IsIOError() || IsRocksDbShortage(status)) return status;
+    return IOStatus::Corruption(status.ToString());
+  }
+};
+
 class WaitingRocksDbFiles final : public rocksdb::FileSystemWrapper {
   template <class Call>
   IOStatus WaitOut(Call call) {
@@ -62,7 +77,10 @@ class WaitingRocksDbFiles final : public rocksdb::FileSystemWrapper {
   IOStatus NewRandomAccessFile(const std::string& path, const FileOptions& options,
                                std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
                                IODebugContext* debug) override {
-    return WaitOut([&] { return target()->NewRandomAccessFile(path, options, file, debug); });
+    IOStatus status =
+        WaitOut([&] { return target()->NewRandomAccessFile(path, options, file, debug); });
+    if (status.ok()) *file = std::make_unique<RereadTableFile>(std::move(*file));
+    return status;
   }
   IOStatus NewWritableFile(const std::string& path, const FileOptions& options,
                            std::unique_ptr<rocksdb::FSWritableFile>* file,

@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "storage/directory/set_aside.h"
+#include "storage/disk/read_monitor.h"
 #include "storage/format/file_header.h"
 #include "storage/format/journal_mark.h"
 #include "storage/format/segment_names.h"
@@ -380,7 +381,7 @@ void Inspection::ListTrash() {
 
 absl::StatusOr<InspectReport> InspectDirectory(FileSystem& files, const std::string& path,
                                                const InspectOptions& options) {
-  return Inspection(files, path, options).Run();
+  return Inspection(*ReadingTheDevice(files), path, options).Run();
 }
 
 }  // namespace varve::storage

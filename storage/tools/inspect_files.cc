@@ -25,7 +25,9 @@ absl::StatusOr<std::string_view> FileWindow::Read(uint64_t position, size_t leng
     const size_t wanted = std::min<uint64_t>(std::max(length, kWindowBytes), size_ - position);
     buffer_.resize(wanted);
     buffer_at_ = position;
-    const absl::StatusOr<size_t> got = file_->ReadAt(position, wanted, buffer_.data());
+    absl::StatusOr<size_t> got = file_->ReadAt(position, wanted, buffer_.data());
+    // A bad sector may lie behind the bytes that are asked for.
+    if (!got.ok()) got = file_->ReadAt(position, length, buffer_.data());
     buffer_.resize(got.value_or(0));
     VARVE_RETURN_IF_ERROR(got.status());
   }

@@ -76,11 +76,16 @@ class OverlayFile final : public File {
     length = std::min<uint64_t>(length, content_->size - position);
     for (size_t done = 0; done < length;) {
       const uint64_t at = (position + done) % kBlock;
-      const size_t count = std::min<uint64_t>(length - done, kBlock - at);
-      const auto written = content_->blocks.find((position + done) / kBlock);
-      if (written != content_->blocks.end()) {
+      const uint64_t block = (position + done) / kBlock;
+      const auto written = content_->blocks.lower_bound(block);
+      size_t count = length - done;
+      if (written != content_->blocks.end() && written->first == block) {
+        count = std::min<uint64_t>(count, kBlock - at);
         std::copy_n(written->second.data() + at, count, out + done);
       } else {
+        // One read up to the next written block, because each may go to the device.
+        if (written != content_->blocks.end())
+          count = std::min<uint64_t>(count, (written->first - block) * kBlock - at);
         VARVE_RETURN_IF_ERROR(ReadBelow(position + done, count, out + done));
       }
       done += count;

@@ -104,7 +104,7 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
 
 // The log lacks committed entries while they wait for a slow disk.
 bool PartitionReader::ServesAsFollower(ReadSource source) const {
-  return source == ReadSource::kAnyReplica && !replica_.stopped() &&
+  return source == ReadSource::kAnyReplica && !replica_.stopped() && !disk_slow_ &&
          replica_.core().role() == raft::Role::kFollower && replica_.leader_is_known() &&
          replica_.log().suspicion().ok() &&
          replica_.log().end().last_index >= replica_.commit_index();
@@ -411,7 +411,22 @@ void PartitionReader::WakeReaders() {
   }
 }
 
+void PartitionReader::SetDiskSlow(bool slow) {
+  disk_slow_ = slow;
+  RedirectStalledReads();
+}
+
+// The disk may never answer the reads that are in flight.
+void PartitionReader::RedirectStalledReads() {
+  if (!disk_slow_) return;
+  const absl::Status why = CheckServing();
+  if (why.ok()) return;
+  for (auto& [id, read] : std::exchange(reads_, {}))
+    PostReply(replica_.shard(), std::move(read.done), why);
+}
+
 void PartitionReader::WakeAllReaders() {
+  RedirectStalledReads();
   waiters_.clear();
   for (auto& [isolation, readers] : std::exchange(readers_, {}))
     for (auto& [key, wake] : readers) replica_.shard().Post(std::move(wake));

@@ -77,6 +77,8 @@ class PartitionReader {
   void WakeAllReaders();
   // Retries the calls that wait for the transaction state. Call when that state changes.
   void ReadAgain();
+  // While the disk is slow and this replica does not lead, readers are sent to the leader.
+  void SetDiskSlow(bool slow);
   // Reports a recent read of archived records that failed.
   void AddConditions(std::vector<Condition>* out) const;
   // Answers everything in flight with SHUTTING_DOWN.
@@ -122,6 +124,7 @@ class PartitionReader {
   void NoteArchivedRead(Offset from, const absl::Status& status);
   // `outcomes` tells which transactions among the entries were aborted.
   void Deliver(PendingRead pending, std::vector<Entry> entries, const StateItems& outcomes);
+  void RedirectStalledReads();
   void ReadAnew(PendingRead pending);
   // Runs the read once the archived terms have confirmed its epoch. `local` is the verdict of the
   // local ones.
@@ -134,6 +137,7 @@ class PartitionReader {
   const ExplainError explain_;
   // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
   std::map<uint64_t, PendingRead> reads_;
+  bool disk_slow_ = false;
   LogSearch search_;
   std::unique_ptr<ArchiveFailure> failure_;
   std::map<raft::ReadId, ConfirmDone> barriers_;

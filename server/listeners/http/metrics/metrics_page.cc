@@ -93,13 +93,13 @@ void AddDisk(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Counter("varve_reserve_draws_total", "Segment writes that took space from the reserve.",
                broker.space.draws);
   page.Gauge("varve_disk_full", "1 while writes fail with NO_SPACE.", broker.space.is_short);
-  page.Gauge("varve_disk_slow", "1 while a write or sync of the journal takes too long.",
+  page.Gauge("varve_disk_slow", "1 while a read, write or sync takes too long.",
              broker.disk_watch.slow);
   page.Counter("varve_disk_stalls_total",
-               "Writes and syncs of the journal that took storage.stall_after or longer.",
+               "Reads, writes and syncs that took storage.stall_after or longer.",
                broker.disk_watch.stalls);
   page.Counter("varve_disk_stalled_seconds_total",
-               "Total duration of stalled journal writes and syncs.",
+               "Total duration of stalled reads, writes and syncs.",
                static_cast<double>(broker.disk_watch.stalled) / kNanosPerSecond);
   const auto stalls =
       page.Counters("varve_stalls_total",
@@ -135,7 +135,8 @@ void AddScrub(Page& page, const storage::ScrubStats& scrub) {
   page.Gauge("varve_scrub_last_pass_seconds", "Duration of the last complete scrub pass.",
              static_cast<double>(scrub.last_pass) / kNanosPerSecond);
   page.Counter("varve_scrub_damaged_total", "Damaged ranges that scrubbing found.", scrub.damaged);
-  page.Counter("varve_scrub_errors_total", "Read errors during scrubbing.", scrub.errors);
+  page.Counter("varve_scrub_errors_total",
+               "Failed reads of stored data, by the scrubber or any other reader.", scrub.errors);
 }
 
 void AddJournal(Page& page, const storage::JournalStats& journal) {

@@ -1,0 +1,60 @@
+// ReadMonitor: repeats, times and reports the reads of a data directory.
+#ifndef VARVE_STORAGE_DISK_READ_MONITOR_H_
+#define VARVE_STORAGE_DISK_READ_MONITOR_H_
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "common/env/clock.h"
+#include "common/env/event_sink.h"
+#include "common/env/forwarding_file_system.h"
+#include "storage/disk/disk_watch.h"
+
+namespace varve::storage {
+
+// A file system on which a failed read is tried once more, and then has Fact::kReadFailed. A read
+// that hangs counts as a stall of the disk. Opening an existing file is a read too.
+//
+// Thread-safe. It must be owned by a shared pointer, which its open files share.
+class ReadMonitor final : public ForwardingFileSystem,
+                          public std::enable_shared_from_this<ReadMonitor> {
+ public:
+  struct Failures {
+    uint64_t count = 0;  // including those that a second attempt overcame
+    MonoTime last;
+  };
+
+  // `events` must outlive this, or Detach must come first.
+  ReadMonitor(FileSystem& base, const Clock& clock, std::shared_ptr<DiskWatch> watch,
+              EventSink& events, NodeId node);
+
+  absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override;
+  [[nodiscard]] Failures failures() const;
+  // No event is emitted any more.
+  void Detach();
+
+ private:
+  class MonitoredFile;
+  template <class Call>
+  auto Run(Call call);
+  void NoteFailure(const absl::Status& why, bool passed);
+
+  const Clock& clock_;
+  const std::shared_ptr<DiskWatch> watch_;
+  const NodeId node_;
+  mutable std::mutex mutex_;  // guards all below
+  EventSink* events_;
+  Failures failures_;
+  std::optional<MonoTime> last_event_;
+};
+
+// `base`, which must outlive the result, with reads that bypass the page cache. A failed read has
+// Fact::kReadFailed.
+std::unique_ptr<FileSystem> ReadingTheDevice(FileSystem& base);
+
+}  // namespace varve::storage
+
+#endif  // VARVE_STORAGE_DISK_READ_MONITOR_H_
