@@ -424,7 +424,7 @@ TEST(ConditionsOfDamageTest, RepairedDamageIsReportedForAnHour) {
   EXPECT_EQ(Causes(describe(3200 * kSecond)), "");
 }
 
-TEST(ConditionsOfOneBrokerTest, ARefusedReadIsReportedUntilTheRestart) {
+TEST(ConditionsOfOneBrokerTest, ARefusedReadIsReported) {
   SimCluster cluster(32, 1, {.scrub_period = 5 * kSecond});
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.MakeSegments("t", 40);

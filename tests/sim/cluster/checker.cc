@@ -1,5 +1,6 @@
 #include "tests/sim/cluster/checker.h"
 #include "server/partition/producers/state_keeper.h"
+#include "storage/lost_entries.h"
 
 #include <algorithm>
 #include <set>
@@ -189,6 +190,7 @@ void Checker::LookAt(size_t i, const server::Partition& partition) {
 void Checker::LookAtState(size_t i, const server::Partition& partition) {
   const server::StateKeeper& state = partition.state();
   // What cannot be read is not folded either, until it is repaired.
+  if (storage::IsReadFailure(state.failure()) && world_.had_read_errors.contains(i)) return;
   if (!state.failure().ok() && (world_.damaged == i || world_.failing.contains(i))) return;
   if (!state.failure().ok())
     return world_.oracle.Violate("broker ", i + 1, ": ", MessageOf(state.failure()));

@@ -105,11 +105,18 @@ TEST(ClusterSim, DamageOfOneBrokerLosesNothing) {
   const auto damaged = [](const RunResult& sum) {
     return sum.faults[static_cast<size_t>(FaultKind::kDamage)];
   };
+  const auto drew_reads = [](const RunResult& sum) {
+    return std::ranges::all_of(
+        std::array{FaultKind::kReadErrors, FaultKind::kBadSector, FaultKind::kHangingReads},
+        [&](FaultKind kind) { return sum.faults[static_cast<size_t>(kind)] > 0; });
+  };
   const RunResult sum =
       RunSeeds(DamageOptions, "--damage ", [&](uint64_t runs, const RunResult& so_far) {
-        return runs < wanted || (damaged(so_far) <= wanted / 2 && runs < 10 * wanted);
+        return runs < wanted ||
+               ((damaged(so_far) <= wanted / 2 || !drew_reads(so_far)) && runs < 10 * wanted);
       });
   EXPECT_GT(damaged(sum), wanted / 2);
+  EXPECT_TRUE(drew_reads(sum));
 }
 
 TEST(ClusterSim, AGroupIsGivenEverythingAtLeastOnce) {

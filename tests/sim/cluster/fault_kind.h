@@ -22,17 +22,21 @@ enum class FaultKind : uint8_t {
   kSlowNetwork,       // everywhere
   kDiskStall,         // writes and syncs take long
   kDiskFull,
-  kDiskError,  // reads, writes or syncs fail; later the broker is started again, on a disk that
-               // works
-  kClockStep,  // of one broker's wall clock
-  kWipe,       // the disk is another, empty one; up to here any run may draw them
-  kDamage,     // of one file: a bit flips, the end goes, or all of it
+  kDiskError,   // reads, writes or syncs fail; later the broker is started again, on a disk that
+                // works
+  kClockStep,   // of one broker's wall clock
+  kWipe,        // the disk is another, empty one; up to here any run may draw them
+  kDamage,      // of one file: a bit flips, the end goes, or all of it
+  kReadErrors,  // for a while; the broker keeps running
+  kBadSector,   // in a segment, until its file is replaced
+  kHangingReads,
 };
-inline constexpr size_t kFaultKinds = 16;
+inline constexpr size_t kFaultKinds = 19;
 inline constexpr std::array<std::string_view, kFaultKinds> kFaultNames = {
-    "process crash", "power loss", "clean restart", "freeze",      "isolate",    "one-way cut",
-    "lane cut",      "ring",       "broken links",  "slow net",    "disk stall", "disk full",
-    "disk error",    "clock step", "wiped disk",    "damaged file"};
+    "process crash", "power loss",  "clean restart", "freeze",       "isolate",
+    "one-way cut",   "lane cut",    "ring",          "broken links", "slow net",
+    "disk stall",    "disk full",   "disk error",    "clock step",   "wiped disk",
+    "damaged file",  "read errors", "bad sector",    "hanging reads"};
 
 }  // namespace varve::clustersim
 

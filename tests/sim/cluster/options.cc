@@ -84,6 +84,9 @@ ClusterOptions DamageOptions(uint64_t seed) {
   out.weights[static_cast<size_t>(FaultKind::kDamage)] = 10;
   out.weights[static_cast<size_t>(FaultKind::kDiskError)] = 5;
   out.weights[static_cast<size_t>(FaultKind::kWipe)] = 0;
+  for (const FaultKind kind :
+       {FaultKind::kReadErrors, FaultKind::kBadSector, FaultKind::kHangingReads})
+    out.weights[static_cast<size_t>(kind)] = 4;
   out.node.scrub_period = 2 * kSecond;
   return out;
 }

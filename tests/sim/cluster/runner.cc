@@ -66,7 +66,8 @@ void Simulation::Finish() {
   storm_.End();
   world_.Rest();
   // What was damaged is found by and by.
-  if (world_.damaged) world_.cluster.scheduler.RunFor(kScrubbing);
+  if (world_.damaged || !world_.had_read_errors.empty())
+    world_.cluster.scheduler.RunFor(kScrubbing);
   if (!judge_.AwaitSettled(kPatience)) return;
   world_.damaged.reset();
   if (world_.options.lasting_fault) {

@@ -3,6 +3,23 @@
 #include <algorithm>
 
 namespace varve::clustersim {
+namespace {
+
+std::vector<std::string> FilesOfBroker(SimFileSystem& disk) {
+  std::vector<std::string> directories = {"data"}, files;
+  while (!directories.empty()) {
+    const std::string directory = std::move(directories.back());
+    directories.pop_back();
+    const auto entries = disk.List(directory);
+    if (!entries.ok()) continue;
+    for (const DirectoryEntry& entry : *entries)
+      (entry.is_directory ? directories : files).push_back(JoinPath(directory, entry.name));
+  }
+  return files;
+}
+
+}  // namespace
+
 Storm::Storm(World& world)
     : world_(world),
       random_(SeededRandom(world.options.seed ^ 0x5707)),
@@ -66,6 +83,7 @@ void Storm::Revive() {
     if (!node.running() || node.failure().ok() || busy_.contains(i)) continue;
     revived_ = world_.Now();
     Crash(i, false);
+    node.disk().ClearFaults();  // The start may need a bad sector.
     // What refuses to start with its damaged directory is given an empty one.
     if (world_.damaged == i && !wiped_) {
       wiped_ = true;
@@ -98,7 +116,8 @@ bool Storm::Begin(FaultKind kind) {
     default:
       break;
   }
-  const bool destroys = kind == FaultKind::kWipe || kind == FaultKind::kDamage;
+  const bool destroys =
+      kind == FaultKind::kWipe || kind == FaultKind::kDamage || kind == FaultKind::kBadSector;
   const size_t node = destroys ? victim_ : random_->Below(world_.cluster.size());
   if (busy_.contains(node) || !world_.cluster.node(node).running()) return false;
   return BeginOnBroker(kind, node);
@@ -164,6 +183,9 @@ bool Storm::BeginOnBroker(FaultKind kind, size_t i) {
     case FaultKind::kDiskStall:
     case FaultKind::kDiskFull:
     case FaultKind::kDiskError:
+    case FaultKind::kReadErrors:
+    case FaultKind::kBadSector:
+    case FaultKind::kHangingReads:
       return BeginOnDisk(kind, i);
     default:
       return BeginOnLinks(kind, i);
@@ -182,15 +204,7 @@ bool Storm::IsWhole(size_t i) {
 }
 
 void Storm::Damage(SimFileSystem& disk) {
-  std::vector<std::string> directories = {"data"}, files;
-  while (!directories.empty()) {
-    const std::string directory = std::move(directories.back());
-    directories.pop_back();
-    const auto entries = disk.List(directory);
-    if (!entries.ok()) continue;
-    for (const DirectoryEntry& entry : *entries)
-      (entry.is_directory ? directories : files).push_back(JoinPath(directory, entry.name));
-  }
+  const std::vector<std::string> files = FilesOfBroker(disk);
   if (files.empty()) return;
   const std::string& file = files[random_->Below(files.size())];
   const auto found = disk.Stat(file);
@@ -258,6 +272,9 @@ bool Storm::BeginRing() {
 
 bool Storm::BeginOnDisk(FaultKind kind, size_t i) {
   if (kind == FaultKind::kDiskError) return FailDisk(i);
+  if (kind == FaultKind::kBadSector) return BreakSector(i);
+  if (kind == FaultKind::kReadErrors || kind == FaultKind::kHangingReads)
+    return DisturbReads(kind, i);
   SimFileSystem& disk = world_.cluster.node(i).disk();
   if (kind == FaultKind::kDiskFull) {
     // Little is written in the time: half of them are full at once.
@@ -298,6 +315,42 @@ bool Storm::FailDisk(size_t i) {
     disk_replaced_ = world_.Now();
     node.Start();
   });
+  return true;
+}
+
+bool Storm::DisturbReads(FaultKind kind, size_t i) {
+  server::SimNode& node = world_.cluster.node(i);
+  if (!node.ready()) return false;
+  SimFault fault{.kind = SimFault::Kind::kReadError, .path_prefix = "data"};
+  fault.one_in = 1 + random_->Below(3);
+  if (kind == FaultKind::kHangingReads) {
+    fault.kind = SimFault::Kind::kReadStall;
+    fault.count = 1;  // The clients and the storm stand still during a stall.
+    fault.stall = Below(5 * kSecond);
+  } else {
+    world_.failing.insert(i);
+    world_.had_read_errors.insert(i);
+  }
+  node.disk().AddFault(fault);
+  Until(4 * kSecond, i, [this, i, &node] {
+    node.disk().ClearFaults();
+    if (world_.failing.erase(i) > 0) disk_replaced_ = world_.Now();
+  });
+  return true;
+}
+
+bool Storm::BreakSector(size_t i) {
+  if (!MayLoseData(i) || !IsWhole(i)) return false;
+  SimFileSystem& disk = world_.cluster.node(i).disk();
+  std::vector<std::string> files = FilesOfBroker(disk);
+  std::erase_if(files, [](const std::string& path) { return !path.ends_with(".log"); });
+  if (files.empty()) return false;
+  const std::string& file = files[random_->Below(files.size())];
+  const uint64_t bytes = disk.Stat(file).value_or(DirectoryEntry{}).size;
+  if (bytes == 0) return false;
+  world_.damaged = i;
+  disk.AddFault(
+      {.kind = SimFault::Kind::kReadError, .path_prefix = file, .bad_byte = random_->Below(bytes)});
   return true;
 }
 

@@ -44,6 +44,8 @@ class Storm {
   bool BeginRing();
   bool BeginOnDisk(FaultKind kind, size_t node);
   bool FailDisk(size_t node);
+  bool DisturbReads(FaultKind kind, size_t node);
+  bool BreakSector(size_t node);
   void Isolate(size_t node);
   void Crash(size_t node, bool power_loss);
   // Whether all others have what it has.

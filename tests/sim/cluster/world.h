@@ -60,8 +60,9 @@ class World {
   std::map<std::string, MonoTime> confirmed_at;  // the last message of each queue
   // Whose files were damaged; it is judged when all has healed.
   std::optional<size_t> damaged;
-  std::set<size_t> failing;  // whose disks fail, until they are replaced
-  std::set<size_t> removed;  // from the cluster, by the operator
+  std::set<size_t> failing;          // whose disks fail, until they are replaced
+  std::set<size_t> had_read_errors;  // and kept running
+  std::set<size_t> removed;          // from the cluster, by the operator
   // Several brokers vote on metadata: before, the disk of the only one must not be lost.
   bool formed = false;
   std::set<GroupId> growing;  // likewise, until three vote in these and are there

@@ -81,6 +81,10 @@ TEST(FaultCampaign, AStallingDiskFailsNothing) {
   Campaign(RunStallingDisk, Seeds(kRuns, 20'000), 6);
 }
 
+TEST(FaultCampaign, FailingReadsDeleteNothing) {
+  Campaign(RunFailingReads, Seeds(kRuns, 20'000), 13);
+}
+
 struct Kind {
   const char* name;
   RunFunction run;

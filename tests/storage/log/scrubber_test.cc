@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "storage/lost_entries.h"
 #include "tests/support/storage/one_log_test.h"
 
 namespace varve::storage {
@@ -209,11 +210,41 @@ TEST_F(LateSyncScrubberTest, WhatIsNotSyncedIsNotJudged) {
   EXPECT_EQ(findings.size(), 1u);
 }
 
-TEST_F(ScrubberTest, AReadThatTheDiskRefusesIsCountedAndIsNoDamage) {
-  host.disk.AddFault({.kind = SimFault::Kind::kReadError, .path_prefix = GroupFiles(".log").at(1)});
+TEST_F(ScrubberTest, AReadThatFailsOnceIsCountedAndIsNoDamage) {
+  host.disk.AddFault(
+      {.kind = SimFault::Kind::kReadError, .path_prefix = GroupFiles(".log").at(1), .count = 1});
   host.scheduler.RunFor(2 * kPeriod);
-  EXPECT_GE(stats().errors, 1u);
+  EXPECT_EQ(stats().errors, 1u);
   EXPECT_EQ(stats().damaged, 0u);
+}
+
+TEST_F(ScrubberTest, ABadSectorIsDamageOfItsEntryAlone) {
+  script.Roll();
+  const Index bad = script.image().end().last_index + 3;
+  script.AppendShaped(5, 20'000);
+  script.Roll();
+  script.Commit(script.image().end().last_index);
+  Settle();
+  host.disk.AddFault({.kind = SimFault::Kind::kReadError,
+                      .path_prefix = GroupFiles(".log").at(4),
+                      .bad_byte = kFileHeaderBytes + 50'000});
+  host.scheduler.RunFor(3 * kPeriod);
+  ASSERT_EQ(findings.size(), 1u);
+  EXPECT_EQ(findings[0].range.first, bad);
+  const absl::Status failure = host.Read(kGroup, bad, bad, 1).status();
+  EXPECT_TRUE(IsReadFailure(failure)) << failure;
+  EXPECT_EQ(GapOf(failure).value().next_index, bad + 1);
+  EXPECT_EQ(ReadAt(bad - 1), Reason::OK);
+  EXPECT_EQ(ReadAt(bad + 1), Reason::OK);
+  host.disk.ClearFaults();
+  EXPECT_EQ(ReadAt(bad), Reason::OK);
+}
+
+TEST_F(ScrubberTest, ADamagedFileHeaderIsFound) {
+  ASSERT_TRUE(host.disk.FlipBit(GroupFiles(".log").at(1), 40, 1).ok());
+  host.scheduler.RunFor(3 * kPeriod);
+  ASSERT_EQ(findings.size(), 1u);
+  EXPECT_EQ(findings[0].range.first, log().Segments()[1].first_index);
 }
 
 }  // namespace

@@ -16,9 +16,12 @@ absl::Status SimDisk::Admit(std::string_view call, std::string_view path, bool m
   return absl::OkStatus();
 }
 
-const SimFault* SimDisk::Struck(SimFault::Kind kind, std::string_view path) {
+const SimFault* SimDisk::Struck(SimFault::Kind kind, std::string_view path, uint64_t position,
+                                uint64_t length) {
   for (SimFault& fault : faults_) {
     if (fault.kind != kind || fault.count == 0 || !path.starts_with(fault.path_prefix)) continue;
+    if (fault.bad_byte && (*fault.bad_byte < position || *fault.bad_byte - position >= length))
+      continue;
     if (fault.skip > 0) {
       --fault.skip;
       continue;
@@ -30,9 +33,9 @@ const SimFault* SimDisk::Struck(SimFault::Kind kind, std::string_view path) {
   return nullptr;
 }
 
-void SimDisk::StallIfStruck(std::string_view path) {
+void SimDisk::StallIfStruck(SimFault::Kind kind, std::string_view path) {
   if (scheduler_ == nullptr) return;
-  const SimFault* fault = Struck(SimFault::Kind::kStall, path);
+  const SimFault* fault = Struck(kind, path);
   if (fault != nullptr) scheduler_->Stall(fault->stall);
 }
 

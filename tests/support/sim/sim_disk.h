@@ -28,7 +28,10 @@ class SimDisk {
   // Whether a fault of that kind hits this call.
   bool Strikes(SimFault::Kind kind, std::string_view path) { return Struck(kind, path) != nullptr; }
   // After what the call does: takes the time that a stalled disk takes.
-  void StallIfStruck(std::string_view path);
+  void StallIfStruck(SimFault::Kind kind, std::string_view path);
+  bool FailsRead(std::string_view path, uint64_t position, uint64_t length) {
+    return Struck(SimFault::Kind::kReadError, path, position, length) != nullptr;
+  }
   // Every admitted operation ends with it: tells observer and scheduler, passes `result` on.
   absl::Status Report(SimFileOp op, absl::Status result);
 
@@ -70,7 +73,8 @@ class SimDisk {
   void set_observer(SimFileSystem::Observer observer) { observer_ = std::move(observer); }
 
  private:
-  const SimFault* Struck(SimFault::Kind kind, std::string_view path);
+  const SimFault* Struck(SimFault::Kind kind, std::string_view path, uint64_t position = 0,
+                         uint64_t length = 0);
 
   const SimFileSystemOptions options_;
   SimScheduler* scheduler_;

@@ -46,7 +46,7 @@ absl::Status SimFile::WriteAt(uint64_t position, std::span<const std::string_vie
 
 // A crash may come meanwhile.
 absl::Status SimFile::Late(std::string_view call, absl::Status result) {
-  disk_->StallIfStruck(path_);
+  disk_->StallIfStruck(Kind::kStall, path_);
   return epoch_ == disk_->epoch() ? result : Failed(call, EIO);
 }
 
@@ -75,10 +75,11 @@ absl::Status SimFile::Write(uint64_t position, std::string bytes) {
 }
 
 absl::StatusOr<size_t> SimFile::ReadAt(uint64_t position, size_t length, char* out) {
+  disk_->StallIfStruck(Kind::kReadStall, path_);
   VARVE_RETURN_IF_ERROR(Admit("read", false));
   SimFileOp op{"read", path_, position, length};
   if (position > kMaxPosition) return disk_->Report(op, Failed("read", EINVAL));
-  if (disk_->Strikes(Kind::kReadError, path_)) return disk_->Report(op, Failed("read", EIO));
+  if (disk_->FailsRead(path_, position, length)) return disk_->Report(op, Failed("read", EIO));
   const SimPages& bytes = node_->content.written();
   size_t got = 0;
   if (position < bytes.size()) {

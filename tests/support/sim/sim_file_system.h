@@ -22,6 +22,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -61,13 +62,15 @@ struct SimFault {
     kWriteBackError,      // EIO from StartWriteBack, otherwise like kSyncError
     kDirectorySyncError,  // EIO from SyncDirectory
     kStall,               // WriteAt and SyncData return late; other executors run meanwhile
+    kReadStall,           // likewise for ReadAt
   };
   Kind kind = Kind::kSyncError;
   std::string path_prefix;      // of the path as the caller wrote it, less leading "/" and "./"
   uint64_t skip = 0;            // matching calls that still succeed
   uint64_t count = UINT64_MAX;  // calls that fail after that
   uint64_t one_in = 1;          // of those, this share fails, drawn from the disk's seed
-  Nanos stall = 0;              // of kStall: how late
+  Nanos stall = 0;              // of a stall: how late
+  std::optional<uint64_t> bad_byte = {};  // if set, only the reads that include it fail
 };
 
 class SimFileSystem final : public FileSystem {

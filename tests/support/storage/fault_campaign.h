@@ -52,6 +52,9 @@ std::string RunLyingDisk(uint64_t seed, FaultCounts* counts);
 // Some calls to the disk take up to 5 seconds: everything is answered, nothing fails, nothing is
 // lost.
 std::string RunStallingDisk(uint64_t seed, FaultCounts* counts);
+// Reads fail for a while, fail at one place for good, or hang, while the directory runs or starts.
+// No reader gets wrong entries or is told of a loss, and everything is there once the disk works.
+std::string RunFailingReads(uint64_t seed, FaultCounts* counts);
 // Bursts of large appends, mixed with truncations and rolls, meet a journal that stalls. The disk
 // dies at some operation; after a recovery, all of it happens again. For seeds with references.
 std::string RunReferenceBursts(uint64_t seed, FaultCounts* counts);

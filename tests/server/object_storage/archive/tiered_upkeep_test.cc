@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "server/partition/producers/state_keeper.h"
+#include "tests/server/bad_sector.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"
 
 namespace varve::server {
@@ -151,6 +152,21 @@ TEST_F(TieredTopicTest, UploadsPassSeveralLostBatches) {
   EXPECT_EQ(live_->LocalStart("t"), Offset(18));
   EXPECT_EQ(ReasonOf(FetchOnce(Offset(8)).status), Reason::DATA_LOSS);
   EXPECT_EQ(live_->Values("t", Offset(10)), ValuesFrom(Offset(10)));
+}
+
+TEST_F(TieredTopicTest, UploadsLeaveNoUnreadableBatchOut) {
+  Start(1);
+  live_->bucket().faults().down = true;
+  WriteAndSettle(20);
+  Restart(0);
+  BreakSectorAt(live_->sim.node(0), "8xxxxxxxx", 5000);
+  live_->bucket().faults().down = false;
+  live_->RunFor(400 * kSecond);
+  EXPECT_LE(live_->LocalStart("t"), Offset(8));
+  live_->sim.node(0).disk().ClearFaults();
+  live_->RunFor(200 * kSecond);
+  EXPECT_EQ(live_->LocalStart("t"), Offset(18));
+  EXPECT_EQ(live_->Values("t", Offset(0)), ValuesFrom(Offset(0)));
 }
 
 TEST_F(TieredTopicTest, NothingIsUploadedToAStoreThatTheControllerDoesNotSee) {

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "server/partition/partition_host.h"
+#include "tests/server/bad_sector.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
 
@@ -214,6 +215,48 @@ TEST_P(InternalDamageTest, WithoutAnyAppliedStateNothingIsInvented) {
   live_.RunFor(kUntilHealed);
   EXPECT_THAT(Causes(ConditionCode::kFoldFailed), HasSubstr("cannot be read"));
   EXPECT_THAT(Causes(ConditionCode::kFoldFailed), Not(HasSubstr("continue at")));
+}
+
+// Each broker has another bad sector, so every leader meets one.
+TEST_P(ReplicatedInternalDamageTest, BadSectorsCostNoMessageAndNoBackup) {
+  std::vector<std::string> bodies;
+  for (int i = 0; i < 3; ++i) bodies.push_back(StrCat("body ", i, std::string(10'000, 'x')));
+  Publish(bodies);
+  Restart([](size_t) {});
+  for (size_t n = 0; n < 3; ++n) BreakSectorAt(live_.sim.node(n), StrCat("body ", n), 5000);
+  for (int attempt = 0; attempt < 3; ++attempt) {
+    live_.Backup().IgnoreError();
+    live_.RunFor(15 * kSecond);
+  }
+  ExpectPoint();
+  EXPECT_THAT(Causes(ConditionCode::kDamageFound), HasSubstr("has refused to read"));
+  EXPECT_TRUE(Receive(live_, 3) == bodies);
+}
+
+TEST_P(ReplicatedInternalDamageTest, StateMachinesAreRebuiltPastBadSectors) {
+  ASSERT_EQ(live_.CreateTopic("the-topic"), absl::OkStatus());
+  Commit("the-group", 7);
+  Restart([](size_t) {});
+  SimNode& node = live_.sim.node(0);
+  node.Stop();
+  node.LoseFolds();
+  for (const char* text : {"the-topic", "the-group"}) BreakSectorAt(node, text);
+  node.Start();
+  ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
+  ExpectHealed();
+  EXPECT_EQ(live_.CommittedOffset("the-group", "t").value(), Offset(7));
+}
+
+TEST_P(InternalDamageTest, AnUnreadableMessageIsNeverDropped) {
+  Publish({"before it", "the victim", "after it"});
+  Restart([](size_t) {});
+  BreakSectorAt(live_.sim.node(0), "the victim");
+  live_.Backup().IgnoreError();
+  live_.RunFor(2 * kUntilHealed);
+  EXPECT_THAT(Causes(ConditionCode::kDamaged), HasSubstr("Input/output error"));
+  live_.sim.node(0).disk().ClearFaults();
+  ExpectHealed();
+  EXPECT_THAT(Receive(live_, 3), ElementsAre("before it", "the victim", "after it"));
 }
 
 }  // namespace varve::server::internal_damage_test
