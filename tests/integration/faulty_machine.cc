@@ -1,11 +1,15 @@
-// Preloaded into a broker by cluster_outcomes_test.py: a disk whose syncs fail from the moment that
+// Preloaded into a broker by tests: a disk whose syncs fail from the moment that
 // the file which DISK_FAILS_WITH names exists, and a wall clock that is CLOCK_AHEAD_SECONDS ahead.
+// The file to which UNREADABLE_FILE is a hard link cannot be read. The kernel lacks
+// sync_file_range.
+#undef _FORTIFY_SOURCE  // It would define pread too.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/auxv.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <sys/stat.h>
 #include <cerrno>
 #include <cstdlib>
 #include <ctime>
@@ -14,6 +18,7 @@ namespace {
 
 // Calls that come before these are set, such as those of the allocator, find a sound machine.
 const char* const kFailsWith = std::getenv("DISK_FAILS_WITH");
+const char* const kUnreadable = std::getenv("UNREADABLE_FILE");
 const char* const kAhead = std::getenv("CLOCK_AHEAD_SECONDS");
 const time_t kSecondsAhead = kAhead == nullptr ? 0 : std::atol(kAhead);
 
@@ -37,6 +42,20 @@ extern "C" {
 
 int fdatasync(int fd) { return Sync(SYS_fdatasync, fd); }
 int fsync(int fd) { return Sync(SYS_fsync, fd); }
+
+int sync_file_range(int, off64_t, off64_t, unsigned) {
+  errno = ENOSYS;
+  return -1;
+}
+
+ssize_t pread(int fd, void* to, size_t length, off_t position) {
+  struct stat bad, file;
+  if (kUnreadable == nullptr || stat(kUnreadable, &bad) < 0 || fstat(fd, &file) < 0 ||
+      file.st_ino != bad.st_ino)
+    return syscall(SYS_pread64, fd, to, length, position);
+  errno = EIO;
+  return -1;
+}
 
 int clock_gettime(clockid_t clock, timespec* now) noexcept {
   const auto failed = static_cast<int>(syscall(SYS_clock_gettime, clock, now));

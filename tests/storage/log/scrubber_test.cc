@@ -225,6 +225,9 @@ TEST_F(ScrubberTest, ABadSectorIsDamageOfItsEntryAlone) {
   script.Roll();
   script.Commit(script.image().end().last_index);
   Settle();
+  ASSERT_TRUE(host.Close().ok());  // empties the cache
+  Reopen();
+  Listen();
   host.disk.AddFault({.kind = SimFault::Kind::kReadError,
                       .path_prefix = GroupFiles(".log").at(4),
                       .bad_byte = kFileHeaderBytes + 50'000});

@@ -75,6 +75,7 @@ std::string RunFailingReads(uint64_t seed, FaultCounts* counts) {
   run.host.disk.ClearFaults();
   if (opened.ok() && wrong.empty()) wrong = JudgeEachEntry(run, false, &told);
   if (!wrong.empty()) return wrong;
+  if (starts && opened.ok()) run.GoOn();
   run.Crash(false);
   return run.MustBeWhole(
       StrCat(lasting ? "bad sector " : "passing errors ", suffix, starts ? ", at the start" : ""),

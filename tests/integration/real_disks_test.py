@@ -1,0 +1,121 @@
+"""Brokers on real file systems that are full, copied or damaged, and on disks that fail reads."""
+import contextlib
+import fcntl
+import os
+import shutil
+import struct
+
+import power_cut
+import pytest
+from observed_cluster import SMALL_FILES, ObservedCluster, group_files
+from varve_harness import CommandLine, Skip, program, wait_for
+
+FIBMAP = 1
+DAMAGE = 10  # exit code
+VALUES = [f"{number:04}" + "x" * 10_000 for number in range(100)]
+
+
+@contextlib.contextmanager
+def broker_on(kind, work, settings=None):
+    """A cluster of one running broker, whose data is in `work`/disk/data on the file system `work`/image."""
+    power_cut.prepare(work)
+    if shutil.which(f"mkfs.{kind}") is None:
+        raise Skip(f"needs mkfs.{kind}")
+    power_cut.must("truncate", "-s", "1G", work / "image")
+    power_cut.must(f"mkfs.{kind}", "-q", work / "image")
+    with contextlib.ExitStack() as stack:
+        try:
+            disk = stack.enter_context(power_cut.mounted(work / "image", work / "disk"))
+        except RuntimeError as error:
+            raise Skip(f"needs a kernel with {kind}: {error}") from error
+        cluster = stack.enter_context(ObservedCluster(SMALL_FILES | (settings or {}), size=1, start=False))
+        (disk / "data").mkdir()
+        cluster[1].data_dir.symlink_to(disk / "data")
+        cluster.start()
+        yield cluster
+
+
+def write_segments(cluster):
+    """Returns the topic's Raft group."""
+    cluster.varve("topic", "create", "orders", "--partitions", "1", "--set", "segment.bytes=400000")
+    cluster.produce("orders", VALUES, "--batch-bytes=32KiB", "--compression=none")
+    return cluster.partitions("orders")[0]["group_id"]
+
+
+@pytest.mark.parametrize("kind, copy", [("btrfs", ""), ("btrfs", "--reflink=never"), ("xfs", "--reflink=always"),
+                                        ("ext4", "--sparse=always")])
+def test_a_deletion_frees_a_full_disk(work, kind, copy):
+    with broker_on(kind, work) as cluster:
+        broker, disk = cluster[1], work / "disk"
+        write_segments(cluster)
+        cluster.create_topic("bulk")
+        if copy:
+            broker.stop()
+            (disk / "data").rename(disk / "original")
+            power_cut.must("cp", "-r", copy, disk / "original", disk / "data")
+            broker.start()
+        wait_for(lambda: broker.metric("varve_reserve_bytes") == broker.metric("varve_reserve_target_bytes"),
+                 "a whole reserve")
+        power_cut.must("sync", "-f", disk)
+        power_cut.must("fallocate", "-l", str(shutil.disk_usage(disk).free - (24 << 20)), disk / "other")
+        records = (os.urandom(10_000).hex() + "\n") * 200
+
+        def is_refused():
+            return cluster.cli.attempt("produce", "bulk", "-q", "--compression=none", "--delivery-timeout=2s",
+                                       stdin=records).returncode != 0
+
+        wait_for(lambda: is_refused() and "disk_full" in str(cluster.doctor()), "a full disk")
+        assert cluster.read("orders") == VALUES
+        cluster.varve("topic", "delete", "bulk", "--yes")
+        wait_for(lambda: "disk_full" not in str(cluster.doctor()), "free space", 90)
+        cluster.produce("orders", ["after"])
+
+
+def test_damage_under_the_page_cache_is_found(work):
+    with broker_on("ext4", work, {"storage.scrub_period": "1s"}) as cluster:
+        broker = cluster[1]
+        group = write_segments(cluster)
+        broker.stop()
+        with open(group_files(broker, group, ".log")[0], "rb") as segment, open(work / "image", "r+b") as device:
+            segment.read()
+            block = struct.unpack("i", fcntl.ioctl(segment, FIBMAP, struct.pack("i", 10)))[0]
+            os.pwrite(device.fileno(), b"damage", block * os.fstatvfs(segment.fileno()).f_bsize)
+        assert CommandLine(broker.program, {}).attempt("inspect", broker.data_dir).returncode == DAMAGE
+        broker.start()
+        wait_for(lambda: broker.metric("varve_scrub_damaged_total"), "the scrubber's finding")
+
+
+def start_faulty(cluster, link):
+    for broker in cluster:
+        broker.environment = {"LD_PRELOAD": program("FAULTY_MACHINE"), "UNREADABLE_FILE": str(link)}
+    cluster.start()
+
+
+def test_one_broker_outlasts_an_unreadable_index_and_a_passing_error_of_the_journal():
+    with ObservedCluster(SMALL_FILES, size=1, start=False) as cluster:
+        broker, link = cluster[1], cluster.directory / "unreadable"
+        start_faulty(cluster, link)
+        group = write_segments(cluster)
+        broker.stop()
+        os.link(broker.data_dir / "journal" / "newest", link)
+        broker.launch()
+        broker.await_log("trying again")
+        link.unlink()
+        broker.await_ready()
+        os.link(group_files(broker, group, ".idx")[0], link)
+        assert cluster.read("orders") == VALUES
+        assert "damage_found" in str(cluster.doctor())
+
+
+def test_a_directory_with_an_unreadable_journal_is_refilled():
+    with ObservedCluster(SMALL_FILES, start=False) as cluster:
+        broker, link = cluster[3], cluster.directory / "unreadable"
+        start_faulty(cluster, link)
+        write_segments(cluster)
+        cluster.await_healthy()
+        broker.stop()
+        os.link(broker.data_dir / "journal" / "newest", link)
+        broker.launch()
+        broker.await_ready(120)
+        assert (broker.data_dir / "damaged" / "journal").exists()
+        assert cluster.read("orders") == VALUES
