@@ -10,6 +10,8 @@
 namespace varve::server {
 namespace {
 
+constexpr EventKind kBrokerLeft{"broker_left", EventLevel::kInfo, "a broker left the cluster"};
+
 // Partitions that may be on the move at once: each copies its log.
 constexpr size_t kMaxMoving = 64;
 // What could not be done when it was looked at last (nobody could take over) is tried again.
@@ -153,8 +155,11 @@ void ReplicaMover::ReviewBrokers(const Brokers& brokers) {
     BrokerRecord gone = record;
     gone.duty = BrokerDuty::kLeft;
     gone.maintenance = false;
-    propose_({BrokerChange(gone)}, [self = self_, node = node](absl::Status) {
-      if (*self != nullptr) (*self)->departing_.erase(node);
+    propose_({BrokerChange(gone)}, [self = self_, node = node](const absl::Status& status) {
+      if (*self == nullptr) return;
+      (*self)->departing_.erase(node);
+      if (status.ok())
+        (*self)->view_.events().Emit(Event(kBrokerLeft, "its replicas have moved").Broker(node));
     });
   }
 }

@@ -75,6 +75,8 @@ TEST_F(MaintenanceOrderTest, OfTwoDecommissionsAtOnceOnlyThePossibleOneIsRecorde
   EXPECT_EQ(AskAtOnce({{.node = NodeId(3), .leave = true}, {.node = NodeId(4), .leave = true}}),
             1u);
   EXPECT_EQ(Reasons("decommission_started").size(), 1u);
+  Pass(20);
+  EXPECT_EQ(Reasons("broker_left").size(), 1u);
 }
 
 }  // namespace
