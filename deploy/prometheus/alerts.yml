@@ -31,7 +31,7 @@ groups:
       - alert: VarveBrokerDown  # doctor: broker_unreachable
         expr: >-
           up{job="varve"} == 0
-          unless on (instance) (max_over_time(varve_node_info[1d]) and on (cluster, node)
+          unless on (instance) (max_over_time(varve_node_info[24h]) and on (cluster, node)
           label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
         for: 1m
         labels: {severity: critical}
@@ -41,7 +41,7 @@ groups:
       - alert: VarveNotReady  # doctor: not_ready
         expr: >-
           last_over_time(varve_ready[45s]) == 0
-          unless on (instance) (max_over_time(varve_node_info[1d]) and on (cluster, node)
+          unless on (instance) (max_over_time(varve_node_info[24h]) and on (cluster, node)
           label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
         for: 2m
         labels: {severity: critical}
