@@ -88,7 +88,7 @@ groups:
           last_over_time(varve_peer_live[45s]) == 0
           unless on (instance, peer) last_over_time(varve_peer_in_maintenance[45s]) == 1
           unless on (instance) last_over_time(varve_ready[45s]) == 0
-        for: 1m
+        for: 3m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} gets no heartbeats from broker {{ $labels.peer }}"

@@ -113,7 +113,7 @@ tests:
       - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="3"}', values: '0x20'}
       - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="2"}', values: '1x20'}
     alert_rule_test:
-      - eval_time: 2m
+      - eval_time: 4m
         alertname: VarvePeerUnheard
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, peer: '3', severity: warning}
@@ -125,7 +125,7 @@ tests:
     input_series:
       - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="3"}', values: '1x20'}
     alert_rule_test:
-      - eval_time: 2m
+      - eval_time: 4m
         alertname: VarvePeerUnheard
         exp_alerts: []
   - name: VarveLeadersMove fires
@@ -288,6 +288,57 @@ tests:
         exp_samples:
           - {labels: '{alertname="VarveBrokerDown"}', value: 1}
           - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
+          - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
+  - name: a rolling update that replaces each pod in two minutes fires nothing
+    interval: 15s
+    input_series:
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '0 5x26 0x20'}
+      - {series: 'up{job="varve", instance="b1"}', values: '1x0 stale _x4 0 0 1x40'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x0 stale _x6 0 1x40'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x0 stale _x6 2x40'}
+      - {series: 'varve_peer_live{job="varve", instance="b9", peer="1"}', values: '1x0 0x7 1x40'}
+      - {series: 'up{job="varve", instance="b2"}', values: '1x9 stale _x4 0 0 1x40'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x9 stale _x6 0 1x40'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b2"}', values: '1x9 stale _x6 2x40'}
+      - {series: 'varve_peer_live{job="varve", instance="b9", peer="2"}', values: '1x9 0x7 1x40'}
+      - {series: 'up{job="varve", instance="b3"}', values: '1x18 stale _x4 0 0 1x40'}
+      - {series: 'varve_ready{job="varve", instance="b3"}', values: '1x18 stale _x6 0 1x40'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x18 stale _x6 2x40'}
+      - {series: 'varve_peer_live{job="varve", instance="b9", peer="3"}', values: '1x18 0x7 1x40'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 10m
+        exp_samples: []
+  - name: a pod that does not return fires
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1"}', values: '1 stale'}
+      - {series: 'varve_peer_live{job="varve", instance="b2", peer="1"}', values: '1 0x30'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b2"}', values: '0 5x30'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
+          - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
+  - name: a second failure during maintenance fires
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b3"}', values: '1 0x30'}
+      - {series: 'varve_node_info{job="varve", instance="b3", cluster="c", node="3"}', values: '1 stale'}
+      - {series: 'varve_peer_in_maintenance{job="varve", instance="b1", cluster="c", peer="3"}', values: '1x30'}
+      - {series: 'up{job="varve", instance="b2"}', values: '1x4 0x30'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="c", node="2"}', values: '1x4 stale'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x30'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '0x4 2x30'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b1"}', values: '5x30'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b1"}', values: '5x4 3x30'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="VarveBrokerDown"}', value: 1}
+          - {labels: '{alertname="VarveLeaderless"}', value: 1}
           - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
   - name: VarveLongMaintenance is silent
     interval: 15s
