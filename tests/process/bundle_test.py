@@ -158,7 +158,8 @@ def plant_in_mirror(cluster, source, provider, directory):
 
 
 def test_no_secret_and_no_record_reaches_the_bundle(make_cluster, tmp_path):
-    source = make_cluster(1, start=False)
+    # Without object_store.url, the broker neither uses nor checks the endpoint.
+    source = make_cluster(1, {"object_store.endpoint": "key:PLANTED/+ url@store.invalid"}, start=False)
     source.require_login("PLANTED-mirror")
     source.start()
     (tmp_path / "token").write_text("PLANTED-provider-token")
@@ -167,7 +168,7 @@ def test_no_secret_and_no_record_reaches_the_bundle(make_cluster, tmp_path):
             **provider.settings, "security.oidc.jwks_url": f"{provider.issuer}/keys?key=PLANTED-query",
             "security.oidc.token_file": tmp_path / "token", "mirror.credentials_dir": tmp_path,
             "object_store.url": "s3://bucket/varve", "object_store.endpoint": s3.endpoint, "backup.interval": "1s",
-            "restore.sources": "s3://key:PLANTED/+url@bucket/old", "log.slow_request": "1ms",
+            "log.slow_request": "1ms",
         }, start=False, tls=True, login=True)
         cluster[1].environment |= {**KEY_VARIABLES, "AWS_SESSION_TOKEN": "PLANTED-session"}
         s3.script = [refusal(403, "AccessDenied")] * 1000
@@ -176,8 +177,8 @@ def test_no_secret_and_no_record_reaches_the_bundle(make_cluster, tmp_path):
         with plant_in_requests(cluster, token):
             plant_in_mirror(cluster, source, provider, tmp_path)
             bundle = await_bundle(cluster, lambda bundle: not bundle["missing"] and "AccessDenied" in str(bundle)
-                                  and "invalid_client" in str(bundle["mirrors"]))
-        text = json.dumps(bundle) + str(cluster[1].call("GetBrokerReport"))
+                                  and "HTTP status 401" in str(bundle["mirrors"]))
+        text = json.dumps(bundle) + "".join(str(each[1].call("GetBrokerReport")) for each in (cluster, source))
     assert f"{provider.issuer}/keys?[hidden]" in text and "amqps://[hidden]@broker/" in text
     with open(cluster[1].settings["tls.key"]) as key:
         secrets = ["PLANTED", "mirror:PLANTED", ADMIN_PASSWORD, SECRET, token.split(".")[2], key.read().splitlines()[2]]
