@@ -362,9 +362,10 @@ TEST_F(BlockedMetadataShardTest, ClientsOfEveryOtherShardAreServed) {
   EXPECT_GT(first.directory().journal_stats().checkpoints, checkpoints);
 
   // This record exceeds both quotas, and is large enough for a worker and a journal reference.
-  EXPECT_EQ(
-      Throttle(first.gate(), {"admin", LoginMethod::kPassword}, "slow", Traffic::kConsume).rate(),
-      kQuotaBytes);
+  Requester client;
+  client.identity = {"admin", LoginMethod::kPassword};
+  client.client_id = "slow";
+  EXPECT_EQ(Throttle(first.gate(), client, Traffic::kConsume).rate(), kQuotaBytes);
   ASSERT_NO_FATAL_FAILURE(ProduceAndFetch(0, std::string(kQuotaBytes * 5 / 4, 'q'), "slow"));
 
   EXPECT_EQ(ReasonOf(CreateTopicInVain(first)), Reason::DEADLINE_EXCEEDED);
