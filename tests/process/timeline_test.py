@@ -1,6 +1,7 @@
 """`varve cluster events` against real brokers."""
 import collections
 import json
+import re
 import signal
 
 import pytest
@@ -54,6 +55,12 @@ def test_filters_and_limits(cluster):
     assert len(newest["events"]) == 2 and [gap["code"] for gap in newest["gaps"]] == ["truncated"]
 
 
+def test_a_merged_line_still_names_a_member(shared_cluster, name):
+    for member in ("early", "late"):
+        join(shared_cluster, name, member)
+    assert "member=early" in shared_cluster.varve("cluster", "events", "--group", name)
+
+
 def test_names_cannot_steer_the_terminal(shared_cluster):
     hostile = "\x1b[2J\u202e\x9b\nforged\tline"
     join(shared_cluster, hostile, hostile)
@@ -98,7 +105,7 @@ def test_a_user_sees_and_counts_only_what_it_may_describe(make_cluster):
         assert "lacks the right" in ann.attempt("cluster", "events", *options).stderr
 
     cluster.varve("acl", "allow", "ann", "--describe", "--cluster")
-    assert "@metadata" in subjects(events(ann), "topic")
+    assert "@groups" in subjects(events(ann), "topic")
     assert "secret" not in json.dumps(events(ann)) and "secret" in json.dumps(events(cluster.cli))
 
 
@@ -117,6 +124,8 @@ def test_it_needs_no_controller_and_names_the_brokers_that_do_not_answer(make_cl
     report = timeline(cli, "--broker", 2)
     assert gaps(report, "unanswered") == [2, 3]
     assert {event["fields"]["broker"] for event in report["events"] if event["event"] == "broker_silent"} == {"2"}
+    text = cli.attempt("cluster", "events", "--broker", 2)
+    assert re.search("broker 1 .* broker_silent +broker 2: ", text.stdout) and "broker 3 did not answer" in text.stderr
 
 
 def test_follow_prints_each_event_once_through_a_freeze_a_restart_and_a_join(make_cluster):
@@ -148,7 +157,10 @@ def test_follow_prints_each_event_once_through_a_freeze_a_restart_and_a_join(mak
     wait_for(lambda: "broker 3 answers again" in notes.read_text(), "the note")
     await_all_events()
 
-    cluster[1].restart()
+    cluster[1].kill()
+    # The broker that is down must not hide why the others refuse.
+    cluster.varve("cluster", "events", "--topic", "x" * 300, code=2)
+    cluster[1].start()
     cluster.add_broker().start()
     cluster.create_topic("after", 8)
     wait_for(lambda: 4 in {event["node"] for event in printed()}, "an event of the new broker")

@@ -144,6 +144,9 @@ Status TimelineReader::Refusal() const {
     if (source.status.ok()) return Status();
     const std::string_view reason = source.status.reason();
     if (reason == "PERMISSION_DENIED" || reason == "UNAUTHENTICATED") refusal = source.status;
+    if (source.cursor.empty() && ExitCodeOf(source.status) == kExitUsage &&
+        reason != "UNSUPPORTED_FEATURE")
+      refusal = source.status;
   }
   return refusal;
 }

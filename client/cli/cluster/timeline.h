@@ -60,7 +60,7 @@ class TimelineReader {
   void RefreshBrokers();
   void AskIdleBrokers();
   void TakeAnswer(Source& source, Timeline* timeline) const;
-  // The refusal of the user, if there is one and no broker answers.
+  // The refusal of the user or the filter, if there is one and no broker answers.
   [[nodiscard]] Status Refusal() const;
 
   const Client& client_;

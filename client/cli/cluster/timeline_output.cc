@@ -52,13 +52,34 @@ std::string EventSubjectsText(const v1::ClusterEvent& event) {
   return text.empty() ? text : text + ": ";
 }
 
-std::string EventFieldsText(const v1::ClusterEvent& event) {
-  EventFields fields = event.fields();
-  if (event.occurrences_size() == 1) fields.MergeFrom(event.occurrences(0).details());
+std::string EventPairsText(const EventFields& fields) {
   std::string text;
   for (const v1::EventField& field : fields)
-    text += StrCat(text.empty() ? " (" : " ", field.name(), "=", EventWord(field.value()));
-  return text.empty() ? text : text + ")";
+    if (!field.value().empty())
+      text += StrCat(text.empty() ? "" : " ", field.name(), "=", EventWord(field.value()));
+  return text;
+}
+
+// Of merged events, it shows the details of the first.
+std::string EventFieldsText(const v1::ClusterEvent& event) {
+  std::string text = EventPairsText(event.fields());
+  const std::string details =
+      event.occurrences().empty() ? "" : EventPairsText(event.occurrences(0).details());
+  if (!details.empty()) {
+    const bool merged = event.count() > 1;
+    if (!text.empty()) text += merged ? "; " : " ";
+    text += (merged ? "first: " : "") + details;
+  }
+  return text.empty() ? text : " (" + text + ")";
+}
+
+// Without this prefix, a reason such as "it is silent" would seem to mean the recording broker.
+std::string OtherBrokerText(const v1::ClusterEvent& event) {
+  if (!event.occurrences().empty() && event.occurrences(0).has_subject()) return "";
+  for (const v1::EventField& field : event.fields())
+    if (field.name() == "broker" && field.value() != StrCat(event.node()))
+      return "broker " + field.value() + ": ";
+  return "";
 }
 
 Json EventFieldsJson(const EventFields& fields) {
@@ -92,9 +113,11 @@ std::string RenderEvent(const v1::ClusterEvent& event, bool colour) {
   if (colour && (event.level() == "warn" || event.level() == "error"))
     what = StrCat(event.level() == "warn" ? "\x1b[33m" : "\x1b[31m", what, "\x1b[0m");
   const std::string& why = event.reason().empty() ? event.message() : event.reason();
-  return StrCat(FormatTime(event.time_ms()), "  broker ", PadEventCell(StrCat(event.node()), 2),
-                " ", what, "  ",
-                EscapeText(EventSubjectsText(event) + why + EventFieldsText(event)), "\n");
+  return StrCat(
+      FormatTime(event.time_ms()), "  broker ", PadEventCell(StrCat(event.node()), 2), " ", what,
+      "  ",
+      EscapeText(OtherBrokerText(event) + EventSubjectsText(event) + why + EventFieldsText(event)),
+      "\n");
 }
 
 std::vector<std::string> TimelineNotes(const Timeline& timeline) {

@@ -32,7 +32,7 @@ function Subject({ subject }: { subject: EventSubject }) {
 }
 
 function Fields({ fields }: { fields: EventField[] }) {
-  return <>{fields.map(({ name, value }, i) => <code key={i} className="name">{name}=<b>{oneLine(value)}</b></code>)}</>;
+  return <>{fields.map(({ name, value }, i) => value && <code key={i} className="name">{name}=<b>{oneLine(value)}</b></code>)}</>;
 }
 
 function Occurrences({ event }: { event: TimelineEvent }) {
