@@ -56,7 +56,7 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       gate_(clock) {
   options_.directory.events = events_.get();
   gate_.SetEvents(*events_);
-  condition_events_ = std::make_unique<ConditionEvents>(*events_, clock);
+  condition_events_ = std::make_unique<ConditionEvents>(view_, clock);
   security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
   gate_.SetSecurity(security_.get());
   topic_tables_.SetSecurity(security_.get());

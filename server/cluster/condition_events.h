@@ -11,25 +11,31 @@
 #include "common/env/clock.h"
 #include "common/env/event_sink.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/cluster_view.h"
 
 namespace varve::server {
 
 // Thread-safe.
 class ConditionEvents {
  public:
-  ConditionEvents(EventSink& events, const Clock& clock) : events_(events), clock_(clock) {}
+  ConditionEvents(const ClusterView& view, const Clock& clock) : view_(view), clock_(clock) {}
 
-  // Takes all conditions that the broker reports now. A changed cause makes no event.
+  // Takes all conditions that the broker reports now. A changed cause makes no event, unless
+  // maintenance no longer explains the condition.
   void Update(const std::vector<Condition>& conditions);
 
  private:
   using Key = std::tuple<ConditionCode, NodeId, GroupId, std::string, PartitionId>;
+  struct Known {
+    MonoTime since;
+    bool planned = false;
+  };
   static Event Describe(const EventKind& kind, std::string_view reason, const Key& key);
 
-  EventSink& events_;
+  const ClusterView& view_;
   const Clock& clock_;
   std::mutex mutex_;
-  std::map<Key, MonoTime> since_;
+  std::map<Key, Known> known_;
 };
 
 }  // namespace varve::server

@@ -101,7 +101,7 @@ std::string_view LeadershipPolicy::WhyResigned(Term led) const {
   if (!clock_watch_.Off().empty()) return "the broker's wall clock is off";
   if (core.room() != raft::Room::kFree) return "the broker's disk is full";
   if (!replica_.log().damaged_ranges().empty()) return "the replica is damaged";
-  return "the other replicas held an election without it";
+  return "another replica began an election";
 }
 
 }  // namespace varve::server

@@ -31,6 +31,27 @@ constexpr Nanos kLossPatience = 120 * kSecond;
 constexpr EventKind kReplicaRepaired{"replica_repaired", EventLevel::kInfo,
                                      "damaged segments were replaced"};
 
+constexpr EventKind kRecordsGivenUp{"records_given_up", EventLevel::kError,
+                                    "a repair gave up records", EventAudience::kOperators};
+
+// OK unless the entries stand for lost records or queue messages.
+absl::Status LossRecordedIn(const std::vector<Entry>& entries) {
+  if (entries.empty()) return absl::OkStatus();
+  return storage::IsPlaceholder(entries.front()) ? storage::PlaceholderError(entries.front())
+                                                 : storage::LostMessagesIn(entries);
+}
+
+void ReportGivenUp(const LocalReplica& replica, const std::vector<Entry>& placeholders) {
+  for (const Entry& placeholder : placeholders) {
+    const absl::Status loss = LossRecordedIn({placeholder});
+    if (loss.ok()) continue;
+    replica.events().Emit(Event(kRecordsGivenUp, "they were damaged on every replica")
+                              .Broker(replica.self().node)
+                              .Partition(replica.group())
+                              .Detail("loss", MessageOf(loss)));
+  }
+}
+
 size_t BytesFor(const raft::PieceRequest& request) {
   return std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
 }
@@ -284,10 +305,7 @@ void ReplicaRepair::FindPlaceholder() {
 }
 
 void ReplicaRepair::NoteLoss(const std::vector<Entry>& entries) {
-  if (entries.empty()) return;
-  const absl::Status loss = storage::IsPlaceholder(entries.front())
-                                ? storage::PlaceholderError(entries.front())
-                                : storage::LostMessagesIn(entries);
+  const absl::Status loss = LossRecordedIn(entries);
   if (!loss.ok()) parts_.health.NoteLoss(loss);
 }
 
@@ -393,7 +411,10 @@ void ReplicaRepair::Mend(ClosedSegments range, const SegmentMender::Options& opt
   mender_ = std::make_unique<SegmentMender>(
       replica_, range, options, [this](const absl::StatusOr<std::vector<Entry>>& placeholders) {
         mender_.reset();
-        if (placeholders.ok()) NoteLoss(*placeholders);
+        if (placeholders.ok()) {
+          NoteLoss(*placeholders);
+          ReportGivenUp(replica_, *placeholders);
+        }
         OnRepaired(placeholders.status());
       });
 }

@@ -100,6 +100,15 @@ TEST_F(EventReasonsTest, ABrokerEntersMaintenance) {
   ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::SetBrokerDuty, request).ok());
   Pass(30);
   EXPECT_EQ(Why("leader_resigned"), Reasons{"the broker is in maintenance"});
+  const size_t warnings = events.Named("condition_began").size();
+  cluster.node(leader).Stop();
+  Pass(30);
+  EXPECT_FALSE(Why("planned_condition_began").empty());
+  EXPECT_EQ(events.Named("condition_began").size(), warnings);
+  request.maintenance = false;
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::SetBrokerDuty, request).ok());
+  Pass(10);
+  EXPECT_FALSE(Why("condition_began").empty()) << "the broker's absence is no longer planned";
 }
 
 TEST_F(EventReasonsTest, AWipedBrokerGetsNewReplicas) {

@@ -11,7 +11,8 @@ namespace {
 TEST(ConditionEvents, ReportsTheBeginningAndTheEndOnce) {
   SimScheduler scheduler(1);
   RecordedEvents events;
-  ConditionEvents conditions(events, scheduler.clock());
+  const ClusterView view(events);
+  ConditionEvents conditions(view, scheduler.clock());
   Condition lag{ConditionCode::kCatchingUp, kSecond, "10 entries", NodeId{2}, kFirstTopicGroup};
   conditions.Update({lag, lag});
   scheduler.RunFor(5 * kSecond);

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/cluster/event_history.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/bad_sector.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
@@ -155,6 +156,13 @@ TEST_P(InternalDamageTest, AQueueLosesOnlyTheDamagedMessageAndErasesAgain) {
   DamageEverywhere("the victim");
   ExpectHealed("1 of queue \"jobs\"");
   EXPECT_THAT(Causes(ConditionCode::kRecordsLost), HasSubstr("1 of queue \"jobs\""));
+  std::string given_up;
+  for (size_t n = 0; n < GetParam(); ++n) {
+    const EventPage page =
+        live_.sim.node(n).broker().events().Read({.names = {"records_given_up"}});
+    for (const MergedEvent& event : page.events) given_up += event.occurrences[0].details[0].value;
+  }
+  EXPECT_THAT(given_up, HasSubstr("1 of queue \"jobs\""));
   std::vector<std::string> losses;
   RestoreOptions options;
   options.report_placeholder = [&](const std::string& loss) { losses.push_back(loss); };
