@@ -63,6 +63,9 @@ def restart(cluster, node):
     assert broker.alive(), "the stalled client did not keep it"
     stalled.socket.close()
     assert broker.await_exit() == 0
+    if ROUNDS > 1:  # Otherwise repeated restarts count as failures, and the broker waits for its leaders.
+        for state in ("on", "off"):
+            cluster.varve("broker", "maintenance", str(node), state)
     broker.start()
     await_led(cluster, node, "its leaders return", lambda led: led >= PARTITIONS / len(NODES), MOST_RETURN)
     await_balance(cluster)
