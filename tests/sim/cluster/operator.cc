@@ -154,10 +154,18 @@ bool Operator::SilenceRack(const std::set<size_t>& rack) {
                                        ", which failed in a healthy cluster");
   const MonoTime end = world.Now() + 60 * kSecond;
   machines.Isolate(rack);
+  if (world.random->OneIn(2)) {
+    // As after a loss of power, its brokers do not reach each other either.
+    for (const size_t node : rack) world.cluster.Isolate(node);
+  } else if (2 * rack.size() >= world.Members().size()) {
+    // By the rule for suspension, the larger side stays ready without a controller.
+    monitor.SetControllerLost(true);
+  }
   if (!CheckAllServe(world, machines, admin, situation)) return false;
   admin.Wait(end - world.Now());
   if (!CheckAllServe(world, machines, admin, situation + " a minute ago")) return false;
   machines.Reconnect();
+  monitor.SetControllerLost(false);
   return admin.Await("the rack is back", [this] {
     const Diagnosis diagnosis = admin.Doctor();
     return diagnosis.Has(ConditionCode::kBrokerUnreachable) ? diagnosis.text : "";
