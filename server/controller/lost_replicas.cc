@@ -85,10 +85,13 @@ std::string LossText(const LostReplicas& lost) {
   if (!lost.majority) return text + " and not rebuilt yet";
   if (lost.survivors.empty())
     return text + "; the partition can only start again empty, so keep any old data directory";
+  const auto has_end = [](const LostReplicas::Survivor& each) { return each.end.has_value(); };
   const std::string source =
       AwaitedSurvivor(lost) ? "the newest surviving log"
                             : StrCat("what node ", lost.survivors.front().replica.node, " holds");
-  return StrCat(text, "; the partition can continue with ", source, " (", SurvivorsText(lost), ")");
+  const std::string ends =
+      std::ranges::any_of(lost.survivors, has_end) ? StrCat(" (", SurvivorsText(lost), ")") : "";
+  return StrCat(text, "; the partition can continue with ", source, ends);
 }
 
 PartitionPlacement RecoveredPlacement(const TopicEntry& topic, PartitionId partition, NodeId node,
