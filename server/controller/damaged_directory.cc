@@ -140,7 +140,7 @@ void DamagedDirectory::Judge() {
     return std::exchange(done_, nullptr)(storage::SetAside(files_, options_.path));
   }
   dispensable_since_.reset();
-  if (!all_answer) patience_ends_ = now + options_.patience;
+  if (!all_answer && options_.awaits_silent) patience_ends_ = now + options_.patience;
   if (now >= patience_ends_)
     return std::exchange(done_, nullptr)(MakeErrorText(Reason::UNAVAILABLE, why));
   if (why != waiting_for_) progress_(why);

@@ -36,6 +36,7 @@ struct DamagedDirectoryOptions {
   // So long the others may hold too little while all of them answer. Who does not answer is waited
   // for without end: one machine starts later than another.
   Nanos patience = 120 * kSecond;
+  bool awaits_silent = true;  // If false, the patience also ends while a broker does not answer.
 };
 
 // Puts the directory aside (storage/directory/set_aside.h) when the cluster knows it as this

@@ -10,6 +10,7 @@
 #include "server/listeners/peer/relayed_call_codec.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -151,6 +152,12 @@ absl::Status BrokerProcess::GiveUpDirectory(const absl::Status& damage) {
   options.node = node_;
   options.path = view_.data_dir;
   VARVE_ASSIGN_OR_RETURN(options.seeds, ParseSeeds(config_.Text("bootstrap.nodes")));
+  // Storage that all brokers share may have failed. They must not wait for each other when it is
+  // back.
+  if (storage::IsReadFailure(damage)) {
+    options.patience = 10 * kSecond;
+    options.awaits_silent = false;
+  }
   DamagedDirectory directory(std::move(options), *files_, *peer_client_, *executors_.peers,
                              RealClock());
   std::promise<absl::StatusOr<std::string>> promise;

@@ -7,11 +7,11 @@ import struct
 
 import power_cut
 import pytest
-from observed_cluster import SMALL_FILES, ObservedCluster, group_files
+from observed_cluster import SLOW, SMALL_FILES, ObservedCluster, group_files
 from varve_harness import CommandLine, Skip, program, wait_for
 
 FIBMAP = 1
-DAMAGE = 10  # exit code
+DISK_FAILED, DAMAGE = 6, 10  # exit codes
 VALUES = [f"{number:04}" + "x" * 10_000 for number in range(100)]
 
 
@@ -21,6 +21,7 @@ def broker_on(kind, work, settings=None):
     power_cut.prepare(work)
     if shutil.which(f"mkfs.{kind}") is None:
         raise Skip(f"needs mkfs.{kind}")
+    (work / "image").unlink(missing_ok=True)
     power_cut.must("truncate", "-s", "1G", work / "image")
     power_cut.must(f"mkfs.{kind}", "-q", work / "image")
     with contextlib.ExitStack() as stack:
@@ -35,10 +36,10 @@ def broker_on(kind, work, settings=None):
         yield cluster
 
 
-def write_segments(cluster):
+def write_segments(cluster, *options):
     """Returns the topic's Raft group."""
-    cluster.varve("topic", "create", "orders", "--partitions", "1", "--set", "segment.bytes=400000")
-    cluster.produce("orders", VALUES, "--batch-bytes=32KiB", "--compression=none")
+    cluster.varve("topic", "create", "orders", "--partitions", "1", "--set", "segment.bytes=400000", *options)
+    cluster.produce("orders", VALUES, "--batch-bytes=32KiB")
     return cluster.partitions("orders")[0]["group_id"]
 
 
@@ -61,7 +62,7 @@ def test_a_deletion_frees_a_full_disk(work, kind, copy):
         records = (os.urandom(10_000).hex() + "\n") * 200
 
         def is_refused():
-            return cluster.cli.attempt("produce", "bulk", "-q", "--compression=none", "--delivery-timeout=2s",
+            return cluster.cli.attempt("produce", "bulk", "-q", "--delivery-timeout=2s",
                                        stdin=records).returncode != 0
 
         wait_for(lambda: is_refused() and "disk_full" in str(cluster.doctor()), "a full disk")
@@ -85,16 +86,21 @@ def test_damage_under_the_page_cache_is_found(work):
         wait_for(lambda: broker.metric("varve_scrub_damaged_total"), "the scrubber's finding")
 
 
-def start_faulty(cluster, link):
+def link_of(broker):
+    """The broker cannot read the file that has this hard link."""
+    return broker.directory / f"unreadable{broker.node}"
+
+
+def start_faulty(cluster):
     for broker in cluster:
-        broker.environment = {"LD_PRELOAD": program("FAULTY_MACHINE"), "UNREADABLE_FILE": str(link)}
+        broker.environment = {"LD_PRELOAD": program("FAULTY_MACHINE"), "UNREADABLE_FILE": str(link_of(broker))}
     cluster.start()
 
 
 def test_one_broker_outlasts_an_unreadable_index_and_a_passing_error_of_the_journal():
     with ObservedCluster(SMALL_FILES, size=1, start=False) as cluster:
-        broker, link = cluster[1], cluster.directory / "unreadable"
-        start_faulty(cluster, link)
+        broker, link = cluster[1], link_of(cluster[1])
+        start_faulty(cluster)
         group = write_segments(cluster)
         broker.stop()
         os.link(broker.data_dir / "journal" / "newest", link)
@@ -107,15 +113,24 @@ def test_one_broker_outlasts_an_unreadable_index_and_a_passing_error_of_the_jour
         assert "damage_found" in str(cluster.doctor())
 
 
-def test_a_directory_with_an_unreadable_journal_is_refilled():
+# Each case waits for over half a minute.
+@pytest.mark.parametrize("case", ["everywhere", "only_copy", "replicated"] if SLOW else ["everywhere"])
+def test_a_directory_with_an_unreadable_journal_is_replaced_only_if_others_hold_everything(case):
     with ObservedCluster(SMALL_FILES, start=False) as cluster:
-        broker, link = cluster[3], cluster.directory / "unreadable"
-        start_faulty(cluster, link)
-        write_segments(cluster)
+        start_faulty(cluster)
+        write_segments(cluster, "--replication", 1 if case == "only_copy" else 3)
         cluster.await_healthy()
-        broker.stop()
-        os.link(broker.data_dir / "journal" / "newest", link)
-        broker.launch()
-        broker.await_ready(120)
-        assert (broker.data_dir / "damaged" / "journal").exists()
+        failing = list(cluster) if case == "everywhere" else [cluster[cluster.await_leaders("orders")[0]]]
+        for broker in failing:
+            broker.kill()
+            os.link(broker.data_dir / "journal" / "newest", link_of(broker))
+            broker.launch()
+        for broker in failing:
+            if case == "replicated":
+                broker.await_ready(120)
+            else:
+                assert broker.await_exit(120) == DISK_FAILED
+            assert (broker.data_dir / "damaged").exists() == (case == "replicated")
+            link_of(broker).unlink()
+        cluster.start()
         assert cluster.read("orders") == VALUES
