@@ -15,6 +15,9 @@
 namespace varve::storage {
 namespace {
 
+// A busy disk may keep the scrubber waiting for this long, before that counts towards a stall.
+constexpr Nanos kScrubReadGrace = 30 * kSecond;
+
 template <class Id>
 Id DrawId(Random& random) {
   Id id;
@@ -79,7 +82,10 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
       paths_(options_.path),
       watch_(std::make_shared<DiskWatch>(options_.path, executors_.watch, clock_,
                                          options_.stall_after)),
-      reads_(std::make_shared<ReadMonitor>(files, clock, watch_, *options_.events, options_.node)),
+      reads_(std::make_shared<ReadMonitor>(
+          files, clock, watch_,
+          std::make_shared<DiskWatch>(options_.path, executors_.watch, clock_, kScrubReadGrace),
+          *options_.events, options_.node)),
       context_{*reads_,
                std::make_shared<FilePool>(reads_, options_.max_open_files),
                {},

@@ -37,8 +37,8 @@ class DeviceFileSystem final : public ForwardingFileSystem {
 }  // namespace
 
 template <class Call>
-auto ReadMonitor::Run(Call call) {
-  const DiskWatch::Scope watched(watch_.get());
+auto ReadMonitor::Run(DiskWatch& watch, Call call) {
+  const DiskWatch::Scope watched(&watch);
   auto first = call();
   if (ReasonOf(first.status()) != Reason::DISK_FAILED) return first;
   auto second = call();
@@ -52,10 +52,12 @@ class ReadMonitor::MonitoredFile final : public ForwardingFile {
       : ForwardingFile(std::move(base)), monitor_(std::move(monitor)) {}
 
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override {
-    return monitor_->Run([&] { return ForwardingFile::ReadAt(position, length, out); });
+    return monitor_->Run(*monitor_->watch_,
+                         [&] { return ForwardingFile::ReadAt(position, length, out); });
   }
   absl::StatusOr<size_t> ReadUncached(uint64_t position, size_t length, char* out) override {
-    return monitor_->Run([&] { return ForwardingFile::ReadUncached(position, length, out); });
+    return monitor_->Run(*monitor_->uncached_watch_,
+                         [&] { return ForwardingFile::ReadUncached(position, length, out); });
   }
 
  private:
@@ -63,16 +65,25 @@ class ReadMonitor::MonitoredFile final : public ForwardingFile {
 };
 
 ReadMonitor::ReadMonitor(FileSystem& base, const Clock& clock, std::shared_ptr<DiskWatch> watch,
-                         EventSink& events, NodeId node)
+                         std::shared_ptr<DiskWatch> uncached_watch, EventSink& events, NodeId node)
     : ForwardingFileSystem(base),
       clock_(clock),
       watch_(std::move(watch)),
+      uncached_watch_(std::move(uncached_watch)),
       node_(node),
-      events_(&events) {}
+      events_(&events) {
+  uncached_watch_->AddListener(
+      [disk = watch_, begun = std::optional<MonoTime>()](const DiskEvent& event) mutable {
+        if (event.kind == DiskEvent::Kind::kSlow && !begun) begun = disk->Begin();
+        if (event.kind == DiskEvent::Kind::kOk && begun)
+          disk->End(*std::exchange(begun, std::nullopt));
+      });
+}
 
 absl::StatusOr<std::unique_ptr<File>> ReadMonitor::Open(const std::string& path, OpenMode mode) {
   const auto open_file = [&] { return ForwardingFileSystem::Open(path, mode); };
-  VARVE_ASSIGN_OR_RETURN(auto file, mode == OpenMode::kCreate ? open_file() : Run(open_file));
+  VARVE_ASSIGN_OR_RETURN(auto file,
+                         mode == OpenMode::kCreate ? open_file() : Run(*watch_, open_file));
   return std::make_unique<MonitoredFile>(std::move(file), shared_from_this());
 }
 
@@ -94,6 +105,7 @@ ReadMonitor::Failures ReadMonitor::failures() const {
 }
 
 void ReadMonitor::Detach() {
+  uncached_watch_->Detach();
   const std::lock_guard lock(mutex_);
   events_ = &NoEvents();
 }

@@ -16,7 +16,8 @@
 namespace varve::storage {
 
 // A file system on which a failed read is tried once more, and then has Fact::kReadFailed. A read
-// that hangs counts as a stall of the disk. Opening an existing file is a read too.
+// that hangs counts as a stall of the disk. Opening an existing file is a read too. No client waits
+// for an uncached read, so it counts only once `uncached_watch` calls it a stall.
 //
 // Thread-safe. It must be owned by a shared pointer, which its open files share.
 class ReadMonitor final : public ForwardingFileSystem,
@@ -29,21 +30,22 @@ class ReadMonitor final : public ForwardingFileSystem,
 
   // `events` must outlive this, or Detach must come first.
   ReadMonitor(FileSystem& base, const Clock& clock, std::shared_ptr<DiskWatch> watch,
-              EventSink& events, NodeId node);
+              std::shared_ptr<DiskWatch> uncached_watch, EventSink& events, NodeId node);
 
   absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override;
   [[nodiscard]] Failures failures() const;
-  // No event is emitted any more.
+  // Nothing is emitted or posted any more.
   void Detach();
 
  private:
   class MonitoredFile;
   template <class Call>
-  auto Run(Call call);
+  auto Run(DiskWatch& watch, Call call);
   void NoteFailure(const absl::Status& why, bool passed);
 
   const Clock& clock_;
   const std::shared_ptr<DiskWatch> watch_;
+  const std::shared_ptr<DiskWatch> uncached_watch_;
   const NodeId node_;
   mutable std::mutex mutex_;  // guards all below
   EventSink* events_;

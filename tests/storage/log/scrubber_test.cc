@@ -243,6 +243,15 @@ TEST_F(ScrubberTest, ABadSectorIsDamageOfItsEntryAlone) {
   EXPECT_EQ(ReadAt(bad), Reason::OK);
 }
 
+TEST_F(ScrubberTest, ASlowReadOfAPassIsNoStallOfTheDiskButAHangingOneIs) {
+  for (const Nanos wait : {20 * kSecond, 40 * kSecond}) {
+    host.disk.AddFault({.kind = SimFault::Kind::kReadStall, .count = 1, .stall = wait});
+    host.scheduler.RunFor(2 * kPeriod);
+    EXPECT_EQ(host.directory->disk_watch_stats().stalls, wait == 20 * kSecond ? 0u : 1u);
+    EXPECT_FALSE(host.directory->disk_watch_stats().slow);
+  }
+}
+
 TEST_F(ScrubberTest, ADamagedFileHeaderIsFound) {
   ASSERT_TRUE(host.disk.FlipBit(GroupFiles(".log").at(1), 40, 1).ok());
   host.scheduler.RunFor(3 * kPeriod);
