@@ -12,7 +12,7 @@ from varve_harness import CommandLine, Skip, program, wait_for
 
 FIBMAP = 1
 DISK_FAILED, DAMAGE = 6, 10  # exit codes
-VALUES = [f"{number:04}" + "x" * 10_000 for number in range(100)]
+VALUES = [os.urandom(10_000).hex() for _ in range(100)]
 
 
 @contextlib.contextmanager
@@ -59,7 +59,7 @@ def test_a_deletion_frees_a_full_disk(work, kind, copy):
                  "a whole reserve")
         power_cut.must("sync", "-f", disk)
         power_cut.must("fallocate", "-l", str(shutil.disk_usage(disk).free - (24 << 20)), disk / "other")
-        records = (os.urandom(10_000).hex() + "\n") * 200
+        records = "".join(os.urandom(10_000).hex() + "\n" for _ in range(400))
 
         def is_refused():
             return cluster.cli.attempt("produce", "bulk", "-q", "--delivery-timeout=2s",
@@ -80,6 +80,7 @@ def test_damage_under_the_page_cache_is_found(work):
         with open(group_files(broker, group, ".log")[0], "rb") as segment, open(work / "image", "r+b") as device:
             segment.read()
             block = struct.unpack("i", fcntl.ioctl(segment, FIBMAP, struct.pack("i", 10)))[0]
+            assert block > 0
             os.pwrite(device.fileno(), b"damage", block * os.fstatvfs(segment.fileno()).f_bsize)
         assert CommandLine(broker.program, {}).attempt("inspect", broker.data_dir).returncode == DAMAGE
         broker.start()
