@@ -1,0 +1,35 @@
+"""The segment times of feature level 11, and the order of a maintenance, stay readable.
+
+The sample is what a broker of 0.5.0, before its release, left when it was killed after `write_sample`.
+Never write it again with a newer broker.
+"""
+import pathlib
+import tarfile
+
+from varve_harness import Cluster
+
+SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_11.tar.xz"
+SETTINGS = {"journal.file_bytes": "1MiB", "storage.reserve_bytes": "2MiB", "storage.dirty_budget_bytes": "32MiB"}
+RECORDS = [f"{number:>10000}" for number in range(350)]  # Small ones fill the journal, which causes checkpoints.
+
+
+def write_sample():
+    with Cluster(1, SETTINGS) as cluster, tarfile.open(SAMPLE, "x:xz") as archive:
+        cluster.create_topic("orders", settings={"segment.bytes": 1 << 20, "retention.ms": -1})
+        for record in RECORDS:
+            cluster.api.produce("orders", [record])
+        cluster[1].restart()
+        cluster.varve("broker", "maintenance", 1, "on")
+        cluster[1].kill()
+        archive.add(cluster[1].data_dir, "data1")
+
+
+def test_closed_segments_are_found_by_time_and_read(make_cluster):
+    cluster = make_cluster(1, SETTINGS, start=False)
+    with tarfile.open(SAMPLE) as archive:
+        archive.extractall(cluster.directory)
+    assert any(b"VSTM" in path.read_bytes() for path in (cluster[1].data_dir / "journal").iterdir())
+    assert len(list(cluster[1].data_dir.glob("groups/*/*.log"))) >= 5
+    cluster.start()
+    assert cluster.varve("consume", "orders", "--from", "2020-01-01T00:00:00Z", "-e").splitlines() == RECORDS
+    assert cluster[1].call("GetCluster", from_controller=True).brokers[0].maintenance_order == 1
