@@ -32,6 +32,8 @@ class BrokerMembership {
   BrokerMembership(const ControllerParts& parts, MetadataWriter& writer, RecoveryHooks recovery)
       : parts_(parts), writer_(writer), recovery_(std::move(recovery)) {}
 
+  // Call whenever this broker becomes the controller.
+  void Begin() { unstored_orders_.clear(); }
   void Join(JoinRequest request, JoinDone done);
   void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
   void RegisterSelf();
@@ -51,6 +53,7 @@ class BrokerMembership {
   [[nodiscard]] ReplicaEpoch EpochOf(NodeId node) const;
   // The highest level that every member supports.
   [[nodiscard]] uint32_t CommonFeatureLevel() const;
+  [[nodiscard]] std::map<NodeId, uint64_t> MaintenanceOrders() const;
 
  private:
   [[nodiscard]] absl::Status CheckDirectory(const JoinRequest& request) const;
@@ -73,6 +76,8 @@ class BrokerMembership {
   // An operator's change starts from the applied records of all brokers, so it excludes other
   // changes and registrations.
   bool changes_duty_ = false;
+  // The order of maintenances below feature level 11, which holds for this term only.
+  std::map<NodeId, uint64_t> unstored_orders_;
   Index announced_voters_at_;  // the commit index at the last event about voters
   Lifetime lifetime_;
 };

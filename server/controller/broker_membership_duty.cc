@@ -32,6 +32,16 @@ void BrokerMembership::ProposeDuty(const std::vector<EntityChange>& changes, con
   writer_.ProposeAndFold(changes, writer_.Announcing(event, std::move(finish)));
 }
 
+std::map<NodeId, uint64_t> BrokerMembership::MaintenanceOrders() const {
+  std::map<NodeId, uint64_t> orders;
+  for (const auto& [node, record] : parts_.fold.brokers()) {
+    if (!record.maintenance) continue;
+    const bool in_memory = record.maintenance_order == 0 && unstored_orders_.contains(node);
+    orders[node] = in_memory ? unstored_orders_.at(node) : record.maintenance_order;
+  }
+  return orders;
+}
+
 // A repeated request keeps the broker's place in the order.
 void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
   if (record.maintenance == on) return done(absl::OkStatus());
@@ -43,20 +53,24 @@ void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
   event.Broker(record.info.node);
   if (!on) return ProposeDuty({BrokerChange(record)}, event, std::move(done));
 
-  std::vector<BrokerRecord> earlier;
-  for (const auto& [node, other] : parts_.fold.brokers())
-    if (other.maintenance) earlier.push_back(other);
-  std::vector<EntityChange> changes;
-  // Release 0.4.0 recorded no order, but a single broker is the first.
-  if (earlier.size() == 1 && earlier.front().maintenance_order == 0) {
-    earlier.front().maintenance_order = 1;
-    changes.push_back(BrokerChange(earlier.front()));
+  std::map<NodeId, uint64_t> orders = MaintenanceOrders();
+  event.Field("earlier_brokers", orders.size());
+  // A single earlier broker is the first, even if its order was unknown.
+  if (orders.size() == 1) orders.begin()->second = 1;
+  uint64_t last = 0;
+  for (const auto& [node, order] : orders) last = std::max(last, order);
+  orders[record.info.node] = last + 1;
+  if (parts_.catalogue.feature_level() < kFeatureLevel11) {
+    unstored_orders_ = std::move(orders);
+    return ProposeDuty({BrokerChange(record)}, event, std::move(done));
   }
-  record.maintenance_order = 1;
-  for (const BrokerRecord& other : earlier)
-    record.maintenance_order = std::max(record.maintenance_order, other.maintenance_order + 1);
-  changes.push_back(BrokerChange(record));
-  ProposeDuty(changes, event.Field("earlier_brokers", earlier.size()), std::move(done));
+  std::vector<EntityChange> changes;
+  for (const auto& [node, order] : orders) {
+    BrokerRecord next = node == record.info.node ? record : parts_.fold.brokers().at(node);
+    if (std::exchange(next.maintenance_order, order) != order)
+      changes.push_back(BrokerChange(next));
+  }
+  ProposeDuty(changes, event, std::move(done));
 }
 
 void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {

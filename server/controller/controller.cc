@@ -208,6 +208,7 @@ void Controller::OnCurrent() {
 // Also in a term in which it decided before: what is under way keeps its ids.
 void Controller::OnDeciding() {
   writer_->Begin();
+  membership_->Begin();
   topics_->Begin();
   upgrades_->Review();
   load_.Begin();

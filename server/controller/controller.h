@@ -90,6 +90,8 @@ class Controller final : private KeyedState {
   // that off, or sets its maintenance. Answered when it is recorded. UNKNOWN_BROKER;
   // INVALID_REPLICATION when too few brokers would stay for some topic.
   void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
+  // The brokers in maintenance. The lower number was first, and 0 is unknown.
+  [[nodiscard]] std::map<NodeId, uint64_t> MaintenanceOrders() const;
   // Raises the feature level to the highest that any broker supports, despite upgrade.hold.
   // UNSUPPORTED_FEATURE while a broker is down or supports less.
   void FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply);

@@ -29,6 +29,10 @@ void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
   membership_->SetBrokerDuty(std::move(request), std::move(done));
 }
 
+std::map<NodeId, uint64_t> Controller::MaintenanceOrders() const {
+  return membership_->MaintenanceOrders();
+}
+
 void Controller::FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply) {
   upgrades_->Finalize(std::move(request), std::move(reply));
 }

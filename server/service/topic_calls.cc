@@ -216,10 +216,8 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
   if (!request.from_controller) return pending->AnswerLater(DescribeMembers());
   WithController(std::move(pending), [this](Controller& controller, const auto& answer) {
     GetClusterReply out = DescribeMembers();
-    const std::map<NodeId, BrokerRecord>& records = controller.broker_records();
-    for (ClusterBroker& broker : out.brokers)
-      if (const auto at = records.find(broker.node); at != records.end())
-        broker.maintenance_order = at->second.maintenance_order;
+    std::map<NodeId, uint64_t> orders = controller.MaintenanceOrders();
+    for (ClusterBroker& broker : out.brokers) broker.maintenance_order = orders[broker.node];
     // A deposed controller could lack a change that its successor has acknowledged.
     controller.ConfirmRevision(
         [answer, out = std::move(out)](const absl::StatusOr<Index>& confirmed) mutable {

@@ -261,7 +261,7 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         for node in cluster.brokers:
             upgrade.replace(node, upgrade.new)
         upgrade.check_held()
-        for state in "on", "off":  # The old version must read past the order of a maintenance.
+        for state in "on", "off":  # The old version must read what the new one records.
             cluster.varve("broker", "maintenance", 1, state)
         upgrade.kill_and_replace(2, upgrade.old)
         refused = cluster.cli.attempt("cluster", "finalize-upgrade")

@@ -33,7 +33,7 @@ struct ClusterMember : BrokerRegistration {
 // A broker in maintenance. Of two that must not be down together, only the first may stop.
 struct MaintenanceReservation {
   uint32_t node = 0;
-  uint64_t order = 0;  // the lower number was first; 0: unknown, because release 0.4.0 took part
+  uint64_t order = 0;  // the lower number was first; 0: unknown, if begun below feature level 11
 };
 
 // The levels are equal if there was nothing to finalize.
