@@ -74,7 +74,7 @@ CommandLine::Parsed Parse(CommandLine& command_line, const std::vector<std::stri
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 119u);
+  EXPECT_EQ(leaves.size(), 121u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
