@@ -43,6 +43,10 @@ def write_segments(cluster, *options):
     return cluster.partitions("orders")[0]["group_id"]
 
 
+def largest_closed(broker, group):
+    return max(group_files(broker, group, ".log")[:-1], key=os.path.getsize)
+
+
 @pytest.mark.parametrize("kind, copy", [("btrfs", ""), ("btrfs", "--reflink=never"), ("xfs", "--reflink=always"),
                                         ("ext4", "--sparse=always")])
 def test_a_deletion_frees_a_full_disk(work, kind, copy):
@@ -77,7 +81,7 @@ def test_damage_under_the_page_cache_is_found(work):
         broker = cluster[1]
         group = write_segments(cluster)
         broker.stop()
-        with open(group_files(broker, group, ".log")[0], "rb") as segment, open(work / "image", "r+b") as device:
+        with open(largest_closed(broker, group), "rb") as segment, open(work / "image", "r+b") as device:
             segment.read()
             block = struct.unpack("i", fcntl.ioctl(segment, FIBMAP, struct.pack("i", 10)))[0]
             assert block > 0
@@ -109,7 +113,7 @@ def test_one_broker_outlasts_an_unreadable_index_and_a_passing_error_of_the_jour
         broker.await_log("trying again")
         link.unlink()
         broker.await_ready()
-        os.link(group_files(broker, group, ".idx")[0], link)
+        os.link(largest_closed(broker, group).removesuffix(".log") + ".idx", link)
         assert cluster.read("orders") == VALUES
         assert "damage_found" in str(cluster.doctor())
 
