@@ -355,6 +355,11 @@ void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
   if (!missing || (missing_ && missing_->index != index)) missing_.reset();
   if (missing && !missing_) missing_ = {index, now};
   parts_.health.NoteUnreadable(local, /*everywhere=*/missing, found.awaited);
+  if (storage::IsReadFailure(local)) {
+    unreadable_since_ = unreadable_since_.value_or(now);
+    // A disk that cannot read the new copy either must not cause one copy after another.
+    if (std::exchange(unreadable_entry_, index) == index && now < next_copy_) return ArmRepair();
+  }
   if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
   if (missing_ && now - missing_->since >= kLossPatience &&
       (local.ok() || parts_.policy.is_folded || MayRecordLoss()))
@@ -503,7 +508,11 @@ void ReplicaRepair::OnRepaired(const absl::Status& status) {
           .Broker(replica_.self().node)
           .Partition(replica_.group()));
   repair_attempts_ = 0;
-  if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
+  next_copy_ = replica_.clock().Now() + kLongestRepairRetry;
+  // After a failed read, the rescue restarts the state at its own pace.
+  const absl::Status& failure = replica_.state().failure();
+  if (!failure.ok() && !storage::IsReadFailure(failure))
+    replica_.state().Restart(replica_.commit_index());
   RepairDamage();  // continues with the next damaged segment
 }
 

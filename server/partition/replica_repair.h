@@ -103,6 +103,8 @@ class ReplicaRepair {
     MonoTime since;
   };
   std::optional<Missing> missing_;
+  Index unreadable_entry_;  // of the last repair that a failed read has caused
+  MonoTime next_copy_;      // That entry is not repaired again before this time.
   ShardTimer retry_timer_;
   uint64_t repair_attempts_ = 0;
   bool repairs_whole_ = false;                // the source has compacted its copy

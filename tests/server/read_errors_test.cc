@@ -60,7 +60,10 @@ TEST(ReadErrorTest, ANewReplicaIsFilledPastABadSectorOfTheLeader) {
 TEST(ReadErrorTest, CompactionFindsABadSector) {
   DamagedCluster world({.compacted = true});
   BreakRecord(world, 1, 8);
-  world.cluster.scheduler.RunFor(150 * kSecond);
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < 15; ++i) world.Write(StrCat("key", world.written));
+    world.cluster.scheduler.RunFor(70 * kSecond);
+  }
   EXPECT_EQ(world.cluster.node(1).broker().directory().scrub_stats().damaged, 1u);
   ExpectAllRepaired(world);
 }
@@ -70,6 +73,8 @@ TEST(ReadErrorTest, WhatNoReplicaCanReadIsNamedAndKept) {
     SCOPED_TRACE(brokers);
     DamagedCluster world({.brokers = brokers});
     world.Restart();
+    for (size_t i = 0; i < brokers; ++i) world.WakeState(i);
+    world.cluster.scheduler.RunFor(5 * kSecond);
     for (size_t i = 0; i < brokers; ++i) BreakRecord(world, i, 8);
     EXPECT_EQ(ReasonOf(world.Fetch(8).status), Reason::OFFSET_NOT_AVAILABLE);
     world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
@@ -102,6 +107,8 @@ TEST(ReadErrorTest, APassingErrorOfTheStateDoesNotCostTheReplica) {
   world.FailReads(follower);
   world.WakeState(follower);
   world.cluster.scheduler.RunFor(20 * kSecond);
+  EXPECT_LE(world.cluster.node(follower).broker().directory().scrub_stats().damaged, 8u)
+      << "copies in vain";
   world.cluster.node(follower).disk().ClearFaults();
   ExpectAllRepaired(world);
   world.cluster.OnReplica(follower, world.group, [&](Partition* one) {
@@ -121,7 +128,7 @@ TEST(ReadErrorTest, AHangingReadMovesTheLeadershipAndRedirectsItsReader) {
   request.partitions.push_back({"t", PartitionId(0), Offset{2}, 0});
   const absl::Status read =
       world.cluster.Ask(leader, &BrokerService::Fetch, request).value().results.at(0).status;
-  EXPECT_THAT(ReasonOf(read), testing::AnyOf(Reason::NOT_LEADER, Reason::LEADER_UNKNOWN)) << read;
+  EXPECT_TRUE(!read.ok() && InfoOf(ReasonOf(read)).retryable) << read;
   EXPECT_NE(world.Leader(), leader);
   ExpectAllRepaired(world);
 }

@@ -246,12 +246,16 @@ TEST_P(ReplicatedInternalDamageTest, StateMachinesAreRebuiltPastBadSectors) {
   Commit("the-group", 7);
   Restart([](size_t) {});
   SimNode& node = live_.sim.node(0);
-  node.Stop();
-  node.LoseFolds();
-  for (const char* text : {"the-topic", "the-group"}) BreakSectorAt(node, text);
-  node.Start();
-  ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
-  ExpectHealed();
+  for (const char* text : {"the-topic", "the-group"}) {
+    SCOPED_TRACE(text);
+    node.Stop();
+    node.LoseFolds();
+    BreakSectorAt(node, text);
+    node.Start();
+    ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
+    ExpectHealed();
+    node.disk().ClearFaults();
+  }
   EXPECT_EQ(live_.CommittedOffset("the-group", "t").value(), Offset(7));
 }
 
