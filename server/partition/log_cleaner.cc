@@ -150,10 +150,10 @@ void LogCleaner::ReviewRetention() {
   ages_count_ = clock_watch_.Check().empty();
   const WallTime now = clock_watch_.stamp_clock().Wall();
   const bool rolls = appender_.segment_under_way();
+  // A roll would put a doubtful time into an idle log, so it waits for the next record.
+  if (!rolls && !ages_count_ && RollIsDue(now, /*ages_count=*/true)) appender_.NoteSegmentOverdue();
   if (!rolls && RollIsDue(now, ages_count_))
     return appender_.WantSegment();  // The new segment triggers another check.
-  // A roll would put a doubtful time into an idle log, so it waits for the next record.
-  if (!rolls && !ages_count_ && RollIsDue(now, /*ages_count=*/true)) appender_.CountSegmentAsFull();
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
     const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));

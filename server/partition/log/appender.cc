@@ -216,7 +216,7 @@ void Appender::Propose(Waiting next) {
 // The leader alone decides where segments begin, so that they are equal on every replica.
 void Appender::WantSegmentIfFull(uint64_t next_frame_bytes) {
   if (segment_wanted_ || asked_for_segment_ || !raft_->core().leadership_confirmed() ||
-      bytes_in_segment_ + next_frame_bytes <= segment_bytes_)
+      (!segment_overdue_ && bytes_in_segment_ + next_frame_bytes <= segment_bytes_))
     return;
   // On a full disk the segment goes on: a new file takes more of it.
   segment_wanted_ = parts_.directory.Admit(storage::SpaceClass::kSystem).ok();
@@ -235,7 +235,8 @@ void Appender::WantSegment() {
 }
 
 // False while proposals are on their way into the log: others behind them would keep the state
-// before the segment start from ever being known. While the state is read, the segment goes on.
+// before the segment start from ever being known. While the state is read, the segment goes on,
+// unless it is overdue.
 bool Appender::BeginWantedSegment() {
   if (!segment_wanted_) return true;
   if (!raft_->core().leadership_confirmed()) {
@@ -244,7 +245,7 @@ bool Appender::BeginWantedSegment() {
   }
   if (!state_.current()) {
     state_.Wake();
-    return true;
+    return !segment_overdue_ || !state_.failure().ok();
   }
   // Only what is folded is known of transactions.
   if (ledger_.unsettled() > 0 || ledger_.has_transactional() || expiry_ || changes_state())
@@ -258,7 +259,7 @@ bool Appender::BeginWantedSegment() {
       EncodeMeta(SegmentStart{current.index, current.configuration, parts_.log.epochs(), digest});
   roll_ = raft_->Propose(FrameBuffer::Copy(body), EntryKind::kMeta, 0, raft_->core().term());
   bytes_in_segment_ = kEntryHeaderBytes + body.size();
-  segment_wanted_ = false;
+  segment_wanted_ = segment_overdue_ = false;
   asked_for_segment_ = true;
   return true;
 }
@@ -277,7 +278,7 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
   expiry_.reset();
   state_changes_.clear();
   if (!change.leader.empty()) NameLeader();
-  segment_wanted_ = asked_for_segment_ = false;
+  segment_wanted_ = segment_overdue_ = asked_for_segment_ = false;
   if (change.role == raft::Role::kLeader) {
     not_durable_.clear();  // The entries of an earlier term may have been truncated.
     bytes_in_segment_ = parts_.log.active_segment_bytes();

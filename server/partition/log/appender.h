@@ -90,8 +90,8 @@ class Appender {
   }
   // A new segment begins as soon as the state before it is known.
   void WantSegment();
-  // Makes the next batch begin a new segment.
-  void CountSegmentAsFull() { bytes_in_segment_ = segment_bytes_; }
+  // Makes the next batch begin a new segment, even if it must wait for the state.
+  void NoteSegmentOverdue() { segment_overdue_ = true; }
   // One is wanted, or under way.
   [[nodiscard]] bool segment_under_way() const { return segment_wanted_ || roll_; }
   [[nodiscard]] bool disk_is_full() const { return !parts_.directory.AdmitData().ok(); }
@@ -194,6 +194,7 @@ class Appender {
   uint64_t segment_bytes_ = 0;     // a segment is full with so many
   uint64_t bytes_in_segment_ = 0;  // of the active segment, proposals included
   bool segment_wanted_ = false;
+  bool segment_overdue_ = false;
   bool asked_for_segment_ = false;        // since the last batch: not for ever, if it is refused
   std::optional<raft::ProposalId> roll_;  // a segment start under way
   std::optional<raft::ProposalId> expiry_;

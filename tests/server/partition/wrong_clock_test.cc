@@ -226,6 +226,21 @@ TEST(WrongClockTest, AnEmptyQueueFreesItsSpaceDuringThePause) {
   EXPECT_LT(broker.value().data_bytes, 2'000'000U);
 }
 
+TEST(WrongClockTest, TheFirstRecordAfterALongDowntimeKeepsNoOverdueRecords) {
+  WrongClockWorld world(1, 1);
+  AlterTopicRequest alter;
+  alter.name = "t";
+  alter.unset = {"segment.ms"};
+  ASSERT_TRUE(world.cluster.Ask(0, &BrokerService::AlterTopic, alter).ok());
+  world.kept.clear();
+  world.Restart(0, 1, /*reboot=*/true, kFiveDaysMs);
+  world.Write();
+  ASSERT_TRUE(world.Confirm(0, /*count_as_age=*/true));
+  world.Pass(3);
+  EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
+  EXPECT_EQ(world.kept.size(), 1U);
+}
+
 TEST(WrongClockTest, ABrokerWhoseClockIsOffReleasesNothing) {
   WrongClockWorld world(1, 3);
   world.SetError(0, kThirtyDaysMs);
