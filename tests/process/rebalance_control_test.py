@@ -53,6 +53,15 @@ def test_a_rebalance_is_paused_limited_cancelled_and_resumed(grown):
     assert (done["paused"], done["rate"], done["remaining_bytes"]) == (False, 0, 0)
     assert sum(4 in nodes for nodes in assignment(grown)) == 3
     assert all(len(grown.api.read("orders", partition)) == RECORDS for partition in range(PARTITIONS))
+    events = {event["event"] for event in grown.cli.json("cluster", "events", "--limit", 10_000)["events"]}
+    assert {"rebalance_controlled", "move_started", "move_cancelled", "move_completed"} <= events
+
+
+def test_the_plan_names_its_obstacle_and_doctor_notes_the_pause(grown):
+    grown.varve("partition", "pin", "orders")
+    assert plan(grown)["obstacles"] == ["3 partitions should move, but a pin forbids it"]
+    assert "no partition can move" in grown.varve("cluster", "rebalance", "--dry-run")
+    assert "rebalance_paused" in grown.cli.attempt("doctor").stdout
 
 
 def test_a_leaving_broker_is_listed_and_its_wait_shows_bytes(grown):

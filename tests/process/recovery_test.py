@@ -37,6 +37,9 @@ def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
     cluster.await_healthy()
     cluster.varve("produce", "logs", "--partition", lost, stdin="again\n")
     assert cluster.api.read("logs", lost) == [(0, "again")]
+    events = cluster.cli.json("cluster", "events", "--limit", 10_000)["events"]
+    assert {("repair_started", "the broker has a new data directory"),
+            ("partition_recovered", "an operator accepted the loss")} <= {(e["event"], e["reason"]) for e in events}
 
 
 def test_the_only_survivor_of_four_keeps_its_users_and_serves_every_queue(make_cluster):
@@ -109,6 +112,7 @@ def test_two_survivors_of_four_keep_every_partition(make_cluster):
         broker.await_ready()
     cli = cluster.command_line(node=refused.node)
     wait_for(lambda: cli.run("partition", "recover").count("orders/") == 2, "the second survivor to rejoin")
+    wait_for(lambda: cli.run("partition", "recover").count("ends at offset 1 ") == 2, "the survivors' log ends")
     cli.run("partition", "recover", "--accept-loss")
     assert [cluster.api.read("orders", partition) for partition in range(4)] == [[(0, "kept")]] * 4
 
