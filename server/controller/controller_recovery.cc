@@ -69,6 +69,22 @@ bool IsContinuingFrom(const PartitionPlacement& placement, const PlacedReplica& 
          placement.founders == std::vector{remaining.replica};
 }
 
+// Whether the node's present directory may still hold a replica that a recovery has given up.
+bool MayHoldAbandoned(NodeId node, const PartitionPlacement& placement,
+                      const MetadataFold& metadata, const Brokers& brokers) {
+  const auto is_abandoned = [&](ReplicaId replica) {
+    return replica.node == node && placement.IsAbandoned(replica);
+  };
+  for (const PlacedReplica& placed : placement.leaving)
+    if (is_abandoned(placed.replica) && !IsOfFormerDirectory(placed, brokers)) return true;
+  // A removal is recorded only after the refill. If the node has a replica, that one has replaced
+  // the old data, and only the report of the removal is missing.
+  const auto removed = metadata.removed_groups().find(placement.group);
+  return removed != metadata.removed_groups().end() &&
+         std::ranges::any_of(removed->second, is_abandoned) &&
+         RemainingReplica(placement, node, brokers) == nullptr;
+}
+
 }  // namespace
 
 // A recovery leaves one member in the metadata group, and the others are added when they are live.
@@ -105,18 +121,11 @@ absl::Status Controller::CheckSurvivor(const JoinRequest& request) const {
         "ran on this directory, run it with --undo and start again. Otherwise it ran on "
         "a survivor with older metadata: stop that broker, undo it there, and run it here");
   if (!IsMissing(node)) return absl::OkStatus();
+  const Brokers brokers = mover_->LookAtBrokers();
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (size_t i = 0; i < topic->partitions.size(); ++i) {
-      const PartitionPlacement& placement = topic->partitions[i];
-      if (placement.abandoned_through == ReplicaEpoch{}) continue;
-      std::vector<ReplicaId> former;
-      if (const auto at = fold_.removed_groups().find(placement.group);
-          at != fold_.removed_groups().end())
-        former = at->second;
-      for (const PlacedReplica& placed : placement.leaving) former.push_back(placed.replica);
-      for (const ReplicaId replica : former)
-        if (replica.node == node && placement.IsAbandoned(replica))
-          return refuse("and has given up its replica of ", topic->name, "/", i);
+      if (MayHoldAbandoned(node, topic->partitions[i], fold_, brokers))
+        return refuse("and has given up its replica of ", topic->name, "/", i);
     }
   }
   return absl::OkStatus();

@@ -204,6 +204,30 @@ TEST_F(MajorityLostTest, ALostBrokerIsAdmittedUntilAReplicaOfItsIsGivenUp) {
   ExpectRefused(4, "has given up its replica of t/3");
 }
 
+TEST_F(MajorityLostTest, ABrokerThatAnEarlierRecoveryHasJustRefilledIsASurvivor) {
+  Build();
+  Crash({3, 4});
+  Settle(4);
+  for (const uint32_t id : {3u, 4u}) {
+    node(id).Wipe();
+    node(id).Start();
+  }
+  Settle(4);
+  MovePartitionRequest request{"t", PartitionId(kOnFirst), {}, {}};
+  request.accept_loss = true;
+  ASSERT_EQ(AskController(&BrokerService::MovePartition, request).status(), absl::OkStatus());
+  SimNode& controller = cluster->node(cluster->Controller().value());
+  ASSERT_TRUE(cluster->scheduler.RunUntil(
+      [&] { return !controller.broker().catalogue().Find("t")->partitions[kOnFirst].moving(); },
+      10 * kSecond));
+  Crash({1, 2, 3, 4, 5});
+  Recover(controller.id().value());
+  for (const uint32_t id : {3u, 4u}) node(id).Start();
+  Settle(3);
+  for (const uint32_t id : {3u, 4u}) EXPECT_EQ(node(id).exit_cause(), absl::OkStatus());
+  EXPECT_THAT(AppendAndRead(kOnFirst), ElementsAre("old", "new"));
+}
+
 TEST_F(MajorityLostTest, BrokersThatWereOnlyCutOffStopAndKeepWhatTheyAcknowledged) {
   Build();
   Crash({1, 2});
