@@ -176,7 +176,10 @@ void StateRescue::SaveAndRestart(const DerivedState& state) {
                            replica_.Guard([this](const absl::Status& saved) {
                              saving_ = false;
                              if (replica_.stopped() || replica_.state().failure().ok()) return;
-                             if (!saved.ok()) return RetryLater();
+                             // A disk that cannot read the new file either leads back to the same
+                             // gap.
+                             if (!saved.ok() || storage::IsReadFailure(replica_.state().failure()))
+                               return RetryLater();
                              replica_.state().Restart(replica_.commit_index());
                            }));
 }

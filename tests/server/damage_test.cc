@@ -276,7 +276,7 @@ TEST_F(LastCopyTest, ALeaderThatCannotReadItsLogKeepsTheReplicaAndSaysSo) {
   world.FailReads(leader);
   world.cluster.node(2).Start();
   world.cluster.scheduler.RunFor(30 * kSecond);
-  EXPECT_THAT(world.Findings(leader), HasSubstr("cannot read its log"));
+  EXPECT_THAT(world.Findings(leader), HasSubstr("cannot be read from the disk"));
   world.cluster.node(leader).disk().ClearFaults();
   world.cluster.scheduler.RunFor(40 * kSecond);
   ExpectRefilled();

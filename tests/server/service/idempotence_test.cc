@@ -316,14 +316,17 @@ TEST_F(ClusterIdempotenceTest, ASnapshotIsNotInstalledWhileItsSenderCannotReadTh
   trim.items.push_back({"t", PartitionId(0), Offset{35}});
   ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
   cluster.scheduler.RunFor(2 * kSecond);
-  SimFileSystem& disk = cluster.node(leader).disk();
-  const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
-  const auto files = disk.List(directory);
-  ASSERT_TRUE(files.ok()) << files.status();
-  for (const DirectoryEntry& file : *files) {
-    if (!storage::ParseStateFileName(file.name).has_value()) continue;
-    disk.AddFault(
-        {.kind = SimFault::Kind::kReadError, .path_prefix = JoinPath(directory, file.name)});
+  // The leader hands over, so its successor must fail too.
+  for (const size_t sender : {(away + 1) % 3, (away + 2) % 3}) {
+    SimFileSystem& disk = cluster.node(sender).disk();
+    const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
+    const auto files = disk.List(directory);
+    ASSERT_TRUE(files.ok()) << files.status();
+    for (const DirectoryEntry& file : *files) {
+      if (!storage::ParseStateFileName(file.name).has_value()) continue;
+      disk.AddFault(
+          {.kind = SimFault::Kind::kReadError, .path_prefix = JoinPath(directory, file.name)});
+    }
   }
 
   cluster.node(away).Start();
@@ -334,7 +337,7 @@ TEST_F(ClusterIdempotenceTest, ASnapshotIsNotInstalledWhileItsSenderCannotReadTh
     EXPECT_LT(partition->log().end().next_offset, Offset{35});
   });
 
-  disk.ClearFaults();
+  for (size_t i = 0; i < 3; ++i) cluster.node(i).disk().ClearFaults();
   cluster.scheduler.RunFor(10 * kSecond);
   ASSERT_TRUE(Produce(8, 40, 1).status.ok());
   cluster.scheduler.RunFor(kSecond);

@@ -206,15 +206,16 @@ TEST_F(KeyedLogTest, AFoldThatCannotReadSaysSoAndTriesAgain) {
   EXPECT_EQ(ReasonOf(refused), Reason::LEADER_UNKNOWN) << refused;
   EXPECT_EQ(ReasonOf(partition->WouldLead()), Reason::OVERLOADED);
   const std::vector<Condition> said = Conditions();
-  ASSERT_EQ(said.size(), 1u);
-  EXPECT_EQ(said[0].code, ConditionCode::kFoldFailed);
-  EXPECT_EQ(said[0].node, NodeId{1});
+  ASSERT_EQ(said.size(), 2u);
+  EXPECT_EQ(said[0].code, ConditionCode::kDamaged);
+  EXPECT_EQ(said[1].code, ConditionCode::kFoldFailed);
+  EXPECT_EQ(said[1].node, NodeId{1});
 
   host.disk.ClearFaults();
   host.scheduler.RunFor(2 * kSecond);
   EXPECT_TRUE(keyed->CheckDeciding().ok()) << keyed->CheckDeciding();
   EXPECT_TRUE(partition->WouldLead().ok()) << partition->WouldLead();
-  EXPECT_TRUE(Conditions().empty());
+  for (const Condition& left : Conditions()) EXPECT_EQ(left.code, ConditionCode::kDamaged);
   EXPECT_EQ(values.Values().size(), 1u);
 }
 
