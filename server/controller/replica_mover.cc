@@ -280,9 +280,12 @@ void ReplicaMover::OnGoalReached(const ReplicaReport& report, std::vector<Entity
   next.moved_from.clear();
   next.move_reason = MoveReason::kOther;
   std::vector<ReplicaId>& gone = RemovedOf(report.group, removed);
-  for (const PlacedReplica& placed : std::exchange(next.leaving, {}))
-    if (std::find(gone.begin(), gone.end(), placed.replica) == gone.end())
-      gone.push_back(placed.replica);
+  for (const PlacedReplica& placed : std::exchange(next.leaving, {})) {
+    // Its successor has replaced the data. While listed, it would exclude its broker from a
+    // recovery.
+    if (next.IsAbandoned(placed.replica) && next.OnNode(placed.replica.node) != nullptr) continue;
+    if (std::ranges::count(gone, placed.replica) == 0) gone.push_back(placed.replica);
+  }
   changes->push_back(PartitionChange(at->topic->id, at->partition, next));
   topics->insert(at->topic->id);
   events->push_back(MoveCompleted(next));
