@@ -1,7 +1,9 @@
 #include "client/cli/cluster/timeline_output.h"
 
 #include <algorithm>
+#include <set>
 
+#include "absl/strings/str_join.h"
 #include "client/cli/core/quantity.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
@@ -60,6 +62,22 @@ std::string EventPairsText(const EventFields& fields) {
   return text;
 }
 
+// The first client alone would take the blame for the others.
+std::string EventClientsText(const v1::ClusterEvent& event) {
+  std::set<std::string> clients;
+  for (const v1::EventOccurrence& occurrence : event.occurrences())
+    for (const v1::EventField& detail : occurrence.details())
+      if (detail.name() == "client_id") clients.insert(EventWord(detail.value()));
+  return clients.size() < 2 ? "" : "; clients: " + absl::StrJoin(clients, ", ");
+}
+
+// A line is sorted by its first event, so the later ones would seem to precede their causes.
+std::string EventPeriodText(const v1::ClusterEvent& event) {
+  constexpr int64_t kShortestPeriodMs = 1000;
+  if (event.last_time_ms() - event.time_ms() < kShortestPeriodMs) return "";
+  return ", until " + FormatTime(event.last_time_ms());
+}
+
 // Of merged events, it shows the details of the first.
 std::string EventFieldsText(const v1::ClusterEvent& event) {
   std::string text = EventPairsText(event.fields());
@@ -68,7 +86,7 @@ std::string EventFieldsText(const v1::ClusterEvent& event) {
   if (!details.empty()) {
     const bool merged = event.count() > 1;
     if (!text.empty()) text += merged ? "; " : " ";
-    text += (merged ? "first: " : "") + details;
+    text += (merged ? "first: " : "") + details + EventClientsText(event);
   }
   return text.empty() ? text : " (" + text + ")";
 }
@@ -117,7 +135,7 @@ std::string RenderEvent(const v1::ClusterEvent& event, bool colour) {
       FormatTime(event.time_ms()), "  broker ", PadEventCell(StrCat(event.node()), 2), " ", what,
       "  ",
       EscapeText(OtherBrokerText(event) + EventSubjectsText(event) + why + EventFieldsText(event)),
-      "\n");
+      EventPeriodText(event), "\n");
 }
 
 std::vector<std::string> TimelineNotes(const Timeline& timeline) {
