@@ -18,6 +18,7 @@
 #include "server/controller/load_reporter.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
+#include "server/drop_events.h"
 #include "server/groups/group_call.h"
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/object_storage/backup/engine/broker_backup.h"
@@ -155,9 +156,9 @@ void Broker::MakeShareDelivery() {
       std::bind_front(AppendDeadLetters, std::ref(*service_), std::cref(clock_));
   if (peers_ != nullptr) peers_->SetDeadLetterHandler(append);
   share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
-      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(), options_.report_share_drop,
-      workers_, GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client),
-      append});
+      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(),
+      WithDropEvents(view_.events(), options_.report_share_drop), workers_,
+      GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client), append});
 }
 
 void Broker::MakeQueues() {
@@ -185,7 +186,7 @@ void Broker::MakeQueues() {
                        .seed = seed,
                        .link = options_.queue_link,
                        .peer_client = options_.peer_client,
-                       .report_drop = options_.report_drop,
+                       .report_drop = WithDropEvents(view_.events(), options_.report_drop),
                        .has_stopped = [this](NodeId node) {
                          return transport_ && !view_.IsLive(node) && transport_->HasStopped(node);
                        }});

@@ -32,6 +32,13 @@ bool IsCausedByMaintenance(const Condition& condition, const ClusterView& view) 
   }
 }
 
+// A broker that is cut off cannot tell whether the other replicas have a leader.
+std::string_view ReasonForCondition(const Condition& condition) {
+  if (condition.code == ConditionCode::kLeaderless && !condition.awaited.empty())
+    return "this broker reaches no leader; the replicas that it cannot reach may still have one";
+  return InfoOf(condition.code).meaning;
+}
+
 }  // namespace
 
 Event ConditionEvents::Describe(const EventKind& kind, std::string_view reason, const Key& key) {
@@ -60,7 +67,8 @@ void ConditionEvents::Update(const std::vector<Condition>& conditions) {
                             : planned                        ? kPlannedConditionBegan
                                                              : kConditionBegan;
     // The cause differs from partition to partition, so as the reason it would prevent merging.
-    view_.events().Emit(Describe(kind, info.meaning, key).Detail("cause", condition.cause));
+    view_.events().Emit(
+        Describe(kind, ReasonForCondition(condition), key).Detail("cause", condition.cause));
   }
   for (const auto& [key, ended] : before) {
     view_.events().Emit(Describe(kConditionEnded, "this broker no longer observes it", key)

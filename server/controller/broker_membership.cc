@@ -83,7 +83,11 @@ const char* WhyBrokerRegisters(const std::optional<BrokerInfo>& before, const Br
   if (before->directory != now.directory) return "it has a new data directory";
   if (before->max_feature_level < now.max_feature_level) return "it runs a newer version";
   if (before->max_feature_level > now.max_feature_level) return "it runs an older version";
-  return before->rack != now.rack ? "its rack has changed" : "its addresses have changed";
+  if (before->rack != now.rack) return "its rack has changed";
+  // A broker joins before it opens its listeners.
+  if (before->kafka_address.empty() && !now.kafka_address.empty())
+    return "it has opened its Kafka listener";
+  return "its addresses have changed";
 }
 
 }  // namespace

@@ -22,6 +22,25 @@ absl::Status Rebalancing() {
   return MakeError(Reason::REBALANCE_IN_PROGRESS, "the group is rebalancing");
 }
 
+std::string_view WhyJoinedAgain(const ClassicMember& member, const ClassicJoinRequest& request,
+                                std::string_view protocol_type) {
+  constexpr std::string_view kAsked = "a member asked to assign again";
+  if (member.protocols == request.protocols) return "the group's leader asked to assign again";
+  if (protocol_type != kConsumerProtocolType || member.protocols.empty() ||
+      request.protocols.empty())
+    return kAsked;
+  const std::string& before = member.protocols.front().metadata;
+  const std::string& after = request.protocols.front().metadata;
+  if (ReadSubscribedTopics(before) != ReadSubscribedTopics(after))
+    return RebalanceCause::kSubscribed;
+  PartitionsByTopic kept = ReadOwnedPartitions(after).value_or(PartitionsByTopic{});
+  const PartitionsByTopic owned = ReadOwnedPartitions(before).value_or(PartitionsByTopic{});
+  for (const auto& [topic, partitions] : owned)
+    if (!std::ranges::includes(kept[topic], partitions))
+      return "a member released partitions, so the cooperative rebalance continues";
+  return kAsked;
+}
+
 }  // namespace
 
 // --- Loading
@@ -152,10 +171,7 @@ void ClassicGroup::Rejoin(MonoTime now, const ClassicJoinRequest& request, Membe
     return;
   }
   if (header_.state != ClassicState::kPreparingRebalance)
-    NoteCause(at->second.protocols == request.protocols
-                  ? "the group's leader asked to assign again"
-                  : "a member joined again with other topics or partitions",
-              at);
+    NoteCause(WhyJoinedAgain(at->second, request, header_.protocol_type), at);
   Update(now, request, at);
   AwaitJoin(now, at->second, ticket);
 }

@@ -12,6 +12,7 @@
 #include "common/env/posix_direct_io.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
+#include "server/cluster/event_history.h"
 #include "server/net/listening_socket.h"
 #include "server/net/tls/relay.h"
 #include "server/process/accepted_client_sockets.h"
@@ -63,6 +64,19 @@ void LogDamage(const storage::ScrubFinding& finding) {
        {"group", finding.group.value()},
        {"first_index", finding.range.first.value()},
        {"last_index", finding.range.last.value()}});
+}
+
+constexpr EventKind kBrokerStalled{"broker_stalled", EventLevel::kWarn, "the broker stalled"};
+
+// A broker that wakes finds all others silent, so without this event they would take the blame.
+void ReportStall(Broker& broker, MonoTime* last_check) {
+  constexpr Nanos kShortestStall = 2 * kSecond;
+  const MonoTime now = RealClock().Now();
+  const Nanos late = now - std::exchange(*last_check, now) - kHealthInterval.count() * kSecond;
+  if (late < kShortestStall) return;
+  broker.events().Emit(Event(kBrokerStalled, "its process was paused, or its machine is overloaded")
+                           .Broker(broker.directory().identity().node)
+                           .Detail("stalled_ms", late / kMillisecond));
 }
 
 // Only a read error that lasts may cost the directory.
@@ -498,8 +512,10 @@ void BrokerProcess::WatchUntilStop(bool was_ready) {
   std::string paused;
   bool off = false;
   std::string shortage;
+  MonoTime last_check = RealClock().Now();
   std::unique_lock lock(mutex_);
   while (!changed_.wait_for(lock, kHealthInterval, [&] { return stop_; })) {
+    ReportStall(*broker_, &last_check);
     if (std::string why = broker_->partitions().clock_watch().WhyPaused(); why != paused) {
       paused = std::move(why);
       Log(paused.empty() ? LogLevel::kInfo : LogLevel::kWarn, "retention",
