@@ -60,6 +60,7 @@ class SnapshotBrokers {
   }
 
   [[nodiscard]] bool IsReserved(uint32_t node) const { return reserved_.contains(node); }
+  [[nodiscard]] const std::string& WhyReserved(uint32_t node) const { return reserved_.at(node); }
 
   // Null unless the broker has answered every question.
   [[nodiscard]] const BrokerStatus* Answered(uint32_t node) const {
@@ -87,7 +88,7 @@ class SnapshotBrokers {
                                    const ReplicaStatus& voter) const {
     const BrokerStatus* broker = Answered(voter.node);
     if (broker == nullptr) return "does not answer";
-    if (IsReserved(voter.node)) return reserved_.at(voter.node);
+    if (IsReserved(voter.node)) return WhyReserved(voter.node);
     if (broker->state != "serving") return "is " + broker->state;
     if (broker->directory_state == "full" || broker->directory_state == "failed")
       return "has a " + broker->directory_state + " disk";
@@ -201,6 +202,25 @@ void CheckPartitionWithout(uint32_t node, const SnapshotBrokers& brokers,
   }
 }
 
+// A move may end between the answer and the stop, so reservations also apply to its `goal`.
+void CheckGoalWithout(uint32_t node, const SnapshotBrokers& brokers,
+                      const std::vector<uint32_t>& goal, const StopDemand& demand,
+                      StopVerdict& verdict) {
+  if (goal.size() < kTolerantReplicas || std::ranges::count(goal, node) == 0) return;
+  size_t left = goal.size() - 1;
+  std::string reserved;
+  for (const uint32_t other : goal) {
+    if (!brokers.IsReserved(other)) continue;
+    --left;
+    reserved += StrCat("; node ", other, " ", brokers.WhyReserved(other));
+  }
+  const bool majority = 2 * left > goal.size();
+  if (majority && (left >= demand.min_insync || demand.min_insync >= goal.size())) return;
+  verdict.obstacles.push_back(
+      {majority ? "below_min_insync" : "no_majority", demand.subject,
+       StrCat("after its move, ", left, " of ", goal.size(), " voters would remain", reserved)});
+}
+
 bool Involves(const PartitionView& partition, uint32_t node) {
   return std::ranges::count(partition.placed.replica_nodes, node) > 0 ||
          ReplicaOn(partition.report, node) != nullptr ||
@@ -226,7 +246,10 @@ uint64_t CheckTopicsWithout(uint32_t node, const SnapshotBrokers& brokers,
                       partition.placed.replica_nodes.size(), min_insync[partition.topic]};
     if (!of_user || growing.contains(partition.topic))
       demand.replicas = std::max(demand.replicas, usual_replicas);
+    const size_t known = verdict.obstacles.size();
     CheckPartitionWithout(node, brokers, partition.report, demand, verdict);
+    if (verdict.obstacles.size() == known)
+      CheckGoalWithout(node, brokers, partition.placed.replica_nodes, demand, verdict);
   }
   return described;
 }

@@ -119,6 +119,19 @@ TEST_F(StopCheckTest, MaintenancesConflictOnlyWhereTooFewReplicasWouldRemain) {
   EXPECT_THAT(Obstacles(2), ElementsAre("below_min_insync strict/0"));
 }
 
+TEST_F(StopCheckTest, MaintenancesConflictWhereAMoveBringsThemTogether) {
+  Form(5);
+  Seen(AddTopic("t", {3, 1, 4, 2}), 3).membership = "learner";
+  now_.topics[0].partitions[0].replica_nodes = {3, 1, 2};
+  for (const auto& [first, second] : {std::pair(1u, 2u), std::pair(2u, 1u)}) {
+    now_.maintenance = {{first, 1}, {second, 2}};
+    EXPECT_THAT(Obstacles(first), IsEmpty());
+    EXPECT_THAT(Obstacles(second), ElementsAre("no_majority t/0"));
+  }
+  now_.maintenance = {{4, 1}, {2, 2}};
+  EXPECT_THAT(Obstacles(2), IsEmpty()) << "node 2 replaces node 4";
+}
+
 TEST_F(StopCheckTest, OnlyAVoterThatBothSidesConfirmCounts) {
   const std::vector<std::function<void(PartitionReport&)>> flaws = {
       [](PartitionReport& p) { Seen(p, 2).in_sync = false; },
