@@ -10,6 +10,7 @@
 #include "server/cluster/membership.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/broker_registration.h"
+#include "server/controller/placement.h"
 
 namespace varve::server {
 namespace {
@@ -115,10 +116,13 @@ std::vector<NodeId> BrokerMembership::BrokersForReplicas(size_t wanted) const {
   for (const NodeId node : all)
     if (is_live(node) && !parts_.view.InMaintenance(node)) live.push_back(node);
   // A partition that needs dead brokers still gets every live one, and so a majority if possible.
-  std::stable_partition(all.begin(), all.end(), is_live);
-  for (const NodeId node : all)
-    if (live.size() < wanted && std::find(live.begin(), live.end(), node) == live.end())
-      live.push_back(node);
+  // Racks come next, because the brokers of one rack may have been allowed to stop together.
+  Racks racks;
+  for (const auto& [node, record] : parts_.fold.brokers()) racks.Add(node, record.info.rack);
+  const auto cost = [&](NodeId node) {
+    return std::pair(!is_live(node), racks.CountBeside(node, live));
+  };
+  while (live.size() < wanted) live.push_back(std::ranges::min(AddedNodes(live, all), {}, cost));
   std::sort(live.begin(), live.end());
   return live;
 }

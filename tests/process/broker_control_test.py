@@ -73,6 +73,23 @@ def test_only_the_first_broker_in_maintenance_may_stop(make_cluster):
     await_can_stop(cluster, 2)
 
 
+def test_a_new_topic_survives_the_stops_that_were_allowed_in_one_rack(make_cluster):
+    cluster = make_cluster(4, start=False)
+    for broker, rack in zip(cluster, "aabc", strict=True):
+        broker.settings["rack"] = rack
+    cluster.start()
+    cluster.await_healthy()
+    for broker in cluster:
+        cluster.cli.await_success("broker", "maintenance", broker.node, "on")
+    for node in 1, 2:
+        await_can_stop(cluster, node)
+    cluster.create_topic("orders")
+    for node in 1, 2:
+        cluster[node].stop()
+    cluster.api.produce("orders", ["kept"])
+    assert [value for _, value in cluster.api.read("orders", 0)] == ["kept"]
+
+
 def test_the_relay_of_a_cut_link_may_not_stop(make_cluster):
     cluster = make_cluster(3, cuttable=True)
     cluster.create_topic("orders", 3)
