@@ -135,6 +135,7 @@ def test_the_advice_for_a_topic_that_was_created_again_loses_no_record(make_clus
     cluster.varve("backup", "now")
     advice = cluster.cli.attempt("topic", "restore", "orders").stderr
     assert "first stop all its clients" in advice
+    assert "another partitioner, as librdkafka" in advice
     save, delete, point, append = (command.split() for command in advice.split("'")[1::2])
     saved = cluster.varve(*save[1:-2])
     cluster.varve(*delete[1:], "--yes")

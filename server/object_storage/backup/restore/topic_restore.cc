@@ -37,7 +37,9 @@ std::string AdviceForTakenName(const stored::BackupCall& call, const Manifest& p
       name, " -e -o jsonl > new.jsonl'. Then run 'varve topic delete ", name,
       "', repeat this command with '--point ", FormatPointTime(WallTime(point.time_ms())),
       "', and append the saved records with 'varve produce ", name,
-      " --records jsonl --file new.jsonl'.");
+      " --records jsonl --file new.jsonl'. That places keys as the Java client does. If the "
+      "producers use another partitioner, as librdkafka and sarama do, read "
+      "docs/operations/backup.md first.");
 }
 
 }  // namespace
