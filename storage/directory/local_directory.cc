@@ -101,7 +101,7 @@ LocalDirectory::LocalDirectory(FileSystem& files, const Clock& clock, DataDirect
       syncers_(std::make_shared<IoPool>(executors_.syncers)),
       scrubber_(std::make_shared<Scrubber>(
           *executors_.reader, clock_, options_.scrub_period, [this] { return Replicas(); }, files_,
-          paths_.scrub)),
+          paths_.scrub, options_.journal.segment_times_allowed)),
       cache_(options_.cache_bytes),
       self_(std::make_shared<Handle>()) {
   self_->directory = this;

@@ -88,12 +88,14 @@ class FrameFinder {
     if (position >= damaged_.end || damaged_.segment.foreign()) return std::string_view();
     if (position < window_at_ || position + length > window_at_ + window_.size()) {
       const Segment& segment = damaged_.segment;
-      VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file,
-                             segment.context().pool->Get(segment.path()));
+      const auto file = segment.context().pool->Get(segment.path());
+      // The cause then marks the gap as one that must never be given up.
+      if (IsFileMissing(file.status()) && IsFileMissing(damaged_.cause)) return std::string_view();
+      VARVE_RETURN_IF_ERROR(file.status());
       window_at_ = position;
       window_.resize(
           std::min<uint64_t>(std::max(length, kDamageWindowBytes), damaged_.end - position));
-      VARVE_ASSIGN_OR_RETURN(const size_t read, ReadWindow(*file, length));
+      VARVE_ASSIGN_OR_RETURN(const size_t read, ReadWindow(**file, length));
       window_.resize(read);
     }
     return std::string_view(window_).substr(position - window_at_);

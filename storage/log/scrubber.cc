@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/bytes.h"
-#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "storage/disk/read_monitor.h"
 #include "storage/format/file_header.h"
@@ -20,24 +18,20 @@ constexpr uint64_t kScrubBytes = 1 << 20;
 constexpr Nanos kShortestWait = kMillisecond;
 constexpr Nanos kLongestWait = 60 * kSecond;
 
-// The file of the place. docs/internals/formats.md, "Scrub place".
-constexpr uint32_t kPlaceMagic = 0x52435356;  // "VSCR"
-constexpr uint32_t kPlaceVersion = 1;
-constexpr size_t kPlaceBytes = 36;
-
 }  // namespace
 
 Scrubber::Scrubber(Executor& executor, const Clock& clock, Nanos period, Replicas replicas,
-                   FileSystem& files, std::string place_path)
+                   FileSystem& files, std::string place_path,
+                   std::function<bool()> may_store_findings)
     : executor_(executor),
       clock_(clock),
       period_(period),
       replicas_(std::move(replicas)),
       files_(files),
-      place_path_(std::move(place_path)) {}
+      place_path_(std::move(place_path)),
+      may_store_findings_(std::move(may_store_findings)) {}
 
 void Scrubber::Start() {
-  if (period_ == 0) return;
   std::lock_guard lock(mutex_);
   if (detached_) return;
   executor_.Post([weak = weak_from_this()] {
@@ -45,7 +39,7 @@ void Scrubber::Start() {
     if (self == nullptr) return;
     self->BeginPass();
     self->ResumePass();
-    self->Arm(self->WaitBetweenPieces());
+    if (self->period_ != 0) self->Arm(self->WaitBetweenPieces());
   });
 }
 
@@ -84,36 +78,46 @@ void Scrubber::BeginPass() {
 }
 
 void Scrubber::ResumePass() {
-  const auto bytes = ReadWholeFile(files_, place_path_, kPlaceBytes);
-  if (!bytes.ok() || bytes->size() != kPlaceBytes) return;
-  ByteReader in(*bytes);
-  const auto magic = in.Get<uint32_t>();
-  const auto version = in.Get<uint32_t>();
-  const GroupId group{in.Get<uint64_t>()};
-  const Index index{in.Get<uint64_t>()};
-  const auto elapsed = static_cast<Nanos>(in.Get<uint64_t>());
-  if (magic != kPlaceMagic || version != kPlaceVersion || elapsed < 0 ||
-      in.Get<uint32_t>() != Crc32c(std::string_view(*bytes).substr(0, kPlaceBytes - 4)))
-    return;
-  group_ = group;
-  index_ = index;
-  begun_ = clock_.Now() - std::min(elapsed, period_);
+  stored_ = ReadScrubFile(files_, place_path_).value_or(ScrubFile{});
+  group_ = stored_.group;
+  index_ = stored_.index;
+  begun_ = clock_.Now() - std::min(stored_.elapsed, period_);
+  for (const Place& place : PruneFindings()) BeginExamination(place.replica, place.segment->file());
 }
 
 // Behind a whole segment, and the saved states of its replica. Nobody is told when it fails: then a
 // later start begins further back.
 void Scrubber::SavePlace() {
-  std::string bytes;
-  ByteWriter out(&bytes);
-  out.Put<uint32_t>(kPlaceMagic);
-  out.Put<uint32_t>(kPlaceVersion);
-  out.Put<uint64_t>(group_.value());
-  out.Put<uint64_t>(index_.value());
-  out.Put<uint64_t>(static_cast<uint64_t>(clock_.Now() - begun_));
-  out.Put<uint32_t>(Crc32c(bytes));
-  auto file = files_.Open(place_path_, OpenMode::kReadWrite);
-  if (absl::IsNotFound(file.status())) file = files_.Open(place_path_, OpenMode::kCreate);
-  if (file.ok()) (*file)->WriteAt(0, bytes).IgnoreError();
+  stored_.group = group_;
+  stored_.index = index_;
+  stored_.elapsed = clock_.Now() - begun_;
+  WriteScrubFile(files_, place_path_, stored_).IgnoreError();
+}
+
+std::vector<Scrubber::Place> Scrubber::PruneFindings() {
+  if (stored_.damaged.empty()) return {};
+  const auto replicas = TakeReplicas();
+  if (replicas.empty()) return {};  // The directory may be closing.
+  std::vector<Place> places;
+  for (const auto& replica : replicas) {
+    std::lock_guard lock(replica->mutex);
+    for (const PlacedSegment& placed : replica->segments)
+      if (stored_.damaged.contains(placed.segment->file()))
+        places.push_back(StartOf(replica, placed));
+  }
+  stored_.damaged.clear();
+  for (const Place& place : places) stored_.damaged.insert(place.segment->file());
+  return places;
+}
+
+void Scrubber::StoreFinding(FileNumber file) {
+  {
+    std::lock_guard lock(mutex_);
+    if (detached_ || !may_store_findings_ || !may_store_findings_()) return;
+  }
+  if (!stored_.damaged.insert(file).second) return;
+  PruneFindings();
+  WriteScrubFile(files_, place_path_, stored_).IgnoreError();
 }
 
 bool Scrubber::IsBehind(GroupId group, const Segment& segment) const {
@@ -302,8 +306,7 @@ void Scrubber::VerifyState() {
 // The file may have left the log while it was read, or what was read may have been cut off and
 // written anew: then it is nobody's damage, or the next pass's.
 void Scrubber::Report(const Place& place, const absl::Status& why) {
-  if (absl::IsNotFound(why)) return;  // trimmed or compacted; a missing file is recovery's find
-  if (!ShowsDamage(why)) {
+  if (!ShowsDamage(why) && !IsFileMissing(why)) {
     std::lock_guard lock(mutex_);
     ++stats_.errors;
     stats_.last_error = clock_.Now();
@@ -337,6 +340,7 @@ void Scrubber::Report(const Place& place, const absl::Status& why) {
       NoteDamage(finding.range, place.replica.get());
     }
   }
+  StoreFinding(file);
   if (!counted) {
     std::lock_guard lock(mutex_);
     ++stats_.damaged;

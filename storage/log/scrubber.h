@@ -13,6 +13,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "storage/log/scrub_file.h"
 #include "storage/partition_log.h"
 #include "storage/scrub_report.h"
 #include "storage/segment/replica_files.h"
@@ -23,6 +24,8 @@ namespace varve::storage {
 // was when the broker was started again: a file says so, which is a hint and never synced; without
 // it the pass begins anew. A pass reads the device, not the page cache. A frame that the disk
 // repeatedly fails to read counts as damaged.
+//
+// The file also lists the damaged segments, which are verified again right after a start.
 //
 // Saved states are verified, too; a damaged one is of no more use until it is saved again.
 //
@@ -37,7 +40,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
 
   // Without a period nothing is scrubbed. The executor must outlive this, or Detach come first.
   Scrubber(Executor& executor, const Clock& clock, Nanos period, Replicas replicas,
-           FileSystem& files, std::string place_path);
+           FileSystem& files, std::string place_path, std::function<bool()> may_store_findings);
 
   void Start();
   // Nothing is posted any more, and `replicas` is not called.
@@ -77,6 +80,9 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   void BeginPass();
   void ResumePass();
   void SavePlace();
+  // Forgets the findings whose segments have left their logs, and returns the others.
+  std::vector<Place> PruneFindings();
+  void StoreFinding(FileNumber file);
   void EndPass();
   // The replica's mutex is held.
   static Place StartOf(const std::shared_ptr<ReplicaFiles>& replica, const PlacedSegment& placed);
@@ -96,6 +102,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   const Replicas replicas_;
   FileSystem& files_;
   const std::string place_path_;
+  const std::function<bool()> may_store_findings_;  // null means no
 
   // Of the executor.
   std::vector<ScrubListener> listeners_;
@@ -105,6 +112,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   std::deque<StatePlace> states_;  // of the replica under way, still to be verified
   MonoTime begun_;
   int64_t pieces_left_ = 0;
+  ScrubFile stored_;
   std::set<FileNumber> examined_;  // at present, out of turn
   std::set<FileNumber> named_;     // damaged segments that are active, or were when they were named
 

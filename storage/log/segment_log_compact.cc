@@ -61,7 +61,7 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
       LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions, parts_.pacer},
       std::move(host), options, std::move(sources), nothing.through,
       [this, examine, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
-        if (ShowsDamage(report.status())) examine();
+        if (ShowsDamage(report.status()) || IsFileMissing(report.status())) examine();
         compaction_ = nullptr;
         done(std::move(report));
       });

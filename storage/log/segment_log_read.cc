@@ -142,7 +142,7 @@ absl::StatusOr<std::vector<Entry>> ReadPlace(const FilePlace& place, Index from,
   absl::Status cause = place.damage;
   if (cause.ok() || (place.suspect && offset)) {
     auto entries = place.segment->Read(place.start, place.end, from, through, offset, max_bytes);
-    if (!ShowsDamage(entries.status())) return entries;
+    if (!ShowsDamage(entries.status()) && !IsFileMissing(entries.status())) return entries;
     found_damage();
     if (place.suspect && offset) return entries;
     cause = entries.status();
@@ -308,7 +308,7 @@ absl::Status SearchSegments(const std::shared_ptr<ReplicaFiles>& replica, Scrubb
           segment.Walk(segment.BeforeTime(time), placed.written_end, false,
                        [&](const EntryHeader& header, uint64_t) { return step(header); });
       if (status.ok()) continue;
-      if (!ShowsDamage(status)) return status;
+      if (!ShowsDamage(status) && !IsFileMissing(status)) return status;
     }
     const Index last = i + 1 < places.size() ? places[i + 1].segment->first_index() - 1 : written;
     VARVE_RETURN_IF_ERROR(

@@ -343,11 +343,11 @@ absl::Status ReplicaRecovery::AddDamaged(const SegmentRef& ref, const absl::Stat
 }
 
 // A failed read may pass, so it never makes a replica suspect. If the end of the log depends on the
-// segment, the start fails instead.
+// segment, the start fails instead. The sync point does not matter: it is as old as the last
+// checkpoint, and the redo has written what follows it.
 absl::Status ReplicaRecovery::AddUnreadable(const SegmentRef& ref, const absl::Status& why) {
   const Index last = LastIndexOf(ref);
-  if (!IsReadFailure(why) || PlaceOf(ref) != SegmentPlace::kSynced ||
-      last >= record_.scalars.commit_index)
+  if (!IsReadFailure(why) || ref.end_position == 0 || last >= record_.scalars.commit_index)
     return why;
   const auto& segment = segments_[ref.file];
   WalkStart bad{kFileHeaderBytes, ref.first_index};

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "storage/format/file_header.h"
+#include "storage/lost_entries.h"
 #include "storage/recovery/recovery_progress.h"
 #include "tests/support/storage/one_log_test.h"
 
@@ -153,6 +154,52 @@ TEST_F(UnreadHistoryTest, AReaderFindsASegmentThatWasShortenedAfterTheStart) {
   EXPECT_EQ(ReasonOf(ReadLastOf(3)), Reason::DATA_LOSS);
   host.scheduler.RunFor(10 * kSecond);
   ExpectDamageOnlyIn(3);
+}
+
+TEST_F(UnreadHistoryTest, AReaderFindsASegmentThatVanishedAfterTheStart) {
+  Stop();
+  Start();
+  ASSERT_TRUE(host.disk.RemoveFile(GroupFiles(".log").at(3)).ok());
+  EXPECT_EQ(ReasonOf(ReadLastOf(3)), Reason::DATA_LOSS);
+  host.scheduler.RunFor(kSecond);
+  ExpectDamageOnlyIn(3);
+  EXPECT_TRUE(IsFileMissing(ReadLastOf(3)));
+}
+
+TEST_F(UnreadHistoryTest, TheScrubberFindsASegmentThatVanishedAfterTheStart) {
+  Stop();
+  host.options.scrub_period = 10 * kSecond;
+  Start();
+  ASSERT_TRUE(host.disk.RemoveFile(GroupFiles(".log").at(3)).ok());
+  host.scheduler.RunFor(20 * kSecond);
+  ExpectDamageOnlyIn(3);
+}
+
+TEST_F(UnreadHistoryTest, KnownDamageIsFoundAgainAfterARestart) {
+  Stop();
+  ASSERT_TRUE(host.disk.FlipBit(GroupFiles(".log").at(3), spans[3].bytes - 50, 3).ok());
+  Start();
+  EXPECT_EQ(ReasonOf(ReadLastOf(3)), Reason::DATA_LOSS);
+  host.scheduler.RunFor(kSecond);
+  for (const bool killed : {true, false}) {
+    killed ? host.Crash(false) : Stop();
+    allowed = false;
+    Start();
+    host.scheduler.RunFor(kSecond);
+    ExpectDamageOnlyIn(3);
+  }
+}
+
+TEST_F(UnreadHistoryTest, AnUnreadableSegmentBehindTheLastCheckpointDoesNotStopAStart) {
+  host.scheduler.RunFor(10 * kSecond);
+  host.Crash(false);
+  host.disk.AddFault({.kind = SimFault::Kind::kReadError, .path_prefix = GroupFiles(".log").at(5)});
+  ASSERT_EQ(host.Open(), absl::OkStatus());
+  EXPECT_EQ(log().damaged_ranges().size(), 1u);
+  EXPECT_EQ(log().suspicion(), absl::OkStatus());
+  EXPECT_EQ(log().end(), script.image().end());
+  EXPECT_TRUE(IsReadFailure(ReadLastOf(5)));
+  EXPECT_EQ(ReadLastOf(4), absl::OkStatus());
 }
 
 TEST_F(UnreadHistoryTest, TheSegmentOfAnotherDirectoryIsNeverServed) {
