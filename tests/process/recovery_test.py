@@ -112,11 +112,8 @@ def test_two_survivors_of_four_keep_every_partition(make_cluster):
         broker.await_ready()
     cli = cluster.command_line(node=refused.node)
     wait_for(lambda: cli.run("partition", "recover").count("orders/") == 2, "the second survivor to rejoin")
-<<<<<<< HEAD
     wait_for(lambda: cli.run("partition", "recover").count("ends at offset 1 ") == 2, "the survivors' log ends")
-=======
     assert "no answer from node 1, node 2; first start" in cli.attempt("partition", "recover").stderr
->>>>>>> 88ba0fa5 (cli: warn of absent survivors before a recovery)
     cli.run("partition", "recover", "--accept-loss")
     assert [cluster.api.read("orders", partition) for partition in range(4)] == [[(0, "kept")]] * 4
 
