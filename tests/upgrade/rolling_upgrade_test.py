@@ -266,6 +266,7 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         upgrade.kill_and_replace(2, upgrade.old)
         refused = cluster.cli.attempt("cluster", "finalize-upgrade")
         assert refused.returncode != 0 and "must be running the new version" in refused.stderr
+        assert "varve cluster describe" in refused.stderr
         for node in 1, 3:
             upgrade.replace(node, upgrade.old)
         upgrade.check_features_are_off(1)

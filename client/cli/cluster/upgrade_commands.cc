@@ -10,8 +10,11 @@ namespace {
 
 CommandEnd FinalizeUpgrade(const GlobalOptions& global, const Client& client) {
   const Result<FinalizedUpgrade> done = PlacementAdmin(client).FinalizeUpgrade();
-  if (done.status().reason() == "UNSUPPORTED_FEATURE")
-    return InContext("every broker must be running the new version", done.status());
+  if (done.status().reason() == "UNSUPPORTED_FEATURE") {
+    StatusParts parts = done.status().parts();
+    parts.advice = "'varve cluster describe' shows each broker's state and version.";
+    return InContext("every broker must be running the new version", Status(std::move(parts)));
+  }
   if (!done.ok()) return done.status();
   const auto [before, level] = *done;
   if (global.output != OutputFormat::kTable)
