@@ -44,7 +44,8 @@ bool MayResendWrite(const Status& status) {
     return status.outcome() == RequestOutcome::kNotApplied || !status.Detail(kUnsent).empty();
   }
   return status.reason() == "LEADER_UNKNOWN" || status.reason() == "NOT_LEADER" ||
-         status.reason() == "STARTING" || status.reason() == "BROKER_LEFT";
+         status.reason() == "STARTING" || status.reason() == "BROKER_LEFT" ||
+         status.reason() == "OFFSET_NOT_AVAILABLE";
 }
 
 bool IsSecurityMethod(std::string_view method) {

@@ -44,6 +44,13 @@ class AdminTest : public ::testing::Test {
   server::BlackHole silent_;
 };
 
+TEST_F(AdminTest, AWriteIsRepeatedWhileTheControllerChanges) {
+  broker_.FailTopicCalls(Reason::OFFSET_NOT_AVAILABLE);
+  const auto created = Make({broker_.address()}).CreateTopic({.name = "t"});
+  EXPECT_EQ(created.status().reason(), "OFFSET_NOT_AVAILABLE");
+  EXPECT_GT(broker_.counters().topic_calls, 1u);
+}
+
 TEST_F(AdminTest, TopicsAreCreatedDescribedListedAndDeleted) {
   Admin admin = Make({broker_.address()});
   for (const char* name : {"e", "c", "a", "d", "b"}) {

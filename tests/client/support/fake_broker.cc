@@ -279,6 +279,9 @@ grpc::Status FakeBroker::TopicService::CreateTopic(grpc::ServerContext*,
                                                    const v1::CreateTopicRequest* request,
                                                    v1::CreateTopicReply* reply) {
   std::lock_guard lock(broker_.mutex_);
+  ++broker_.counters_.topic_calls;
+  if (broker_.topic_failure_ != Reason::OK)
+    return CallError(broker_.topic_failure_, "as the test asks");
   if (broker_.topics_.count(request->name()) != 0) {
     return CallError(Reason::TOPIC_EXISTS, "topic \"" + request->name() + "\" exists");
   }
