@@ -106,6 +106,9 @@ void SegmentContinued(Stage& s) {
   s.Fill();
   s.Append(1, 300);
   s.Append(1, 300);
+  // The segment is written after the acknowledgement. A longer wait would also write the mark.
+  const uint64_t end = s.host.log(Stage::kGroup).Segments().back().bytes;
+  ASSERT_TRUE(s.host.scheduler.RunUntil([&] { return s.SizeOf(s.Segment(1)) >= end; }, kSecond));
   s.Crash();
   const uint64_t at = s.CommitsWithFrames().back();
   s.Zero(s.Newest(), at, s.EndOfCommits() - at);
