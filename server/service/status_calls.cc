@@ -140,10 +140,11 @@ void AddRecentDamage(const LocalServiceParts& parts, std::vector<Condition>* out
   };
   const bool refused = is_recent(stats.errors, stats.last_error);
   if (!refused && !is_recent(stats.damaged, stats.last_damaged)) return;
-  const std::string what = refused ? StrCat("the disk of node ", parts.self,
-                                            " has refused to read stored data (", stats.errors)
-                                   : StrCat("data on the disk of node ", parts.self,
-                                            " has failed its checksum (", stats.damaged);
+  const std::string what = refused
+                               ? StrCat("the disk of node ", parts.self,
+                                        " has refused to read stored data (", stats.errors)
+                               : StrCat("data on the disk of node ", parts.self,
+                                        " has failed its checksum or is missing (", stats.damaged);
   out->push_back({ConditionCode::kDamageFound,
                   parts.clock.Now() - std::max(stats.last_error, stats.last_damaged),
                   StrCat(what, " times since the start)"), parts.self, GroupId{}});

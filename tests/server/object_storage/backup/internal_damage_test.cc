@@ -228,6 +228,7 @@ TEST_P(InternalDamageTest, WithoutAnyAppliedStateNothingIsInvented) {
 // Each broker has another bad sector, so every leader meets one.
 TEST_P(ReplicatedInternalDamageTest, BadSectorsCostNoMessageAndNoBackup) {
   std::vector<std::string> bodies;
+  bodies.reserve(3);
   for (int i = 0; i < 3; ++i) bodies.push_back(StrCat("body ", i, std::string(10'000, 'x')));
   Publish(bodies);
   Restart([](size_t) {});
