@@ -459,11 +459,14 @@ absl::Status ReplicaRepair::ExplainReadFailure(const absl::Status& why) {
   const MonoTime now = replica_.clock().Now();
   const std::string partition = PartitionNameOf(replica_);
   const std::string failing = StrCat("the disk of node ", replica_.self().node, " fails to read");
-  if (const auto gap = storage::GapOf(why); gap && !replica_.log().damaged_ranges().empty()) {
+  if (!replica_.log().damaged_ranges().empty()) {
     unreadable_since_ = unreadable_since_.value_or(now);
-    if (now - *unreadable_since_ >= kLossPatience)
+    if (const auto gap = storage::GapOf(why); gap && now - *unreadable_since_ >= kLossPatience)
       return AddContext(storage::GapError(*gap, MakeError(Reason::DATA_LOSS, failing, " them")),
                         partition);
+    // A queue then postpones the messages. A retriable error holds up all queues of the partition.
+    if (parts_.policy.is_folded && now - *unreadable_since_ >= kRepairPatience)
+      return MakeError(Reason::DATA_LOSS, failing, " a part of ", partition);
   }
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, failing, " a part of ", partition);
 }

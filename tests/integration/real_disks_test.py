@@ -118,6 +118,32 @@ def test_one_broker_outlasts_an_unreadable_index_and_a_passing_error_of_the_jour
         assert "damage_found" in str(cluster.doctor())
 
 
+def test_a_queue_passes_its_unreadable_messages_and_delivers_them_later():
+    with ObservedCluster(SMALL_FILES | {"storage.cache_bytes": "1MiB"}, size=1, start=False) as cluster:
+        broker, link = cluster[1], link_of(cluster[1])
+        start_faulty(cluster)
+        cluster.varve("queue", "create", "jobs")
+        cluster.varve("queue", "send", "jobs", stdin="\n".join(VALUES))
+        broker.restart()
+        cluster.await_healthy()
+        os.link(max(broker.data_dir.glob("groups/*/*.log"), key=os.path.getsize), link)
+        received = set()
+
+        def receive():
+            received.update(cluster.cli.attempt("queue", "receive", "jobs", "--all").stdout.split())
+            return received
+
+        def is_reported():
+            receive()
+            return "queue_messages_unreadable" in str(cluster.doctor())
+
+        wait_for(is_reported, "postponed messages", 60)
+        cluster.varve("queue", "send", "jobs", "later")
+        wait_for(lambda: "later" in receive(), "the message behind them")
+        link.unlink()
+        wait_for(lambda: receive() == {*VALUES, "later"}, "all messages", 90)
+
+
 # Each case waits for over half a minute.
 @pytest.mark.parametrize("case", ["everywhere", "only_copy", "replicated"] if SLOW else ["everywhere"])
 def test_a_directory_with_an_unreadable_journal_is_replaced_only_if_others_hold_everything(case):
