@@ -1,7 +1,9 @@
 """Restore settings that cannot take effect, and the generations that restores leave in a store."""
 import shutil
+import sys
 
 import pytest
+from varve_harness import SOURCE, run
 
 NO_EFFECT = "the restore settings have no effect"
 
@@ -142,3 +144,18 @@ def test_the_advice_for_a_topic_that_was_created_again_loses_no_record(make_clus
     cluster.varve("topic", "restore", "orders", *point)
     cluster.varve(*append[1:-2], stdin=saved)
     assert values(cluster) == ["old", "new"]
+
+
+def test_the_manuals_script_places_keys_as_librdkafka_does(make_cluster):
+    cluster = make_cluster(1)
+    for topic, partitions in (("expected", 5), ("saved", 2), ("restored", 5)):
+        cluster.varve("topic", "create", topic, "--partitions", partitions)
+    records = "".join(f"é{key}:value\né{key}:\n" for key in range(20))
+    for topic in ("expected", "saved"):
+        cluster.kcat("-P", "-t", topic, "-K:", "-Z", stdin=records)
+    script = (SOURCE / "docs/operations/backup.md").read_text().split("```python\n")[1].split("```")[0]
+    placed = run([sys.executable, "-c", script, 5], cluster.varve("consume", "saved", "-e", "-o", "jsonl"))
+    cluster.varve("produce", "restored", "--records", "jsonl", "--keep-partitions", stdin=placed)
+    expected, restored = (sorted(cluster.varve("consume", topic, "-e", "-f", "%p %k %V\n").splitlines())
+                          for topic in ("expected", "restored"))
+    assert len(restored) == 40 and restored == expected
