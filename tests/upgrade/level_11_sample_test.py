@@ -1,4 +1,4 @@
-"""The segment times of feature level 11, and the order of a maintenance, stay readable.
+"""The segment times, the order of a maintenance and the list of damaged segments of feature level 11 stay readable.
 
 The sample is what a broker of 0.5.0, before its release, left when it was killed after `write_sample`.
 Never write it again with a newer broker.
@@ -6,11 +6,13 @@ Never write it again with a newer broker.
 import pathlib
 import tarfile
 
-from varve_harness import Cluster
+from varve_harness import Cluster, wait_for
 
 SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_11.tar.xz"
 SETTINGS = {"journal.file_bytes": "1MiB", "storage.reserve_bytes": "2MiB", "storage.dirty_budget_bytes": "32MiB"}
 RECORDS = [f"{number:>10000}" for number in range(350)]  # Small ones fill the journal, which causes checkpoints.
+# The file `scrub` that such a broker wrote when a reader met damage in the sample's segment with the file number 8.
+SCRUB_FILE = bytes.fromhex("565343520100000000000000000000000000000000000000000000000000000061c292bb0800000000000000")
 
 
 def write_sample():
@@ -33,3 +35,15 @@ def test_closed_segments_are_found_by_time_and_read(make_cluster):
     cluster.start()
     assert cluster.varve("consume", "orders", "--from", "2020-01-01T00:00:00Z", "-e").splitlines() == RECORDS
     assert cluster[1].call("GetCluster", from_controller=True).brokers[0].maintenance_order == 1
+
+
+def test_a_listed_segment_is_verified_without_a_reader_or_a_scrub_pass(make_cluster):
+    cluster = make_cluster(1, SETTINGS | {"storage.scrub_period": "0s"}, start=False)
+    with tarfile.open(SAMPLE) as archive:
+        archive.extractall(cluster.directory)
+    with next(cluster[1].data_dir.glob("groups/*/*08.log")).open("r+b") as segment:
+        segment.seek(500_000)
+        segment.write(b"damage")
+    (cluster[1].data_dir / "scrub").write_bytes(SCRUB_FILE)
+    cluster.start()
+    wait_for(lambda: cluster[1].metric("varve_scrub_damaged_total") == 1, "the known damage")
