@@ -101,7 +101,9 @@ void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
       return done(
           MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
                     " cannot take the replicas: it is not an active broker of the cluster"));
-    if (absl::Status status = CheckEnoughStay(brokers); !status.ok())
+    // Partitions wait for a broker that a recovery did not declare lost, until it is given up here.
+    const bool missing = recovery_.is_missing(request.node);
+    if (absl::Status status = CheckEnoughStay(brokers); !status.ok() && !missing)
       return done(std::move(status));
   }
   Event event(request.leave ? kDecommissionStarted : kDecommissionCancelled, kOperatorAsked);

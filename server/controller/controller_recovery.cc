@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
+#include "server/controller/loss_forecast.h"
 #include "server/controller/lost_replicas.h"
 #include "storage/recovery_number.h"
 
@@ -34,6 +35,22 @@ LostReplicas ExamineReplicas(const PartitionPlacement& placement, const Brokers&
     since = std::max(since, view.LostSince(node).value_or(since));
   RankSurvivors([&](NodeId node) { return load.EndOn(placement.group, node, since); }, &lost);
   return lost;
+}
+
+// Returns a broker that is down and may return with a replica of the partition.
+std::optional<NodeId> AbsentSurvivor(const PartitionPlacement& placement, const Brokers& brokers) {
+  for (const auto& [node, record] : brokers.records)
+    if (brokers.IsActive(node) && !brokers.live.contains(node) &&
+        RemainingReplica(placement, node, brokers) != nullptr)
+      return node;
+  return std::nullopt;
+}
+
+std::string AbsentSurvivorText(NodeId node) {
+  return StrCat("node ", node,
+                " is down and may hold the newest records; start it, or if it is lost too, replace "
+                "it or run 'varve broker decommission ",
+                node, "'");
 }
 
 bool IsLedByLiveBroker(const ClusterView& view, GroupId group) {
@@ -98,8 +115,11 @@ bool Controller::IsMissing(NodeId node) const {
 
 Brokers Controller::BrokersForRecovery() const {
   Brokers brokers = mover_->LookAtBrokers();
-  for (auto& [node, record] : brokers.records)
-    if (record.duty == BrokerDuty::kActive && IsMissing(node)) record.duty = BrokerDuty::kLeaving;
+  for (auto& [node, record] : brokers.records) {
+    if (record.duty == BrokerDuty::kActive && IsMissing(node) &&
+        IsDeclaredLost(host_.throttle().settings(), host_.recovery_number(), node))
+      record.duty = BrokerDuty::kLeaving;
+  }
   // The lost brokers hold the level back, but only this release admits survivors.
   if (storage::KindOfRecovery(host_.recovery_number()) != storage::RecoveryKind::kExclusive)
     brokers.feature_level = std::max(brokers.feature_level, kFeatureLevel6);
@@ -139,7 +159,16 @@ std::vector<Condition> Controller::DescribeLostReplicas() const {
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (const PartitionPlacement& placement : topic->partitions) {
       LostReplicas lost = ExamineReplicas(placement, brokers, view_, load_);
-      lost.majority = lost.majority && !IsLedByLiveBroker(view_, placement.group);
+      const bool led = IsLedByLiveBroker(view_, placement.group);
+      const bool stopped = !led && 2 * lost.nodes.size() >= placement.replicas.size();
+      const auto absent = stopped ? AbsentSurvivor(placement, brokers) : std::nullopt;
+      if (absent && IsMissing(*absent)) {
+        out.push_back({ConditionCode::kReplicasLost, 0,
+                       StrCat("its majority is lost, but ", AbsentSurvivorText(*absent)), NodeId{},
+                       placement.group});
+        continue;
+      }
+      lost.majority = lost.majority && !led;
       for (const PlacedReplica& placed : placement.leaving)
         if (placement.IsAbandoned(placed.replica)) lost.nodes.insert(placed.replica.node);
       if (lost.nodes.empty()) continue;
@@ -161,6 +190,8 @@ absl::StatusOr<Controller::Recovery> Controller::RecoveryOf(const TopicEntry& to
                      "\" is not recovered: ", why);
   };
   if (IsLedByLiveBroker(view_, placement.group)) return refuse("it has a leader");
+  if (const auto absent = AbsentSurvivor(placement, brokers); absent && IsMissing(*absent))
+    return refuse(AbsentSurvivorText(*absent));
   if (!lost.majority)
     return refuse(
         "its replicas may still elect a leader; start, replace or decommission the brokers that "

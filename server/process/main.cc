@@ -131,7 +131,7 @@ int Main(const std::vector<std::string>& arguments) {
                                  storage::InspectRocksDbFolds);
     case Action::kRecover:
       return storage::RunRecover(RealFileSystem(), command->arguments, std::cout, std::cerr,
-                                 {ForecastLoss, IsBookkeeping});
+                                 {ForecastLoss, IsBookkeeping, EncodeLostBrokers});
     default:
       break;
   }

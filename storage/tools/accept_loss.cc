@@ -185,25 +185,30 @@ Entry MakeEntry(GroupId group, EntryKind kind, std::string_view payload, Term te
   header.first_index = header.last_index = end->last_index + 1;
   header.term = term;
   header.base_offset = end->next_offset;
-  header.last_offset = end->next_offset - 1;
+  header.last_offset = kind == EntryKind::kData ? end->next_offset : end->next_offset - 1;
   header.append_time = end->append_time;
   Entry entry = FrameBuffer::Copy(payload).Seal(header);
   *end = {header.last_index, header.term, header.next_offset(), header.append_time};
   return entry;
 }
 
-// The survivor decides alone from here on: two entries behind its log, which count as committed.
+// The survivor decides alone from here on: the entries added to its log count as committed.
 // The replica keeps its epoch, by which the metadata names it.
-absl::Status AddSurvivor(Segment& active, NodeId node, uint64_t recovery_number,
+absl::Status AddSurvivor(Segment& active, const LossReport& report, uint64_t recovery_number,
                          const ReplicaLoss& loss, ReplicaRecord* record) {
   Configuration alone;
-  alone.voters = {{node, record->replica_epoch}};
+  alone.voters = {{report.node, record->replica_epoch}};
   ReplicaScalars& scalars = record->scalars;
   const RecordedLoss recorded{scalars.end.last_index, loss.term, recovery_number};
   const Term term = scalars.hard_state.term;
-  const std::vector<Entry> entries = {
+  std::vector<Entry> entries = {
       MakeEntry(record->group, EntryKind::kConfig, EncodeConfiguration(alone), term, &scalars.end),
       MakeEntry(record->group, EntryKind::kMeta, EncodeMeta(recorded), term, &scalars.end)};
+  if (record->group == kMetadataGroup && report.declaration) {
+    VARVE_ASSIGN_OR_RETURN(const std::string batch,
+                           report.declaration(recovery_number, scalars.end.append_time));
+    entries.push_back(MakeEntry(record->group, EntryKind::kData, batch, term, &scalars.end));
+  }
   VARVE_RETURN_IF_ERROR(active.Write(record->sync_point.position, entries));
   record->configurations = {{entries[0].header.first_index, alone}, std::nullopt};
   scalars.commit_index = scalars.end.last_index;
@@ -294,7 +299,7 @@ absl::StatusOr<BeforeRecovery> ReadBeforeRecovery(
   BeforeRecovery before;
   for (const Entry& entry : entries) {
     const EntryHeader& header = entry.header;
-    // The recovery itself has appended two entries.
+    // The recovery itself has appended two entries, and perhaps a dispensable declaration.
     if (header.first_index > end + 2 && (header.kind == EntryKind::kConfig ||
                                          (header.kind == EntryKind::kData && !dispensable(entry))))
       return MakeError(Reason::INVALID_REQUEST, "the recovery cannot be undone, because other ",
@@ -423,8 +428,8 @@ absl::Status AcceptLoss(FileSystem& files, const std::string& path, const LossRe
         Without(*recovered.checkpoint.replicas.Find(loss->group), rest, loss->term_after);
     VARVE_RETURN_IF_ERROR(last.Truncate(rest.position));
     if (loss->survives())
-      VARVE_RETURN_IF_ERROR(AddSurvivor(last, directory.identity.node,
-                                        recovered.checkpoint.recovery_number, *loss, &after));
+      VARVE_RETURN_IF_ERROR(
+          AddSurvivor(last, report, recovered.checkpoint.recovery_number, *loss, &after));
     VARVE_RETURN_IF_ERROR(last.SyncData());
     VARVE_RETURN_IF_ERROR(files.SyncDirectory(replica->directory));
     fold_is_ahead = fold_is_ahead || loss->group < kFirstTopicGroup;

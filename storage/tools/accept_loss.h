@@ -60,6 +60,8 @@ struct LossReport {
   LogEnd metadata_end;
   Index metadata_consistent_from;
   absl::StatusOr<std::vector<Entry>> metadata_entries = absl::NotFoundError("it has no metadata");
+  // The caller may set this to add a batch of one record to the forced metadata log.
+  std::function<absl::StatusOr<std::string>(uint64_t recovery_number, WallTime)> declaration;
   [[nodiscard]] bool any_suspect() const;
 };
 

@@ -126,6 +126,9 @@ void PrintForecast(const LossReport& report, const std::set<NodeId>& lost,
            "start with empty directories\n";
   if (report.kind == RecoveryKind::kLostBrokers)
     out << "all survivors must run release 0.4.0 or later\n";
+  if (report.kind == RecoveryKind::kLostBrokers && Count(report, &ReplicaLoss::survives) == 0)
+    out << "this list has no effect, because the metadata here has no other member; to change the "
+           "list of an earlier recovery, run --undo first\n";
   if (report.kind == RecoveryKind::kOnlySurvivor)
     out << "if another broker has survived, use --lost-brokers instead\n";
 }
@@ -189,10 +192,12 @@ int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::o
                       err);
   LossScope scope = only_survivor ? LossScope::kOnlySurvivor : LossScope::kSoleVoters;
   if (names_lost) scope = LossScope::kLostMajority;
-  const auto report = ExamineLoss(files, parsed.directory, scope);
+  auto report = ExamineLoss(files, parsed.directory, scope);
   if (!report.ok()) return Fail(report.status(), err);
   if (lost->contains(report->node))
     return UsageError(StrCat("this directory is node ", report->node, ", which is not lost"), err);
+  if (names_lost && reader.declare_lost)
+    report->declaration = std::bind_front(reader.declare_lost, *lost);
   for (const ReplicaLoss& loss : report->losses) Print(loss, out);
   if (scope != LossScope::kSoleVoters) PrintForecast(*report, *lost, reader, out);
   const size_t suspect = Count(*report, &ReplicaLoss::suspect);

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <iosfwd>
+#include <set>
 #include <span>
 #include <string>
 
@@ -20,6 +21,10 @@ struct MetadataReader {
       forecast;
   // As for UndoRecovery.
   std::function<bool(const Entry&)> dispensable = [](const Entry&) { return false; };
+  // Encodes the list of --lost-brokers for LossReport::declaration.
+  std::function<absl::StatusOr<std::string>(const std::set<NodeId>& lost, uint64_t recovery_number,
+                                            WallTime)>
+      declare_lost = {};
 };
 
 // `arguments` without "recover". Prints what may be lost before anything is changed; changes

@@ -113,9 +113,43 @@ def test_two_survivors_of_four_keep_every_partition(make_cluster):
     cli = cluster.command_line(node=refused.node)
     wait_for(lambda: cli.run("partition", "recover").count("orders/") == 2, "the second survivor to rejoin")
     wait_for(lambda: cli.run("partition", "recover").count("ends at offset 1 ") == 2, "the survivors' log ends")
-    assert "no answer from node 1, node 2; first start" in cli.attempt("partition", "recover").stderr
     cli.run("partition", "recover", "--accept-loss")
     assert [cluster.api.read("orders", partition) for partition in range(4)] == [[(0, "kept")]] * 4
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_recovery_waits_for_a_broker_that_was_not_declared_lost(make_cluster, returns):
+    cluster = make_cluster(5)
+    cluster.create_topic("ledger", replicas=5)
+    cluster.api.produce("ledger", ["early"])
+    cluster.await_healthy()
+    survivors = cluster[1], cluster[2]
+    wait_for(lambda: all(each.call("DescribePartitions", topic="ledger").partitions[0].high_watermark == 1
+                         for each in survivors), "both survivors to have the record")
+    for broker in cluster:
+        broker.kill()
+
+    def metadata_end(broker):
+        report = run([broker.program, "recover", broker.data_dir, "--lost-brokers", "3,4,5"], code=10)
+        return [int(number) for number in re.search(r"ends at term (\d+), entry (\d+)", report).groups()]
+
+    late, first = sorted(survivors, key=metadata_end)
+    cli = cluster.command_line(node=first.node)
+    run([first.program, "recover", first.data_dir, "--lost-brokers", "3,4,5", "--accept-loss"])
+    for _ in range(2):
+        first.kill()
+        first.start()
+        wait_for(lambda: "ledger/0" in cli.run("partition", "recover"), "the stopped partition to be listed")
+        refused = cli.attempt("partition", "recover", "--accept-loss")
+        assert refused.returncode != 0 and f"varve broker decommission {late.node}" in refused.stderr
+    if returns:
+        late.start()
+    else:
+        cli.run("broker", "decommission", late.node)
+    expected = f"node {late.node} ends at" if returns else f"nodes {late.node}, 3, 4, 5 are lost"
+    wait_for(lambda: expected in cli.run("partition", "recover"), "the controller to stop waiting")
+    cli.run("partition", "recover", "--accept-loss")
+    assert cluster.api.read("ledger") == [(0, "early")]
 
 
 def test_a_retired_directory_exits_and_its_only_copy_can_be_read(make_cluster):

@@ -6,7 +6,6 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/condition.h"
-#include "common/base/strings.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
@@ -16,17 +15,6 @@ struct RecoverOptions {
   std::string topic;
   bool accept_loss = false;
 };
-
-// After a lost majority, the controller cannot tell a late survivor from a lost broker.
-void WarnOfAbsentSurvivors(const GlobalOptions& global, const ClusterStatus& cluster) {
-  std::string nodes;
-  for (const BrokerStatus& broker : cluster.brokers)
-    if (!broker.status.ok()) nodes += StrCat(nodes.empty() ? "" : ", ", "node ", broker.node);
-  if (nodes.empty()) return;
-  Note(global, StrCat("warning: no answer from ", nodes,
-                      "; first start every broker that still has its data, because it may hold "
-                      "the newest records"));
-}
 
 CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
                              const RecoverOptions& options) {
@@ -55,10 +43,8 @@ CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
   }
   if (Status written = WriteOut(table.Render(UseColour(STDOUT_FILENO))); !written.ok())
     return written;
-  if (!options.accept_loss) {
-    WarnOfAbsentSurvivors(global, *cluster);
+  if (!options.accept_loss)
     Note(global, "nothing was changed; --accept-loss lets these partitions continue");
-  }
   return failure;
 }
 
