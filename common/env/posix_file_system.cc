@@ -1,7 +1,9 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -57,6 +59,20 @@ class PieceReader {
   std::span<const std::string_view> pieces_;
   std::string_view rest_;
 };
+
+// btrfs frees an extent only as a whole, so cutting a file of one large extent would free nothing.
+// A failure leaves its cause in errno.
+bool AllocateRange(int fd, off_t from, off_t to) {
+  constexpr off_t kBtrfsExtentBytes = 256 << 10;
+  struct statfs info;
+  const bool is_btrfs = fstatfs(fd, &info) == 0 && info.f_type == BTRFS_SUPER_MAGIC;
+  while (from < to) {
+    const off_t bytes = is_btrfs ? std::min(to - from, kBtrfsExtentBytes) : to - from;
+    if (Retrying([&] { return fallocate(fd, 0, from, bytes); }) < 0) return false;
+    from += bytes;
+  }
+  return true;
+}
 
 class PosixFile final : public File {
  public:
@@ -157,8 +173,7 @@ class PosixFile final : public File {
     const uint64_t from = static_cast<uint64_t>(info.st_blocks) * 512 >= before ? before : 0;
     bool written = false;
     absl::Status result;
-    if (size > from &&
-        Retrying([&] { return fallocate(fd_.get(), 0, Place(from), Place(size - from)); }) < 0) {
+    if (!AllocateRange(fd_.get(), Place(from), Place(size))) {
       if (!IsUnsupportedErrno(errno)) {
         result = Failed("allocate");
       } else {

@@ -76,6 +76,19 @@ def test_a_deletion_frees_a_full_disk(work, kind, copy):
         cluster.produce("orders", ["after"])
 
 
+def test_a_part_of_the_reserve_can_be_freed_on_btrfs(work):
+    with broker_on("btrfs", work) as cluster:
+        broker, reserve = cluster[1], cluster[1].data_dir / "reserve"
+        wait_for(lambda: broker.metric("varve_reserve_bytes") == broker.metric("varve_reserve_target_bytes"),
+                 "a whole reserve")
+        broker.stop()
+        power_cut.must("sync", "-f", reserve)
+        used = shutil.disk_usage(reserve).used
+        os.truncate(reserve, reserve.stat().st_size - (8 << 20))
+        power_cut.must("sync", "-f", reserve)
+        assert used - shutil.disk_usage(reserve).used >= 7 << 20
+
+
 def test_damage_under_the_page_cache_is_found(work):
     with broker_on("ext4", work, {"storage.scrub_period": "1s"}) as cluster:
         broker = cluster[1]
