@@ -533,7 +533,7 @@ void Broker::NoteConditions() {
   // The timers of retention run on the monotonic clock, which misses steps and suspension.
   const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;
   const bool stepped = origin - std::exchange(clock_origin_, origin) > ClockWatch::kMostOffMs;
-  if ((std::exchange(deletion_was_paused_, paused) || stepped) && !paused) host_->ReviewRetention();
+  if ((std::exchange(deletion_was_paused_, paused) && !paused) || stepped) host_->ReviewRetention();
   if (clock_.Now() >= next_commit_record_) {
     constexpr Nanos kCommitRecordInterval = 300 * kSecond;
     // The first call has nothing to record yet.

@@ -26,14 +26,13 @@ constexpr EventKind kRetentionDeleted{"retention_deleted", EventLevel::kInfo,
 
 // Retention, compaction and eviction act only on closed segments, so their time limits end a
 // segment too.
-int64_t LongestSegmentMs(const LogPolicy& policy, bool ages_count) {
+int64_t LongestSegmentMs(const LogPolicy& policy) {
   int64_t longest = policy.segment_ms;
   const int64_t local_ms = policy.tier.copies && policy.tier.local_retention_ms != kUnbounded
                                ? std::max(policy.tier.local_retention_ms, kShortestTieredSegmentMs)
                                : kUnbounded;
   for (const int64_t limit : {policy.retention_ms, policy.max_compaction_lag_ms, local_ms})
-    if (ages_count && limit != kUnbounded && (longest == kUnbounded || limit < longest))
-      longest = limit;
+    if (limit != kUnbounded && (longest == kUnbounded || limit < longest)) longest = limit;
   return longest;
 }
 
@@ -151,8 +150,8 @@ void LogCleaner::ReviewRetention() {
   const WallTime now = clock_watch_.stamp_clock().Wall();
   const bool rolls = appender_.segment_under_way();
   // A roll would put a doubtful time into an idle log, so it waits for the next record.
-  if (!rolls && !ages_count_ && RollIsDue(now, /*ages_count=*/true)) appender_.NoteSegmentOverdue();
-  if (!rolls && RollIsDue(now, ages_count_))
+  if (!rolls && !ages_count_ && RollIsDue(now)) appender_.NoteSegmentOverdue();
+  if (!rolls && RollIsDue(ages_count_ ? now : WallTime{}))
     return appender_.WantSegment();  // The new segment triggers another check.
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
@@ -175,14 +174,14 @@ void LogCleaner::ProposeRetentionTrim(Offset log_start) {
 }
 
 // An active segment without records never rolls because of its age.
-bool LogCleaner::RollIsDue(WallTime now, bool ages_count) const {
+bool LogCleaner::RollIsDue(WallTime now) const {
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   if (segments.empty()) return false;
   const storage::SegmentSpan& active = segments.back();
   if (replica_.log().end().next_offset <= active.base_offset) return false;
   if (replica_.log().end().next_offset <= replica_.log().start().offset)
     return true;  // Lets the file be deleted.
-  const int64_t longest = LongestSegmentMs(policy_, ages_count);
+  const int64_t longest = LongestSegmentMs(policy_);
   return longest != kUnbounded && now - active.begin_time >= longest;
 }
 
@@ -235,7 +234,7 @@ Offset LogCleaner::RetainedFrom(WallTime now) {
 std::optional<WallTime> LogCleaner::NextReview() const {
   std::optional<WallTime> next;
   const auto at = [&](WallTime time) { next = next ? std::min(*next, time) : time; };
-  const int64_t longest = LongestSegmentMs(policy_, /*ages_count=*/true);
+  const int64_t longest = LongestSegmentMs(policy_);
   if (longest == kUnbounded) return next;
   const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
   const Offset start = replica_.log_start();

@@ -63,7 +63,7 @@ class LogCleaner {
   void ProposeRetentionTrim(Offset log_start);
   void FinishTrim(TrimDone done, const raft::ProposalResult& result);
   void ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome);
-  [[nodiscard]] bool RollIsDue(WallTime now, bool ages_count) const;
+  [[nodiscard]] bool RollIsDue(WallTime now) const;
   // The archived rows, and then the local segments that follow them.
   [[nodiscard]] std::vector<storage::SegmentSpan> SegmentsOfBothTiers() const;
   [[nodiscard]] Offset RetainedFrom(WallTime now);
