@@ -64,6 +64,10 @@ class PieceReader {
 // A failure leaves its cause in errno.
 bool AllocateRange(int fd, off_t from, off_t to) {
   constexpr off_t kBtrfsExtentBytes = 256 << 10;
+  if (to < 0) {
+    errno = EINVAL;
+    return false;
+  }
   struct statfs info;
   const bool is_btrfs = fstatfs(fd, &info) == 0 && info.f_type == BTRFS_SUPER_MAGIC;
   while (from < to) {
