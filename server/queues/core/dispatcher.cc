@@ -406,16 +406,6 @@ bool Dispatcher::ServePeek(const PendingGet& peek) {
   return true;
 }
 
-// Nobody can purge a deleted queue, so it gives up a damaged letter as it does a refused one.
-bool Dispatcher::AbandonIfUnreadable(const Taken& letter) {
-  if (!deleted() || !backlog_.IsUnreadable(letter.message) ||
-      step_.clock_ms() - parts_.stored.deleted_ms() < kDeletedQueueRetryMs)
-    return false;
-  CountDrop(DropReason::kDeadLetterAbandoned, "the message is damaged on disk");
-  backlog_.Erase(letter.message);
-  return true;
-}
-
 bool Dispatcher::DropIfLost(const Taken& taken) {
   if (!backlog_.IsLost(taken.message)) return false;
   if (taken.state == TakenState::kDead) refused_.OnPublished(taken.message.id, step_.clock_ms());
@@ -446,8 +436,7 @@ void Dispatcher::ForwardDeadLetters() {
     Taken taken = *backlog_.taken().Find(*backlog_.taken().dead().begin());
     const std::optional<std::string_view> bytes = backlog_.BytesOf(taken.message);
     if (!bytes) {
-      if (DropIfLost(taken) || AbandonIfUnreadable(taken) || backlog_.PostponeIfUnreadable(taken))
-        continue;
+      if (DropIfLost(taken) || backlog_.PostponeIfUnreadable(taken)) continue;
       backlog_.WantDeadChunks();
       waits_.chunks = true;
       return;

@@ -108,7 +108,6 @@ class Dispatcher {
   void ServeGets();
   bool ServeGet(const PendingGet& get);
   bool ServePeek(const PendingGet& peek);
-  bool AbandonIfUnreadable(const Taken& letter);
   bool DropIfLost(const Taken& taken);
   void DropDeadLetters();
   void ForwardDeadLetters();

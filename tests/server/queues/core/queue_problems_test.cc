@@ -111,17 +111,20 @@ TEST_F(QueueProblemsTest, ADamagedDeadLetterLetsOthersPassAndCanBePurged) {
   EXPECT_EQ(Problems(), "");
 }
 
-TEST_F(QueueProblemsTest, ADeletedQueueGivesUpADamagedDeadLetterInTheEnd) {
+TEST_F(QueueProblemsTest, ADeletedQueueKeepsAnUnreadableDeadLetterUntilItIsLost) {
   session_.Call(
       DeclareOf("q", {{"x-message-ttl", "integer: 1"}, {"x-dead-letter-exchange", "text: 'x'"}}));
   PublishWithDamage(0);
   session_.Call(CreditOf(0, 10));
   session_.Call(CommandFrom("queue: 'q' remove {}"));
   Pass(31);
-  EXPECT_TRUE(host_.records.contains(*host_.damaged.begin()));
   host_.Tick(kDeletedQueueRetryMs);
   Pass(31);
-  EXPECT_FALSE(host_.records.contains(*host_.damaged.begin()));
+  EXPECT_TRUE(host_.records.contains(*host_.damaged.begin()));
+  host_.lost = std::exchange(host_.damaged, {});
+  Pass(31);
+  EXPECT_FALSE(host_.records.contains(*host_.lost.begin()));
+  EXPECT_EQ(host_.drops["damaged"], 1U);
 }
 
 TEST_F(QueueProblemsTest, ARedeliveryLoopIsNamedUntilItEnds) {
