@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -33,7 +34,9 @@ ReadableRun::ReadableRun(storage::PartitionLog& log, Index committed, Offset fro
 template <class Next>
 void ReadableRun::Read(Offset at, size_t max_bytes, Next next) {
   auto take = [this, at, next](const absl::StatusOr<storage::ReadResult>& read) {
-    if (ReasonOf(read.status()) == Reason::DATA_LOSS) return next(at);
+    // A missing file may come back, so its records must not be left out.
+    if (ReasonOf(read.status()) == Reason::DATA_LOSS && !storage::IsFileMissing(read.status()))
+      return next(at);
     if (!read.ok()) return Finish(read.status());
     Offset reached = at;
     for (const Entry& entry : read->entries)
