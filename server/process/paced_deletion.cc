@@ -10,9 +10,9 @@
 #include <mutex>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "common/base/error.h"
+#include "common/env/forwarding_file_system.h"
 #include "server/net/listening_socket.h"
 
 namespace varve::server {
@@ -28,18 +28,19 @@ bool IsOnlyReference(const UniqueFd& file) {
          ::fcntl(file.get(), F_SETLEASE, F_UNLCK) == 0;
 }
 
-class PacedDeletion final : public FileSystem {
+class PacedDeletion final : public ForwardingFileSystem {
  public:
   PacedDeletion(FileSystem& base, std::unique_ptr<Executor> executor, const Clock& clock,
                 const DeletionPace& pace)
-      : base_(base), clock_(clock), pace_(pace), executor_(std::move(executor)) {}
+      : ForwardingFileSystem(base), clock_(clock), pace_(pace), executor_(std::move(executor)) {}
 
   absl::Status RemoveFile(const std::string& path) override {
-    const auto entry = base_.Stat(path);
-    if (!entry.ok() || entry->size <= pace_.step_bytes) return base_.RemoveFile(path);
-    const uint64_t free_bytes = base_.Space(path).value_or(SpaceInfo{}).free_bytes;
+    const auto entry = Stat(path);
+    if (!entry.ok() || entry->size <= pace_.step_bytes)
+      return ForwardingFileSystem::RemoveFile(path);
+    const uint64_t free_bytes = Space(path).value_or(SpaceInfo{}).free_bytes;
     UniqueFd file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-    VARVE_RETURN_IF_ERROR(base_.RemoveFile(path));
+    VARVE_RETURN_IF_ERROR(ForwardingFileSystem::RemoveFile(path));
     const std::lock_guard lock(mutex_);
     if (!file.valid() || waiting_.size() >= pace_.max_waiting_files ||
         waiting_bytes_ + entry->size > free_bytes / 4)
@@ -49,31 +50,6 @@ class PacedDeletion final : public FileSystem {
     if (waiting_.size() == 1) ScheduleStep();
     return absl::OkStatus();
   }
-
-  absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override {
-    return base_.Open(path, mode);
-  }
-  absl::Status CreateDirectory(const std::string& path) override {
-    return base_.CreateDirectory(path);
-  }
-  absl::StatusOr<std::vector<DirectoryEntry>> List(const std::string& path) override {
-    return base_.List(path);
-  }
-  absl::StatusOr<std::vector<std::string>> ListNames(const std::string& path) override {
-    return base_.ListNames(path);
-  }
-  absl::StatusOr<DirectoryEntry> Stat(const std::string& path) override { return base_.Stat(path); }
-  absl::Status Rename(const std::string& from, const std::string& to) override {
-    return base_.Rename(from, to);
-  }
-  absl::Status RemoveDirectory(const std::string& path) override {
-    return base_.RemoveDirectory(path);
-  }
-  absl::Status SyncDirectory(const std::string& path) override { return base_.SyncDirectory(path); }
-  absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) override {
-    return base_.Lock(path);
-  }
-  absl::StatusOr<SpaceInfo> Space(const std::string& path) override { return base_.Space(path); }
 
  private:
   struct Waiting {
@@ -105,7 +81,6 @@ class PacedDeletion final : public FileSystem {
     if (!waiting_.empty()) ScheduleStep();
   }
 
-  FileSystem& base_;
   const Clock& clock_;
   const DeletionPace pace_;
   std::mutex mutex_;
