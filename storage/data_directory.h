@@ -37,6 +37,9 @@ struct DataDirectoryOptions {
   // Disk space held back, beyond what the dirty budget may need, for what a full disk still takes
   // (space_class.h). 0: nothing is held back.
   uint64_t reserve_bytes = 32ull << 20;
+  // Whether the start allocates that space again. A file system that frees only whole extents needs
+  // this, because an earlier release or a copy may have left large ones, and only root can tell.
+  bool reallocate_reserve = false;
   // Memory for recently written entries of all logs, kept for readers that keep up.
   size_t cache_bytes = 32ull << 20;
   // Memory for the indexes of closed segments, which are loaded on demand.

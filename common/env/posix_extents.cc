@@ -13,6 +13,11 @@
 
 namespace varve::posix {
 
+bool FreesOnlyWholeExtents(const std::string& path) {
+  struct statfs system {};
+  return statfs(path.c_str(), &system) == 0 && system.f_type == BTRFS_SUPER_MAGIC;
+}
+
 void DisableCopyOnWrite(const Descriptor& file) {
   struct statfs system {};
   int flags = 0;

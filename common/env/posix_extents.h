@@ -3,11 +3,14 @@
 #define VARVE_COMMON_ENV_POSIX_EXTENTS_H_
 
 #include <cstdint>
+#include <string>
 
 #include "common/env/posix_descriptor.h"
 
 namespace varve::posix {
 
+// Whether `path` is on a file system that frees an extent only as a whole, as btrfs does.
+bool FreesOnlyWholeExtents(const std::string& path);
 // Makes btrfs overwrite the file in place, without compression. The file must be empty. Does
 // nothing on other file systems.
 void DisableCopyOnWrite(const Descriptor& file);

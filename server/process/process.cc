@@ -10,6 +10,7 @@
 
 #include "common/base/error.h"
 #include "common/env/posix_direct_io.h"
+#include "common/env/posix_extents.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
 #include "server/cluster/event_history.h"
@@ -224,6 +225,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
       static_cast<uint32_t>(config_.Number("journal.max_live_files"));
   directory.dirty_budget_bytes = view_.dirty_budget_bytes;
   directory.reserve_bytes = static_cast<uint64_t>(config_.Number("storage.reserve_bytes"));
+  directory.reallocate_reserve = posix::FreesOnlyWholeExtents(directory.path);
   directory.cache_bytes = memory_.cache;
   directory.index_cache_bytes = memory_.indexes;
   directory.compaction_bytes = memory_.compaction;

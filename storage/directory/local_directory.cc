@@ -133,6 +133,7 @@ absl::Status LocalDirectory::Start(Random& random) {
   context_.identity = identity_;
   VARVE_RETURN_IF_ERROR(MakeDirectories());
   VARVE_RETURN_IF_ERROR(reserve_->Open());
+  if (options_.reallocate_reserve) reserve_->Reallocate();
   while (incarnation_ == 0) incarnation_ = random.Next();
   absl::Status status = StartJournal(fresh);
   if (ReasonOf(status) == Reason::NO_SPACE) {

@@ -64,6 +64,22 @@ absl::Status SpaceReserve::Open() {
   return absl::OkStatus();
 }
 
+// Unlike Grow, this ignores the reported free space, which lags behind a truncation. It allocates
+// in steps, because a failed allocation keeps nothing.
+void SpaceReserve::Reallocate() {
+  const std::lock_guard file_lock(file_mutex_);
+  const uint64_t before = stats().reserve;
+  if (before == 0 || !file_->Truncate(0).ok()) return;
+  uint64_t size = 0;
+  while (size < before) {
+    const uint64_t next = std::min<uint64_t>(before, size + limits::kMiB);
+    if (!file_->Allocate(next, /*zero_fill=*/false).ok()) break;
+    size = next;
+  }
+  const std::lock_guard lock(mutex_);
+  stats_.reserve = size;
+}
+
 absl::Status SpaceReserve::ReleaseAll() {
   const std::lock_guard file_lock(file_mutex_);
   if (file_ == nullptr) return absl::OkStatus();

@@ -24,8 +24,8 @@ namespace varve::storage {
 // on user data is refused until the file is whole again, which it becomes by itself when space
 // returns.
 //
-// Thread-safe. Open, ReleaseAll and Draw block. What the file holds means nothing; a power loss may
-// shorten it.
+// Thread-safe. Open, Reallocate, ReleaseAll and Draw block. What the file holds means nothing; a
+// power loss may shorten it.
 class SpaceReserve : public std::enable_shared_from_this<SpaceReserve> {
  public:
   struct Sizes {
@@ -38,6 +38,9 @@ class SpaceReserve : public std::enable_shared_from_this<SpaceReserve> {
 
   // Takes what a former process left, unless that file lacks space of its own.
   absl::Status Open();
+  // Frees the file's space and takes it again at once, in the extents that File::Allocate makes.
+  // Call it before anything else writes. What another process takes meanwhile counts as drawn.
+  void Reallocate();
   // Gives all of it to the disk: recovery comes before everything else.
   absl::Status ReleaseAll();
   // From now on the file is filled up, now and whenever it is not whole.

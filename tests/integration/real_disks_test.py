@@ -76,12 +76,31 @@ def test_a_deletion_frees_a_full_disk(work, kind, copy):
         cluster.produce("orders", ["after"])
 
 
-def test_a_part_of_the_reserve_can_be_freed_on_btrfs(work):
+def fill_up(disk):
+    with open(disk / "other", "wb") as other:
+        for step in (16 << 20, 1 << 20, 4096):
+            with pytest.raises(OSError, match="No space"):
+                while True:
+                    os.posix_fallocate(other.fileno(), os.fstat(other.fileno()).st_size, step)
+
+
+@pytest.mark.parametrize("case", ["new", "one_extent", "one_extent_on_a_full_disk"])
+def test_a_part_of_the_reserve_can_be_freed_on_btrfs(work, case):
     with broker_on("btrfs", work) as cluster:
         broker, reserve = cluster[1], cluster[1].data_dir / "reserve"
         wait_for(lambda: broker.metric("varve_reserve_bytes") == broker.metric("varve_reserve_target_bytes"),
                  "a whole reserve")
         broker.stop()
+        if case != "new":
+            size = reserve.stat().st_size
+            reserve.unlink()
+            power_cut.must("fallocate", "-l", str(size), reserve)  # as 0.4.0 did
+            power_cut.must("sync", "-f", reserve)
+            if case == "one_extent_on_a_full_disk":
+                fill_up(work / "disk")
+            broker.start()
+            broker.stop()
+            assert reserve.stat().st_size >= size * 3 // 4
         power_cut.must("sync", "-f", reserve)
         used = shutil.disk_usage(reserve).used
         os.truncate(reserve, reserve.stat().st_size - (8 << 20))
