@@ -33,6 +33,7 @@ Result<std::vector<QueueDescription>> ListQueuePages(ClientCore& core,
   if (Status status = CheckUtf8("the prefix", prefix); !status.ok()) return status;
   std::vector<QueueDescription> queues;
   request.set_prefix(prefix);
+  request.set_with_delay_queues(true);
   do {
     const auto page = AwaitReply<wire::ListQueuesReply>(core, "ListQueues", request);
     if (!page.ok()) return page.status();

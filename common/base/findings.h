@@ -80,15 +80,18 @@ template <class Finding>
 void CheckDeadLetters(const RefusedDeadLetters& letters, std::chrono::nanoseconds patience,
                       std::vector<Finding>& findings) {
   if (letters.count == 0 || letters.age < patience) return;
+  const bool delayed = letters.queue.starts_with("amq.delayed.");
   findings.push_back(MakeFinding<Finding>(
       ConditionCode::kQueueNotDrained,
       QueueInFinding(letters.queue, letters.virtual_host) + " has " +
-          std::to_string(letters.count) + (letters.count == 1 ? " dead letter" : " dead letters") +
+          std::to_string(letters.count) + (delayed ? " due message" : " dead letter") +
+          (letters.count == 1 ? "" : "s") +
           " that cannot be published: " + std::string(letters.refusal)));
   findings.back().age_ms = static_cast<uint64_t>(letters.age.count());
   findings.back().advice =
-      "Make the target accept them, or bind a queue to the dead-letter exchange in its place. "
-      "They are kept, and retried at least every 30 s.";
+      std::string("Make the target accept them, or bind a queue to the ") +
+      (delayed ? "delayed-message" : "dead-letter") +
+      " exchange in its place. They are kept, and retried at least every 30 s.";
 }
 
 struct ReportedQueueProblem {

@@ -38,7 +38,8 @@ struct DeclareQueueRequest {
   bool passive = false;                   // Only checks that the queue exists.
   // If neither x-queue-type nor the virtual host makes it a quorum queue; otherwise it has no type.
   bool classic_by_default = false;
-  bool keep = false;  // with `passive`: x-expires waits for a consumer; needs kFeatureLevel10
+  bool keep = false;      // with `passive`: x-expires waits for a consumer; needs kFeatureLevel10
+  bool restores = false;  // A restore may also create a delay queue.
 };
 struct DeclareQueueReply {
   std::string name;
@@ -59,6 +60,7 @@ struct ListQueuesRequest {
   std::string after;      // The page starts behind this stored name.
   uint32_t limit = 1000;  // 1 to 1,000
   bool all_virtual_hosts = false;
+  bool with_delay_queues = false;
 };
 struct ListQueuesReply {
   std::vector<state::v1::QueueInfo> queues;  // with their stored names, in that order

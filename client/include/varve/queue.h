@@ -72,7 +72,8 @@ class VARVE_API QueueClient {
 
   // False if an equivalent queue exists. QUEUE_MISMATCH if its settings differ.
   Result<bool> Create(const NewQueue& queue);
-  // The queues of the virtual host in order of name, without their bindings.
+  // The queues of the virtual host in order of name, without their bindings. They include the
+  // queues amq.delayed.EXCHANGE, in which x-delayed-message exchanges hold their messages.
   Result<std::vector<QueueDescription>> List(const std::string& prefix = {});
   // The same for all virtual hosts: "/" first, and then in order of their names.
   Result<std::vector<QueueDescription>> ListAll(const std::string& prefix = {});

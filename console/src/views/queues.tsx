@@ -49,7 +49,8 @@ function CreateQueue({ host }: { host: string }) {
 
 export function QueuesPage({ host }: { host: string }) {
   const queues = usePoll(async () =>
-    (await allPages((pageToken) => read('QueueService/ListQueues', { virtualHost: host, pageToken }))).flatMap((page) => page.queues));
+    (await allPages((pageToken) => read('QueueService/ListQueues', { virtualHost: host, pageToken, withDelayQueues: true })))
+      .flatMap((page) => page.queues));
   return (
     <MessagingPage section="queues" host={host} actions={<CreateQueue host={host} />}>
       <Loaded polled={queues}>

@@ -28,6 +28,7 @@ enum class DropReason : uint8_t {
   kDeadLetterAbandoned,
   kTopicRecordLost,
   kDamaged,
+  kDelayedUnroutable,
   kPublishUnroutable,
   kPublishRefused,
 };
@@ -51,6 +52,7 @@ inline constexpr DropReasonInfo kDropReasons[] = {
     {"dead_letter_abandoned", false, "dropped the unsent dead letters of a deleted queue"},
     {"topic_record_lost", false, "skipped records that the queue could not copy from its topic"},
     {"damaged", false, "dropped messages that were damaged on every replica"},
+    {"delayed_unroutable", false, "dropped delayed messages that had no target when they were due"},
     {"publish_unroutable", true, "dropped published messages that reached no queue"},
     {"publish_refused", false, "refused published messages"},
 };

@@ -86,7 +86,10 @@ class VirtualHost {
   std::string prefix_;
 };
 
-inline constexpr size_t kMaxStoredNameBytes = VirtualHost::kMaxPrefixBytes + 255;
+// The longest name is that of a delay queue: this prefix, and the name of an exchange.
+inline constexpr std::string_view kDelayQueuePrefix = "amq.delayed.";
+inline constexpr size_t kMaxStoredNameBytes =
+    VirtualHost::kMaxPrefixBytes + kDelayQueuePrefix.size() + 255;
 
 // The name that clients use. The result points into `stored`, as does that of VirtualHostNameOf.
 inline std::string_view PlainName(std::string_view stored) {

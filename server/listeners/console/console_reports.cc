@@ -60,6 +60,7 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
   if (!CanListQueues(findings)) return absl::OkStatus();
   const MonoTime deadline = RealClock().Now() + kReportTimeout;
   varve::v1::ListQueuesRequest request;
+  request.set_with_delay_queues(true);
   request.set_all_virtual_hosts(true);
   do {
     varve::v1::ListQueuesReply page;

@@ -1,27 +1,46 @@
 // /api/exchanges
+#include "common/base/error.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/listeners/management/listing.h"
 #include "server/listeners/management/nodes.h"
 
 namespace varve::server::management {
 namespace {
 
-Json ExchangeJson(const v1::Exchange& exchange, const ExchangeStats& stats) {
+// The count is left out while the leader of the delay queue cannot be asked.
+void AddMessagesDelayed(Backend& cluster, const v1::Exchange& exchange, Json& json) {
+  v1::DescribeQueueRequest request;
+  request.set_virtual_host(exchange.virtual_host());
+  request.set_queue(StrCat(queues::kDelayQueuePrefix, exchange.name()));
+  const auto described = cluster.Call<v1::DescribeQueueReply>(request);
+  if (!described.ok() && ReasonOf(described.status()) != Reason::UNKNOWN_QUEUE) return;
+  const auto now = described.ok() ? described->queue().statistics() : v1::QueueStatistics();
+  json["messages_delayed"] = now.delayed() + now.ready() + now.dead_letters();
+}
+
+bool WantsExchangeStats(const ApiCall& call) { return call.Parameter("disable_stats") != "true"; }
+
+// `cluster` is null if no statistics are wanted.
+Json ExchangeJson(const v1::Exchange& exchange, const ExchangeStats& stats, Backend* cluster) {
   Json json = WithMessageStats(exchange, stats);
   if (!exchange.policy().empty()) json["policy"] = exchange.policy();
+  if (cluster != nullptr && exchange.type() == "x-delayed-message")
+    AddMessagesDelayed(*cluster, exchange, json);
   return json;
 }
 
 absl::StatusOr<ExchangeStats> StatsIfWanted(const ApiCall& call) {
-  if (call.Parameter("disable_stats") == "true") return ExchangeStats();
+  if (!WantsExchangeStats(call)) return ExchangeStats();
   return CollectExchangeStats(*call.cluster);
 }
 
 HttpResult GetExchanges(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(ExchangeStats collected, StatsIfWanted(call));
-  const auto visit_page = [stats = std::make_shared<ExchangeStats>(std::move(collected))](
+  const auto visit_page = [cluster = WantsExchangeStats(call) ? call.cluster : nullptr,
+                           stats = std::make_shared<ExchangeStats>(std::move(collected))](
                               const v1::ListExchangesReply& page, ItemVisitor visit) {
     for (const v1::Exchange& exchange : page.exchanges())
-      visit(exchange.name(), [&] { return ExchangeJson(exchange, *stats); });
+      visit(exchange.name(), [&] { return ExchangeJson(exchange, *stats, cluster.get()); });
   };
   return ListAnswer(call,
                     PagedSource<v1::ListExchangesReply>(
@@ -37,7 +56,8 @@ HttpResult GetExchange(ApiCall& call) {
   if (page.exchanges().empty() || page.exchanges(0).name() != request.prefix())
     return NotFoundAnswer();
   VARVE_ASSIGN_OR_RETURN(const ExchangeStats stats, StatsIfWanted(call));
-  return ObjectAnswer(call, ExchangeJson(page.exchanges(0), stats));
+  return ObjectAnswer(call, ExchangeJson(page.exchanges(0), stats,
+                                         WantsExchangeStats(call) ? call.cluster.get() : nullptr));
 }
 
 HttpResult PutExchange(ApiCall& call) {

@@ -18,8 +18,10 @@ DropReason DropReasonOf(DeathReason reason) {
   return reason == DeathReason::kDeliveryLimit ? DropReason::kDeliveryLimit : DropReason::kRejected;
 }
 
-DropReason DropReasonOf(pb::QueueSettle::Loss loss) {
-  if (loss == pb::QueueSettle::UNROUTABLE) return DropReason::kDeadLetterUnroutable;
+DropReason DropReasonOf(pb::QueueSettle::Loss loss, const QueueSettings& settings) {
+  if (loss == pb::QueueSettle::UNROUTABLE)
+    return settings.is_delay_queue ? DropReason::kDelayedUnroutable
+                                   : DropReason::kDeadLetterUnroutable;
   return loss == pb::QueueSettle::CYCLE ? DropReason::kDeadLetterCycle
                                         : DropReason::kDeadLetterAbandoned;
 }
@@ -102,7 +104,7 @@ void Dispatcher::SettleDeadLetter(Taken taken, const pb::QueueSettle& settle) {
   if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
     refused_.OnPublished(taken.message.id, now_ms);
     if (settle.loss() != pb::QueueSettle::NONE)
-      CountDrop(DropReasonOf(settle.loss()), settle.refusal());
+      CountDrop(DropReasonOf(settle.loss(), parts_.settings), settle.refusal());
     return backlog_.Erase(taken.message);
   }
   const bool waits = settle.outcome() != pb::QueueSettle::UNSEEN;
@@ -155,10 +157,17 @@ bool Dispatcher::Kill(Taken taken, DeathReason reason) {
     CountDrop(DropReasonOf(reason));
     backlog_.Erase(taken.message);
   } else if (backlog_.MayTake(taken.message)) {
-    counters.set_dead_lettered(counters.dead_lettered() + 1);
     taken.state = TakenState::kDead;
     taken.reason = reason;
     backlog_.Put(taken);
+    // A message that is due has not failed, so it must not look like that to a monitor.
+    if (parts_.settings.is_delay_queue) {
+      counters.set_delivered(counters.delivered() + 1);
+      counters.set_acknowledged(counters.acknowledged() + 1);
+      active_ms_ = step_.clock_ms();
+      return true;
+    }
+    counters.set_dead_lettered(counters.dead_lettered() + 1);
   } else {
     waits_.retry = true;
     return false;
@@ -452,9 +461,10 @@ void Dispatcher::ForwardDeadLetters() {
                              step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);
     // MakePublish has serialized these bytes, and the log's checksums have covered them since.
     letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
-    RecordDeath({PlainName(parts_.name), taken.reason, step_.clock().times().wall,
-                 *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
-                letter->mutable_message());
+    if (!parts_.settings.is_delay_queue)
+      RecordDeath({PlainName(parts_.name), taken.reason, step_.clock().times().wall,
+                   *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
+                  letter->mutable_message());
     step_.CountSent(bytes->size() + letter->queue().ByteSizeLong() + limits::kKiB);
     forwarders.Charge(*forwarder, bytes->size());
     taken.state = TakenState::kDeadHeld;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <optional>
+#include <utility>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -33,22 +34,6 @@ std::optional<int64_t> ParseMilliseconds(std::string_view text) {
   const auto [stop, error] = std::from_chars(text.data(), end, value);
   if (error != std::errc() || stop != end) return std::nullopt;
   return value;
-}
-
-// As in RabbitMQ's plugin, x-delay may be a number or text, and a negative one means no delay.
-absl::StatusOr<int64_t> DelayOf(const pb::QueueMessage& message) {
-  const pb::FieldValue* const header = FindField(message.headers(), "x-delay");
-  if (header == nullptr) return 0;
-  std::optional<int64_t> delay;
-  if (header->has_integer()) delay = header->integer();
-  if (header->has_text()) delay = ParseMilliseconds(header->text());
-  if (header->has_real() && header->real() <= static_cast<double>(kMaxQueueDurationMs))
-    delay = static_cast<int64_t>(std::max(header->real(), 0.0));
-  if (!delay || *delay > kMaxQueueDurationMs)
-    return MakeError(Reason::INVALID_MESSAGE,
-                     "the header x-delay must be a number of milliseconds up to ",
-                     kMaxQueueDurationMs);
-  return std::max<int64_t>(*delay, 0);
 }
 
 absl::Status CheckMessageSize(const pb::QueueMessage& message, PublishOrigin origin) {
@@ -92,6 +77,44 @@ void EraseField(pb::FieldTable* table, std::string_view name) {
 }
 
 bool IsWithinFieldDepth(const pb::FieldTable& table) { return NestsWithin(table, kMaxFieldDepth); }
+
+// As in RabbitMQ's plugin, x-delay may be a number or text, and a negative one means no delay.
+absl::StatusOr<int64_t> DelayOf(const pb::QueueMessage& message) {
+  const pb::FieldValue* const header = FindField(message.headers(), "x-delay");
+  if (header == nullptr) return 0;
+  std::optional<int64_t> delay;
+  if (header->has_integer()) delay = header->integer();
+  if (header->has_text()) delay = ParseMilliseconds(header->text());
+  if (header->has_real() && header->real() <= static_cast<double>(kMaxQueueDurationMs))
+    delay = static_cast<int64_t>(std::max(header->real(), 0.0));
+  if (!delay || *delay > kMaxQueueDurationMs)
+    return MakeError(Reason::INVALID_MESSAGE,
+                     "the header x-delay must be a number of milliseconds up to ",
+                     kMaxQueueDurationMs);
+  return std::max<int64_t>(*delay, 0);
+}
+
+void NegateDelay(pb::QueueMessage* message) {
+  const int64_t delay_ms = DelayOf(*message).value_or(0);
+  if (delay_ms == 0) return;
+  pb::FieldValue* const header = SetField(message->mutable_headers(), "x-delay");
+  header->set_integer(-delay_ms);
+  // Some clients read AMQP's 64-bit integer as unsigned.
+  if (std::in_range<int32_t>(header->integer())) header->set_wire_type('I');
+}
+
+pb::QueuePublish MakeHeldPublish(const pb::QueuePublish& publish, const pb::QueueHold& hold,
+                                 int64_t delay_ms) {
+  pb::QueueMessage addition;
+  *addition.mutable_hold() = hold;
+  pb::QueuePublish held;
+  // Parsing merges the two parts.
+  held.set_message(addition.SerializeAsString() + publish.message());
+  held.set_body_bytes(publish.body_bytes());
+  held.set_delay_ms(delay_ms);
+  held.set_held(true);
+  return held;
+}
 
 absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
                                              PublishOrigin origin) {

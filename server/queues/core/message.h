@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_QUEUES_CORE_MESSAGE_H_
 #define VARVE_SERVER_QUEUES_CORE_MESSAGE_H_
 
+#include <cstdint>
 #include <string_view>
 
 #include "absl/status/status.h"
@@ -20,6 +21,11 @@ void EraseField(pb::FieldTable* table, std::string_view name);
 // Whether the table nests at most kMaxFieldDepth tables or arrays.
 bool IsWithinFieldDepth(const pb::FieldTable& table);
 
+// The milliseconds of the header x-delay, or 0. INVALID_MESSAGE if it is no duration.
+absl::StatusOr<int64_t> DelayOf(const pb::QueueMessage& message);
+// Marks the delay as served, so that the message is not delayed again.
+void NegateDelay(pb::QueueMessage* message);
+
 enum class PublishOrigin {
   kClient,
   // A dead letter or a redrive: x-delay and deduplication do not apply, and a refused message stays
@@ -30,6 +36,9 @@ enum class PublishOrigin {
 // for a bad expiration or x-delay, or headers that nest too deeply.
 absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
                                              PublishOrigin origin = PublishOrigin::kClient);
+// The same message for a delay queue, where its TTL, its priority and its id have no effect.
+pb::QueuePublish MakeHeldPublish(const pb::QueuePublish& publish, const pb::QueueHold& hold,
+                                 int64_t delay_ms);
 
 // UNKNOWN_QUEUE, in the words that RabbitMQ's clients expect.
 absl::Status UnknownQueue(std::string_view stored);

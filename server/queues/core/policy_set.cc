@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/policy_keys.h"
 
 namespace varve::server::queues {
@@ -13,7 +14,8 @@ PolicySubject PolicySubject::OfQueue(const pb::QueueDefinition& queue) {
   if (type == pb::QUEUE_TYPE_QUORUM) subject.kind = Kind::kQuorumQueue;
   if (type == pb::QUEUE_TYPE_CLASSIC)
     subject.kind = DeclaredTypeOf(queue) == type ? Kind::kClassicQueue : Kind::kClassicByDefault;
-  if (subject.name.starts_with("amq.rabbitmq.reply-to")) subject.kind = Kind::kReplyQueue;
+  if (subject.name.starts_with("amq.rabbitmq.reply-to") || IsDelayQueue(queue.name()))
+    subject.kind = Kind::kBuiltInQueue;
   return subject;
 }
 
@@ -36,7 +38,7 @@ bool Policy::Targets(PolicySubject::Kind kind) const {
   using Kind = PolicySubject::Kind;
   if (kind == Kind::kClassicByDefault)
     kind = stored_.rabbitmq_rules() ? Kind::kClassicQueue : Kind::kQueue;
-  if (kind == Kind::kReplyQueue || (kind == Kind::kQueue && !reaches_untyped_) ||
+  if (kind == Kind::kBuiltInQueue || (kind == Kind::kQueue && !reaches_untyped_) ||
       (kind == Kind::kClassicQueue && !reaches_classic_) ||
       (kind == Kind::kQuorumQueue && !reaches_quorum_))
     return false;

@@ -21,14 +21,14 @@ namespace varve::server::queues {
 // A queue or an exchange. It points into the stored name from which it was made.
 struct PolicySubject {
   // A kQueue has no type, and a kClassicByDefault has no x-queue-type. No policy applies to a
-  // kReplyQueue.
+  // kBuiltInQueue, which is a reply queue or a delay queue.
   enum class Kind : uint8_t {
     kExchange,
     kQueue,
     kClassicByDefault,
     kClassicQueue,
     kQuorumQueue,
-    kReplyQueue
+    kBuiltInQueue
   };
   static PolicySubject OfQueue(const pb::QueueDefinition& queue);
   static PolicySubject OfExchange(std::string_view stored_name);

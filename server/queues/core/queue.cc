@@ -293,7 +293,7 @@ void Queue::DeleteRecords() {
 
 QueueWaits Queue::Advance() {
   if (had_pending_messages_ || has_pending_messages()) NoteUse();
-  const bool consumed = consumers().size() > 0;
+  const bool consumed = consumers().size() > 0 || settings_.is_delay_queue;
   if (consumed) kept_until_ms_ = 0;
   const bool released =
       delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); },

@@ -106,7 +106,8 @@ class Queue {
   bool CountIfDuplicate(const pb::QueuePublish& publish);
   void Store(const Arrival& arrival);
   [[nodiscard]] bool has_pending_messages() const {
-    return holds_moved_ || unacknowledged() + delayed() > 0;
+    return holds_moved_ || unacknowledged() + delayed() > 0 ||
+           (settings_.is_delay_queue && ready() + dead_letters() > 0);
   }
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/message.h"
 
 namespace varve::server::queues {
@@ -22,7 +23,8 @@ inline int64_t StalledMs(const pb::QueueInfo& queue) {
     return FindField(queue.definition().arguments(), argument) != nullptr ||
            FindField(queue.policy().definition(), argument.substr(2)) != nullptr;
   };
-  const bool delays = has("x-message-ttl") && has("x-dead-letter-exchange");
+  const bool delays = (has("x-message-ttl") && has("x-dead-letter-exchange")) ||
+                      IsDelayQueue(queue.definition().name());
   if (delays || IsTemporaryQueue(queue.definition()) || queue.statistics().ready() == 0) return 0;
   return std::min(queue.statistics().oldest_age_ms(), queue.statistics().idle_ms());
 }

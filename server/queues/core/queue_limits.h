@@ -60,6 +60,9 @@ inline constexpr size_t kMaxPolicyPatternBytes = 4 * limits::kKiB;
 // After this time, a dead letter of a deleted queue is dropped if its next attempt fails too.
 inline constexpr int64_t kDeletedQueueRetryMs = 3'600'000;
 
+// A delay queue is deleted when it has been empty for this long.
+inline constexpr int64_t kDelayQueueExpiresMs = 600'000;
+
 inline constexpr Nanos kQueueHeartbeatInterval = kSecond;
 inline constexpr Nanos kQueueSessionTimeout = 10 * kSecond;
 inline constexpr Nanos kStoppedBrokerCheckInterval = 50 * kMillisecond;

@@ -8,6 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {
@@ -140,6 +141,16 @@ void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {
   reader.Require("x-varve-content-type", "x-varve-topic");
 }
 
+// A message expires as soon as its delay is over, and then leaves like a dead letter.
+QueueSettings DelayQueueSettings(std::string_view queue) {
+  QueueSettings settings;
+  settings.is_delay_queue = true;
+  settings.message_ttl_ms = 0;
+  settings.dead_letter_exchange = ExchangeOfDelayQueue(queue);
+  settings.expires_ms = kDelayQueueExpiresMs;
+  return settings;
+}
+
 // Integers of different widths are equivalent.
 std::string ShowArgument(const pb::FieldValue* value) {
   if (value == nullptr) return "none";
@@ -161,6 +172,7 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
   ReadRabbitArguments(reader, &out);
   ReadVarveArguments(reader, &out);
   if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
+  if (IsDelayQueue(definition.name())) out = DelayQueueSettings(definition.name());
   for (const pb::FieldEntry& entry : arguments.entries()) {
     const bool known = std::count(std::begin(kEffectiveArguments), std::end(kEffectiveArguments),
                                   entry.name()) > 0;
@@ -176,6 +188,7 @@ QueueSettings ReadQueueSettings(const pb::QueueDefinition& definition) {
   ReadRabbitArguments(reader, &out);
   ReadVarveArguments(reader, &out);
   if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
+  if (IsDelayQueue(definition.name())) out = DelayQueueSettings(definition.name());
   return out;
 }
 

@@ -39,6 +39,7 @@ struct QueueSettings {
   std::string content_type;          // x-varve-content-type, for records of the topic without one
   int64_t consumer_timeout_ms = 0;   // x-consumer-timeout; 0: none
   bool weighted_priorities = false;  // a quorum queue without x-max-priority; see ReadyOrder
+  bool is_delay_queue = false;       // follows from the name
 
   // The lane of a message that was published with this priority.
   [[nodiscard]] uint32_t LaneOf(uint32_t priority) const;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/message.h"
 #include "server/queues/routes/consistent_hash.h"
 
@@ -53,13 +54,14 @@ class RouteWalk {
  public:
   RouteWalk(const RouteTable& table, const pb::QueueMessage& message,
             std::vector<std::string_view> keys, const HopBarrier& barrier,
-            const queues::VirtualHost& host, std::string_view start)
+            const queues::VirtualHost& host, std::string_view start, bool holds)
       : table_(table),
         message_(message),
         keys_(std::move(keys)),
         barrier_(barrier),
         host_(host),
-        start_(start) {}
+        start_(start),
+        holds_(holds) {}
 
   Targets Run() && {
     Visit(start_);
@@ -86,10 +88,16 @@ class RouteWalk {
   void Visit(std::string_view name) {
     if (name.empty()) {
       for (const std::string_view key : keys_)
-        if (!key.empty()) targets_.queues.push_back({host_.Qualify(key), 0});
+        if (!key.empty() && !key.starts_with(queues::kDelayQueuePrefix))
+          targets_.queues.push_back({host_.Qualify(key), 0});
     } else if (const auto topic = TopicOfExchange(name)) {
       targets_.topics.emplace_back(*topic);
     } else if (const RouteTable::Exchange* exchange = table_.Find(name)) {
+      if (holds_ && exchange->definition.delayed()) {
+        targets_.queues.push_back({queues::DelayQueueOf(name), 0});
+        targets_.has_delay_queue = true;
+        return;
+      }
       matched_ = false;
       FollowBindings(*exchange);
       if (!matched_) return VisitAlternate(name, *exchange);
@@ -171,6 +179,7 @@ class RouteWalk {
   const HopBarrier& barrier_;
   const queues::VirtualHost& host_;
   const std::string_view start_;
+  const bool holds_;
   std::forward_list<std::string> alternates_;  // their stored names, for `seen_` and `waiting_`
   HeaderIndex headers_;
   std::set<std::string_view> seen_;
@@ -198,11 +207,13 @@ absl::StatusOr<std::vector<std::string_view>> RoutingKeysOf(const pb::QueueMessa
 }
 
 absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
-                              const HopBarrier& barrier, const queues::VirtualHost& host) {
-  const std::string start = host.QualifyExchange(message.exchange());
+                              const HopBarrier& barrier, const queues::VirtualHost& host,
+                              const Delaying& delaying) {
+  const std::string start = host.QualifyExchange(
+      delaying.released_by.empty() ? std::string_view(message.exchange()) : delaying.released_by);
   if (NeedsTable(start) && table.Find(start) == nullptr) return UnknownExchange(start);
   VARVE_ASSIGN_OR_RETURN(std::vector<std::string_view> keys, RoutingKeysOf(message));
-  return RouteWalk(table, message, std::move(keys), barrier, host, start).Run();
+  return RouteWalk(table, message, std::move(keys), barrier, host, start, delaying.holds).Run();
 }
 
 absl::Status CheckHeadersBinding(const pb::FieldTable& arguments) {

@@ -30,6 +30,7 @@ struct Targets {
   // Whether the message may go elsewhere if one of the bound queues is gone: to an alternate
   // exchange, or to another queue of a consistent-hash exchange.
   bool has_fallback = false;
+  bool has_delay_queue = false;  // An exchange holds the message.
 };
 
 // A binding or an alternate exchange whose creator is known.
@@ -41,12 +42,21 @@ struct Hop {
 // Whether the message must not take a hop. Such a binding still counts as a match.
 using HopBarrier = std::function<bool(const Hop&)>;
 
+// What x-delayed-message exchanges do with a message.
+struct Delaying {
+  // The message stops at each of them, and has its delay queue as a target.
+  bool holds = false;
+  // The plain name of the one that has held the message. The route begins there.
+  std::string_view released_by = {};
+};
+
 // Routes by the message's exchange, routing key and headers. Each exchange is visited once, so
 // cycles of bindings end. The table is not read for the default exchange or for varve.topic.*.
 // The names in the message are those of `host`. Targets and hops have stored names.
 // UNKNOWN_EXCHANGE, or INVALID_MESSAGE for a header CC or BCC that is not an array or is too long.
 absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
-                              const HopBarrier& barrier = {}, const queues::VirtualHost& host = {});
+                              const HopBarrier& barrier = {}, const queues::VirtualHost& host = {},
+                              const Delaying& delaying = {});
 
 // Whether Route reads the table for a message to this exchange.
 inline bool NeedsTable(std::string_view exchange) {

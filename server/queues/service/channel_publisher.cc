@@ -44,19 +44,25 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const routes::Targets
   return absl::OkStatus();
 }
 
-// An x-delayed-message exchange negates the header, so that a consumer can publish the message
-// again without another delay.
+// Below feature level 11, the message of an x-delayed-message exchange waits in its queues.
 void MarkAsDelayed(const ChannelScope& scope, const routes::RouteTable& table,
                    pb::QueueMessage& message, RoutedMessage& routed) {
-  if (routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
+  if (routed.hold || routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
   const routes::RouteTable::Exchange* const exchange =
       table.Find(scope.virtual_host().QualifyExchange(message.exchange()));
   if (exchange == nullptr || !exchange->definition.delayed()) return;
-  pb::FieldValue* const header = queues::SetField(message.mutable_headers(), "x-delay");
-  header->set_integer(-routed.publish.delay_ms());
-  // Some clients read AMQP's 64-bit integer as unsigned.
-  if (std::in_range<int32_t>(header->integer())) header->set_wire_type('I');
+  queues::NegateDelay(&message);
   message.SerializeToString(routed.publish.mutable_message());
+}
+
+// Routing has limited the number of keys in BCC, and ignores the values that are left out here.
+std::shared_ptr<const pb::QueueHold> HoldOfPublish(const pb::QueueMessage& message) {
+  auto hold = std::make_shared<pb::QueueHold>();
+  if (const pb::FieldValue* const hidden = queues::FindField(message.headers(), "BCC"))
+    for (const pb::FieldValue& key : hidden->array().values())
+      if (key.has_text() && key.text().size() <= routes::kMaxRouteNameBytes)
+        hold->add_hidden_keys(key.text());
+  return hold;
 }
 
 absl::Status CheckUserIdProperty(const ChannelScope& scope, const pb::QueueMessage& message) {
@@ -192,13 +198,13 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
   return absl::OkStatus();
 }
 
-absl::StatusOr<routes::Targets> ChannelPublisher::FindTargets(
-    const pb::QueueMessage& message) const {
+absl::StatusOr<routes::Targets> ChannelPublisher::FindTargets(const pb::QueueMessage& message,
+                                                              bool holds) const {
   // AuthorizeTargets relies on finding the exchange that the message was routed with.
   const RouteView table = scope_->backend.routes().Read();
   VARVE_ASSIGN_OR_RETURN(routes::Targets targets,
                          RoutePublish(scope_->backend.parts(), scope_->connection->context(),
-                                      *table, scope_->virtual_host(), message));
+                                      *table, scope_->virtual_host(), message, {.holds = holds}));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, targets));
   return targets;
 }
@@ -209,12 +215,13 @@ void ChannelPublisher::AllowRerouting(const pb::QueueMessage& message,
   if (const pb::FieldValue* const header = queues::FindField(message.headers(), "BCC"))
     hidden_keys = *header;
   routed.routing_key = message.routing_key();
-  routed.reroute = [self = shared_from_this(), hidden_keys = std::move(hidden_keys)](
+  routed.reroute = [self = shared_from_this(), holds = routed.hold != nullptr,
+                    hidden_keys = std::move(hidden_keys)](
                        const pb::QueuePublish& publish) -> absl::StatusOr<routes::Targets> {
     pb::QueueMessage again;
     again.ParseFromString(publish.message());  // Prepare has serialized it.
     if (hidden_keys) *queues::SetField(again.mutable_headers(), "BCC") = *hidden_keys;
-    VARVE_ASSIGN_OR_RETURN(routes::Targets targets, self->FindTargets(again));
+    VARVE_ASSIGN_OR_RETURN(routes::Targets targets, self->FindTargets(again, holds));
     VARVE_RETURN_IF_ERROR(
         CheckTopicTargets(self->scope_->backend.parts().catalogue, targets, publish, again.body()));
     return targets;
@@ -233,7 +240,14 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(AuthorizeRoutingKeys(*scope_, *table, message));
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
-  VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message));
+  // A message that its present targets would refuse fails now, while the publisher can learn of it.
+  VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message, /*holds=*/false));
+  std::optional<routes::Targets> until_due;
+  if (routes::NeedsTable(message.exchange()) &&
+      IsHeldAtLevel(message, scope_->backend.parts().catalogue.feature_level())) {
+    VARVE_ASSIGN_OR_RETURN(until_due, FindTargets(message, /*holds=*/true));
+    routed.hold = HoldOfPublish(message);
+  }
   VARVE_RETURN_IF_ERROR(CheckUserIdProperty(*scope_, message));
   if (routed.targets.has_fallback) AllowRerouting(message, routed);
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
@@ -243,6 +257,8 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
       CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(CheckTopicTargets(scope_->backend.parts().catalogue, routed.targets,
                                           routed.publish, message.body()));
+  if (until_due) routed.targets = *std::move(until_due);
+  routed.hold_ms = routed.publish.delay_ms();
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
   if (!routed.targets.queues.empty())
     RecordPublisher(scope_->backend.parts(), scope_->connection->context(), &routed.publish);

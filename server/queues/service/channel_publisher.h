@@ -59,7 +59,7 @@ class ChannelPublisher final : public PatientPublisher,
   absl::Status CheckMessage(pb::QueueMessage& message) const;
   absl::Status AuthorizeTargets(const pb::QueueMessage& message,
                                 const routes::Targets& targets) const;
-  absl::StatusOr<routes::Targets> FindTargets(const pb::QueueMessage& message) const;
+  absl::StatusOr<routes::Targets> FindTargets(const pb::QueueMessage& message, bool holds) const;
   // Lets the dispatcher route the message again. Call it while the message still has its BCC.
   void AllowRerouting(const pb::QueueMessage& message, RoutedMessage& routed) const;
   uint64_t AddSlot(Prepared& prepared, size_t cost, MonoTime began);

@@ -6,8 +6,10 @@
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"
 #include "server/api/gate.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
+#include "server/queues/routes/route_core.h"
 #include "server/service/change_audit.h"
 
 namespace varve::server::queueing {
@@ -170,8 +172,13 @@ bool ClientConnection::MayDescribe(Resource::Kind kind, std::string_view name) c
 bool ClientConnection::MayDescribeStored(Resource::Kind kind, std::string_view stored) const {
   const Security* security = parts_.gate.security();
   if (security != nullptr && security->WasDeleted(queues::VirtualHost::Of(stored))) return false;
+  const std::string_view host = queues::VirtualHostNameOf(stored);
+  if (kind == Resource::Kind::kQueue && queues::IsDelayQueue(stored))
+    return parts_.gate.Allows(
+        context_, Operation::kDescribe,
+        {Resource::Kind::kExchange, queues::ExchangeOfDelayQueue(stored), host});
   return parts_.gate.Allows(context_, Operation::kDescribe,
-                            {kind, queues::PlainName(stored), queues::VirtualHostNameOf(stored)});
+                            {kind, queues::PlainName(stored), host});
 }
 
 absl::Status ChannelScope::refusal() const {
@@ -202,6 +209,17 @@ pb::QueueCommand ChannelScope::CommandFor(const std::string& queue) const {
 
 absl::Status ChannelScope::AdmitQueue(Operation operation, std::string_view queue) const {
   if (queue.empty()) return UnknownQueue(virtual_host().Qualify(queue));
+  // A delay queue is a part of its exchange.
+  if (const std::string_view exchange = queues::ExchangeOfDelayQueue(queue);
+      queue.starts_with(queues::kDelayQueuePrefix) &&
+      exchange.size() <= routes::kMaxRouteNameBytes) {
+    if (operation != Operation::kDescribe && operation != Operation::kDelete &&
+        operation != Operation::kCreate)
+      return MakeError(
+          Reason::RESERVED_NAME, "queue ", QuoteText(queue),
+          " holds the delayed messages of an exchange, and can only be described or deleted");
+    return connection->Authorize(operation, Resource::Kind::kExchange, exchange);
+  }
   if (queue.size() > queues::kMaxQueueNameBytes)
     return MakeError(Reason::INVALID_QUEUE_NAME, "the queue name has ", queue.size(),
                      " bytes; the limit is ", queues::kMaxQueueNameBytes);

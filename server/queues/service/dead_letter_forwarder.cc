@@ -10,8 +10,10 @@
 #include "common/base/limits.h"
 #include "common/base/text.h"
 #include "server/api/feature_level.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
+#include "server/queues/service/message_level.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
@@ -28,16 +30,16 @@ pb::QueueCredit DeadLetterCredit(uint32_t messages, int64_t bytes) {
   return credit;
 }
 
-// No publish has checked the headers of a message that came from a topic. Its BCC must not add
-// targets, and a CC that is no list of routing keys must not lose it.
+// No publish has checked the headers of a message that came from a topic. A CC that is no list of
+// routing keys must not lose it.
 absl::StatusOr<routes::Targets> RouteDeadLetter(const routes::RouteTable& table,
                                                 const queues::VirtualHost& host,
+                                                const routes::Delaying& delaying,
                                                 pb::QueueMessage* message) {
-  queues::EraseField(message->mutable_headers(), "BCC");
-  absl::StatusOr<routes::Targets> targets = routes::Route(table, *message, {}, host);
+  absl::StatusOr<routes::Targets> targets = routes::Route(table, *message, {}, host, delaying);
   if (ReasonOf(targets.status()) != Reason::INVALID_MESSAGE) return targets;
   queues::EraseField(message->mutable_headers(), "CC");
-  return routes::Route(table, *message, {}, host);
+  return routes::Route(table, *message, {}, host, delaying);
 }
 
 // Removes the topics whose value.format refuses `body`, and returns the refusal. Otherwise the
@@ -56,9 +58,19 @@ absl::Status RemoveRefusingTopics(const Catalogue& catalogue, std::string_view b
   return refusal;
 }
 
+std::shared_ptr<const pb::QueueHold> HoldOfLetter(const pb::QueueUser& creator,
+                                                  const pb::QueueUser& policy_user) {
+  auto hold = std::make_shared<pb::QueueHold>();
+  hold->set_dead_letter(true);
+  *hold->mutable_creator() = creator;
+  *hold->mutable_policy_user() = policy_user;
+  return hold;
+}
+
 std::string WhyNoTarget(std::string_view exchange, std::string_view routing_key) {
   if (exchange.empty()) return StrCat("queue ", QuoteText(routing_key), " does not exist");
-  return StrCat("exchange ", QuoteText(exchange), " routes the letter to no queue or topic");
+  return StrCat("exchange ", QuoteText(exchange), " routes the key ", QuoteText(routing_key),
+                " to no queue or topic");
 }
 
 }  // namespace
@@ -72,6 +84,27 @@ void DeadLetterForwarder::OnAttached(PartitionSession& session) {
 // From feature level 6 the queue's letters outlive it, and each is forgotten when it is settled.
 void DeadLetterForwarder::OnQueueDeleted(uint32_t partition, uint64_t queue_id) {
   if (parts_.catalogue.feature_level() < kFeatureLevel6) reached_[partition].erase(queue_id);
+}
+
+DeadLetterForwarder::Source DeadLetterForwarder::TakeSource(pb::QueueDeadLetter& letter) const {
+  const std::string& queue = letter.queue().name();
+  pb::QueueMessage& message = *letter.mutable_message();
+  const pb::QueueHold hold = message.hold();
+  message.clear_hold();
+  // The BCC of a message that came from a topic must not add targets.
+  queues::EraseField(message.mutable_headers(), "BCC");
+  if (!queues::IsDelayQueue(queue)) {
+    RecordAddresser(parts_, &letter);
+    return {CreatorOf(letter.queue()), letter.policy_user(), queues::VirtualHost::Of(queue)};
+  }
+  queues::NegateDelay(&message);
+  if (!hold.hidden_keys().empty()) {
+    pb::FieldArray* const keys =
+        queues::SetField(message.mutable_headers(), "BCC")->mutable_array();
+    for (const std::string& key : hold.hidden_keys()) keys->add_values()->set_text(key);
+  }
+  return {hold.creator(), hold.policy_user(), queues::VirtualHost::Of(queue),
+          std::string(queues::ExchangeOfDelayQueue(queue)), !hold.dead_letter()};
 }
 
 void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& letter) {
@@ -93,10 +126,8 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
   };
   if (const absl::Status denied = AuditOnce(CheckPolicyUser(parts_, letter)); !denied.ok())
     return settle(pb::QueueSettle::ABANDONED, MessageOf(denied));
-  RecordAddresser(parts_, &letter);
-  const Source source{CreatorOf(letter.queue()), letter.policy_user(),
-                      queues::VirtualHost::Of(letter.queue().name())};
-  if (!routes::NeedsTable(letter.message().exchange()))
+  const Source source = TakeSource(letter);
+  if (source.released_by.empty() && !routes::NeedsTable(letter.message().exchange()))
     return Send(held, source, std::move(*letter.mutable_message()), std::move(settle));
   routes_.WhenCurrent([this, held, source, message = std::move(*letter.mutable_message()),
                        settle = std::move(settle)](const absl::Status& status) mutable {
@@ -122,10 +153,11 @@ std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
 
 absl::Status DeadLetterForwarder::ApplyDenies(const routes::RouteTable& table, const Source& source,
                                               const pb::QueueMessage& message,
+                                              const routes::Delaying& delaying,
                                               routes::Targets* targets) {
   const auto apply = [&](const pb::QueueUser& user) {
     return AuditOnce(
-        RemoveDeniedTargets(parts_, user, table, source.virtual_host, message, targets));
+        RemoveDeniedTargets(parts_, user, table, source.virtual_host, message, delaying, targets));
   };
   absl::Status refusal = apply(source.creator);
   if (!source.policy_user.name().empty()) refusal.Update(apply(source.policy_user));
@@ -147,11 +179,13 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
                                pb::QueueMessage message, Done done) {
   // The denies must be those of the routes that the letter has taken.
   const RouteView table = routes_.Read();
-  auto targets = RouteDeadLetter(*table, source.virtual_host, &message);
+  const routes::Delaying delaying{IsHeldAtLevel(message, parts_.catalogue.feature_level()),
+                                  source.released_by};
+  const bool due = !source.released_by.empty();
+  auto targets = RouteDeadLetter(*table, source.virtual_host, delaying, &message);
   if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));
-  std::string cycle = RemoveCycles(&message, &*targets);
-  auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
-  if (!publish.ok()) return done(pb::QueueSettle::ABANDONED, MessageOf(publish.status()));
+  // As in RabbitMQ, a letter may return to its queue after a delay. It is held only once.
+  std::string cycle = due ? "" : RemoveCycles(&message, &*targets);
   const auto reached = std::make_shared<routes::Targets>(ReachedBy(held));
   std::erase_if(targets->queues, [&reached](const routes::QueueTarget& queue) {
     return std::binary_search(reached->queues.begin(), reached->queues.end(), queue);
@@ -159,10 +193,15 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
-  absl::Status refusal = ApplyDenies(*table, source, message, &*targets);
+  absl::Status refusal = ApplyDenies(*table, source, message, delaying, &*targets);
   refusal.Update(RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics));
+  queues::EraseField(message.mutable_headers(), "BCC");
+  auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
+  if (!publish.ok()) return done(pb::QueueSettle::ABANDONED, MessageOf(publish.status()));
+  if (source.deduplicates) publish->set_deduplication_id(message.message_id());
   auto finish = [this, held, reached, error = std::move(refusal), cycle = std::move(cycle),
-                 exchange = message.exchange(), key = message.routing_key(),
+                 exchange = due ? source.released_by : message.exchange(),
+                 key = message.routing_key(),
                  done = std::move(done)](const absl::Status& sent, bool stored) mutable {
     error.Update(sent);
     if (!error.ok()) {
@@ -175,8 +214,12 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
     done(pb::QueueSettle::CYCLE,
          StrCat("the letter is in a cycle that leads back to queue ", QuoteText(cycle)));
   };
-  dispatcher_.Send({*std::move(publish), *std::move(targets), message.routing_key(), reached},
-                   nullptr, std::move(finish));
+  RoutedMessage routed{*std::move(publish), *std::move(targets), message.routing_key(), reached};
+  if (routed.targets.has_delay_queue) {
+    routed.hold = HoldOfLetter(source.creator, source.policy_user);
+    routed.hold_ms = queues::DelayOf(message).value_or(0);
+  }
+  dispatcher_.Send(std::move(routed), nullptr, std::move(finish));
 }
 
 routes::Targets DeadLetterForwarder::ReachedBy(const HeldMessage& held) const {

@@ -18,7 +18,8 @@ namespace varve::server::queueing {
 // A letter is acknowledged when every target has stored it. After a refusal the leader offers it
 // again, and it then goes only to the targets that lack it. That knowledge is not stored, so a new
 // leader sends the letter to all targets once more. A letter without a target is dropped, unless
-// its queue asks for at-least-once. Confined to its shard.
+// its queue asks for at-least-once. The due messages of delay queues take the same way. Confined to
+// its shard.
 class DeadLetterForwarder {
  public:
   DeadLetterForwarder(const ServiceParts& parts, Sessions& sessions, RouteCache& routes,
@@ -34,16 +35,21 @@ class DeadLetterForwarder {
   using Letters = std::map<uint64_t, TargetsRef>;  // by id
   // `loss` is what the failure counts as if the letter is not tried again.
   using Done = absl::AnyInvocable<void(pb::QueueSettle::Loss loss, std::string_view why)>;
-  // Of the queue in which a letter died.
+  // Of the queue in which a letter died, also if an exchange has held the letter since.
   struct Source {
     pb::QueueUser creator;
     pb::QueueUser policy_user;
     queues::VirtualHost virtual_host;
+    std::string released_by = {};  // the exchange that has held the message, if any
+    bool deduplicates = false;
   };
 
+  // Also prepares the message for routing.
+  Source TakeSource(pb::QueueDeadLetter& letter) const;
   void Send(const HeldMessage& held, const Source& source, pb::QueueMessage message, Done done);
   absl::Status ApplyDenies(const routes::RouteTable& table, const Source& source,
-                           const pb::QueueMessage& message, routes::Targets* targets);
+                           const pb::QueueMessage& message, const routes::Delaying& delaying,
+                           routes::Targets* targets);
   // Returns the error of `denied`, which may be OK.
   absl::Status AuditOnce(const DeniedMove& denied);
   // Returns the name of one of the queues that it has removed, or an empty string.

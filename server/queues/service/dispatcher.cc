@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/env/xoshiro.h"
 #include "server/api/feature_level.h"
+#include "server/api/queue_types/delay_queue.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -33,7 +34,7 @@ std::vector<uint64_t> AudiencesOf(const std::vector<routes::QueueTarget>& queues
 
 bool Dispatcher::Shares(const RoutedMessage& message) const {
   return message.targets.queues.size() > 1 && message.publish.message().size() >= kMinSharedBytes &&
-         parts_.catalogue.feature_level() >= kFeatureLevel7;
+         !message.targets.has_delay_queue && parts_.catalogue.feature_level() >= kFeatureLevel7;
 }
 
 size_t Dispatcher::FanOutCostOf(const RoutedMessage& message) const {
@@ -104,6 +105,12 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
   dispatch->done = std::move(done);
   dispatch->number = ++last_number_;
   const routes::Targets& targets = dispatch->message.targets;
+  if (RoutedMessage& routed = dispatch->message; targets.has_delay_queue && routed.hold) {
+    dispatch->held = std::make_unique<pb::QueuePublish>(
+        queues::MakeHeldPublish(routed.publish, *routed.hold, routed.hold_ms));
+    // As in RabbitMQ, the header is meant for that exchange, so the other targets do not wait.
+    routed.publish.clear_delay_ms();
+  }
   if (Shares(dispatch->message)) dispatch->audiences = AudiencesOf(targets.queues);
   for (size_t i = 0; i < targets.queues.size(); ++i) {
     ++dispatch->left;
@@ -135,12 +142,13 @@ void Dispatcher::Submit(uint32_t partition, const DispatchRef& dispatch, size_t 
   command.set_queue_id(queue.id);
   if (!dispatch->audiences.empty())
     command.mutable_publish()->set_audience(dispatch->audiences[partition]);
+  const bool held = dispatch->held && queues::IsDelayQueue(queue.name);
   sessions_[partition].Submit(
       std::move(command),
       [this, dispatch, target](const absl::Status& status, pb::QueueReply&) {
         OnOutcome(dispatch, target, status);
       },
-      {dispatch, &dispatch->message.publish});
+      {dispatch, held ? dispatch->held.get() : &dispatch->message.publish});
 }
 
 void Dispatcher::OnOutcome(const DispatchRef& dispatch, size_t target, const absl::Status& status) {

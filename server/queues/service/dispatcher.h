@@ -40,6 +40,9 @@ struct RoutedMessage {
   // and a bound queue is gone. Without it, the message is then refused with UNAVAILABLE.
   std::function<absl::StatusOr<routes::Targets>(const pb::QueuePublish&)> reroute = nullptr;
   routes::Targets earlier = {};  // the targets of earlier routings that have not been found missing
+  // For the delay queues among the targets. Null if no exchange may hold the message.
+  std::shared_ptr<const pb::QueueHold> hold = nullptr;
+  int64_t hold_ms = 0;
 };
 
 // Confined to its shard. Messages reach each queue in the order of the calls.
@@ -65,6 +68,7 @@ class Dispatcher {
  private:
   struct Dispatch {
     RoutedMessage message;
+    std::unique_ptr<pb::QueuePublish> held;  // what the delay queues get
     std::shared_ptr<PatientPublisher> publisher;
     Done done;
     std::vector<uint64_t> audiences;  // by partition, if the message is shared

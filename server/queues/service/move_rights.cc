@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/api/security.h"
 #include "server/queues/core/message.h"
@@ -80,6 +81,11 @@ bool IsOwnHopDenied(const Security& security, const pb::QueueUser& user, const r
              denied);
 }
 
+// A target with an id comes from a binding, whose creator has chosen it.
+bool IsNamedByKey(const routes::QueueTarget& queue) {
+  return queue.id == 0 && !queues::IsDelayQueue(queue.name);
+}
+
 // `allowed` is sorted.
 template <class Target>
 void KeepAllowedTargets(const std::vector<Target>& allowed, std::vector<Target>* targets) {
@@ -144,15 +150,17 @@ absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts,
                                              const RequestContext& caller,
                                              const routes::RouteTable& table,
                                              const queues::VirtualHost& host,
-                                             const pb::QueueMessage& message) {
+                                             const pb::QueueMessage& message,
+                                             const routes::Delaying& delaying) {
   const Security* security = SecurityInForce(parts);
   if (security == nullptr || !routes::NeedsTable(message.exchange()))
-    return routes::Route(table, message, {}, host);
+    return routes::Route(table, message, {}, host, delaying);
   const pb::QueueUser user = QueueUserOf(parts, caller);
   DeniedMove denied;
   auto targets = routes::Route(
       table, message,
-      [&](const routes::Hop& hop) { return IsOwnHopDenied(*security, user, hop, &denied); }, host);
+      [&](const routes::Hop& hop) { return IsOwnHopDenied(*security, user, hop, &denied); }, host,
+      delaying);
   if (denied.error.ok()) return targets;
   AuditDeniedMove(parts, denied);
   return denied.error;
@@ -162,7 +170,7 @@ absl::Status CheckNamedTargets(const ServiceParts& parts, const RequestContext& 
                                const routes::Targets& targets) {
   const Security* security = SecurityInForce(parts);
   for (const routes::QueueTarget& queue : targets.queues) {
-    if (security == nullptr || queue.id != 0) continue;
+    if (security == nullptr || !IsNamedByKey(queue)) continue;
     DeniedMove denied;
     if (!IsWriteDenied(*security, QueueUserOf(parts, caller), QueueResource(queue.name), &denied))
       continue;
@@ -174,7 +182,8 @@ absl::Status CheckNamedTargets(const ServiceParts& parts, const RequestContext& 
 
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
                                const routes::RouteTable& table, const queues::VirtualHost& host,
-                               const pb::QueueMessage& letter, routes::Targets* targets) {
+                               const pb::QueueMessage& letter, const routes::Delaying& delaying,
+                               routes::Targets* targets) {
   DeniedMove denied;
   const Security* security = SecurityInForce(parts);
   if (security == nullptr) return denied;
@@ -191,14 +200,13 @@ DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& c
                IsOwnHopDenied(*security, letter.publisher(), hop, &denied) ||
                IsOwnHopDenied(*security, letter.readdressed_by(), hop, &denied);
       },
-      host);
+      host, delaying);
   if (allowed.ok() && !denied.error.ok()) {
     KeepAllowedTargets(allowed->queues, &targets->queues);
     KeepAllowedTargets(allowed->topics, &targets->topics);
   }
-  // A target with an id comes from a binding, whose creator has chosen it.
   std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
-    return queue.id == 0 &&
+    return IsNamedByKey(queue) &&
            (IsWriteDenied(*security, creator, QueueResource(queue.name), &denied) ||
             IsWriteDenied(*security, addresser, QueueResource(queue.name), &denied));
   });

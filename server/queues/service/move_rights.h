@@ -30,7 +30,8 @@ absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts,
                                              const RequestContext& caller,
                                              const routes::RouteTable& table,
                                              const queues::VirtualHost& host,
-                                             const pb::QueueMessage& message);
+                                             const pb::QueueMessage& message,
+                                             const routes::Delaying& delaying);
 // For a publish to an exchange whose alternate is the default exchange, where a key names a queue.
 absl::Status CheckNamedTargets(const ServiceParts& parts, const RequestContext& caller,
                                const routes::Targets& targets);
@@ -45,7 +46,8 @@ struct DeniedMove {
 // error is OK if there is none. `creator` is that of the queue in which the message died.
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
                                const routes::RouteTable& table, const queues::VirtualHost& host,
-                               const pb::QueueMessage& letter, routes::Targets* targets);
+                               const pb::QueueMessage& letter, const routes::Delaying& delaying,
+                               routes::Targets* targets);
 // A policy must not take letters out of a queue that its user has since been denied to read.
 DeniedMove CheckPolicyUser(const ServiceParts& parts, const pb::QueueDeadLetter& letter);
 // For a message after PrepareRedrive, whose history names `queue`, which is passed as a stored

@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
 #include "server/queues/service/feed_start.h"
 
@@ -32,8 +33,9 @@ void CountQueuesAfter(const std::shared_ptr<QueueCount>& count, uint32_t partiti
         if (!status.ok()) return done(status);
         for (const pb::QueueInfo& queue : page.queues()) {
           if (!count->scope->virtual_host().Owns(queue.definition().name())) return done(status);
-          // A reply consumer is no queue to its user.
-          if (!queues::PlainName(queue.definition().name()).starts_with(kDirectReplyTo))
+          // A reply consumer and a delay queue are no queues to their users.
+          if (!queues::PlainName(queue.definition().name()).starts_with(kDirectReplyTo) &&
+              !queues::IsDelayQueue(queue.definition().name()))
             ++count->found;
         }
         if (!page.more() || page.queues().empty() || count->found >= count->limit)
@@ -62,7 +64,7 @@ void SubmitWithinQueueLimit(const ScopeRef& scope, pb::QueueCommand declaration,
   const Security* security = scope->backend.parts().gate.security();
   const std::optional<uint64_t> limit =
       security != nullptr ? security->MaxQueues(scope->virtual_host().name()) : std::nullopt;
-  if (!limit || declaration.declare().passive())
+  if (!limit || declaration.declare().passive() || queues::IsDelayQueue(declaration.queue()))
     return SubmitDeclare(scope->backend, std::move(declaration), std::move(done));
   const std::string queue(queues::PlainName(declaration.queue()));
   StatusDone declare = [scope, declaration = std::move(declaration),

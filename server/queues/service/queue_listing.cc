@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/service/queue_operations.h"
 
@@ -67,6 +68,7 @@ class QueueListing : public std::enable_shared_from_this<QueueListing> {
     for (pb::QueueInfo& queue : std::exchange(round_, {})) {
       queue.set_partition(PartitionOfQueue(queue.definition().name()));
       const std::string& name = queue.definition().name();
+      if (!request_.with_delay_queues && queues::IsDelayQueue(name)) continue;
       if (Selects(name) && (!through || name <= *through) &&
           scope_->connection->MayDescribeStored(Resource::Kind::kQueue, name))
         found_.push_back(std::move(queue));

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_service.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
@@ -22,7 +23,7 @@ absl::Status AuthorizeMoves(const ChannelScope& scope, const pb::QueueDefinition
   VARVE_ASSIGN_OR_RETURN(const queues::QueueSettings settings,
                          queues::ParseQueueSettings(definition));
   if (settings.dead_letter_exchange) {
-    VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kRead, name));
+    if (!settings.is_delay_queue) VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kRead, name));
     VARVE_RETURN_IF_ERROR(scope.connection->AuthorizeSending(*settings.dead_letter_exchange,
                                                              settings.dead_letter_routing_key));
   }
@@ -141,8 +142,11 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
                   QueueReply<DeclareQueueReply> reply) {
   pb::QueueDefinition& definition = request.definition;
   if (definition.name() == kDirectReplyTo) return reply(DeclareQueueReply{definition.name(), 0, 1});
+  const bool restores_delays = request.restores && queues::IsDelayQueue(definition.name()) &&
+                               scope->backend.parts().catalogue.feature_level() >= kFeatureLevel11;
   // As in RabbitMQ, a client may declare a queue named amq.* again, but may not create one.
-  const bool reserved = !request.passive && definition.name().starts_with("amq.");
+  const bool reserved =
+      !request.passive && !restores_delays && definition.name().starts_with("amq.");
   if (definition.name().empty() && !request.passive)
     definition.set_name(scope->backend.NewName("amq.gen-"));
   const std::string name = definition.name();

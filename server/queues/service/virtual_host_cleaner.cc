@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/api/gate.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
 
@@ -44,7 +45,7 @@ class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
     for (const pb::QueueInfo& queue : page.queues()) {
       if (!host_.Owns(queue.definition().name())) return DeleteSome();
       const pb::QueueStatistics& now = queue.statistics();
-      ++counts_->queues;
+      if (!queues::IsDelayQueue(queue.definition().name())) ++counts_->queues;
       counts_->messages += now.ready() + now.delayed() + now.unacknowledged();
       ids_.push_back(queue.id());
     }

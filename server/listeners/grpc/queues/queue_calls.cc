@@ -163,7 +163,8 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::ListQueuesRequest& request) {
     return MakeError(Reason::INVALID_REQUEST, "page_token does not come from an earlier reply");
   const uint32_t size = request.page_size() == 0 ? kMaxQueuePage : request.page_size();
   const ListQueuesRequest list{request.prefix(), request.page_token(),
-                               std::min(size, kMaxQueuePage), request.all_virtual_hosts()};
+                               std::min(size, kMaxQueuePage), request.all_virtual_hosts(),
+                               request.with_delay_queues()};
   return QueueWork([list](const QueueCallRef& call) {
     const auto encode = [](const ListQueuesReply& page, varve::v1::ListQueuesReply* reply) {
       for (const state::v1::QueueInfo& info : page.queues) QueueToProto(info, reply->add_queues());

@@ -38,7 +38,10 @@ absl::StatusOr<stored::QueuePublish> PublishOf(std::string_view chunk,
   if (uint64_t{ref.position} + ref.size > chunk.size() ||
       !message.ParseFromArray(chunk.data() + ref.position, static_cast<int>(ref.size)))
     return BadQueueRecord();
-  return queues::MakePublish(message, queues::PublishOrigin::kBroker);
+  VARVE_ASSIGN_OR_RETURN(stored::QueuePublish publish,
+                         queues::MakePublish(message, queues::PublishOrigin::kBroker));
+  publish.set_held(message.has_hold());
+  return publish;
 }
 
 }  // namespace

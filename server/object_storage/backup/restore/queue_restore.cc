@@ -152,6 +152,7 @@ void QueueRestore::ReadPoint() {
 // A new queue would copy its topic from the start, beside the restored messages.
 void QueueRestore::Declare() {
   DeclareQueueRequest declare;
+  declare.restores = true;
   declare.definition.set_name(name_);
   declare.definition.set_durable(image_->definition().durable());
   declare.definition.set_auto_delete(image_->definition().auto_delete());

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
 
@@ -46,6 +47,11 @@ const std::string& QueueNameIn(const pb::QueueCommand& command) {
   return command.has_declare() ? command.declare().definition().name() : command.queue();
 }
 
+// Sending to a delay queue by its name would bypass the rights on its exchange.
+bool IsOpenTo(const Queue* queue, const Arrival& arrival) {
+  return queue != nullptr && (!queue->settings().is_delay_queue || arrival.publish.held());
+}
+
 void NoteApplied(Session& session, const pb::QueueCommand& command) {
   session.sequence = std::max(session.sequence, command.sequence());
   session.changed = true;
@@ -66,10 +72,17 @@ absl::Status CommandRunner::Admit(const Session& session, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const pb::QueueCommand& command = session.commands[i];
     if (!command.has_publish() || command.sequence() <= session.sequence) continue;
-    Queue* const queue = QueueOf(command);
-    if (queue == nullptr) continue;
-    queues_.Use(*queue);
     const Arrival arrival = session.commands.ArrivalAt(i);
+    Queue* queue = QueueOf(command);
+    if (queue == nullptr && arrival.publish.held() && IsDelayQueue(command.queue())) {
+      pb::QueueDefinitionValue stored;
+      stored.mutable_definition()->set_name(command.queue());
+      stored.mutable_definition()->set_durable(true);
+      stored.set_created_ms(context_.step.clock().times().wall.value());
+      VARVE_ASSIGN_OR_RETURN(queue, queues_.Create(std::move(stored)));
+    }
+    if (!IsOpenTo(queue, arrival)) continue;
+    queues_.Use(*queue);
     if (count == 1) return queue->Admit({&arrival, 1});  // The common case allocates nothing.
     by_queue[queue->id()].push_back(arrival);
   }
@@ -211,8 +224,9 @@ absl::StatusOr<Queue*> CommandRunner::Open(const Session& session,
 
 void CommandRunner::Publish(Session& session, const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
-  if (queue == nullptr) return Commit(session, command, UnknownQueue(command.queue()));
-  queue->Publish(session.commands.ArrivalAt(0));
+  const Arrival arrival = session.commands.ArrivalAt(0);
+  if (!IsOpenTo(queue, arrival)) return Commit(session, command, UnknownQueue(command.queue()));
+  queue->Publish(arrival);
   NoteApplied(session, command);
 }
 
@@ -334,7 +348,8 @@ void CommandRunner::Declare(Session& session, const pb::QueueCommand& command) {
 absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
                                                      const pb::QueueCommand& command) {
   const pb::QueueDefinition& definition = command.declare().definition();
-  VARVE_RETURN_IF_ERROR(CheckQueueName(PlainName(definition.name())));
+  if (!IsDelayQueue(definition.name()))
+    VARVE_RETURN_IF_ERROR(CheckQueueName(PlainName(definition.name())));
   VARVE_RETURN_IF_ERROR(CheckNewQueue(definition));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;

@@ -1,6 +1,8 @@
 #include "server/queues/core/commands/command_scheduler.h"
 
 #include <algorithm>
+#include <set>
+#include <string_view>
 
 #include "common/base/error.h"
 #include "server/queues/core/queue_limits.h"
@@ -50,6 +52,7 @@ bool CommandScheduler::IsStored(const Session& session, size_t at) const {
 CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t first) const {
   Group group;
   size_t settled = 0;
+  std::set<std::string_view> delay_queues;
   const auto add = [&group](const pb::QueuePublish& publish, bool stored) {
     const size_t bytes = stored ? 0 : std::min(publish.message().size(), kMaxStoredMessageBytes);
     group.message_bytes += bytes;
@@ -60,6 +63,9 @@ CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t
     const pb::QueueCommand& command = session.commands[at];
     joined = command.joined();
     add(session.commands.ArrivalAt(at).publish, IsStored(session, at));
+    // The publish may create its queue.
+    if (command.publish().held() && delay_queues.insert(command.queue()).second)
+      group.bytes += 2 * Step::kRecordBytes + command.queue().size();
     for (const pb::QueuePublish& record : command.feed().records()) add(record, /*stored=*/false);
     for (const pb::QueueTopicCursor& cursor : command.declare().cursors())
       group.bytes += Step::kRecordBytes + cursor.ByteSizeLong();
