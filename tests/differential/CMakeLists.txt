@@ -6,5 +6,6 @@ varve_pytest(differential.old_kafka_test old_kafka_test.py LABELS differential T
 varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.rabbitmq_move_test rabbitmq_move_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.permissions_test permissions_test.py LABELS differential TIMEOUT 900)
+varve_pytest(differential.delayed_exchange_test delayed_exchange_test.py LABELS differential TIMEOUT 600)
 # This one needs neither of them.
 varve_pytest(differential.comparison_test comparison_test.py LABELS process)

@@ -65,11 +65,13 @@ def rabbitmq_prefix() -> pathlib.Path:
 
 
 @contextlib.contextmanager
-def rabbitmq(directory: pathlib.Path, management: str | None = None) -> Iterator[str]:
-    """Yields the address. `management` is the address for the management plugin. Shovels work only with it."""
+def rabbitmq(directory: pathlib.Path, management: str | None = None, delayed_plugin: str = "") -> Iterator[str]:
+    """Yields the address. `management` is the address for the management plugin. Shovels work only with it,
+    and so does the delayed-message plugin in the directory `delayed_plugin`."""
     prefix, plugin = rabbitmq_prefix(), ""
     if management:
-        (directory / "plugins").write_text("[rabbitmq_management, rabbitmq_shovel].")
+        more = delayed_plugin and ", rabbitmq_delayed_message_exchange"
+        (directory / "plugins").write_text(f"[rabbitmq_management, rabbitmq_shovel{more}].")
         plugin = f"management.tcp.ip = {HOST}\nmanagement.tcp.port = {management.rsplit(':', 1)[1]}\n"
     address, (epmd, distribution) = reserved_address(), reserved_ports(2)
     (directory / "rabbitmq.conf").write_text(
@@ -83,6 +85,8 @@ def rabbitmq(directory: pathlib.Path, management: str | None = None) -> Iterator
         "RABBITMQ_CONF_ENV_FILE": f"{directory}/none", "RABBITMQ_ENABLED_PLUGINS_FILE": f"{directory}/plugins",
         "RABBITMQ_MNESIA_BASE": f"{directory}/data", "RABBITMQ_LOG_BASE": str(directory),
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false"}
+    if delayed_plugin:
+        environment["RABBITMQ_PLUGINS_DIR"] = f"{prefix}/lib/rabbitmq/plugins:{os.path.abspath(delayed_plugin)}"
     with (_server([prefix / "bin/epmd", "-d"], directory / "epmd.log", "epmd running", environment),
           _server([prefix / "lib/rabbitmq/sbin/rabbitmq-server"], directory / "rabbitmq.log",
                   "Server startup complete", environment)):
