@@ -65,6 +65,17 @@ external:
   kafka:
     address: ""
     advertise: ""
+  # Their own logins and TLS, which must not be weaker than the main ones. See docs/operations/external-listeners.md.
+  # An empty value follows security.authentication or the same key under "tls".
+  authentication: ""
+  tls:
+    cert: ""
+    key: ""
+    ca: ""
+    client_certificates: ""
+    user_rules: ""
+    # allowed or required. With a certificate of their own, empty means required.
+    mode: ""
 peer:
   # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
   address: 127.0.0.1:9641

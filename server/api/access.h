@@ -42,6 +42,13 @@ struct ClientOrigin {
   std::string address = {};
   bool tls = false;
   bool loopback = false;
+  bool external = false;  // The client came through an external listener.
+};
+
+// What a broker's external listeners demand of their clients.
+struct ExternalPolicy {
+  bool requires_login = false;
+  bool requires_tls = false;
 };
 
 // Kafka's operations, with Kafka's numbers. The numbers are stored.

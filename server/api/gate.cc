@@ -218,7 +218,7 @@ absl::Status Gate::CheckRight(const RequestContext& context, Operation operation
       context.used_rights->Note(operation, placed, revision);
     return absl::OkStatus();
   }
-  if (absl::Status invalid = security_->CheckIdentity(context.identity); !invalid.ok()) {
+  if (absl::Status invalid = security_->CheckCaller(context); !invalid.ok()) {
     if (ReasonOf(invalid) == Reason::UNAUTHENTICATED)
       security_->Audit(AuditKind::kLoginFailed, context, NameOf(context.identity.method),
                        MessageOf(invalid));

@@ -165,7 +165,12 @@ class Security {
  public:
   virtual ~Security() = default;
 
+  // Of the main listeners. If it is kOff, it is so on all listeners.
   [[nodiscard]] virtual AuthenticationMode mode() const = 0;
+  // Whether the listener through which a client came refuses anonymous clients.
+  [[nodiscard]] virtual bool RequiresLogin(const ClientOrigin& origin) const = 0;
+  // Absent if this broker has no external listener.
+  [[nodiscard]] virtual std::optional<ExternalPolicy> external_policy() const = 0;
   virtual Authenticator& authenticator() = 0;
   virtual Quotas& quotas() = 0;
   virtual SecurityMetrics& metrics() = 0;
@@ -173,6 +178,8 @@ class Security {
   // UNAUTHENTICATED if the user or its credential has been removed, if its token has expired, or if
   // the identity is anonymous and authentication is required. Audits nothing.
   [[nodiscard]] virtual absl::Status CheckIdentity(const Identity& identity) const = 0;
+  // The same, by the rule of the caller's listener.
+  [[nodiscard]] virtual absl::Status CheckCaller(const RequestContext& context) const = 0;
   // Whether the identity is valid and its ACLs, permissions or tags allow the operation. An ACL
   // that denies it wins. Audits nothing.
   [[nodiscard]] virtual bool Allows(const RequestContext& context, Operation operation,

@@ -12,6 +12,7 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "common/log/transaction_state.h"
+#include "server/api/access.h"
 
 namespace varve::server {
 
@@ -65,6 +66,7 @@ struct DescribeBrokerReply {
   std::vector<Condition> notes;  // LocalService::Examine leaves them among the conditions.
   std::vector<GroupId> served_groups;
   bool plaintext_passwords = false;
+  std::optional<ExternalPolicy> external_policy;
 };
 
 struct DescribePartitionsRequest {

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/rack_name.h"
 #include "common/base/types.h"
+#include "server/config/listener_security.h"
 
 namespace varve::server {
 namespace {
@@ -106,6 +107,7 @@ absl::Status Config::Check() const {
   if (!IsRackName(Text("rack")))
     return MakeError(Reason::CONFIG_FILE_INVALID, Find("rack").source, ": rack must have at most ",
                      kMaxRackBytes, " characters, all of them printable ASCII");
+  VARVE_RETURN_IF_ERROR(CheckExternalSecurity(*this));
   VARVE_RETURN_IF_ERROR(CheckAddresses());
   VARVE_RETURN_IF_ERROR(CheckExternalListener("external.grpc"));
   VARVE_RETURN_IF_ERROR(CheckExternalListener("external.kafka"));
@@ -156,16 +158,18 @@ absl::Status Config::CheckPeers() const {
 }
 
 absl::Status Config::CheckAddresses() const {
-  if (Flag("security.allow_anonymous") || Text("security.authentication") == "required")
-    return absl::OkStatus();
+  if (Flag("security.allow_anonymous")) return absl::OkStatus();
   for (const Entry& entry : entries_) {
     if (entry.setting->type != SettingType::kAddress || entry.value.text.empty()) continue;
     if (IsOff(entry.setting->key) || IsLoopback(Address(entry.setting->key).host)) continue;
+    if (ListenerSecurity::Of(*this, entry.setting->key).requires_login()) continue;
     return MakeError(
         Reason::CONFIG_FILE_INVALID, entry.source, ": ", entry.setting->key, " is ",
         entry.value.text,
         ", which other machines can reach, and authentication is not required; "
-        "bind to 127.0.0.1, set security.authentication to required, or ",
+        "bind to 127.0.0.1, set ",
+        entry.setting->key.starts_with("external.") ? "external.authentication or " : "",
+        "security.authentication to required, or ",
         AdviseSetting(entry, "security.allow_anonymous", "true"),
         " to accept that anyone who reaches the port can read, write and delete everything");
   }

@@ -145,9 +145,10 @@ absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_vi
   const std::optional<int64_t> number = ParseNumber(setting, text);
   if (!number) return refuse();
   if (HasRange(setting) && (*number < setting.min || *number > setting.max)) return refuse();
-  if (setting.type == SettingType::kChoice && !IsChoice(setting.choices, text)) return refuse();
   const bool unset =
       (text.empty() && setting.initial.empty()) || (setting.may_be_off && text == "off");
+  if (setting.type == SettingType::kChoice && !unset && !IsChoice(setting.choices, text))
+    return refuse();
   if (setting.type == SettingType::kAddress && !unset && !ParseHostPort(text).ok()) return refuse();
   if (setting.required && text.empty()) return refuse();
   return SettingValue{text, *number};

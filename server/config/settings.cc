@@ -173,6 +173,41 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "",
      .description = "Address that this broker advertises to Kafka clients outside. If empty, it is "
                     "external.kafka.address, which then must not be a wildcard."},
+    {.key = "external.authentication",
+     .type = SettingType::kChoice,
+     .choices = "off|optional|required",
+     .description = "Set it to required to demand a login on the external listeners while "
+                    "security.authentication is optional. If empty, that setting applies. A weaker "
+                    "value is refused."},
+    {.key = "external.tls.cert",
+     .type = SettingType::kPath,
+     .description =
+         "PEM file with the certificate of the external listeners, and any intermediate ones. It "
+         "turns on TLS for them, and is reloaded like tls.cert. If empty, tls.cert applies."},
+    {.key = "external.tls.key",
+     .type = SettingType::kPath,
+     .description = "PEM file with the private key of external.tls.cert, without a passphrase."},
+    {.key = "external.tls.ca",
+     .type = SettingType::kPath,
+     .description =
+         "PEM file with the certificate authorities that sign the certificates of clients outside. "
+         "They can name any user, but no broker. If empty, tls.ca applies."},
+    {.key = "external.tls.client_certificates",
+     .type = SettingType::kChoice,
+     .choices = "none|optional|required",
+     .description =
+         "Whether clients outside present a certificate. If empty, tls.client_certificates "
+         "applies. If that is required, any other value is refused."},
+    {.key = "external.tls.user_rules",
+     .type = SettingType::kList,
+     .description = "How the certificate of a client outside names its user. If empty, "
+                    "tls.user_rules applies."},
+    {.key = "external.tls.mode",
+     .type = SettingType::kChoice,
+     .choices = "allowed|required",
+     .description = "With allowed, the external listeners also accept plaintext, which is refused "
+                    "if the main ones require TLS. If empty, it is required with "
+                    "external.tls.cert, and otherwise tls.mode applies."},
     {.key = "peer.address",
      .type = SettingType::kAddress,
      .initial = "",

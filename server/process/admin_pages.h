@@ -26,6 +26,8 @@ struct AdminView {
   ConnectionBudgets connections{DescriptorPlan{}};
   const ShortageWaiter* shortage = nullptr;  // of storage
   const CertificateStore* tls = nullptr;     // null without TLS
+  // Null unless the external listeners have a store of their own.
+  const CertificateStore* external_tls = nullptr;
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
   const MirrorService* mirrors = nullptr;           // set before `broker`

@@ -17,7 +17,7 @@
 
 namespace varve::server {
 
-// It is a second gRPC server, with the services, TLS and logins of the main one. Without
+// It is a second gRPC server, with the services of the main one. Without
 // external.grpc.address there is none, and the methods do nothing. Call them from one thread.
 class ExternalGrpcPort {
  public:

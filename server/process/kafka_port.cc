@@ -23,7 +23,7 @@ std::string AdvertisedKafkaAddress(const Config& config, int port) {
 
 absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services, size_t shards,
                                         const std::shared_ptr<ConnectionBudget>& budget,
-                                        CertificateStore* tls) {
+                                        CertificateStore* tls, CertificateStore* external_tls) {
   KafkaPort port;
   // Clients reach a cluster's other brokers through the one that has the default port, and they
   // need every leader.
@@ -35,7 +35,8 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
       ProtocolPort outside,
       BindProtocolPort(config, {.name = "kafka", .title = "Kafka", .external = true}, shards,
                        budget));
-  inside.server.tls = outside.server.tls = tls;
+  inside.server.tls = tls;
+  outside.server.tls = external_tls;
   std::vector<kafka::ListenerPort> ports;
   if (inside.acceptor != nullptr) {
     port.address = inside.address;

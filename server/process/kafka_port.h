@@ -26,7 +26,7 @@ struct KafkaPort {
 // a broker of a cluster then takes a free loopback port, and a lone broker does not serve Kafka.
 absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services, size_t shards,
                                         const std::shared_ptr<ConnectionBudget>& budget,
-                                        CertificateStore* tls);
+                                        CertificateStore* tls, CertificateStore* external_tls);
 
 }  // namespace varve::server
 

@@ -209,6 +209,7 @@ MetricsInput MetricsSource::Collect() {
   input.messages = CountMessages();
   input.dropped_messages = CountDroppedMessages();
   if (view_.tls != nullptr) input.tls = view_.tls->Report();
+  if (view_.external_tls != nullptr) input.external_tls = view_.external_tls->Report();
   input.kafka = view_.kafka.load(std::memory_order_acquire);
   input.amqp = view_.amqp.load(std::memory_order_acquire);
   if (auto space = view_.files.Space(view_.data_dir); space.ok()) input.disk = *space;

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include <algorithm>
 #include <functional>
 #include <string>
 
@@ -48,7 +49,11 @@ NodeReport ReportReadiness(const AdminView& view, Broker& broker, const RequestC
       {"listeners", nlohmann::json::array()}};
   for (const ListenerReport& listener : view.connections.clients->Report(/*count_open=*/false))
     if (listener.full) report["connections_full"] = true;
-  if (view.tls != nullptr) report["certificate_expiry"] = view.tls->FirstToExpire().expiry;
+  for (const CertificateStore* store : {view.tls, view.external_tls}) {
+    if (store == nullptr) continue;
+    const int64_t expiry = store->FirstToExpire().expiry;
+    report["certificate_expiry"] = std::min(expiry, report.value("certificate_expiry", expiry));
+  }
   const auto add = [&](const char* plain, const char* secure, int port) {
     if (port != 0 && (view.tls == nullptr || view.tls->accepts_plaintext()))
       report["listeners"].push_back({{"protocol", plain}, {"port", port}});

@@ -52,7 +52,10 @@ std::string ShardName(size_t i) { return StrCat("shard-", i); }
 constexpr size_t kMaxRelayThreads = 8;
 
 uint32_t DescriptorsPerConnection(const Config& config, const MemoryPlan& memory) {
-  const bool relayed = memory.meters_plain_grpc || !config.Text("tls.cert").empty() ||
+  const bool external_tls =
+      config.Listens("external.grpc.address") && !config.Text("external.tls.cert").empty();
+  const bool relayed = memory.meters_plain_grpc || external_tls ||
+                       !config.Text("tls.cert").empty() ||
                        config.Text("security.authentication") != "off";
   return relayed ? kDescriptorsPerRelayedConnection : 1;
 }
@@ -288,7 +291,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
   return GrpcServer::Start({.address = address,
                             .faults = faults_,
                             .budget = view_.connections.clients,
-                            .tls = tls_.get(),
+                            .tls = external != nullptr ? tls_.external() : tls_.get(),
                             .relay_threads = RelayThreads(),
                             .security = broker_->services().security_service,
                             .queues = broker_->services().queues,
@@ -315,7 +318,7 @@ void BrokerProcess::SetServing(bool serving) {
 absl::Status BrokerProcess::OpenKafka() {
   VARVE_ASSIGN_OR_RETURN(kafka_,
                          OpenKafkaPort(config_, broker_->services(), executors_.shards.size(),
-                                       view_.connections.clients, tls_.get()));
+                                       view_.connections.clients, tls_.get(), tls_.external()));
   if (kafka_.listener) view_.kafka.store(&kafka_.listener->metrics(), std::memory_order_release);
   return absl::OkStatus();
 }
@@ -476,6 +479,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   open_source_ = MakeSourceOpener(config_);
   VARVE_RETURN_IF_ERROR(tls_.Open(config_));
   view_.tls = tls_.get();
+  if (tls_.external() != tls_.get()) view_.external_tls = tls_.external();
   VARVE_RETURN_IF_ERROR(OpenHttp());
   MakeExecutors();
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());

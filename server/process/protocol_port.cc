@@ -13,11 +13,15 @@ namespace {
 
 constexpr size_t kMaxThreadsPerProtocol = 8;
 
+std::string ListenerNameOf(const ProtocolPortRules& rules) {
+  return StrCat(rules.external ? "external_" : "", rules.name);
+}
+
 // Returns null if the broker goes on without the protocol.
 absl::StatusOr<std::unique_ptr<Acceptor>> ListenForProtocol(
     const Config& config, const ProtocolPortRules& rules, const std::string& setting,
     const std::shared_ptr<ConnectionBudget>& budget) {
-  AcceptorOptions options{.name = StrCat(rules.external ? "external_" : "", rules.name),
+  AcceptorOptions options{.name = ListenerNameOf(rules),
                           .address = config.Text(setting),
                           .budget = budget,
                           .unacknowledged_timeout = std::chrono::seconds(60)};
@@ -45,7 +49,7 @@ absl::StatusOr<ProtocolPort> BindProtocolPort(const Config& config, const Protoc
   VARVE_ASSIGN_OR_RETURN(port.acceptor, ListenForProtocol(config, rules, setting, budget));
   if (port.acceptor == nullptr) return port;
   port.address = FormatHostPort(config.Address(setting).host, port.acceptor->port());
-  port.server.name = rules.name;
+  port.server.name = ListenerNameOf(rules);
   port.server.threads = std::min(shards, kMaxThreadsPerProtocol);
   port.server.report = [name = rules.name](std::string_view client, std::string_view why) {
     Log(LogLevel::kWarn, name, StrCat("closed a connection: ", why), {{"client", client}});

@@ -1,10 +1,12 @@
 #include "server/process/security_setup.h"
 
 #include <string>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/credentials/password_file.h"
+#include "server/config/listener_security.h"
 #include "server/process/logging.h"
 #include "server/process/token_setup.h"
 
@@ -14,13 +16,12 @@ namespace {
 void LogAuditEvent(const AuditEvent& event) {
   const bool change = event.kind == AuditKind::kChange;
   const char* refusal = event.kind == AuditKind::kDenied ? "denied" : "login failed";
+  std::vector<LogField> fields = {{"user", event.user},         {"address", event.address},
+                                  {"listener", event.listener}, {"action", event.action},
+                                  {"detail", event.detail},     {"dropped", event.dropped}};
+  if (event.external) fields.emplace_back("external", "true");
   LogAlways(change ? LogLevel::kInfo : LogLevel::kWarn, "audit", change ? "change" : refusal,
-            {{"user", event.user},
-             {"address", event.address},
-             {"listener", event.listener},
-             {"action", event.action},
-             {"detail", event.detail},
-             {"dropped", event.dropped}});
+            fields);
 }
 
 absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSystem& files) {
@@ -52,6 +53,10 @@ absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, File
   const std::string& mode = config.Text("security.authentication");
   if (mode == "optional") options.mode = AuthenticationMode::kOptional;
   if (mode == "required") options.mode = AuthenticationMode::kRequired;
+  if (config.Listens("external.grpc.address") || config.Listens("external.kafka.address")) {
+    const ListenerSecurity external = ListenerSecurity::External(config);
+    options.external = {external.requires_login(), external.requires_tls()};
+  }
   options.audit = LogAuditEvent;
   options.plaintext_passwords = config.Flag("security.allow_plaintext_passwords");
   if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {

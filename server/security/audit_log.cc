@@ -60,8 +60,8 @@ bool AuditLog::IsRepetition(std::string event) {
 void AuditLog::Write(AuditKind kind, const RequestContext& context, std::string_view user,
                      std::string_view action, std::string_view detail) {
   if (kind == AuditKind::kRoutineChange) {
-    if (IsRepetition(StrCat(user, "\n", context.origin.address, "\n", context.listener, "\n",
-                            action, "\n", detail)))
+    if (IsRepetition(StrCat(user, "\n", context.origin.address, "\n", context.listener,
+                            context.origin.external ? " external\n" : "\n", action, "\n", detail)))
       return;
     kind = AuditKind::kChange;
   }
@@ -72,7 +72,8 @@ void AuditLog::Write(AuditKind kind, const RequestContext& context, std::string_
   if (!sink_) return;
   const auto write = [&](std::string text) {
     sink_({kind, EscapeText(user, kMaxUserNameBytes), EscapeText(context.origin.address),
-           context.listener, EscapeText(action, kMaxAuditDetailBytes), std::move(text), *dropped});
+           context.listener, EscapeText(action, kMaxAuditDetailBytes), std::move(text), *dropped,
+           context.origin.external});
   };
   if (!change) return write(EscapeText(detail, kMaxAuditDetailBytes));
   const std::string escaped = EscapeText(detail, kMaxAuditedChangeBytes);

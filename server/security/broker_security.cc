@@ -94,6 +94,11 @@ bool HasDenyOnPolicyTargets(const AclSet& acls, const RequestContext& context,
          AclVerdict::kDeny;
 }
 
+absl::Status NoCredentialsSent() {
+  return MakeError(Reason::UNAUTHENTICATED,
+                   "the broker requires authentication, and the client sent no credentials");
+}
+
 }  // namespace
 
 template <class ByRights>
@@ -111,6 +116,24 @@ bool BrokerSecurity::Decide(const Identity& identity, ByRights by_rights) const 
   });
 }
 
+template <class ByRights>
+bool BrokerSecurity::Decide(const RequestContext& context, ByRights by_rights) const {
+  return !LacksLogin(context) && Decide(context.identity, by_rights);
+}
+
+bool BrokerSecurity::RequiresLogin(const ClientOrigin& origin) const {
+  return mode_ == AuthenticationMode::kRequired ||
+         (origin.external && external_ && external_->requires_login);
+}
+
+bool BrokerSecurity::LacksLogin(const RequestContext& context) const {
+  return context.identity.method == LoginMethod::kAnonymous && RequiresLogin(context.origin);
+}
+
+absl::Status BrokerSecurity::CheckCaller(const RequestContext& context) const {
+  return LacksLogin(context) ? NoCredentialsSent() : CheckIdentity(context.identity);
+}
+
 absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
   if (identity.token != nullptr) {
     if (clock_.Wall() < identity.token->claims()->valid_until) return absl::OkStatus();
@@ -119,9 +142,7 @@ absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
   }
   if (Decide(identity, [](const SecurityData&, TokenGroups) { return true; }))
     return absl::OkStatus();
-  if (identity.method == LoginMethod::kAnonymous)
-    return MakeError(Reason::UNAUTHENTICATED,
-                     "the broker requires authentication, and the client sent no credentials");
+  if (identity.method == LoginMethod::kAnonymous) return NoCredentialsSent();
   return MakeError(Reason::UNAUTHENTICATED, "user ", QuoteText(identity.user),
                    " or the credential that it logged in with has been removed");
 }
@@ -132,7 +153,7 @@ bool BrokerSecurity::IsUnrestricted(const Identity& identity) const {
 
 bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
                             const Resource& resource) const {
-  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+  return Decide(context, [&](const SecurityData& data, TokenGroups groups) {
     if (operation == Operation::kNone) return true;
     const bool topic = resource.kind == Resource::Kind::kTopic;
     // An internal topic holds the state of every user, so no ACL opens it. Clients describe it to
@@ -153,7 +174,7 @@ bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
 
 bool BrokerSecurity::AllowsRoutingKey(const RequestContext& context, Operation operation,
                                       std::string_view exchange, std::string_view key) const {
-  return Decide(context.identity, [&](const SecurityData& data, TokenGroups) {
+  return Decide(context, [&](const SecurityData& data, TokenGroups) {
     return data.permissions.AllowsKey(context.identity.user, operation,
                                       {Resource::Kind::kExchange, exchange, context.virtual_host},
                                       key);
@@ -225,14 +246,14 @@ bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
 
 bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operation,
                                Resource::Kind kind) const {
-  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+  return Decide(context, [&](const SecurityData& data, TokenGroups groups) {
     return data.acls.AllowsAny(
         {context.identity.user, context.origin.address, operation, {kind, ""}, groups});
   });
 }
 
 bool BrokerSecurity::AllowsVirtualHost(const RequestContext& context, std::string_view name) const {
-  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+  return Decide(context, [&](const SecurityData& data, TokenGroups groups) {
     using enum Operation;
     if (data.permissions.Has(context.identity.user, name)) return true;
     for (const Resource::Kind kind : {Resource::Kind::kQueue, Resource::Kind::kExchange})
@@ -288,7 +309,7 @@ bool BrokerSecurity::HasDeletedVirtualHosts() const {
 
 bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operation,
                                  const Resource& prefix) const {
-  return Decide(context.identity, [&](const SecurityData& data, TokenGroups groups) {
+  return Decide(context, [&](const SecurityData& data, TokenGroups groups) {
     const std::string& user = context.identity.user;
     return data.acls.AllowsEvery({user, context.origin.address, operation, prefix, groups},
                                  data.permissions.AllowsEvery(user, operation, prefix));

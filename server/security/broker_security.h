@@ -24,6 +24,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
  public:
   BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
       : mode_(options.mode),
+        external_(options.external),
         clock_(clock),
         audit_(clock, metrics_, options.audit),
         authenticator_(clock, store_, workers, audit_, metrics_, options.tokens,
@@ -32,6 +33,8 @@ class BrokerSecurity final : public Security, public RightsHistory {
         connections_(std::make_shared<ConnectionRegistry>(clock)) {}
 
   [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
+  [[nodiscard]] bool RequiresLogin(const ClientOrigin& origin) const override;
+  [[nodiscard]] std::optional<ExternalPolicy> external_policy() const override { return external_; }
   StoreAuthenticator& authenticator() override { return authenticator_; }
   Quotas& quotas() override { return quotas_; }
   SecurityMetrics& metrics() override { return metrics_; }
@@ -39,6 +42,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
   SecurityStore& store() { return store_; }
 
   [[nodiscard]] absl::Status CheckIdentity(const Identity& identity) const override;
+  [[nodiscard]] absl::Status CheckCaller(const RequestContext& context) const override;
   [[nodiscard]] bool Allows(const RequestContext& context, Operation operation,
                             const Resource& resource) const override;
   [[nodiscard]] bool AllowsAny(const RequestContext& context, Operation operation,
@@ -92,8 +96,13 @@ class BrokerSecurity final : public Security, public RightsHistory {
   // Decides for identities without ACLs, and asks `by_rights(data, groups)` for an ordinary user.
   template <class ByRights>
   bool Decide(const Identity& identity, ByRights by_rights) const;
+  // The same, by the rule of the caller's listener.
+  template <class ByRights>
+  bool Decide(const RequestContext& context, ByRights by_rights) const;
+  [[nodiscard]] bool LacksLogin(const RequestContext& context) const;
 
   const AuthenticationMode mode_;
+  const std::optional<ExternalPolicy> external_;
   const Clock& clock_;
   SecurityMetrics metrics_;
   SecurityStore store_;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "server/api/security.h"
@@ -19,7 +20,8 @@ struct AuditEvent {
   std::string listener;
   std::string action;
   std::string detail;
-  uint64_t dropped = 0;  // events of this kind that the rate limit left out since the last one
+  uint64_t dropped = 0;   // events of this kind that the rate limit left out since the last one
+  bool external = false;  // The client came through an external listener.
 };
 using AuditSink = std::function<void(const AuditEvent&)>;
 
@@ -34,6 +36,8 @@ struct SecuritySettings {
   std::shared_ptr<TokenVerifier> tokens = {};
   // AMQP, HTTP and Kafka clients may send passwords from other machines without TLS.
   bool plaintext_passwords = false;
+  // Absent without external listeners. They can require a login only if `mode` is not kOff.
+  std::optional<ExternalPolicy> external = {};
 };
 
 }  // namespace varve::server

@@ -566,8 +566,11 @@ void LocalSecurityService::ListQuotas(RequestContext context, ListQuotasRequest 
 void LocalSecurityService::WhoAmI(RequestContext context, WhoAmIRequest request,
                                   Done<WhoAmIReply> reply) {
   const Call call{Rpc::kWhoAmI, std::move(request.required_features)};
+  const AuthenticationMode mode = parts_.security.RequiresLogin(context.origin)
+                                      ? AuthenticationMode::kRequired
+                                      : parts_.security.mode();
   List(context, call, std::move(reply),
-       [identity = context.identity, mode = parts_.security.mode()](const SecurityData& data) {
+       [identity = context.identity, mode](const SecurityData& data) {
          const UserValue* user = data.FindLogin(identity);
          WhoAmIReply out{identity, user != nullptr && user->super_user(), mode};
          if (user != nullptr) out.tags.assign(user->tags().begin(), user->tags().end());

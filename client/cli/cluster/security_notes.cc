@@ -1,10 +1,37 @@
 #include "client/cli/cluster/security_notes.h"
 
+#include <cstdint>
+#include <map>
+
 #include "common/base/strings.h"
 #include "varve/raw_calls.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::cli {
+namespace {
+
+using ExternalPolicies = std::map<uint32_t, v1::ExternalListenerPolicy>;  // by node
+
+// One broker that was left out of a change keeps the whole cluster open.
+void NoteWeakerExternalListeners(const ExternalPolicies& policies,
+                                 std::vector<std::string>* notes) {
+  bool login = false;
+  bool tls = false;
+  for (const auto& [node, policy] : policies) {
+    login = login || policy.requires_login();
+    tls = tls || policy.requires_tls();
+  }
+  const auto note = [notes](uint32_t node, const char* what, const char* settings) {
+    notes->push_back(StrCat("the external listeners of node ", node, " do not require ", what,
+                            ", unlike those of other brokers; check its ", settings));
+  };
+  for (const auto& [node, policy] : policies) {
+    if (login && !policy.requires_login()) note(node, "a login", "external.authentication");
+    if (tls && !policy.requires_tls()) note(node, "TLS", "external.tls.cert and external.tls.mode");
+  }
+}
+
+}  // namespace
 
 std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global) {
   v1::DescribeBrokerRequest request;
@@ -12,6 +39,7 @@ std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Globa
   const RawCalls call{.method = "varve.v1.ClusterService/DescribeBroker",
                       .requests = {request.SerializeAsString()}};
   std::vector<std::string> notes;
+  ExternalPolicies policies;
   for (const BrokerStatus& broker : cluster.brokers) {
     if (!broker.status.ok()) continue;
     GlobalOptions direct = global;
@@ -20,13 +48,15 @@ std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Globa
     if (!client.ok()) continue;
     const std::vector<Result<std::string>> answers = PerformCalls(*client, call);
     v1::DescribeBrokerReply reply;
-    if (answers.front().ok() && reply.ParseFromString(*answers.front()) &&
-        reply.plaintext_passwords())
+    if (!answers.front().ok() || !reply.ParseFromString(*answers.front())) continue;
+    if (reply.has_external_policy()) policies[reply.node()] = reply.external_policy();
+    if (reply.plaintext_passwords())
       notes.push_back(
           StrCat("node ", reply.node(),
                  " has security.allow_plaintext_passwords, so anyone who can read the network "
                  "can learn the passwords of its clients"));
   }
+  NoteWeakerExternalListeners(policies, &notes);
   return notes;
 }
 

@@ -42,8 +42,7 @@ void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& pa
   Security* security = parts.gate.security();
   if (security == nullptr) return;
   // A health check on a connection that has logged in is anonymous too.
-  if (context.identity.method == LoginMethod::kAnonymous &&
-      security->mode() == AuthenticationMode::kRequired)
+  if (context.identity.method == LoginMethod::kAnonymous && security->RequiresLogin(context.origin))
     return;
   std::string address;
   if (parts.logins != nullptr) {
@@ -106,6 +105,7 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
     parts.logins->Fill(call, &context);
   else
     context.origin = OriginOfPeer(call.peer());
+  context.origin.external = parts.external != nullptr;
   context.cancellation = std::make_shared<Cancellation>();
   context.client = parts.clients.Of(call.peer());
   const auto left = call.deadline() - std::chrono::system_clock::now();

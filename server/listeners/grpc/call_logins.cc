@@ -16,23 +16,15 @@ constexpr size_t kMaxLoginsPerConnection = 256;
 // cause.
 constexpr Nanos kRevocationDelay = kSecond;
 
-RequestContext ClientOf(const GrpcConnection& connection) {
-  const RelayClient& client = connection.client();
-  RequestContext context;
-  context.listener = "grpc";
-  context.origin = {client.address.host, client.tls, IsLoopback(client.address.host)};
-  return context;
-}
-
 absl::Status ConnectionGone() {
   return MakeError(Reason::UNAVAILABLE, "the connection has been closed");
 }
 
 }  // namespace
 
-CallLogins::CallLogins(const GrpcPort& port, Security* security, OpenStreams& streams,
-                       const Clock& clock, Executor& timers)
-    : port_(port), security_(security), streams_(streams) {
+CallLogins::CallLogins(const GrpcPort& port, bool external, Security* security,
+                       OpenStreams& streams, const Clock& clock, Executor& timers)
+    : port_(port), external_(external), security_(security), streams_(streams) {
   if (security_ == nullptr) return;
   liveness_->logins = this;
   watch_ = security_->Watch([&clock, &timers, liveness = liveness_] {
@@ -60,6 +52,14 @@ CallLogins::~CallLogins() {
   watch_.reset();
   const std::lock_guard lock(liveness_->mutex);
   liveness_->logins = nullptr;
+}
+
+RequestContext CallLogins::ClientOf(const GrpcConnection& connection) const {
+  const RelayClient& client = connection.client();
+  RequestContext context;
+  context.listener = "grpc";
+  context.origin = {client.address.host, client.tls, IsLoopback(client.address.host), external_};
+  return context;
 }
 
 void CallLogins::Begin(grpc::ServerContextBase& call, LoginRule rule,
@@ -163,7 +163,7 @@ absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
                                               const GrpcConnection& connection) {
   const std::string& user = connection.client().certificate_user;
   if (user.empty()) {
-    absl::Status anonymous = security_->CheckIdentity({});
+    absl::Status anonymous = security_->CheckCaller(client);
     if (!anonymous.ok())
       security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(anonymous));
     return anonymous;

@@ -45,8 +45,8 @@ enum class LoginRule : uint8_t {
 class CallLogins {
  public:
   // `security` is null if authentication is off. All arguments must outlive this object.
-  CallLogins(const GrpcPort& port, Security* security, OpenStreams& streams, const Clock& clock,
-             Executor& timers);
+  CallLogins(const GrpcPort& port, bool external, Security* security, OpenStreams& streams,
+             const Clock& clock, Executor& timers);
   ~CallLogins();
 
   // Runs `done` once, within the call or on a worker. Whatever the outcome, End must follow before
@@ -83,6 +83,7 @@ class CallLogins {
     std::atomic<bool> posted{false};
   };
 
+  [[nodiscard]] RequestContext ClientOf(const GrpcConnection& connection) const;
   void LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
              std::function<void(absl::Status)> done);
   void LogInIfPossible(grpc::ServerContextBase& call,
@@ -106,6 +107,7 @@ class CallLogins {
   void WatchExpiry(const Clock& clock, Executor& timers);
 
   const GrpcPort& port_;
+  const bool external_;  // The port is the external listener.
   Security* const security_;
   OpenStreams& streams_;
   mutable std::mutex mutex_;  // guards the maps

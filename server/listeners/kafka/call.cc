@@ -54,7 +54,7 @@ Call::~Call() {
 
 const std::string& Call::client_host() const { return login().context().origin.address; }
 const std::string& Call::advertised_address() const { return session_->advertised_address_; }
-bool Call::external() const { return session_->external_; }
+bool Call::external() const { return login().context().origin.external; }
 const Services& Call::services() const { return session_->shared_->services; }
 std::atomic<MonoTime>& Call::last_cut_off() const { return session_->shared_->last_cut_off; }
 const HandlerOptions& Call::options() const { return session_->shared_->options; }

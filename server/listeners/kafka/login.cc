@@ -35,13 +35,11 @@ Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Execu
   context_.listener = "kafka";
   context_.origin = std::move(peer.origin);
   context_.listener_throttles = true;
-  if (security_ != nullptr && security_->mode() == AuthenticationMode::kRequired)
-    deadline_ = peer.deadline;
+  if (security_ != nullptr && security_->RequiresLogin(context_.origin)) deadline_ = peer.deadline;
 }
 
 bool Login::trusted() const {
-  if (security_ == nullptr || accepted_ || security_->mode() != AuthenticationMode::kRequired)
-    return true;
+  if (security_ == nullptr || accepted_ || !security_->RequiresLogin(context_.origin)) return true;
   // The certificate of a deleted user still passes the TLS handshake.
   return !certificate_name_.empty() &&
          security_->AllowsUser(certificate_name_, context_.origin.address, Operation::kNone,
@@ -211,7 +209,7 @@ absl::Status Login::AcceptWithoutSasl() {
                                                   context_, certificate_name_));
     return Accept(std::move(identity));
   }
-  if (security_->mode() != AuthenticationMode::kRequired) return Accept({});
+  if (!security_->RequiresLogin(context_.origin)) return Accept({});
   return Audited(MakeError(Reason::UNAUTHENTICATED,
                            "the client has not logged in: set its security.protocol to SASL_SSL or "
                            "SASL_PLAINTEXT, or give it a certificate"));

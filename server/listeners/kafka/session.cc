@@ -40,7 +40,6 @@ Session::Session(std::shared_ptr<SessionShared> shared, std::shared_ptr<Executor
     : shared_(std::move(shared)),
       executor_(std::move(executor)),
       advertised_address_(std::move(peer.advertised_address)),
-      external_(peer.external),
       address_(std::move(peer.address)),
       login_(shared_->services, shared_->clock, executor_, std::move(peer.client),
              shared_->options.session_lifetime),
@@ -92,11 +91,10 @@ void Session::Identify(const std::string& client_id) {
   RequestContext context = login_.context();
   context.client = client_;
   context.client_id = client_id;
-  if (identity.method == LoginMethod::kAnonymous &&
-      security->mode() == AuthenticationMode::kRequired)
+  if (identity.method == LoginMethod::kAnonymous && security->RequiresLogin(context.origin))
     context.identity.user.clear();
-  security->connections().Identify(external_ ? "external_kafka" : "kafka", address_, context,
-                                   client_id);
+  security->connections().Identify(context.origin.external ? "external_kafka" : "kafka", address_,
+                                   context, client_id);
 }
 
 Throttle Session::ThrottleOf(const RequestHeader& header, Traffic traffic) const {

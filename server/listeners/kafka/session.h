@@ -46,7 +46,6 @@ struct SessionShared {
 struct SessionPeer {
   LoginPeer client;
   std::string advertised_address;
-  bool external = false;     // The client came through the external listener.
   std::string address = {};  // The client's host:port.
 };
 
@@ -133,7 +132,6 @@ class Session : public std::enable_shared_from_this<Session> {
   const std::shared_ptr<SessionShared> shared_;
   const std::shared_ptr<Executor> executor_;
   const std::string advertised_address_;
-  const bool external_;
   const std::string address_;
   Login login_;
   const ClientRef client_ = std::make_shared<ClientShare>();

@@ -15,13 +15,16 @@ void ToProto(ClientCall in, internal::v1::ConsoleRequest* out) {
   out->set_timeout_ns(in.timeout);
   const Identity& identity = in.caller.identity;
   out->set_user(identity.user);
-  out->set_by_password(identity.method == LoginMethod::kPassword);
+  out->set_by_password(identity.method == LoginMethod::kPassword ||
+                       identity.method == LoginMethod::kScramSha256 ||
+                       identity.method == LoginMethod::kScramSha512);
   out->set_by_certificate(identity.method == LoginMethod::kCertificate ||
                           identity.token != nullptr);
   if (identity.token != nullptr) out->set_token_user(UserWithGroups(identity));
   out->set_credential(identity.credential);
   out->set_address(in.caller.origin.address);
   out->set_tls(in.caller.origin.tls);
+  out->set_external(in.caller.origin.external);
   out->set_listener(in.caller.listener);
   out->set_client_id(in.caller.client_id);
   out->set_trace(in.caller.trace);
@@ -34,7 +37,7 @@ absl::StatusOr<ClientCall> FromProto(internal::v1::ConsoleRequest in) {
                        in.by_password() ? LoginMethod::kPassword : LoginMethod::kCertificate,
                        in.credential()};
   if (!in.token_user().empty()) caller.identity = DelegatedTokenIdentity(in.token_user());
-  caller.origin = {in.address(), in.tls(), IsLoopback(in.address())};
+  caller.origin = {in.address(), in.tls(), IsLoopback(in.address()), in.external()};
   const bool from_old_console = in.listener().empty();
   caller.listener = from_old_console ? "http" : in.listener();
   caller.client_id = from_old_console ? "console" : in.client_id();

@@ -11,7 +11,7 @@ namespace varve::server {
 
 IoThread::IoThread(std::string name)
     : thread_([this, name = std::move(name)] {
-        pthread_setname_np(pthread_self(), name.c_str());
+        pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
         context_.run();
       }) {}
 

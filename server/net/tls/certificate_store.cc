@@ -46,10 +46,11 @@ absl::StatusOr<std::string> ReadPemFile(std::string_view setting, const std::str
 
 absl::StatusOr<TlsPem> ReadPemFiles(const TlsOptions& options) {
   TlsPem files;
-  VARVE_ASSIGN_OR_RETURN(files.certificate_chain, ReadPemFile("tls.cert", options.cert_file));
-  VARVE_ASSIGN_OR_RETURN(files.private_key, ReadPemFile("tls.key", options.key_file));
+  VARVE_ASSIGN_OR_RETURN(files.certificate_chain,
+                         ReadPemFile(options.cert_setting, options.cert_file));
+  VARVE_ASSIGN_OR_RETURN(files.private_key, ReadPemFile(options.key_setting, options.key_file));
   if (options.ca_file.empty()) return files;
-  VARVE_ASSIGN_OR_RETURN(files.ca, ReadPemFile("tls.ca", options.ca_file));
+  VARVE_ASSIGN_OR_RETURN(files.ca, ReadPemFile(options.ca_setting, options.ca_file));
   return files;
 }
 

@@ -25,7 +25,8 @@ std::string DescribeClientCertificate(const SSL* session, int64_t result) {
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-      return "the client's certificate is not signed by a CA in tls.ca";
+      return StrCat("the client's certificate is not signed by a CA in ",
+                    NamingPolicyOf(session).ca_setting);
     case X509_V_ERR_INVALID_PURPOSE:
       return "the client's certificate lacks the extended key usage clientAuth";
     case X509_V_ERR_APPLICATION_VERIFICATION:

@@ -76,20 +76,21 @@ int SelectPeerProtocol(SSL* session, const unsigned char** chosen, unsigned char
 
 absl::StatusOr<ParsedFiles> ParseFiles(const TlsOptions& options, const TlsPem& files) {
   auto chain = ParseCertificates(files.certificate_chain);
-  if (!chain.ok()) return InvalidFile("tls.cert", options.cert_file, MessageOf(chain.status()));
+  if (!chain.ok())
+    return InvalidFile(options.cert_setting, options.cert_file, MessageOf(chain.status()));
   auto key = ParsePrivateKey(files.private_key);
-  if (!key.ok()) return InvalidFile("tls.key", options.key_file, MessageOf(key.status()));
+  if (!key.ok()) return InvalidFile(options.key_setting, options.key_file, MessageOf(key.status()));
   ParsedFiles parsed{
       *std::move(chain), {}, *std::move(key), {}, {X509_STORE_new(), X509_STORE_free}};
   if (!options.ca_file.empty()) {
     auto authorities = ParseCertificates(files.ca);
     if (!authorities.ok())
-      return InvalidFile("tls.ca", options.ca_file, MessageOf(authorities.status()));
+      return InvalidFile(options.ca_setting, options.ca_file, MessageOf(authorities.status()));
     parsed.authorities = *std::move(authorities);
   }
   parsed.chain = ChainToPresent(parsed.key, parsed.own, parsed.authorities);
   if (parsed.chain.empty())
-    return InvalidFile("tls.key", options.key_file,
+    return InvalidFile(options.key_setting, options.key_file,
                        StrCat("is not the key of any certificate in ", options.cert_file));
   // An issuing CA is trusted without its root, which would admit the root's other CAs too.
   X509_STORE_set_flags(parsed.trusted.get(), X509_V_FLAG_PARTIAL_CHAIN);
@@ -123,14 +124,15 @@ absl::Status CheckForPeers(const TlsOptions& options, const ParsedFiles& files) 
       CheckBrokerCertificate(*files.chain.front(), options.broker_unit, options.peer_host);
   for (const int purpose : {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT})
     status.Update(VerifyOwnChain(files, purpose));
-  return status.ok() ? status : InvalidFile("tls.cert", options.cert_file, MessageOf(status));
+  return status.ok() ? status
+                     : InvalidFile(options.cert_setting, options.cert_file, MessageOf(status));
 }
 
 ExpiringCertificate DescribeCertificate(const TlsOptions& options, const ParsedFiles& files,
                                         const Certificate& certificate) {
   const bool own = std::find(files.own.begin(), files.own.end(), certificate) != files.own.end();
-  std::string place =
-      own ? StrCat("tls.cert ", options.cert_file) : StrCat("tls.ca ", options.ca_file);
+  std::string place = own ? StrCat(options.cert_setting, " ", options.cert_file)
+                          : StrCat(options.ca_setting, " ", options.ca_file);
   if (certificate != files.chain.front())
     place = StrCat("the CA ", QuoteText(SubjectOf(*certificate)), " in ", place);
   return {std::move(place), ExpiryOf(*certificate)};
@@ -196,11 +198,12 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
   for (size_t i = 1; ok && i < files.chain.size(); ++i)
     ok = SSL_CTX_add1_chain_cert(context, files.chain[i].get()) == 1;
   if (!ok)
-    return InvalidFile("tls.cert", options.cert_file,
+    return InvalidFile(options.cert_setting, options.cert_file,
                        StrCat("cannot be used: ", TakeOpenSslError()));
   SSL_CTX_set1_cert_store(context, files.trusted.get());
-  SSL_CTX_set_ex_data(context, NamingPolicyIndex(),
-                      new NamingPolicy{options.broker_unit, rules, options.login_required});
+  SSL_CTX_set_ex_data(
+      context, NamingPolicyIndex(),
+      new NamingPolicy{options.broker_unit, rules, options.login_required, options.ca_setting});
   if (port != TlsPort::kPeer) NameAuthorities(context, files.authorities);
   SSL_CTX_set_verify(context, VerifyModeOf(options, port),
                      port == TlsPort::kPeer ? VerifyBroker : nullptr);
@@ -252,7 +255,8 @@ void NoteExpiries(const TlsOptions& options, const ParsedFiles& files, TlsContex
 absl::StatusOr<TlsContexts> MakeTlsContexts(const TlsOptions& options, const TlsPem& files) {
   VARVE_ASSIGN_OR_RETURN(const ParsedFiles parsed, ParseFiles(options, files));
   if (!options.peer_host.empty()) VARVE_RETURN_IF_ERROR(CheckForPeers(options, parsed));
-  VARVE_ASSIGN_OR_RETURN(const UserRules rules, UserRules::Parse(options.user_rules));
+  VARVE_ASSIGN_OR_RETURN(const UserRules rules,
+                         UserRules::Parse(options.user_rules, options.rules_setting));
   TlsContexts contexts;
   for (size_t port = 0; port < contexts.by_port.size(); ++port) {
     VARVE_ASSIGN_OR_RETURN(contexts.by_port[port],

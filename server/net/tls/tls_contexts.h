@@ -31,6 +31,7 @@ struct NamingPolicy {
   std::string broker_unit;
   UserRules user_rules;
   bool login_required = false;
+  std::string ca_setting;
 };
 // `session` must have one of the contexts above.
 const NamingPolicy& NamingPolicyOf(const SSL* session);

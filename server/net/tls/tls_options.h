@@ -1,4 +1,4 @@
-// The tls.* settings, as the listeners see them.
+// The tls.* or external.tls.* settings, as the listeners see them.
 #ifndef VARVE_SERVER_NET_TLS_TLS_OPTIONS_H_
 #define VARVE_SERVER_NET_TLS_TLS_OPTIONS_H_
 
@@ -30,6 +30,11 @@ struct TlsOptions {
   std::string user_rules = "cn";  // see UserRules
   // Otherwise a client whose certificate names no user is anonymous.
   bool login_required = false;
+  // The settings that messages name.
+  std::string cert_setting = "tls.cert";
+  std::string key_setting = "tls.key";
+  std::string ca_setting = "tls.ca";
+  std::string rules_setting = "tls.user_rules";
 };
 
 }  // namespace varve::server

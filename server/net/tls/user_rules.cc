@@ -163,20 +163,21 @@ std::string ApplyUserRule(const UserRule& rule, const std::string& value) {
 
 }  // namespace
 
-absl::StatusOr<UserRules> UserRules::Parse(std::string_view text) {
+absl::StatusOr<UserRules> UserRules::Parse(std::string_view text, std::string_view setting) {
   UserRules parsed;
+  parsed.setting_ = setting;
   do {
     auto rule = std::make_shared<UserRule>();
     if (const absl::Status status = TakeUserRule(text, *rule); !status.ok())
-      return MakeError(Reason::CONFIG_FILE_INVALID, "rule ", parsed.rules_.size() + 1,
-                       " of tls.user_rules ", MessageOf(status));
+      return MakeError(Reason::CONFIG_FILE_INVALID, "rule ", parsed.rules_.size() + 1, " of ",
+                       setting, " ", MessageOf(status));
     parsed.rules_.push_back(std::move(rule));
   } while (SkipRuleMark(text, ',') && !text.empty());
   return parsed;
 }
 
 absl::StatusOr<std::string> UserRules::UserOf(const X509& certificate) const {
-  std::string cause = "none of the broker's tls.user_rules matches it";
+  std::string cause = StrCat("none of the broker's ", setting_, " matches it");
   for (const auto& rule : rules_) {
     std::set<std::string> names;
     for (const std::string& value : rule->source->read(certificate))
@@ -185,7 +186,7 @@ absl::StatusOr<std::string> UserRules::UserOf(const X509& certificate) const {
     if (names.empty()) continue;
     const std::string& name = *names.begin();
     if (names.size() == 1 && name.find(':') == std::string::npos) return name;
-    cause = StrCat("the rule ", rule->source->name, " of the broker's tls.user_rules gives ",
+    cause = StrCat("the rule ", rule->source->name, " of the broker's ", setting_, " gives ",
                    names.size() > 1 ? StrCat(names.size(), " different names")
                                     : StrCat(QuoteText(name), ", and a user name has no colon"));
   }

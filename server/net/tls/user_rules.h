@@ -18,8 +18,8 @@ struct UserRule;
 // docs/operations/tls.md describes the syntax. Immutable, and therefore thread-safe.
 class UserRules {
  public:
-  // Fails with CONFIG_FILE_INVALID, which names the rule and the cause.
-  static absl::StatusOr<UserRules> Parse(std::string_view text);
+  // Fails with CONFIG_FILE_INVALID, which names the setting, the rule and the cause.
+  static absl::StatusOr<UserRules> Parse(std::string_view text, std::string_view setting);
 
   // The name from the first rule that gives exactly one. Otherwise UNAUTHENTICATED, with a message
   // for the client.
@@ -27,6 +27,7 @@ class UserRules {
 
  private:
   std::vector<std::shared_ptr<const UserRule>> rules_;
+  std::string setting_;
 };
 
 }  // namespace varve::server

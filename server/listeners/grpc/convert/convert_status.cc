@@ -194,6 +194,10 @@ void ToProto(const DescribeBrokerReply& in, v1::DescribeBrokerReply* out) {
   for (const Condition& note : in.notes) ToProto(note, out->add_notes());
   for (const GroupId group : in.served_groups) out->add_served_groups(group.value());
   out->set_plaintext_passwords(in.plaintext_passwords);
+  if (in.external_policy) {
+    out->mutable_external_policy()->set_requires_login(in.external_policy->requires_login);
+    out->mutable_external_policy()->set_requires_tls(in.external_policy->requires_tls);
+  }
 }
 
 void ToProto(const DescribePartitionsReply& in, v1::DescribePartitionsReply* out) {

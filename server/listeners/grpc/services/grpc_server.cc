@@ -103,10 +103,12 @@ class GrpcServerImpl final : public GrpcServer {
 
 absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
                                       grpc::ServerBuilder& builder) {
+  const bool external = options.external != nullptr;
   Security* security = parts_.gate.security();
   if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
   if (security != nullptr || options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc)
-    logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
+    logins_ = std::make_unique<CallLogins>(port_, external, security, streams_, parts_.clock,
+                                           parts_.timers);
   parts_.logins = logins_.get();
   const auto closed = std::make_shared<ClosedConnections>(parts_.clock, parts_.gate.events());
   const auto meter = [this, closed](const RelayClient& client, std::function<void()> wake) {
@@ -117,7 +119,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
           closed->Report(FormatHostPort(from.host, from.port), why);
         });
   };
-  const char* const name = options.external != nullptr ? "external_grpc" : "grpc";
+  const char* const name = external ? "external_grpc" : "grpc";
   const auto budget = options.budget != nullptr
                           ? options.budget
                           : std::make_shared<ConnectionBudget>(kOwnGrpcConnections);
@@ -129,7 +131,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
        .tls = options.tls,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,
-       .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
+       .needs_login = security != nullptr && security->RequiresLogin({.external = external}),
        .token_bytes =
            security != nullptr && security->authenticator().accepts_tokens() ? kMaxTokenBytes : 0,
        .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },

@@ -307,7 +307,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   Page page;
   AddProcess(page, input);
   AddListeners(page, input.listeners);
-  AddTls(page, input.tls);
+  AddTls(page, input.tls, input.external_tls);
   if (input.broker) {
     AddTopics(page, *input.broker->metrics);
     AddRequests(page, *input.broker);

@@ -117,6 +117,7 @@ struct MetricsInput {
   const AmqpMetrics* amqp = nullptr;          // null without an AMQP listener
   const SecurityMetrics* security = nullptr;  // null without a broker
   TlsReport tls;                              // all zero without TLS
+  TlsReport external_tls;                     // all zero without settings of their own
   const QueueService* queues = nullptr;       // null until the broker is open
   std::optional<SpaceInfo> disk;
   ProcessStats process;
@@ -134,7 +135,7 @@ void AddRaft(MetricFamilies& page, const MetricsInput::BrokerPart& broker);
 void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker);
 void AddRebalance(MetricFamilies& page, const RebalanceMetrics& metrics);
 void AddSecurity(MetricFamilies& page, const SecurityMetrics& metrics);
-void AddTls(MetricFamilies& page, const TlsReport& report);
+void AddTls(MetricFamilies& page, const TlsReport& report, const TlsReport& external);
 void AddTransactions(MetricFamilies& page, const MetricsInput::BrokerPart& broker, WallTime now);
 
 // Prometheus' text format 0.0.4.

@@ -29,11 +29,10 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared,
           }),
       last_active_(RealClock().Now()) {
   const StreamPeer& client = accepted_.stream->peer();
-  SessionPeer peer{{{client.host, client.tls, client.loopback},
+  SessionPeer peer{{{client.host, client.tls, client.loopback, external},
                     client.certificate_name,
                     accepted_.accepted_at + kLoginTimeout.count() * kSecond},
                    advertised_address.empty() ? client.local_address : advertised_address,
-                   external,
                    client.address};
   session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
