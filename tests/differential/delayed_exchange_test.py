@@ -80,3 +80,19 @@ def test_only_the_plugin_drops_what_a_full_queue_refuses(host, broker):
     assert [receive(channel, queue)[2] for queue in ("other", "jobs")] == [b"behind", b"first"]
     wait_for(lambda: waiting(host) == 0, "the exchange to be empty")
     assert channel.basic_get("jobs")[2] == (None if broker == "rabbitmq" else b"refused")
+
+
+def test_only_the_plugin_keeps_a_message_after_a_rollback(host, broker):
+    channel = host.channel()
+    declare_delayed(channel)
+    channel.tx_select()
+    send(channel, "rolled back", HOUR)
+    channel.tx_rollback()
+    assert waiting(host) == (1 if broker == "rabbitmq" else 0)
+
+
+def test_only_the_plugin_ignores_a_delay_beyond_32_bits(host, broker):
+    channel = prepare(host.channel())
+    bind_queue(channel)
+    send(channel, "far", 2**32)
+    assert channel.basic_get("jobs")[2] == (b"far" if broker == "rabbitmq" else None)

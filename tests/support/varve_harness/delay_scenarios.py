@@ -77,8 +77,6 @@ def every_way_into_the_exchange_waits_there(host: VirtualHost) -> None:
     channel.queue_declare("key", durable=True, arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "later"})
     transaction = host.channel()
     transaction.tx_select()
-    send(transaction, "rolled back", AFTER_REBINDING)
-    transaction.tx_rollback()
     send(transaction, "committed", AFTER_REBINDING)
     transaction.tx_commit()
     for exchange in ("bound", "alternate", ""):

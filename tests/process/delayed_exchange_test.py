@@ -1,0 +1,187 @@
+"""An x-delayed-message exchange holds a message, and routes it when it is due."""
+import pathlib
+import tarfile
+
+import pika
+import pytest
+from pika.exceptions import ChannelClosedByBroker, UnroutableError
+from varve_harness import wait_for
+from varve_harness.delay_scenarios import (
+    AFTER_REBINDING,
+    DELAY_SCENARIOS,
+    HOUR,
+    SOON,
+    bind_queue,
+    declare_delayed,
+    prepare,
+    receive,
+    send,
+    waiting,
+)
+from varve_harness.management import Management
+from varve_harness.queue_scenarios import VirtualHost
+
+DELAY_QUEUE = "amq.delayed.later"
+HOLDS_ONE = {"x-max-length": 1, "x-overflow": "reject-publish"}
+LEVEL_10 = pathlib.Path(__file__).resolve().parents[1] / "upgrade/golden/feature_level_10_share.tar.xz"
+
+
+@pytest.fixture
+def host(shared_cluster, name):
+    with VirtualHost([shared_cluster[1].amqp], Management.of(shared_cluster[1]), name).created() as made:
+        yield made
+
+
+@pytest.fixture
+def channel(host):
+    return prepare(host.channel())
+
+
+def statistics(cluster, queue=DELAY_QUEUE, host=""):
+    return cluster.api.call("DescribeQueue", queue=queue, virtual_host=host).queue.statistics
+
+
+@pytest.mark.parametrize("scenario", DELAY_SCENARIOS)
+def test_as_with_the_plugin(host, scenario):
+    scenario(host)
+
+
+def test_mandatory_grpc_and_a_commit_count_a_held_message_as_routed(shared_cluster, host, channel):
+    channel.basic_publish("later", "key", "held", pika.BasicProperties(headers={"x-delay": HOUR}), mandatory=True)
+    with pytest.raises(UnroutableError):
+        channel.basic_publish("later", "key", "not held", mandatory=True)
+    sent = shared_cluster.api.call("Send", exchange="later", virtual_host=host.name, messages=[{"delay_ms": HOUR}])
+    assert not sent.results[0].HasField("error")
+    transaction = host.channel()
+    transaction.tx_select()
+    for end in (transaction.tx_rollback, transaction.tx_commit):
+        send(transaction, "held", HOUR)
+        end()
+    assert waiting(host) == 3
+
+
+def test_an_unroutable_message_goes_to_the_alternate_or_is_reported(shared_cluster, host, channel):
+    declare_delayed(channel, "guarded", alternate="amq.fanout")
+    bind_queue(channel, exchange="amq.fanout")
+    send(channel, "next hour", HOUR, "guarded")
+    send(channel, "soon", SOON, "guarded")
+    assert receive(channel)[2] == b"soon"
+    send(channel, "lost", SOON)
+    shared_cluster[1].await_log("dropped delayed messages that had no target")
+    wait_for(lambda: statistics(shared_cluster, host=host.name).dropped == 1, "the drop")
+    assert shared_cluster[1].metric("varve_queue_discarded_messages_total", reason="delayed_unroutable") >= 1
+
+
+def test_refused_messages_are_kept_and_let_others_pass(shared_cluster, host, channel):
+    bind_queue(channel, "full", arguments=HOLDS_ONE)
+    bind_queue(channel)
+    batch = [{"body": b"%d" % number, "routing_key": "key", "delay_ms": SOON} for number in range(600)]
+    shared_cluster.api.call("Send", exchange="later", virtual_host=host.name, messages=batch)
+    wait_for(lambda: statistics(shared_cluster, host=host.name).refused_dead_letters == 599, "the refusals")
+    assert [receive(channel)[2] for _ in batch] == [message["body"] for message in batch]
+    assert receive(channel, "full")[2] != receive(channel, "full")[2]
+    channel.queue_delete("full")
+    wait_for(lambda: waiting(host) == 0, "the retries")
+    assert channel.basic_get("jobs")[0] is None
+    now = statistics(shared_cluster, host=host.name)
+    assert (now.dead_lettered, now.expired, now.dropped, now.stalled_ms, list(now.problems)) == (0, 0, 0, 0, [])
+
+
+def test_a_topic_waits_and_a_queue_deduplicates(shared_cluster, channel, name):
+    shared_cluster.create_topic(name)
+    channel.exchange_bind(f"varve.topic.{name}", "later", "key")
+    bind_queue(channel, arguments={"x-varve-dedup-ms": HOUR})
+    for body, delay in [("next hour", HOUR), ("a", SOON), ("a", SOON), ("b", SOON)]:
+        send(channel, body, delay, message_id=body)
+    assert [receive(channel)[2] for _ in range(2)] == [b"a", b"b"]
+    wait_for(lambda: [value for _, value in shared_cluster.api.read(name)] == ["a", "a", "b"], "the records")
+
+
+def test_an_operator_lists_and_deletes_a_delay_queue_of_any_name(shared_cluster, host, channel):
+    longest = "x" * 255
+    declare_delayed(channel, longest)
+    send(channel, "next hour", HOUR, longest)
+    assert f"amq.delayed.{longest}" in str(shared_cluster.cli.json("queue", "list", "--vhost", host.name))
+    assert not shared_cluster.api.call("ListQueues", virtual_host=host.name).queues
+    shared_cluster.varve("queue", "delete", f"amq.delayed.{longest}", "--vhost", host.name, "--yes")
+    assert waiting(host, longest) == 0
+    bind_queue(channel, exchange=longest)
+    send(channel, "soon", SOON, longest)
+    assert receive(channel)[2] == b"soon"
+
+
+def test_clients_cannot_use_a_delay_queue(host, channel):
+    send(channel, "next hour", HOUR)
+    with pytest.raises(UnroutableError):
+        channel.basic_publish("", DELAY_QUEUE, "by name", pika.BasicProperties(headers={"x-delay": 1}), mandatory=True)
+    for method, *arguments in [("basic_get", DELAY_QUEUE), ("queue_purge", DELAY_QUEUE),
+                               ("queue_bind", DELAY_QUEUE, "later"), ("queue_declare", "amq.delayed.other")]:
+        with pytest.raises(ChannelClosedByBroker, match="403"):
+            getattr(host.channel(), method)(*arguments)
+    assert waiting(host) == 1
+
+
+def test_the_rights_are_those_of_the_exchange_and_a_later_deny_holds_a_message(make_cluster):
+    cluster = make_cluster(1, login=True)
+    admin = prepare(cluster.amqp().channel())
+    cluster.api.call("CreateUser", user="team", password="secret")
+    cluster.varve("acl", "allow", "team", "--exchange", "later", "--queue", "*", "--create", "--read", "--write")
+    cluster.varve("acl", "allow", "team", "--queue", "*", "--delete")
+    team = prepare(cluster.amqp(credentials=pika.PlainCredentials("team", "secret")).channel())
+    bind_queue(team, arguments=HOLDS_ONE)
+    send(team, "first", 0)
+    send(team, "second", SOON)
+    with pytest.raises(ChannelClosedByBroker, match=r"403.*exchange"):
+        team.queue_delete(DELAY_QUEUE)
+    cluster.varve("acl", "deny", "team", "--queue", "jobs", "--write")
+    assert receive(admin)[2] == b"first"
+    wait_for(lambda: "is denied" in statistics(cluster).dead_letter_refusal, "the refusal")
+    assert admin.basic_get("jobs")[0] is None
+    cluster.api.call("DeleteAcls", filters=[{"user": "team", "name": "jobs"}])
+    assert receive(admin)[2] == b"second"
+
+
+def test_messages_outlive_the_leader_of_their_delay_queue(make_cluster):
+    cluster = make_cluster(3)
+    bind_queue(prepare(cluster.amqp().channel()))
+    batch = [{"body": b"%d" % number, "routing_key": "key", "delay_ms": AFTER_REBINDING} for number in range(50)]
+    cluster.api.call("Send", exchange="later", messages=batch)
+    leader = cluster.api.call("DescribeQueue", queue=DELAY_QUEUE).leader_node
+    cluster[leader].kill()
+    channel = cluster.amqp(leader % 3 + 1).channel()
+    assert {receive(channel)[2] for _ in batch} == {message["body"] for message in batch}
+
+
+def test_a_backup_has_the_waiting_and_the_refused_messages(make_cluster, tmp_path):
+    live = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    channel = prepare(live.amqp().channel())
+    bind_queue(channel, arguments=HOLDS_ONE)
+    for body, delay in [("first", 0), ("refused", 1), ("next hour", HOUR)]:
+        send(channel, body, delay)
+    live.varve("backup", "now")
+    assert [receive(channel)[2] for _ in range(2)] == [b"first", b"refused"]
+    channel.queue_delete(DELAY_QUEUE)
+    live.varve("queue", "restore", DELAY_QUEUE)
+    assert (receive(channel)[2], statistics(live).delayed) == (b"refused", 1)
+    restored = make_cluster(1, {"restore": f"file://{tmp_path}"})
+    channel = restored.amqp().channel()
+    assert [receive(channel)[2] for _ in range(2)] == [b"first", b"refused"]
+    assert statistics(restored).delayed == 1
+
+
+def test_messages_wait_in_their_queues_until_the_upgrade_is_final(make_cluster):
+    cluster = make_cluster(1, {"upgrade.hold": "true"}, start=False)
+    with tarfile.open(LEVEL_10) as archive:
+        archive.extractall(cluster.directory)
+    cluster.start()
+    channel = prepare(cluster.amqp().channel())
+    bind_queue(channel, "reminders")
+    send(channel, "next hour", HOUR)
+    send(channel, "before", AFTER_REBINDING)
+    assert not cluster.api.call("ListQueues", prefix="amq.", with_delay_queues=True).queues
+    cluster.varve("cluster", "finalize-upgrade", "--yes")
+    wait_for(lambda: cluster[1].metric("varve_feature_level") >= 11, "the new level")
+    send(channel, "after", HOUR)
+    _, properties, body = receive(channel, "reminders")
+    assert (body, properties.headers) == (b"before", {"x-delay": -AFTER_REBINDING})
+    assert (statistics(cluster, "reminders").delayed, statistics(cluster).delayed) == (1, 1)
