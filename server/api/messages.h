@@ -123,6 +123,8 @@ struct FetchPartition {
   uint32_t max_bytes = 0;
   Term leader_epoch = {};
   ReadSource source = ReadSource::kLeader;
+  // The leader epoch that the reader takes for the current one. Under another, it does not wait.
+  std::optional<Term> expected_epoch = {};
 };
 // Whether a read returns transaction markers. They are for readers that advance only over the
 // batches that they receive: with kShown, the last batch of a read always ends at `next_offset`.
@@ -162,6 +164,7 @@ struct FetchResult {
   Offset next_offset;
   LogBounds bounds;
   Term leader_epoch;  // belongs to next_offset
+  bool from_follower = false;
 };
 struct FetchReply {
   std::vector<FetchResult> results;
@@ -246,7 +249,7 @@ struct TopicConfig {
   // The rest requires feature level 2.
   std::optional<int64_t> timestamp_type;  // 0: CreateTime; 1: LogAppendTime
   std::optional<int64_t> min_insync_replicas;
-  // The given text of settings that have no effect, or whose effective value above was clamped.
+  // The written text of settings that have no member, or whose member would read differently.
   std::map<std::string, std::string, std::less<>> texts;
   // Requires feature level 5. 0: none; 1: json; 2: msgpack.
   std::optional<int64_t> value_format;

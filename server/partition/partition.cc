@@ -353,6 +353,7 @@ void Partition::OnRoleChange(const raft::RoleChange& change) {
   health_->OnRoleChange();
   events_->OnRoleChange(change);
   appender_->OnRoleChange(change);
+  reader_->OnRoleChange(change);
   if (archiver_ != nullptr) archiver_->Reset();
   insync_->Review();
   if (change.role != raft::Role::kLeader) {

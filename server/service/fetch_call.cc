@@ -145,6 +145,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     PartitionReader& reader = partition->reader();
     const FetchPartition& asked = request_.partitions[place.item];
     const ReadPoint from{asked.offset, asked.leader_epoch};
+    results_[place.item].from_follower = reader.ServesAsFollower(asked.source);
     if (auto nothing = reader.ReadAtEnd(from, request_.isolation, asked.source)) {
       Take(place.item, *std::move(nothing));
       return false;
@@ -295,6 +296,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     }
     result.bounds = outcome->bounds;
     result.leader_epoch = outcome->leader_epoch;
+    if (asked.expected_epoch && *asked.expected_epoch != result.leader_epoch) failed_ = true;
     for (Entry& entry : outcome->entries) {
       const size_t bytes = entry.header.payload_bytes;
       full_ = full_ || (bytes_ > 0 && bytes_ + bytes > max_bytes_);

@@ -1,4 +1,4 @@
-"""Installs and runs one real Kafka or RabbitMQ broker on loopback. Raises Skip if it cannot be installed."""
+"""Installs and runs real Kafka or RabbitMQ brokers on loopback. Raises Skip if they cannot be installed."""
 import contextlib
 import os
 import pathlib
@@ -53,6 +53,18 @@ def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_s
                                  settings)
     with _server(command, directory / "kafka.log", "Kafka Server started"):
         yield address
+
+
+@contextlib.contextmanager
+def kafka_pair(directory: pathlib.Path) -> Iterator[list[str]]:
+    """Yields the addresses of the brokers 1 and 2 of one cluster."""
+    first, second, controller = (reserved_address() for _ in range(3))
+    voters = {"controller.quorum.voters": f"1@{controller}"}
+    (directory / "second").mkdir()
+    with (kafka(directory, {"listeners": f"PLAINTEXT://{first},CONTROLLER://{controller}", **voters}),
+          kafka(directory / "second", {"listeners": f"PLAINTEXT://{second}", "process.roles": "broker", "node.id": 2,
+                                       **voters})):
+        yield [first, second]
 
 
 def rabbitmq_prefix() -> pathlib.Path:

@@ -145,6 +145,7 @@ def test_kafka_responses_name_the_listener_of_the_request():
         topic_id = ask(expected[1], "Metadata", 12, topics=[{"name": "t"}])["topics"][0]["topic_id"]
         fetch = fetch_request("t")
         fetch["topics"][0]["topic_id"] = topic_id
+        fetch["topics"][0]["partitions"][0]["fetch_offset"] = 1 << 40  # A follower leaves this to the leader.
         # The leader hints are tagged fields, which WireClient skips.
         for api, version, fields in (("Produce", 10, produce_request("t")), ("Fetch", 16, fetch)):
             with WireClient(expected[cluster.follower]) as client:

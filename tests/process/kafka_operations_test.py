@@ -20,6 +20,7 @@ from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
 OUT_OF_RANGE, UNKNOWN_PARTITION, NOT_LEADER, UNSUPPORTED_VERSION, INVALID_REQUEST = 1, 3, 6, 35, 42
+FENCED_EPOCH, UNKNOWN_EPOCH = 74, 75
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +56,36 @@ def test_a_consumer_reads_in_its_own_rack(racks, topic):
     assert not racks[1].metric("varve_records_out_total", topic=topic, api="kafka")
     for rack in ("", "r1", "elsewhere"):
         assert b"first" in fetch(racks[1], topic, rack=rack)["records"]
-        assert fetch(racks[3], topic, rack=rack)["error_code"] == NOT_LEADER
+        assert b"first" in fetch(racks[3], topic, rack=rack)["records"]
+
+
+def test_a_follower_serves_consumers_from_version_11_on(racks, topic):
+    for version, replica, error in [(10, -1, NOT_LEADER), (11, -1, 0), (12, -1, 0), (12, 2, NOT_LEADER), (4, -2, 0)]:
+        answer = only(ask(racks[3], "Fetch", version, **request(topic, rack="", replica_id=replica)))
+        assert (answer["error_code"], bool(answer["records"])) == (error, not error), (version, replica)
+
+
+def test_a_fetch_with_another_leader_epoch_does_not_wait(racks, topic):
+    epoch = ask(racks[1], "Metadata", 9, topics=[{"name": topic}])["topics"][0]["partitions"][0]["leader_epoch"]
+    waiting = request(topic, 1, "", min_bytes=1, max_wait_ms=600_000)
+    for named, error in [(epoch - 1, FENCED_EPOCH), (epoch + 1, UNKNOWN_EPOCH)]:
+        waiting["topics"][0]["partitions"][0]["current_leader_epoch"] = named
+        assert [only(ask(racks[node], "Fetch", 12, **waiting))["error_code"] for node in (1, 3)] == [error] * 2
+
+
+@pytest.mark.parametrize("node", [1, 2, 3], ids=["former leader", "next leader", "follower"])
+def test_a_session_without_epochs_outlasts_a_transfer_of_leadership(racks, topic, node):
+    wait_for(lambda: fetch(racks[node], topic, rack="")["records"], "the replica to serve")
+    with WireClient(racks[node].kafka) as client:
+        session = client.ask("Fetch", 12, **request(topic, 1, "", session_epoch=0))["session_id"]
+        waiting = {"session_id": session, "min_bytes": 1, "max_wait_ms": 600_000}
+        client.send("Fetch", 12, session_epoch=1, **waiting)
+        racks.api.move_leader(topic, 2)
+        racks.api.produce(topic, ["second"])
+        response = client.response("Fetch", 12)
+        assert not error_codes(response)
+        wait_for(lambda: fetch(racks[node], topic, 1, "")["records"], "the commit")
+        assert b"second" in only(client.ask("Fetch", 12, session_epoch=2, **waiting))["records"]
 
 
 def test_a_commit_wakes_a_reader_on_a_follower(racks, topic):
@@ -65,15 +95,16 @@ def test_a_commit_wakes_a_reader_on_a_follower(racks, topic):
         assert b"second" in only(client.response("Fetch", 11))["records"]
 
 
-def test_a_follower_hides_open_and_aborted_transactions(racks, topic):
+@pytest.mark.parametrize("rack", ["r3", ""])
+def test_a_follower_hides_open_and_aborted_transactions(racks, topic, rack):
     producer = racks.api.init_producer(topic)
     racks.api.produce(topic, ["undone"], producer=producer, transactional_id=topic)
     racks.api.produce(topic, ["later"])
     wait_for(lambda: fetch(racks[3], topic)["high_watermark"] == 3, "the follower to have all records")
-    held = fetch(racks[3], topic, 1)
+    held = fetch(racks[3], topic, 1, rack)
     assert held["last_stable_offset"] == 1 and not held["records"]
     racks.api.end_transaction(topic, producer, commit=False)
-    records = wait_for(lambda: fetch(racks[3], topic, 1)["records"], "the abort")
+    records = wait_for(lambda: fetch(racks[3], topic, 1, rack)["records"], "the abort")
     assert b"later" in records and b"undone" not in records
 
 
@@ -139,6 +170,7 @@ def test_removing_a_throttle_releases_a_waiting_move(racks, name):
     start_throttled_move(racks, name, "follower", 1, [1])
     wait_for(lambda: racks[3].call("DescribePartitions", topic=name).partitions, "the new replica")
     racks.api.produce(name, ["writes go on"])
+    assert fetch(racks[3], name, rack="")["error_code"] == NOT_LEADER, "the new replica is not in sync"
     assert is_moving(racks[2])
     assert not alter(racks[1], BROKER, 3, {RATE.format("follower"): None})
     wait_for(lambda: not is_moving(racks[2]), "the move")
@@ -148,6 +180,7 @@ def test_a_cut_off_follower_sends_its_consumers_back(racks, topic):
     racks.isolate(3)
     try:
         wait_for(lambda: fetch(racks[3], topic)["error_code"] == NOT_LEADER, "the follower to refuse")
+        assert fetch(racks[3], topic, rack="")["error_code"] == NOT_LEADER
         wait_for(lambda: any(fetch(racks[node], topic)["records"] for node in (1, 2)), "the leader to serve")
     finally:
         racks.heal()

@@ -19,6 +19,8 @@ namespace {
 
 // The replica id with which kafka-replica-verification reads from followers too.
 constexpr int32_t kDebuggingReplica = -2;
+// From this version on, a consumer may read from any replica (KIP-392).
+constexpr int kFollowerFetchVersion = 11;
 
 // Where the connection's next oversized request begins to read.
 struct FetchRotation {
@@ -55,6 +57,10 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   void Start(wire::FetchRequest request) {
     response_.error_code = call_->ConnectionState<FetchSession>()->Expand(*call_, &request);
     if (response_.error_code != ErrorCode::NONE) return Finish();
+    replica_id_ = call_->version() >= 15 ? request.replica_state.replica_id : request.replica_id;
+    if (replica_id_ == kDebuggingReplica ||
+        (replica_id_ < 0 && call_->version() >= kFollowerFetchVersion))
+      source_ = ReadSource::kAnyReplica;
     response_.responses.resize(request.topics.size());
     for (size_t i = 0; i < request.topics.size(); ++i)
       AddTopic(request.topics[i], &response_.responses[i]);
@@ -72,9 +78,6 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     reads_committed_ = fetch.isolation == Isolation::kReadCommitted;
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
     if (!request.rack_id.empty() && ChooseReplicas(request.rack_id)) fetch.max_wait_ms = 0;
-    if (request.replica_id == kDebuggingReplica ||
-        request.replica_state.replica_id == kDebuggingReplica)
-      ReadOwnReplicas();
     fetch.partitions.reserve(slots_.size());
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();
@@ -97,10 +100,10 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
         std::move(context), std::move(fetch),
         call_->Then([self = shared_from_this()](const absl::StatusOr<FetchReply>& reply) {
           for (size_t i = 0; i < self->slots_.size(); ++i) {
-            if (reply.ok() && reply->results[i].status.ok())
+            if (reply.ok())
               self->Take(self->slots_[i], reply->results[i]);
             else
-              self->Fail(self->slots_[i], reply.ok() ? reply->results[i].status : reply.status());
+              self->Fail(self->slots_[i], reply.status());
           }
           self->Finish();
         }));
@@ -133,11 +136,15 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
         failed_ = true;
         continue;
       }
-      slots_.push_back({{topic.summary.name, PartitionAt(asked.partition),
-                         Offset(asked.fetch_offset), FetchByteLimit(asked.partition_max_bytes),
-                         Term(static_cast<uint64_t>(std::max(asked.last_fetched_epoch, 0)))},
-                        asked.current_leader_epoch,
-                        &out});
+      slots_.push_back(
+          {{topic.summary.name, PartitionAt(asked.partition), Offset(asked.fetch_offset),
+            FetchByteLimit(asked.partition_max_bytes),
+            Term(static_cast<uint64_t>(std::max(asked.last_fetched_epoch, 0))), source_},
+           asked.current_leader_epoch,
+           &out});
+      if (asked.current_leader_epoch >= 0)
+        slots_.back().asked.expected_epoch =
+            Term(static_cast<uint64_t>(asked.current_leader_epoch));
     }
   }
 
@@ -152,22 +159,13 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch->max_wait_ms = std::min(fetch->max_wait_ms, kLongestTurnMs);
   }
 
-  void ReadOwnReplicas() {
-    const Topology& topology = call_->services().topology;
-    const NodeId self = topology.Cluster().self;
-    for (Slot& slot : slots_)
-      if (const auto route = topology.Route(slot.asked.topic, slot.asked.partition);
-          route && route->leader != self)
-        slot.asked.source = ReadSource::kAnyReplica;
-  }
-
   // Returns whether the consumer is redirected for some partition.
   bool ChooseReplicas(const std::string& rack) {
     const auto selector = call_->ConnectionState<ReplicaSelector>();
     selector->Begin(*call_, rack);
     bool redirects = false;
     for (Slot& slot : slots_) {
-      const auto choice = selector->Choose(*call_, slot.asked, slot.current_leader_epoch >= 0);
+      const auto choice = selector->Choose(*call_, slot.asked);
       slot.asked.source = choice.source;
       slot.redirect_to = choice.follower;
       redirects = redirects || choice.source == ReadSource::kRedirect;
@@ -175,7 +173,20 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     return redirects;
   }
 
+  // Whether the consumer must ask the leader instead of taking this follower's result.
+  bool NeedsLeader(const Slot& slot, const FetchResult& result) {
+    // All replicas share an archived segment, so the leader could not read a lost one either.
+    if (!result.status.ok()) return ErrorDetail("archived", result.status).empty();
+    return replica_id_ != kDebuggingReplica &&
+           !call_->ConnectionState<ReplicaSelector>()->IsInSyncHere(*call_, slot.asked);
+  }
+
   void Take(const Slot& slot, const FetchResult& result) {
+    if (result.from_follower && NeedsLeader(slot, result)) {
+      SetError(slot, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+      return;
+    }
+    if (!result.status.ok()) return Fail(slot, result.status);
     if (!SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, result.leader_epoch))) return;
     // The right may have been removed while the request waited.
     if (!result.entries.empty() && !SetError(slot, call_->AuthorizeTopic(slot.asked.topic))) return;
@@ -201,11 +212,6 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   }
 
   void Fail(const Slot& slot, const absl::Status& why) {
-    // All replicas share an archived segment, so the leader could not read a lost one either.
-    if (slot.asked.source == ReadSource::kAnyReplica && ErrorDetail("archived", why).empty()) {
-      SetError(slot, ErrorCode::NOT_LEADER_OR_FOLLOWER);  // The consumer returns to the leader.
-      return;
-    }
     // A storage error would be retried forever; the application must learn of lost records.
     const ErrorCode code =
         ReasonOf(why) == Reason::DATA_LOSS
@@ -267,6 +273,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   const std::shared_ptr<RestoredEnds> restored_ = call_->ConnectionState<RestoredEnds>();
   wire::FetchResponse response_;
   std::vector<Slot> slots_;  // the partitions of the service call, in order
+  int32_t replica_id_ = -1;
+  ReadSource source_ = ReadSource::kLeader;  // unless the rack decides otherwise
   bool failed_ = false;
   bool reads_committed_ = false;
   bool has_backlog_ = false;  // A partition has more records than the response carries.

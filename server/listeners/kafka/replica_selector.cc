@@ -14,6 +14,11 @@ constexpr Nanos kFailedRedirectWindow = 120 * kSecond;
 // The leader then serves it for this long.
 constexpr Nanos kStayWithLeader = 30 * kSecond;
 
+bool IsInSyncReplica(const PartitionRoute& route, NodeId node) {
+  return std::ranges::count(route.replicas, node) > 0 &&
+         std::ranges::count(route.lagging, node) == 0;
+}
+
 }  // namespace
 
 // Brokers below feature level 6 do not serve reads as followers.
@@ -21,7 +26,6 @@ void ReplicaSelector::Begin(const Call& call, const std::string& rack) {
   nearby_.clear();
   const Topology& topology = call.services().topology;
   if (rack.empty() || topology.FeatureLevel() < kFeatureLevel6) return;
-  if (self_ == NodeId{}) self_ = topology.Cluster().self;
   const Endpoints endpoints(call);
   for (const auto& [node, endpoint] : endpoints.reachable())
     if (endpoint.rack == rack) nearby_.insert(node);
@@ -33,33 +37,38 @@ ReplicaSelector::History& ReplicaSelector::HistoryOf(const FetchPartition& asked
   return history_[{asked.topic, asked.partition}];
 }
 
-bool ReplicaSelector::IsEligible(const PartitionRoute& route, NodeId node) const {
-  return nearby_.contains(node) &&
-         std::count(route.replicas.begin(), route.replicas.end(), node) > 0 &&
-         std::count(route.lagging.begin(), route.lagging.end(), node) == 0;
+NodeId ReplicaSelector::Self(const Call& call) {
+  if (self_ == NodeId{}) self_ = call.services().topology.Cluster().self;
+  return self_;
 }
 
-ReplicaSelector::Choice ReplicaSelector::Choose(const Call& call, const FetchPartition& asked,
-                                                bool names_epoch) {
-  if (nearby_.empty()) return {};
+bool ReplicaSelector::IsInSyncHere(const Call& call, const FetchPartition& asked) {
   const auto route = call.services().topology.Route(asked.topic, asked.partition);
-  if (!route || route->leader == NodeId{}) return {};
-  if (route->leader != self_ && !IsEligible(*route, self_)) return {};
+  return route && IsInSyncReplica(*route, Self(call));
+}
+
+ReplicaSelector::Choice ReplicaSelector::Choose(const Call& call, const FetchPartition& asked) {
+  if (nearby_.empty()) return {asked.source};
+  const auto route = call.services().topology.Route(asked.topic, asked.partition);
+  if (!route || route->leader == NodeId{}) return {asked.source};
   History& history = HistoryOf(asked);
-  if (nearby_.contains(self_)) {
+  if (nearby_.contains(Self(call))) {
     // A new leader must see the consumer once, or it would not announce its commits.
     const Term former = std::exchange(history.epoch, route->leader_epoch);
-    const bool same_leader = names_epoch || former == Term{} || former == route->leader_epoch;
-    return {same_leader && route->leader != self_ ? ReadSource::kAnyReplica : ReadSource::kLeader};
+    const bool same_leader =
+        asked.expected_epoch || former == Term{} || former == route->leader_epoch;
+    return {same_leader ? asked.source : ReadSource::kLeader};
   }
+  if (route->leader != Self(call)) return {asked.source};
   const MonoTime now = call.clock().Now();
   if (std::exchange(history.redirected_at, Offset(-1)) == asked.offset &&
       history.epoch == route->leader_epoch && now - history.redirected < kFailedRedirectWindow)
     history.stays_until = now + kStayWithLeader;
-  if (now < history.stays_until) return {};
+  if (now < history.stays_until) return {asked.source};
   for (const NodeId node : route->replicas)
-    if (IsEligible(*route, node)) return {ReadSource::kRedirect, node};
-  return {};
+    if (nearby_.contains(node) && IsInSyncReplica(*route, node))
+      return {ReadSource::kRedirect, node};
+  return {asked.source};
 }
 
 void ReplicaSelector::NoteRedirect(const Call& call, const FetchPartition& asked, Term epoch) {

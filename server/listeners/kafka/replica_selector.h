@@ -22,10 +22,12 @@ class ReplicaSelector {
 
   // Call at the start of each request, with the rack that it names.
   void Begin(const Call& call, const std::string& rack);
-  // `names_epoch`: the request has a current leader epoch, which the caller checks.
-  Choice Choose(const Call& call, const FetchPartition& asked, bool names_epoch);
+  // Keeps `asked.source`, unless the consumer should move to another replica.
+  Choice Choose(const Call& call, const FetchPartition& asked);
   // Call when the response carries the redirect that Choose proposed.
   void NoteRedirect(const Call& call, const FetchPartition& asked, Term epoch);
+  // Whether this broker is in the partition's in-sync list.
+  bool IsInSyncHere(const Call& call, const FetchPartition& asked);
 
  private:
   struct History {
@@ -36,7 +38,7 @@ class ReplicaSelector {
   };
 
   History& HistoryOf(const FetchPartition& asked);
-  [[nodiscard]] bool IsEligible(const PartitionRoute& route, NodeId node) const;
+  NodeId Self(const Call& call);
 
   NodeId self_;
   std::set<NodeId> nearby_;  // The reachable brokers in the consumer's rack.

@@ -102,10 +102,20 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
                    now.high_watermark);
 }
 
-// The log lacks committed entries while they wait for a slow disk.
+// A new term that begins while the leader is still known is a transfer of leadership. A replica
+// that is cut off loses its leader without getting a new term.
+void PartitionReader::OnRoleChange(const raft::RoleChange& change) {
+  constexpr Nanos kLongestTransfer = kSecond;
+  if (led_term_ && change.term > *led_term_)
+    transfer_ends_ = replica_.clock().Now() + kLongestTransfer;
+  led_term_ = change.leader.empty() ? std::nullopt : std::optional(change.term);
+}
+
+// Kafka's leader changes have no gap, and some clients give up after a few errors, so reads go on
+// during a transfer. The log lacks committed entries while they wait for a slow disk.
 bool PartitionReader::ServesAsFollower(ReadSource source) const {
-  return source == ReadSource::kAnyReplica && !replica_.stopped() && !disk_slow_ &&
-         replica_.core().role() == raft::Role::kFollower && replica_.leader_is_known() &&
+  return source == ReadSource::kAnyReplica && !replica_.serving() && !replica_.stopped() &&
+         !disk_slow_ && (replica_.leader_is_known() || replica_.clock().Now() < transfer_ends_) &&
          replica_.log().suspicion().ok() &&
          replica_.log().end().last_index >= replica_.commit_index();
 }

@@ -65,10 +65,13 @@ class PartitionReader {
   void CancelWait(WaiterId waiter);
   // Returns the error that a read at `point` would get now, or OK.
   [[nodiscard]] absl::Status CheckReadable(const ReadPoint& point) const;
+  // Whether this replica serves such a read although it does not lead.
+  [[nodiscard]] bool ServesAsFollower(ReadSource source) const;
 
   // Calls `retry` when more of the derived state is known.
   void AwaitState(Task retry) { state_readers_.push_back(std::move(retry)); }
 
+  void OnRoleChange(const raft::RoleChange& change);
   // Delivers the result of a Raft read barrier.
   void OnRead(const raft::ReadResult& read);
   // Wakes the waiters whose offset has become readable.
@@ -107,7 +110,6 @@ class PartitionReader {
   };
 
   [[nodiscard]] absl::Status CheckServing() const;
-  [[nodiscard]] bool ServesAsFollower(ReadSource source) const;
   [[nodiscard]] absl::Status CheckFollowerHas(const ReadPoint& point) const;
   [[nodiscard]] absl::Status CheckHistory(const ReadPoint& point) const;
   [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
@@ -138,6 +140,8 @@ class PartitionReader {
   // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
   std::map<uint64_t, PendingRead> reads_;
   bool disk_slow_ = false;
+  std::optional<Term> led_term_;  // The current term, if its leader is known.
+  MonoTime transfer_ends_;
   LogSearch search_;
   std::unique_ptr<ArchiveFailure> failure_;
   std::map<raft::ReadId, ConfirmDone> barriers_;

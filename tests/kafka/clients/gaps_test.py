@@ -17,17 +17,18 @@ import gap_logs
 import pytest
 from gap_logs import STARTS, VALUE
 from java_programs import JAVA
-from registry_clients import HERE, go_program, java_classpath, need, node_modules, python
+from registry_clients import HERE, go_program, java_classpath, need, node_modules, platformatic_program, python
 from varve_harness import Cluster, run, wait_for
 
 # kafka-python 2.0.2 knows no transactions. With any broker, it shows aborted records, and markers as records.
 OLD_CLIENT = "debian_kafka_python"
 CLIENTS = ["java", "confluent_kafka", "debian_confluent_kafka", "kafka_python", OLD_CLIENT, "aiokafka", "kafkajs",
-           "franz", "sarama", "kafkago"]
+           "platformatic", "franz", "sarama", "kafkago"]
 GO_CLIENTS = ("franz", "sarama", "kafkago")
 SHOWING_MARKERS = ("kafkago", OLD_CLIENT)
-# The Go clients tell no position. That of the old client stays before a removed end until a record follows.
-WITHOUT_POSITION = (*GO_CLIENTS, OLD_CLIENT)
+# The Go clients and platformatic print no position. That of the old client stays before a removed end until a record
+# follows.
+WITHOUT_POSITION = (*GO_CLIENTS, "platformatic", OLD_CLIENT)
 
 
 @pytest.fixture(scope="module")
@@ -43,6 +44,8 @@ def command_of(client, directory):
         return [*JAVA, "-cp", f"{directory}{os.pathsep}{java_classpath()}", "Follow"]
     if client == "kafkajs":
         return ["env", f"NODE_PATH={node_modules()}", "node", HERE / "node/with_kafkajs.js"]
+    if client == "platformatic":
+        return platformatic_program()
     if client in GO_CLIENTS:
         return [go_program(client, directory)]
     library = client.removeprefix("debian_")

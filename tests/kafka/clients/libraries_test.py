@@ -9,7 +9,7 @@ Each library has a program that takes `BOOTSTRAP STEP ARGUMENT...` and uses the 
 import os
 import tempfile
 
-from registry_clients import HERE, go_program, node_modules, python
+from registry_clients import HERE, go_program, node_modules, platformatic_program, python
 from varve_harness import Cluster, run, wait_for
 
 
@@ -86,6 +86,38 @@ def test_aiokafka():
 def test_kafkajs():
     os.environ["NODE_PATH"] = str(node_modules())
     scenario("node", HERE / "node/with_kafkajs.js")
+
+
+def test_platformatic():
+    scenario(*platformatic_program())
+
+
+def test_platformatic_outlasts_a_rolling_restart(make_cluster):
+    """When one partition gets another leader, the library repeats the whole Fetch at the same broker."""
+    program, cluster, partitions = platformatic_program(), make_cluster(3), range(12)
+    cluster.create_topic("events", len(partitions))
+    output, written = cluster.directory / "read", set()
+    with output.open("w") as file:
+        consumer = cluster.spawn([*program, cluster.bootstrap, "follow", "read_committed", 1 << 20,
+                                  *[0] * len(partitions)], stdout=file)
+
+    def write_and_read():
+        for partition in partitions:
+            value = f"record-{len(written)}"
+            cluster.api.produce("events", [value], partition)
+            written.add(value)
+        wait_for(lambda: written <= set(output.read_text().split()) or consumer.poll() is not None, "the records", 60)
+        assert consumer.poll() is None
+
+    write_and_read()
+    for broker in cluster:
+        broker.stop()
+        broker.start()
+        cluster.await_healthy()
+        write_and_read()
+        for partition in partitions:
+            cluster.api.move_leader("events", partition % 3 + 1, partition)
+        write_and_read()
 
 
 def test_franz_go():

@@ -73,6 +73,18 @@ def node_modules():
                    ["npm", "install", "--ignore-scripts", "--no-audit", "--fetch-retries=1"]) / "node_modules"
 
 
+def current_node():
+    """Returns a Node.js for the clients that refuse Debian's."""
+    need("micromamba")
+    return install("conda-forge", [HERE / "node/runtime.txt"],
+                   ["micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
+                    "--channel", "conda-forge", "--file", "runtime.txt"]) / "env/bin/node"
+
+
+def platformatic_program():
+    return ["env", f"NODE_PATH={node_modules()}", current_node(), HERE / "node/with_platformatic.js"]
+
+
 def go_modules():
     """Fills Go's own module cache, so that a later build can fail only because of the source."""
     need("go")

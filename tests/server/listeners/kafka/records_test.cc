@@ -533,7 +533,7 @@ TEST_F(KafkaRecordsClusterTest, AFollowerSendsClientsToTheLeader) {
                 .partition_responses.at(0)
                 .error_code,
             ErrorCode::NOT_LEADER_OR_FOLLOWER);
-  EXPECT_EQ(FetchOne(kafka, FetchOf("t", 0)).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+  EXPECT_EQ(FetchOne(kafka, FetchOf("t", 0), 10).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
   EXPECT_EQ(ListOffsetAt(kafka, 0).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
