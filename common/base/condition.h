@@ -72,6 +72,7 @@ enum class ConditionCode : uint8_t {
   kUpgradeHeld,
   kDeletionOverdue,
   kDeadLettersBlocked,
+  kSettingAdjusted,
 };
 
 enum class Severity : uint8_t {

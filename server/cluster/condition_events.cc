@@ -60,7 +60,10 @@ void ConditionEvents::Update(const std::vector<Condition>& conditions) {
     if (auto former = before.extract(key)) known_.insert(std::move(former));
     const bool planned = IsCausedByMaintenance(condition, view_);
     const auto [at, is_new] = known_.try_emplace(key, Known{now - condition.age, planned});
-    if (!is_new && (planned || !at->second.planned)) continue;
+    const bool other_settings =
+        condition.code == ConditionCode::kSettingAdjusted &&
+        std::exchange(at->second.settings, condition.cause) != condition.cause;
+    if (!is_new && !other_settings && (planned || !at->second.planned)) continue;
     at->second.planned = planned;
     const ConditionInfo& info = InfoOf(condition.code);
     const EventKind& kind = info.severity == Severity::kNote ? kNoteBegan

@@ -21,7 +21,7 @@ class ConditionEvents {
   ConditionEvents(const ClusterView& view, const Clock& clock) : view_(view), clock_(clock) {}
 
   // Takes all conditions that the broker reports now. A changed cause makes no event, unless
-  // maintenance no longer explains the condition.
+  // maintenance no longer explains the condition, or the cause is a list of adjusted settings.
   void Update(const std::vector<Condition>& conditions);
 
  private:
@@ -29,6 +29,7 @@ class ConditionEvents {
   struct Known {
     MonoTime since;
     bool planned = false;
+    std::string settings = {};  // The cause of `setting_adjusted`.
   };
   static Event Describe(const EventKind& kind, std::string_view reason, const Key& key);
 

@@ -58,8 +58,8 @@ TopicConfig WithDefaults(const TopicConfig& config, const TopicConfig& defaults)
 TopicConfig KeepingValues(const TopicConfig& config, const TopicConfig& defaults) {
   TopicConfig out = WithDefaults(config, defaults);
   for (const TopicSettingRow& row : TopicSettingRows()) {
-    const std::optional<TopicSetting> kept = DescribeSetting(row, config);
-    const std::optional<TopicSetting> now = DescribeSetting(row, out);
+    const std::optional<TopicSetting> kept = DescribeAsWritten(row, config);
+    const std::optional<TopicSetting> now = DescribeAsWritten(row, out);
     if (!kept || IsAliasRow(row) || (now && now->value == kept->value)) continue;
     // A value that a topic shows is always accepted.
     SetTopicSetting(row.name, kept->value, &out, /*kafka_ranges=*/true).IgnoreError();

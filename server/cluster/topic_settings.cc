@@ -97,17 +97,21 @@ bool IsReplicaList(std::string_view text) {
          });
 }
 
+absl::Status CheckSettingLength(const TopicSettingRow& row, std::string_view text) {
+  const bool replica_list = row.type == TopicSettingType::kList && row.words.empty();
+  const size_t most = replica_list ? kMaxTopicSettingBytes : kMaxScalarSettingBytes;
+  if (text.size() <= most) return absl::OkStatus();
+  return MakeError(Reason::INVALID_CONFIG, "the value of ", row.name, " has ", text.size(),
+                   " bytes, more than ", most);
+}
+
 // Checks the value of a setting that is stored as text.
 absl::Status CheckSettingText(const TopicSettingRow& row, std::string_view text) {
-  const bool list = row.type == TopicSettingType::kList;
-  if (const size_t most = list ? kMaxTopicSettingBytes : kMaxScalarSettingBytes; text.size() > most)
-    return MakeError(Reason::INVALID_CONFIG, "the value of ", row.name, " has ", text.size(),
-                     " bytes, more than ", most);
   if (HasNumbers(row)) {
     VARVE_ASSIGN_OR_RETURN(const int64_t number, ParseNumber(row, text));
     return CheckRange(row, number);
   }
-  if (list)
+  if (row.type == TopicSettingType::kList)
     return IsReplicaList(text) ? absl::OkStatus()
                                : IsNot(row, text, "* or a list of PARTITION:NODE");
   if (row.type == TopicSettingType::kDouble) {
@@ -171,8 +175,8 @@ std::optional<TopicSetting> DescribeValue(const TopicSettingRow& row, const Topi
   std::optional<int64_t> own = OwnValue(row, config);
   if (own && row.name == "max.compaction.lag.ms")
     own = std::max(*own, EffectiveSetting("min.compaction.lag.ms", config));
-  const bool keeps_text =
-      !own || row.type == TopicSettingType::kBoolean || row.most == kLongestSettingMs;
+  if (own && row.most == kLongestSettingMs) own = StoredInteger(row.name, config).value_or(*own);
+  const bool keeps_text = !own || row.type == TopicSettingType::kBoolean;
   if (text != config.texts.end() && keeps_text) return TopicSetting{name, text->second};
   if (own) return TopicSetting{name, SettingText(row, *own)};
   if (const std::optional<int64_t> value = ValueOrDefault(row, config))
@@ -195,7 +199,7 @@ absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config
   if (row == nullptr) return Unknown(edit.name);
   if (row->type != TopicSettingType::kList)
     return MakeError(Reason::INVALID_CONFIG, edit.name, " is not a list, so it can only be set");
-  const std::string before = DescribeSetting(*row, *config).value_or(TopicSetting{}).value;
+  const std::string before = DescribeAsWritten(*row, *config).value_or(TopicSetting{}).value;
   std::vector<std::string_view> items = SettingListItems(before);
   const std::vector<std::string_view> named = SettingListItems(edit.value);
   std::set<std::string_view> skipped(named.begin(), named.end());
@@ -242,6 +246,7 @@ absl::Status SetTopicSetting(std::string_view name, std::string_view value, Topi
   if (kafka_ranges) value = ToStd(absl::StripAsciiWhitespace(ToAbsl(value)));
   const TopicSettingRow* row = FindTopicSetting(name);
   if (row == nullptr) return Unknown(name);
+  VARVE_RETURN_IF_ERROR(CheckSettingLength(*row, value));
   if (row->field == nullptr) {
     VARVE_RETURN_IF_ERROR(CheckSettingText(*row, value));
     config->texts[std::string(name)] = value;
@@ -253,7 +258,7 @@ absl::Status SetTopicSetting(std::string_view name, std::string_view value, Topi
   VARVE_RETURN_IF_ERROR(CheckRange(*row, effective));
   Unset(*row, config);
   row->field->put(effective, config);
-  if (effective != given) config->texts[std::string(name)] = StrCat(given);
+  if (value != SettingText(*row, effective)) config->texts[std::string(name)] = value;
   return absl::OkStatus();
 }
 
@@ -383,6 +388,26 @@ std::optional<TopicSetting> DescribeSetting(const TopicSettingRow& row, const To
   return setting;
 }
 
+std::optional<TopicSetting> DescribeAsWritten(const TopicSettingRow& row,
+                                              const TopicConfig& config) {
+  std::optional<TopicSetting> setting = DescribeSetting(row, config);
+  if (const auto text = config.texts.find(row.name); setting && text != config.texts.end())
+    setting->value = text->second;
+  return setting;
+}
+
+std::optional<int64_t> AdjustedValue(std::string_view name, const TopicConfig& config) {
+  const TopicSettingRow* row = FindTopicSetting(name);
+  const std::optional<int64_t> written = StoredInteger(name, config);
+  if (row == nullptr || !written) return std::nullopt;
+  const std::optional<int64_t> acting =
+      name == "max.compaction.lag.ms" ? MaxCompactionLag(config) : OwnValue(*row, config);
+  // Kafka's users also write "no limit" as any negative number, or as the largest one.
+  const bool unlimited = *written < 0 || *written == std::numeric_limits<int64_t>::max();
+  if (acting == written || (unlimited && acting == kUnlimited)) return std::nullopt;
+  return acting;
+}
+
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   for (const TopicSettingRow& row : TopicSettingRows()) {
@@ -396,7 +421,7 @@ std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   for (const TopicSettingRow& row : TopicSettingRows()) {
-    std::optional<TopicSetting> setting = DescribeSetting(row, config);
+    std::optional<TopicSetting> setting = DescribeAsWritten(row, config);
     if (!setting) continue;
     // Kafka would refuse varve's own names from a tool that copies all settings of a topic.
     if (IsAliasRow(row) || (!row.known_to_kafka && setting->is_default)) continue;

@@ -18,8 +18,8 @@ namespace varve::server {
 inline constexpr size_t kMaxDefaultReplicas = 3;
 
 // INVALID_CONFIG names the setting, the value and the range; `config` is unchanged then. With
-// `kafka_ranges`, a value that Kafka accepts is clamped to the row's range instead, and its text is
-// kept.
+// `kafka_ranges`, a value that Kafka accepts is clamped to the row's range instead. The text is
+// kept as it was written.
 absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config,
                              bool kafka_ranges = false);
 // Applies all settings of the request. INVALID_CONFIG also when it names one twice.
@@ -58,11 +58,16 @@ bool IsCompacted(const TopicConfig& config);
 inline bool UsesLogAppendTime(const TopicConfig& config) { return config.timestamp_type == 1; }
 // Of varve's own keyed logs. Every replica folds them, so tombstones wait for nobody.
 TopicConfig InternalConfig();
-// None if the setting has no value and no default.
+// As varve's own API shows it. None if the setting has no value and no default.
 std::optional<TopicSetting> DescribeSetting(const TopicSettingRow& row, const TopicConfig& config);
+// The same with the text that was written, whatever value acts. Kafka's tools compare texts.
+std::optional<TopicSetting> DescribeAsWritten(const TopicSettingRow& row,
+                                              const TopicConfig& config);
+// The value that acts, if it is not the one that was written.
+std::optional<int64_t> AdjustedValue(std::string_view name, const TopicConfig& config);
 // The settings that have a field, and the others that are set. In order of name.
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config);
-// What a Kafka broker would list: only Kafka's names, and all defaults.
+// What a Kafka broker would list: only Kafka's names, all defaults, and values as written.
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config);
 // The setting as a topic shows it while it is not set; none if it has no default.
 std::optional<std::string> DefaultText(const TopicSettingRow& row);

@@ -11,6 +11,7 @@
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/rack_conditions.h"
+#include "server/cluster/setting_notes.h"
 #include "server/partition/missing_voters.h"
 #include "server/service/gathering.h"
 #include "server/service/listener_conditions.h"
@@ -281,6 +282,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     if (out->reply.controller == parts_.self) {
       AddPlacementConditions(parts_.catalogue, parts_.view, parts_.clock.Wall(),
                              &out->reply.conditions);
+      AddSettingNotes(parts_.catalogue, &out->reply.conditions);
       AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
     }
     parts_.host.ForEach(

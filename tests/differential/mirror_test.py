@@ -239,7 +239,7 @@ def test_everything_resumes_at_its_next_record_after_a_move(kafka, make_cluster,
     for topic, name in [("payments", "retention.ms"), ("payments", "retention.bytes"), ("payments", "cleanup.policy"),
                         ("prices", "cleanup.policy"), ("stamped", "message.timestamp.type")]:
         assert varve.setting(topic, name) == kafka.setting(topic, name)
-    assert varve.setting("codecs", "max.message.bytes") == str(32 << 20)
+    assert varve.setting("codecs", "max.message.bytes") == kafka.setting("codecs", "max.message.bytes")
     assert varve.setting("kept", "retention.ms") == "-1"
     assert "source_written" not in cluster.varve(*describe)
     cluster.varve(*delete)

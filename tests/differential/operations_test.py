@@ -1,13 +1,16 @@
-"""Kafka and varve answer an operator's changes of the cluster's defaults alike."""
+"""Kafka and varve answer an operator's changes of settings and of the cluster's defaults alike."""
+import itertools
+
 import pytest
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 import references
-from operator_calls import BROKER, TOPIC
+from operator_calls import BROKER, TOPIC, as_configs
 from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
-SET, DELETE = range(2)
+SET, DELETE, APPEND, SUBTRACT = range(4)
+GROUP = 32
 BUILT_IN = 5
 INVALID_RECORD = 87
 
@@ -75,3 +78,46 @@ def test_defaults_have_the_same_names_sources_and_errors(both):
     wait_for(lambda: describe(kafka, TOPIC, "t")["max.message.bytes"]["value"] == "2000", "Kafka to apply them")
     for resource in [(TOPIC, "t"), (BROKER, ""), (BROKER, "1")]:
         assert dynamic(varve, *resource) == dynamic(kafka, *resource), resource
+
+
+def test_settings_read_back_alike(both):
+    written = {"max.message.bytes": "104857600", "cleanup.policy": "delete,compact", "retention.bytes": "-5",
+               "retention.ms": "1", "segment.ms": str(2**63 - 1), "compression.zstd.level": "22",
+               "compression.lz4.level": "17", "min.insync.replicas": "40000", "max.compaction.lag.ms": "100"}
+    spelled = {"cleanup.policy": "delete, compact", "retention.ms": "05000", "min.cleanable.dirty.ratio": "1"}
+    of_group = {"share.auto.offset.reset": "by_duration:pt1h", "consumer.session.timeout.ms": "50000"}
+    markers = map(str, itertools.count(1))
+
+    def compare():
+        """Kafka's broker applies changes in order, but after it has answered."""
+        marker = next(markers)
+        assert not any(change(client, SET, "flush.ms", marker, TOPIC, "t") for client in both)
+        wait_for(lambda: describe(both[0], TOPIC, "t").get("flush.ms", {}).get("value") == marker, "Kafka's broker")
+        for resource in [(TOPIC, "t"), (BROKER, ""), (BROKER, "1")]:
+            assert dynamic(both[1], *resource) == dynamic(both[0], *resource), resource
+
+    for client in both:
+        assert not change(client, SET, "min.insync.replicas", "1")  # Kafka starts with this default.
+        assert not any(change(client, SET, name, value, GROUP, "g") for name, value in of_group.items())
+        for topic, settings in [("t", written), ("spelled", spelled)]:
+            configs = client.ask("CreateTopics", 5, timeout_ms=30_000, topics=[{
+                "name": topic, "num_partitions": 1, "replication_factor": 1, "configs": as_configs(settings)
+            }])["topics"][0]["configs"]
+            assert {each["name"]: each["value"] for each in configs if each["config_source"] == 1} == settings
+    compare()
+    for case in [*((operation, "cleanup.policy", item, TOPIC, "t") for operation, item in [
+                     (APPEND, "delete"), (SUBTRACT, "delete"), (APPEND, "delete"), (DELETE, None),
+                     (APPEND, "compact")]),
+                 (SET, "max.message.bytes", "0", TOPIC, "t"), (SET, "retention.bytes", "0", TOPIC, "t"),
+                 (SET, "message.max.bytes", "50000000"), (APPEND, "log.cleanup.policy", "compact"),
+                 (DELETE, "max.message.bytes", None, TOPIC, "t")]:
+        assert not any(change(client, *case) for client in both), case
+        compare()
+    for client in both:
+        assert {name: describe(client, GROUP, "g")[name]["value"] for name in of_group} == of_group
+        assert not error_codes(client.ask("AlterConfigs", 2, resources=[
+            {"resource_type": TOPIC, "resource_name": "t", "configs": as_configs(written)}]))
+    compare()
+    # By design, only Kafka changes the spelling.
+    assert [[describe(client, TOPIC, "spelled")[name]["value"] for name in spelled] for client in both] == [
+        ["delete,compact", "5000", "1.0"], list(spelled.values())]

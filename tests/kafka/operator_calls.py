@@ -50,6 +50,10 @@ def throttles(broker, kind=BROKER, name=None):
             if "throttled" in each["name"] and each["value"]}
 
 
+def as_configs(settings):
+    return [{"name": name, "value": value} for name, value in settings.items()]
+
+
 def is_moving(broker):
     return bool(ask(broker, "ListPartitionReassignments", 0)["topics"])
 

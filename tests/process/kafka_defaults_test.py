@@ -165,7 +165,7 @@ def test_a_kafka_request_for_two_replicas_and_a_generous_limit_survives_a_broker
         "configs": [{"name": "max.message.bytes", "value": "2147483647"},
                     {"name": "min.insync.replicas", "value": "2"}]}])["topics"][0]
     assert (created["error_code"], created["replication_factor"]) == (0, 3)
-    assert sources(three[2], TOPIC, name, "max.message.bytes")[0][1] == str(32 << 20)
+    assert sources(three[2], TOPIC, name, "max.message.bytes")[0][1] == "2147483647"
     three.api.leader(name).kill()
     three.api.produce(name, ["without one broker"])
     three.start()

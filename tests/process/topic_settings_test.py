@@ -70,17 +70,6 @@ def test_the_timestamp_difference_is_the_default_of_both_bounds(shared_cluster, 
     assert [each["value"] for each in result["configs"]] == ["600000", "600000"]
 
 
-def test_a_clamped_setting_is_described_as_it_acts(shared_cluster, name):
-    given = {"compression.zstd.level": 22, "compression.lz4.level": 17, "internal.segment.bytes": 100,
-             "min.compaction.lag.ms": 9000, "max.compaction.lag.ms": 5000}
-    shared_cluster.create_topic(name, settings=given)
-    with WireClient(shared_cluster.bootstrap) as client:
-        (result,) = client.ask("DescribeConfigs", 1, resources=[{
-            "resource_type": 2, "resource_name": name, "configuration_keys": list(given)}])["results"]
-    shown = {each["name"]: each["value"] for each in result["configs"]}
-    assert [shown[key] for key in given] == ["19", "12", "65536", "9000", "9000"]
-
-
 def test_retention_follows_the_internal_segment_size(shared_cluster, name):
     shared_cluster.create_topic(name, settings={"internal.segment.bytes": 100, "retention.bytes": 1})
     for _ in range(3):

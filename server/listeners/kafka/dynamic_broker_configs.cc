@@ -45,7 +45,7 @@ void AddDefaultSynonyms(const TopicSettingRow& row, const TopicConfig& defaults,
                         DynamicConfig* config) {
   if (HasSetting(row, defaults))
     config->synonyms.push_back({BrokerNameOf(row),
-                                DescribeSetting(row, defaults).value_or(TopicSetting{}).value,
+                                DescribeAsWritten(row, defaults).value_or(TopicSetting{}).value,
                                 kClusterConfigSource});
   if (!row.broker_name.empty())
     config->synonyms.push_back({BrokerNameOf(row), DefaultText(row), kDefaultConfigSource});

@@ -181,7 +181,7 @@ TEST_F(KafkaAdminTest, SettingsAreDescribedWithSourcesAndAltered) {
   settings = Describe(2, "t");
   EXPECT_EQ(settings["message.timestamp.type"], "LogAppendTime from 1");
   EXPECT_EQ(settings["flush.ms"], "9223372036854775807 from 5");
-  EXPECT_EQ(settings["cleanup.policy"], "compact,delete from 1");
+  EXPECT_EQ(settings["cleanup.policy"], "delete,compact from 1");
 
   const wire::AlterConfigsRequest replace{{{2, "t", {{"max.message.bytes", "2000"}}}}};
   EXPECT_EQ(kafka_->Ask(2, replace).responses.at(0).error_code, ErrorCode::NONE);
