@@ -361,3 +361,21 @@ def test_segments_go_to_s3_and_leave_it_with_their_topic(make_cluster):
 def test_the_manual_works_as_written(make_cluster):
     output = run_page(make_cluster(1, start=False), "docs/operations/tiered-storage.md")
     assert "LOCAL START" in output and output.count("first event") == 1
+
+
+def test_uploads_wait_for_a_missing_file_of_the_only_replica(make_cluster, tmp_path):
+    cluster = make_cluster(1, settings_for(tmp_path / "store"))
+    cluster.create_topic("events", settings={"segment.bytes": TIERED["segment.bytes"]})
+    write(cluster, "events")
+    replica = cluster[1].data_dir / "groups" / f"{int(partition(cluster, 'events')['group_id']):016x}"
+    cluster[1].stop()
+    segment = sorted(replica.glob("*.log"))[1]
+    shutil.move(segment, tmp_path / "away")
+    cluster[1].start()
+    cluster.varve("topic", "alter", "events", "--set", "remote.storage.enable=true", "--set", "local.retention.bytes=1")
+    wait_for(lambda: "archive_failing" in cluster.cli.attempt("doctor").stdout, "the uploads to reach the file", 90, 0.5)
+    cluster[1].stop()
+    shutil.move(tmp_path / "away", segment)
+    cluster[1].start()
+    await_eviction(cluster, "events", RECORDS - 32)
+    assert consume(cluster, "events") == [(number, number) for number in FIRST_RECORDS]
