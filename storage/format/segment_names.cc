@@ -7,14 +7,25 @@
 namespace varve::storage {
 namespace {
 
-std::string FileStem(Offset base_offset, FileNumber file) {
-  char out[64];
-  std::snprintf(out, sizeof out, "%020" PRId64 "-%020" PRIu64, base_offset.value(), file.value());
-  return out;
+constexpr size_t kNameDigits = 20;
+
+// A start builds the names of all segments, for which snprintf is too slow.
+std::string NumberedName(uint64_t first, uint64_t second, std::string_view extension) {
+  std::string name(2 * kNameDigits + 1 + extension.size(), '0');
+  const auto put_before = [text = name.data()](size_t end, uint64_t value) {
+    for (; value != 0; value /= 10) text[--end] = static_cast<char>('0' + value % 10);
+  };
+  put_before(kNameDigits, first);
+  name[kNameDigits] = '-';
+  put_before(2 * kNameDigits + 1, second);
+  extension.copy(&name[2 * kNameDigits + 1], extension.size());
+  return name;
 }
 
 template <class Int>
 bool ParseDigits(std::string_view text, int base, Int* out) {
+  // Most of a name is padding. One zero stays, so that no sign can follow it.
+  while (text.starts_with("00000")) text.remove_prefix(4);
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), *out, base);
   return error == std::errc() && end == text.data() + text.size();
 }
@@ -35,10 +46,10 @@ std::optional<GroupId> ParseGroupDirectoryName(std::string_view name) {
 }
 
 std::string SegmentFileName(Offset base_offset, FileNumber file) {
-  return FileStem(base_offset, file) + ".log";
+  return NumberedName(static_cast<uint64_t>(base_offset.value()), file.value(), ".log");
 }
 std::string IndexFileName(Offset base_offset, FileNumber file) {
-  return FileStem(base_offset, file) + ".idx";
+  return NumberedName(static_cast<uint64_t>(base_offset.value()), file.value(), ".idx");
 }
 
 std::optional<GroupFileName> ParseGroupFileName(std::string_view name) {
@@ -57,10 +68,7 @@ std::optional<GroupFileName> ParseGroupFileName(std::string_view name) {
 }
 
 std::string StateFileName(const SavedState& state) {
-  char out[64];
-  std::snprintf(out, sizeof out, "%020" PRIu64 "-%020" PRIu64 ".state", state.index.value(),
-                state.term.value());
-  return out;
+  return NumberedName(state.index.value(), state.term.value(), ".state");
 }
 
 std::optional<SavedState> ParseStateFileName(std::string_view name) {

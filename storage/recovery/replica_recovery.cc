@@ -34,6 +34,8 @@ ReplicaRecovery::ReplicaRecovery(const SegmentContext& context, const ReplicaRec
           JoinPath(groups_directory, GroupDirectoryName(record.group)))) {}
 
 absl::Status ReplicaRecovery::List(bool reads_all) {
+  segments_.reserve(record_.segments.size());
+  present_.reserve(record_.segments.size());
   for (const SegmentRef& ref : record_.segments) {
     segments_[ref.file] =
         std::make_shared<Segment>(context_, files_->directory, record_.group, ref);
@@ -59,6 +61,7 @@ absl::Status ReplicaRecovery::List(bool reads_all) {
 void ReplicaRecovery::FindUnchangedSegments() {
   const Index settled = std::min(record_.sync_point.index, record_.scalars.commit_index);
   const std::vector<SegmentRef>& refs = record_.segments;
+  unchanged_.reserve(refs.size());
   for (size_t i = 0; i + 1 < refs.size() && refs[i + 1].first_index <= settled; ++i) {
     if (!refs[i].times) continue;
     const auto stat = context_.files.Stat(segments_[refs[i].file]->path());

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/container/btree_map.h"
-#include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "storage/data_directory.h"
 #include "storage/recovery/active_segment_scan.h"
@@ -100,12 +100,12 @@ class ReplicaRecovery {
   RecoveryReport* const report_;
   RecoveryTrace* const trace_;
   const std::shared_ptr<ReplicaFiles> files_;
-  absl::btree_map<FileNumber, std::shared_ptr<Segment>> segments_;  // of the set
+  absl::flat_hash_map<FileNumber, std::shared_ptr<Segment>> segments_;  // of the set
   std::string suspect_why_;
   std::optional<ActiveSegmentScan> scan_;  // if PassDamage has succeeded
   std::string beyond_journal_;
-  absl::btree_set<FileNumber> present_;    // files that exist
-  absl::btree_set<FileNumber> unchanged_;  // closed segments that need not be read
+  absl::flat_hash_set<FileNumber> present_;    // files that exist
+  absl::flat_hash_set<FileNumber> unchanged_;  // closed segments that need not be read
   std::vector<std::string> other_names_;
   FileNumber highest_file_;
   bool directory_missing_ = false;

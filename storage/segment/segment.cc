@@ -16,7 +16,7 @@ constexpr uint64_t kWriteBackBytes = 256 * limits::kKiB;
 
 }  // namespace
 
-Segment::Segment(const SegmentContext& context, std::string directory, GroupId group,
+Segment::Segment(const SegmentContext& context, std::string_view directory, GroupId group,
                  SegmentRef ref)
     : context_(context),
       group_(group),

@@ -8,6 +8,7 @@
 #include <mutex>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -62,7 +63,7 @@ WallTime MaxRecordTimestamp(const EntryHeader& header, std::string_view frame);
 // Once the segment is sealed, the index leaves memory and is loaded on demand.
 class Segment {
  public:
-  Segment(const SegmentContext& context, std::string directory, GroupId group, SegmentRef ref);
+  Segment(const SegmentContext& context, std::string_view directory, GroupId group, SegmentRef ref);
 
   [[nodiscard]] FileNumber file() const { return ref_.file; }
   [[nodiscard]] Offset base_offset() const { return ref_.base_offset; }

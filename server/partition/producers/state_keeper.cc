@@ -21,9 +21,10 @@ constexpr uint64_t kLogBytesPerSavedItem = 256;
 
 // Segments that were trimmed are removed only when the state is known.
 bool HasTrimmedSegments(const storage::PartitionLog& log) {
-  const std::vector<storage::SegmentSpan> segments = log.Segments();
   const Offset trimmed = log.start().offset;
-  return segments.size() > 1 && trimmed > Offset{} && segments[1].base_offset <= trimmed;
+  if (trimmed == Offset{}) return false;
+  const std::vector<storage::SegmentSpan> segments = log.Segments();
+  return segments.size() > 1 && segments[1].base_offset <= trimmed;
 }
 
 }  // namespace
