@@ -8,15 +8,15 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import java_programs
 import registry_clients
 from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row, latency_seconds, load_seconds
 from benchmark_stalls import Recorder, Watched
-from varve_harness import Cluster, reserved_ports
+from varve_harness import Authority, Cluster, reserved_address
 
 # At 2,000 records/s a broker fills a journal file in about 16 s, and syncs all partitions once for each.
 JOURNAL_CYCLE_SECONDS = 20
@@ -27,6 +27,9 @@ CLIENT = "tests/bench/kafka_load"
 CLIENT_GAVE_UP = 3  # its exit code
 MODERATE_RATE = 15_000_000 // RECORD_BYTES
 MEMORY_BUDGET = "192 MiB resident"
+KAFKA_LOGIN = ("bench", "bench-password")
+SASL_LISTENERS = ("SASL_PLAINTEXT", "SASL_SSL")
+Item = TypeVar("Item")
 
 
 class OverloadError(BenchmarkError):
@@ -41,6 +44,8 @@ class System:
     bootstrap: str
     pids: list[int]
     metrics_urls: tuple[str | None, ...] = (None, None, None)
+    listeners: dict[str, str] = field(default_factory=dict)  # Kafka's bootstrap addresses, by listener name
+    ca: Path | None = None  # of its listener SASL_SSL
 
     def cpu_seconds(self) -> float:
         return sum(process_cpu_seconds(pid) for pid in self.pids)
@@ -55,19 +60,42 @@ def rounds(bench: Bench) -> range:
     return range(bench.size("ROUNDS", 3, 1))
 
 
+def alternating(items: list[Item], round_number: int) -> list[Item]:
+    """Reverses the order in every other round, so that no item always comes first."""
+    return items[::-1] if round_number % 2 else items
+
+
+def warm_up_seconds(bench: Bench) -> int:
+    return bench.size("WARM_UP_SECONDS", 180, 1)
+
+
 def process_cpu_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def kafka_settings(directory: Path, node: int, ports: list[int]) -> Path:
+def kafka_login_settings(authority: Authority) -> dict[str, object]:
+    """The mechanism is PLAIN, because Kafka 4 rejects the SCRAM of librdkafka before 2.6.1. No row times a login."""
+    user, password = KAFKA_LOGIN
+    pair = authority.broker()
+    keystore = pair.cert.with_suffix(".pem")
+    keystore.write_text(pair.key.read_text() + pair.cert.read_text())
+    module = f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{user}="{password}";'
+    return {"ssl.keystore.type": "PEM", "ssl.keystore.location": keystore, "sasl.enabled.mechanisms": "PLAIN",
+            "listener.security.protocol.map":
+                "CONTROLLER:PLAINTEXT," + ",".join(f"{name}:{name}" for name in ("PLAINTEXT", *SASL_LISTENERS)),
+            **{f"listener.name.{name.lower()}.plain.sasl.jaas.config": module for name in SASL_LISTENERS}}
+
+
+def kafka_settings(directory: Path, node: int, addresses: dict[str, list[str]], authority: Authority | None) -> Path:
     """Kafka's defaults, which never sync a write, with prompt retention."""
     return java_programs.write_properties(directory / f"{node}.properties", {
         "process.roles": "broker,controller", "node.id": node + 1, "log.dirs": directory / str(node),
-        "controller.quorum.voters": ",".join(f"{voter + 1}@127.0.0.1:{ports[3 + voter]}" for voter in range(3)),
-        "listeners": f"PLAINTEXT://127.0.0.1:{ports[node]},CONTROLLER://127.0.0.1:{ports[3 + node]}",
+        "controller.quorum.voters": ",".join(f"{voter + 1}@{addresses['CONTROLLER'][voter]}" for voter in range(3)),
+        "listeners": ",".join(f"{name}://{nodes[node]}" for name, nodes in addresses.items()),
         "controller.listener.names": "CONTROLLER", "log.retention.check.interval.ms": 5000,
-        "log.initial.task.delay.ms": 5000, "log.segment.delete.delay.ms": 1000})
+        "log.initial.task.delay.ms": 5000, "log.segment.delete.delay.ms": 1000,
+        **(kafka_login_settings(authority) if authority else {})})
 
 
 def await_brokers(bootstrap: str) -> None:
@@ -81,15 +109,18 @@ def await_brokers(bootstrap: str) -> None:
 
 
 @contextlib.contextmanager
-def kafka_cluster(bench: Bench) -> Iterator[System]:
+def kafka_cluster(bench: Bench, logins: bool = False) -> Iterator[System]:
+    """`logins` adds the SASL_LISTENERS, which accept KAFKA_LOGIN. Replication stays in plaintext."""
     directory, variables = bench.directory / "kafka", os.environ | bench.disk_variables(bench.disk_delay_ms)
     classpath = registry_clients.java_classpath()
     directory.mkdir()
-    ports = reserved_ports(6)
+    addresses = {name: [reserved_address() for _ in range(3)]
+                 for name in ("PLAINTEXT", "CONTROLLER", *(SASL_LISTENERS if logins else ()))}
+    authority = Authority(directory, "authority") if logins else None
     processes: list[subprocess.Popen[bytes]] = []
     try:
         for node in range(3):
-            settings = kafka_settings(directory, node, ports)
+            settings = kafka_settings(directory, node, addresses, authority)
             subprocess.run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings,
                                               "--cluster-id", "A" * 20 + "BA"), check=True, capture_output=True)
             with (directory / f"{node}.log").open("w") as log:
@@ -97,9 +128,10 @@ def kafka_cluster(bench: Bench) -> Iterator[System]:
                     ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
                      "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, "kafka.Kafka", settings],
                     stdout=log, stderr=log, env=variables))
-        bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
-        await_brokers(bootstrap)
-        yield System("Kafka", bootstrap, [process.pid for process in processes])
+        listeners = {name: ",".join(nodes) for name, nodes in addresses.items()}
+        await_brokers(listeners["PLAINTEXT"])
+        yield System("Kafka", listeners["PLAINTEXT"], [process.pid for process in processes], listeners=listeners,
+                     ca=authority.cert if authority else None)
     finally:
         for process in processes:
             process.kill()
@@ -185,17 +217,19 @@ def measure(bench: Bench, system: System) -> Figures:
     return named(f"{system.name}: ", figures | {"peak resident MiB": system.peak_resident_mib()})
 
 
-def with_ratios(figures: Figures) -> Figures:
-    names = [name.removeprefix("Kafka: ") for name, value in figures.items() if name.startswith("Kafka: ") and value]
-    return figures | {f"varve / Kafka: {name}": figures[f"varve: {name}"] / figures[f"Kafka: {name}"] for name in names}
+def with_ratios(figures: Figures, subject: str = "varve", baseline: str = "Kafka") -> Figures:
+    prefix = f"{baseline}: "
+    names = [name.removeprefix(prefix) for name, value in figures.items() if name.startswith(prefix) and value]
+    return figures | {f"{subject} / {prefix}{name}": figures[f"{subject}: {name}"] / figures[prefix + name]
+                      for name in names}
 
 
 @contextlib.contextmanager
 def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
     """Kafka is warmed with every kind of load, because a cold JVM takes a third of what a warm one does."""
     bench.built(CLIENT)
-    warm_up = bench.size("WARM_UP_SECONDS", 180, 1)
-    with kafka_cluster(bench) as kafka, bench.cluster() as cluster:
+    warm_up = warm_up_seconds(bench)
+    with kafka_cluster(bench, logins=True) as kafka, bench.cluster() as cluster:
         create_topic(kafka)
         for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
             load(bench, kafka, mode, number, max(warm_up * tenths // 10, 1))

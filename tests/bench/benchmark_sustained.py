@@ -114,6 +114,10 @@ def latency_met(figures: Figures) -> bool:
             and memory_met(figures))
 
 
+def steady_latency_met(figures: Figures) -> bool:
+    return figures["varve / Kafka: CPU s/GB"] <= 0.6 and latency_met(figures)
+
+
 def rate_met(figures: Figures) -> bool:
     return figures["varve: MB/s"] > 0 and figures["varve: MB/s"] >= 2 * figures["Kafka: MB/s"] and memory_met(figures)
 
@@ -124,7 +128,8 @@ def readers_met(figures: Figures) -> bool:
 
 LATENCY_BUDGET = f"in every round, a p99 of 2 x a bare sync's and 0.5 x Kafka's at 15 MB/s; {MEMORY_BUDGET}"
 ROWS = [
-    Row("steady-latency", LATENCY_BUDGET, steady_latency, latency_met, every_round=True, warm_kafka=True),
+    Row("steady-latency", f"{LATENCY_BUDGET}; 0.6 x Kafka's broker CPU", steady_latency, steady_latency_met,
+        every_round=True, warm_kafka=True),
     Row("latency-after-deletion", LATENCY_BUDGET, latency_after_deletion, latency_met, every_round=True,
         warm_kafka=True),
     Row("light-load", MEMORY_BUDGET, light_load, memory_met, warm_kafka=True),

@@ -33,3 +33,13 @@ def between(before: Threads, after: Threads) -> list[ThreadTimes]:
     new = ThreadTimes("", 0, 0)
     return [ThreadTimes(now.name, now.running - before.get(thread, new).running,
                         now.waiting - before.get(thread, new).waiting) for thread, now in after.items()]
+
+
+def read_wake_ups(pids: list[int]) -> dict[int, int]:
+    """How often each living thread of these processes has slept and woken, by thread id."""
+    counts = {}
+    for task in (task for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread has just ended.
+            status = (task / "status").read_text()
+            counts[int(task.name)] = int(status.split("\nvoluntary_ctxt_switches:")[1].split()[0])
+    return counts

@@ -10,7 +10,8 @@
 // the time runs from the first to the last.
 //
 //   FLEET_CA                    a file of certificate authorities, which turns TLS on
-//   FLEET_USER, FLEET_PASSWORD  the login; librdkafka uses SCRAM-SHA-256
+//   FLEET_USER, FLEET_PASSWORD  the login
+//   FLEET_MECHANISM             the SASL mechanism of librdkafka (SCRAM-SHA-256)
 //   FLEET_WARM_UP               seconds of unmeasured load once all clients are connected (4)
 //
 // Both libraries are idempotent, copy each record and partition with murmur2. Only libvarve
@@ -121,7 +122,7 @@ rd_kafka_t* KafkaClient(const Target& target, rd_kafka_type_t type, rd_kafka_con
   if (tls) settings["ssl.ca.location"] = target.ca;
   if (!target.user.empty()) {
     settings["security.protocol"] = tls ? "sasl_ssl" : "sasl_plaintext";
-    settings["sasl.mechanism"] = "SCRAM-SHA-256";
+    settings["sasl.mechanism"] = Variable("FLEET_MECHANISM", "SCRAM-SHA-256");
     settings["sasl.username"] = target.user;
     settings["sasl.password"] = target.password;
   }

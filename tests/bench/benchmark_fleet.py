@@ -1,0 +1,196 @@
+"""The rows of scripts/benchmark in which many small clients, each with a login, use librdkafka or libvarve."""
+
+import contextlib
+import json
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from benchmark_broker import RECORD_BYTES, SPREAD, Bench, BenchmarkError, Figures, Row, perf
+from benchmark_kafka import (KAFKA_LOGIN, System, alternating, both_systems, create_topic, create_varve_topic, named,
+                             rounds, warm_up_seconds, with_ratios)
+from benchmark_threads import read_wake_ups
+from varve_harness import ADMIN_PASSWORD, clean_environment
+
+CLIENT = "tests/bench/fleet_load"
+TOPIC, PARTITIONS, VALUE_BYTES = "fleet", 12, 300
+BROKER_CPU, CLIENT_CPU, WAKE_UPS = "broker CPU µs/record", "client CPU µs/record", "broker wake-ups/record"
+
+
+@dataclass(frozen=True)
+class Fleet:
+    """Producers with a rate of 0 wait for each acknowledgement. Every reader reads every record."""
+
+    producers: int
+    rate: int
+    readers: int
+
+
+WAITING, PACED, FAN_OUT = Fleet(32, 0, 0), Fleet(50, 10, 1), Fleet(1, 50, 30)
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """How clients reach the brokers. The protocol kafka means librdkafka, grpc means libvarve, and a `ca` means TLS."""
+
+    brokers: System
+    protocol: str
+    address: str
+    login: tuple[str, str]
+    ca: Path | None
+    mechanism: str = "SCRAM-SHA-256"
+
+    def over_kafka(self) -> "Endpoint":
+        return replace(self, protocol="kafka", address=self.brokers.bootstrap)
+
+
+def run_clients(bench: Bench, endpoint: Endpoint, topic: str, *arguments: object) -> Figures:
+    """The report of tests/bench/fleet_load, and the costs between its lines "begin" and "end"."""
+    brokers = endpoint.brokers
+    command = [bench.built(CLIENT), endpoint.protocol, endpoint.address, topic, PARTITIONS, *arguments]
+    variables = {"FLEET_CA": str(endpoint.ca or ""), "FLEET_USER": endpoint.login[0],
+                 "FLEET_PASSWORD": endpoint.login[1], "FLEET_MECHANISM": endpoint.mechanism,
+                 "FLEET_WARM_UP": "0" if bench.tiny else "1"}
+    report: Figures = {}
+    cpu, wake_ups = [], []
+    with subprocess.Popen([str(word) for word in command], stdout=subprocess.PIPE, text=True,
+                          env=clean_environment() | variables) as process:
+        for line in process.stdout or ():
+            if line in ("begin\n", "end\n"):
+                cpu.append(brokers.cpu_seconds())
+                wake_ups.append(read_wake_ups(brokers.pids))
+            else:
+                report = json.loads(line)
+    if process.returncode != 0:
+        raise BenchmarkError(f"{brokers.name}: fleet_load {endpoint.protocol} exited with {process.returncode}")
+    os.sync()  # The next system must not pay for these dirty pages.
+    woken = sum(count - wake_ups[0].get(thread, 0) for thread, count in wake_ups[1].items())
+    records = report["records"]
+    return report | {BROKER_CPU: (cpu[1] - cpu[0]) * 1e6 / records, CLIENT_CPU: report["cpu_seconds"] * 1e6 / records,
+                     WAKE_UPS: woken / records}
+
+
+def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: int = 0) -> Figures:
+    """The costs are for each record that was produced, however many readers it had."""
+    if bench.tiny:
+        fleet = Fleet(min(fleet.producers, 3), fleet.rate, min(fleet.readers, 3))
+    report = run_clients(bench, endpoint, TOPIC, fleet.producers, fleet.rate, fleet.readers,
+                         seconds or bench.size("SECONDS", 5, 1), VALUE_BYTES)
+    return {"records/s": report["per_s"], "p50 ms": report["p50"], "p99 ms": report["p99"],
+            **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS)}
+
+
+def backlog_records(bench: Bench) -> int:
+    return (bench.size("MIB", 512, 4) << 20) // RECORD_BYTES
+
+
+def read_backlog(bench: Bench, endpoint: Endpoint) -> Figures:
+    report = run_clients(bench, endpoint, "backlog", "backlog", backlog_records(bench))
+    return {"MB/s": report["mb_per_s"], **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS)}
+
+
+@contextlib.contextmanager
+def varve_endpoint(bench: Bench, tls_mode: str | None) -> Iterator[Endpoint]:
+    """Three brokers with a backlog. Writing it also makes their journal files, which they then reuse."""
+    with bench.cluster(settings={"tls.mode": tls_mode}, tls=bool(tls_mode), login=True) as cluster:
+        create_varve_topic(cluster, TOPIC, PARTITIONS)
+        cluster.create_topic("backlog", PARTITIONS, 3)
+        perf(cluster.cli, "produce", "--topic", "backlog", "--records", backlog_records(bench),
+             "--size", RECORD_BYTES, "--warmup", "0s", *SPREAD)
+        yield Endpoint(System("varve", cluster.bootstrap, [broker.pid for broker in cluster]), "grpc", cluster.servers,
+                       ("admin", ADMIN_PASSWORD), cluster.authority.cert if tls_mode else None)
+
+
+def compare(bench: Bench, title: str, endpoints: dict[str, Endpoint],
+            measure: Callable[[Endpoint], Figures]) -> list[Figures]:
+    """Rounds in alternating order, with the ratios of each endpoint's figures to those of the last one."""
+    *others, baseline = endpoints
+    results = []
+    for number in rounds(bench):
+        figures: Figures = {}
+        for name in alternating(list(endpoints), number):
+            figures |= named(f"{name}: ", measure(endpoints[name]))
+        for name in others:
+            figures = with_ratios(figures, name, baseline)
+        results.append(named(f"{title}, ", figures))
+    return results
+
+
+def by_round(*comparisons: list[Figures]) -> list[Figures]:
+    return [{name: value for figures in parts for name, value in figures.items()}
+            for parts in zip(*comparisons, strict=True)]
+
+
+def small_clients(bench: Bench) -> list[Figures]:
+    def libraries(endpoint: Endpoint) -> dict[str, Endpoint]:
+        return {"libvarve": endpoint, "librdkafka": endpoint.over_kafka()}
+
+    def backlog(title: str, endpoint: Endpoint) -> list[Figures]:
+        for each in libraries(endpoint).values():  # These reads fill the page cache.
+            read_backlog(bench, each)
+        return compare(bench, title, libraries(endpoint), lambda each: read_backlog(bench, each))
+
+    bench.built(CLIENT)
+    with varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "required") as tls:
+        # The reads come first, so that the disk is at rest before any latency is measured.
+        return by_round(
+            backlog("backlog", plaintext), backlog("backlog with TLS", tls),
+            compare(bench, "30 readers", libraries(tls), lambda each: run_fleet(bench, each, FAN_OUT)),
+            compare(bench, "50 paced", {"TLS": tls, "plaintext": plaintext},
+                    lambda each: run_fleet(bench, each, PACED)),
+            compare(bench, "32 waiting", libraries(tls), lambda each: run_fleet(bench, each, WAITING)))
+
+
+@contextlib.contextmanager
+def kafka_endpoints(bench: Bench) -> Iterator[tuple[Endpoint, Endpoint]]:
+    """The warm Kafka of the other rows, without and with TLS. Its JVM has yet to compile TLS and small requests."""
+    kafka, _ = bench.keep(both_systems)
+    create_topic(kafka, TOPIC, PARTITIONS)
+    plaintext = Endpoint(kafka, "kafka", kafka.listeners["SASL_PLAINTEXT"], KAFKA_LOGIN, None, "PLAIN")
+    tls = replace(plaintext, address=kafka.listeners["SASL_SSL"], ca=kafka.ca)
+    for endpoint, divisor in (plaintext, 6), (tls, 3):
+        run_fleet(bench, endpoint, WAITING, max(warm_up_seconds(bench) // divisor, 1))
+    yield plaintext, tls
+
+
+def small_clients_versus_kafka(bench: Bench) -> list[Figures]:
+    """Kafka always replicates in plaintext, and so does "varve". "varve with peer TLS" encrypts that too."""
+    def measure(endpoint: Endpoint) -> Figures:
+        return run_fleet(bench, endpoint, WAITING)
+
+    bench.built(CLIENT)
+    kafka_plaintext, kafka_tls = bench.keep(kafka_endpoints)
+    with (varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "allowed") as tls,
+          varve_endpoint(bench, "required") as peer_tls):
+        bench.rest()
+        return by_round(
+            compare(bench, "plaintext", {"varve": plaintext, "Kafka": kafka_plaintext}, measure),
+            compare(bench, "TLS", {"varve": tls, "varve with peer TLS": peer_tls, "Kafka": kafka_tls}, measure))
+
+
+def small_clients_met(figures: Figures) -> bool:
+    # A list looks up every figure, so that the tiny form notices a wrong name.
+    return all([figures["32 waiting, libvarve / librdkafka: records/s"] >= 1,
+                figures[f"32 waiting, libvarve / librdkafka: {CLIENT_CPU}"] <= 1.2,
+                figures[f"30 readers, libvarve / librdkafka: {CLIENT_CPU}"] <= 1.2,
+                figures["50 paced, TLS / plaintext: p50 ms"] <= 1.3,
+                figures["backlog, libvarve / librdkafka: MB/s"] >= 1.1])
+
+
+def versus_kafka_met(figures: Figures) -> bool:
+    ratios = [(figures[f"{title}, varve / Kafka: records/s"], figures[f"{title}, varve / Kafka: {BROKER_CPU}"])
+              for title in ("plaintext", "TLS")]
+    return all(rate >= 1.5 and cpu <= 0.5 for rate, cpu in ratios)
+
+
+ROWS = [
+    Row("small-clients-kafka",
+        "32 waiting producers of libvarve reach 1.5 x the rate of librdkafka on Kafka, at 0.5 x the broker CPU for "
+        "each record, both in plaintext and with TLS", small_clients_versus_kafka, versus_kafka_met, warm_kafka=True),
+    Row("small-clients",
+        "libvarve against librdkafka: with TLS, 1 x the rate of 32 waiting producers, and 1.2 x the client CPU for "
+        "them and for 30 readers; in plaintext, a backlog read at 1.1 x. With 50 producers of 10 records/s, TLS has "
+        "1.3 x the p50 of plaintext", small_clients, small_clients_met),
+]
