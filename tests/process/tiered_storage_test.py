@@ -364,6 +364,7 @@ def test_the_manual_works_as_written(make_cluster):
 
 
 def test_uploads_wait_for_a_missing_file_of_the_only_replica(make_cluster, tmp_path):
+    (tmp_path / "store").mkdir()
     cluster = make_cluster(1, settings_for(tmp_path / "store"))
     cluster.create_topic("events", settings={"segment.bytes": TIERED["segment.bytes"]})
     write(cluster, "events")
@@ -373,7 +374,7 @@ def test_uploads_wait_for_a_missing_file_of_the_only_replica(make_cluster, tmp_p
     shutil.move(segment, tmp_path / "away")
     cluster[1].start()
     cluster.varve("topic", "alter", "events", "--set", "remote.storage.enable=true", "--set", "local.retention.bytes=1")
-    wait_for(lambda: "archive_failing" in cluster.cli.attempt("doctor").stdout, "the uploads to reach the file", 90, 0.5)
+    wait_for(lambda: "archive_failing" in cluster.cli.attempt("doctor").stdout, "an upload to reach the file", 90, 0.5)
     cluster[1].stop()
     shutil.move(tmp_path / "away", segment)
     cluster[1].start()
