@@ -9,6 +9,7 @@
 #include "server/api/broker_memory.h"
 #include "server/api/broker_service.h"
 #include "server/api/denial_groups.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/security.h"
 #include "server/api/slow_requests.h"
 #include "server/api/token_login.h"
@@ -52,6 +53,16 @@ bool MayOverdraw(MemoryUse use, size_t budget, size_t used, size_t held, size_t 
   if (used + 4 * bytes <= top) return true;
   if (held + bytes <= kModestHolderBytes) return used <= top + kLargestTransferBytes;
   return bytes > budget / 16 && bytes <= kLargestTransferBytes && used <= top;
+}
+
+// The rights on a delay queue are those on its exchange.
+Resource GuardingResourceOf(Resource resource) {
+  if (resource.kind == Resource::Kind::kQueue &&
+      resource.name.starts_with(queues::kDelayQueuePrefix)) {
+    resource.kind = Resource::Kind::kExchange;
+    resource.name.remove_prefix(queues::kDelayQueuePrefix.size());
+  }
+  return resource;
 }
 
 absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::INVALID_REQUEST) {
@@ -178,9 +189,10 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
   if (scope.items > 0) VARVE_RETURN_IF_ERROR(CheckItemCount(scope.items));
   const Rights& rights = scope.rights != nullptr ? *scope.rights : row.rights;
   VARVE_RETURN_IF_ERROR(CheckRight(context, rights.cluster, kClusterResource));
-  for (const Resource& resource : scope.resources) {
+  for (const Resource& named : scope.resources) {
+    const Resource resource = GuardingResourceOf(named);
     VARVE_RETURN_IF_ERROR(CheckResource(resource));
-    VARVE_RETURN_IF_ERROR(CheckRight(context, rights.On(resource.kind), resource));
+    VARVE_RETURN_IF_ERROR(CheckRight(context, rights.On(named.kind), resource));
   }
   for (const RequestScope::Text& text : scope.texts) VARVE_RETURN_IF_ERROR(CheckText(text));
   if (scope.bytes <= limits::kUncountedCallBytes) return MemoryPermit();

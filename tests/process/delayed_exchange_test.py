@@ -131,6 +131,9 @@ def test_the_rights_are_those_of_the_exchange_and_a_later_deny_holds_a_message(m
     bind_queue(team, arguments=HOLDS_ONE)
     send(team, "first", 0)
     send(team, "second", SOON)
+    cluster.api.call("CreateUser", user="watcher", password="secret")
+    cluster.varve("acl", "allow", "watcher", "--exchange", "later", "--describe")
+    assert Management.of(cluster[1], ("watcher", "secret")).get("exchanges/%2F/later")["messages_delayed"] == 1
     with pytest.raises(ChannelClosedByBroker, match=r"403.*exchange"):
         team.queue_delete(DELAY_QUEUE)
     cluster.varve("acl", "deny", "team", "--queue", "jobs", "--write")
@@ -179,7 +182,7 @@ def test_messages_wait_in_their_queues_until_the_upgrade_is_final(make_cluster):
     send(channel, "next hour", HOUR)
     send(channel, "before", AFTER_REBINDING)
     assert not cluster.api.call("ListQueues", prefix="amq.", with_delay_queues=True).queues
-    cluster.varve("cluster", "finalize-upgrade", "--yes")
+    cluster.varve("cluster", "finalize-upgrade")
     wait_for(lambda: cluster[1].metric("varve_feature_level") >= 11, "the new level")
     send(channel, "after", HOUR)
     _, properties, body = receive(channel, "reminders")
