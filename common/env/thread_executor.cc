@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "common/base/check.h"
 #include "common/env/executor.h"
+#include "common/env/executor_loan.h"
 #include "common/env/thread_group.h"
 #include "common/env/wake_batch.h"
 
@@ -24,21 +25,24 @@ namespace {
 constexpr Nanos kLongestBorrow = 250 * kMicrosecond;
 constexpr MonoTime kNoWakeTime{INT64_MAX};
 
-class TaskLoop;
-
 thread_local const TaskLoop* current_loop = nullptr;
+thread_local ExecutorLoan* current_loan = nullptr;
 thread_local bool borrowing = false;
 thread_local int open_batches = 0;
 // Shared, since the executor may be gone when a batch ends.
 thread_local std::vector<std::shared_ptr<TaskLoop>> held_loops;
+
+}  // namespace
 
 // The queue and the timers of one executor. Whoever runs the tasks takes all posted ones at once
 // and runs them without the lock, so that a poster seldom meets it; timers are taken one by one, so
 // that Cancel can stop each until it begins.
 class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
  public:
-  TaskLoop(const Clock& clock, bool borrowable) : clock_(clock), borrowable_(borrowable) {}
+  TaskLoop(Executor& owner, const Clock& clock, bool borrowable)
+      : owner_(owner), clock_(clock), borrowable_(borrowable) {}
 
+  [[nodiscard]] Executor& owner() const { return owner_; }
   [[nodiscard]] bool borrowable() const { return borrowable_; }
 
   void Post(Task task) {
@@ -104,12 +108,17 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
     }
     borrowing = false;
     current_loop = own;
-    busy_ = false;
-    const bool wake = stopping_ || !posted_.empty() || FirstTimer() < wakes_at_;
-    asleep_ = !wake;
-    lock.unlock();
-    if (wake) Wake();
+    GiveBack(std::move(lock));
   }
+
+  bool BeginLoan() {
+    const std::lock_guard lock(mutex_);
+    if (!asleep_ || stopping_) return false;
+    busy_ = true;
+    asleep_ = false;
+    return true;
+  }
+  void EndLoan() { GiveBack(std::unique_lock(mutex_)); }
 
   void Stop() {
     {
@@ -131,6 +140,14 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
 
  private:
   using TimerKey = std::pair<MonoTime, TimerId>;
+
+  void GiveBack(std::unique_lock<std::mutex> lock) {
+    busy_ = false;
+    const bool wake = stopping_ || !posted_.empty() || FirstTimer() < wakes_at_;
+    asleep_ = !wake;
+    lock.unlock();
+    if (wake) Wake();
+  }
 
   // Returns this loop if the caller must wake it. Once the lock is released, the new task may run
   // and lead to the executor's destruction, so the caller needs a reference of its own.
@@ -209,6 +226,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
     }
   }
 
+  Executor& owner_;  // alive while a task runs
   const Clock& clock_;
   const bool borrowable_;
   std::vector<Task> running_;  // belongs to the thread that has set busy_
@@ -224,10 +242,13 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   absl::flat_hash_map<TimerId, std::map<TimerKey, Task>::iterator> timers_by_id_;
 };
 
+namespace {
+
 class Worker final : public Executor {
  public:
   Worker(const std::string& name, const Clock& clock, bool borrowable)
-      : loop_(std::make_shared<TaskLoop>(clock, borrowable)), thread_([this] { loop_->Run(); }) {
+      : loop_(std::make_shared<TaskLoop>(*this, clock, borrowable)),
+        thread_([this] { loop_->Run(); }) {
     pthread_setname_np(thread_.native_handle(), name.substr(0, 15).c_str());
   }
   ~Worker() override { End(); }
@@ -243,6 +264,7 @@ class Worker final : public Executor {
   TimerId RunAt(MonoTime when, Task task) override { return loop_->RunAt(when, std::move(task)); }
   bool Cancel(TimerId timer) override { return loop_->Cancel(timer); }
   [[nodiscard]] bool InExecutor() const override { return current_loop == loop_.get(); }
+  [[nodiscard]] const std::shared_ptr<TaskLoop>& loop() const { return loop_; }
 
  private:
   const std::shared_ptr<TaskLoop> loop_;
@@ -268,6 +290,31 @@ WakeBatch::~WakeBatch() {
 }
 
 bool WakeBatch::Borrowing() { return borrowing; }
+
+ExecutorLoan::ExecutorLoan(Executor& executor) {
+  const std::shared_ptr<TaskLoop>& loop = static_cast<Worker&>(executor).loop();
+  if (current_loop != nullptr || !loop->BeginLoan()) return;
+  loop_ = loop;
+  current_loop = loop_.get();
+  current_loan = this;
+}
+
+ExecutorLoan::~ExecutorLoan() {
+  if (!granted()) return;
+  current_loop = nullptr;
+  current_loan = nullptr;
+  loop_->EndLoan();
+  for (Task& task : after_return_) task();
+}
+
+void ExecutorLoan::AfterReturn(Task task) {
+  if (current_loan == nullptr) return task();
+  current_loan->after_return_.push_back(std::move(task));
+}
+
+Executor* CurrentBorrowableExecutor() {
+  return current_loop != nullptr && current_loop->borrowable() ? &current_loop->owner() : nullptr;
+}
 
 std::unique_ptr<Executor> ThreadExecutor(std::string name, const Clock& clock) {
   return std::make_unique<Worker>(name, clock, /*borrowable=*/false);
