@@ -99,6 +99,7 @@ bool SubscribeStream::HandleOpen(const varve::v1::SubscribeOpen& open) {
   if (!isolation.ok()) return Fail(isolation.status());
   SubscribeOptions options{open.max_message_bytes(), *isolation,
                            Features(open.required_features())};
+  if (open.omit_repeated_progress()) progress_filter_.emplace();
   auto session = parts_.service.OpenSubscribe(context_, std::move(options), *this);
   if (!session.ok()) return Fail(session.status());
   session_ = std::move(*session);
@@ -194,6 +195,7 @@ void SubscribeStream::OnData(uint32_t handle, uint64_t generation, Data data) {
     std::lock_guard lock(credit_mutex_);
     for (const Entry& entry : data.entries) passed_on_bytes_ -= entry.header.payload_bytes;
   }
+  if (progress_filter_) progress_filter_->NoteData(out);
   outgoing_.Send(EncodeSubscribeData(out, data.entries));
 }
 
@@ -207,6 +209,7 @@ void SubscribeStream::OnProgress(uint32_t handle, uint64_t generation, const Rea
   out->set_high_watermark(bounds.high_watermark.value());
   out->set_log_start(bounds.log_start.value());
   out->set_leader_epoch(static_cast<uint32_t>(next.leader_epoch.value()));
+  if (progress_filter_ && progress_filter_->IsRepetition(*out)) return;
   outgoing_.SendUnlessBehind(Encode(std::move(reply)));
 }
 
@@ -224,6 +227,7 @@ void SubscribeStream::OnRefused(Request request, uint32_t handle, uint64_t gener
 
 void SubscribeStream::OnEnd(uint32_t handle, uint64_t generation, const ReadPoint& next,
                             absl::Status why) {
+  if (progress_filter_) progress_filter_->Forget(handle);
   varve::v1::SubscribeReply reply;
   auto* out = reply.mutable_end();
   out->set_handle(handle);

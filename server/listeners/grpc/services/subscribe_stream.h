@@ -5,10 +5,12 @@
 #include <atomic>
 #include <memory>
 #include <mutex>
+#include <optional>
 
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
+#include "server/listeners/grpc/services/progress_filter.h"
 #include "varve/v1/log.pb.h"
 
 namespace varve::server {
@@ -61,6 +63,7 @@ class SubscribeStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer, g
   std::unique_ptr<SubscribeSession> session_;  // after open
   Incoming<varve::v1::SubscribeRequest> incoming_;
   Outgoing<SubscribeStream, grpc::ByteBuffer> outgoing_;
+  std::optional<ProgressFilter> progress_filter_;  // The events of a session come one at a time.
   std::mutex credit_mutex_;
   int64_t granted_bytes_ = 0;    // by the client, and not yet passed on to the session
   int64_t passed_on_bytes_ = 0;  // to the session, less what it has used
