@@ -23,8 +23,7 @@ ReaderCore::ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options, 
 void ReaderCore::Start() {
   const auto return_credit = [](ReaderCore& self, const std::string& address, int64_t bytes,
                                 int64_t records) {
-    self.Post(
-        [address, bytes, records](ReaderCore& core) { core.TakeBack(address, bytes, records); });
+    self.CollectCredit(address, {bytes, records});
   };
   inbox_ = std::make_unique<ReaderInbox>(options_.poll_bytes, IfAlive(return_credit));
   inbox_->OnRefetch(IfAlive([](ReaderCore& self, ReadEpoch epoch, const StartPosition& from) {
@@ -35,6 +34,19 @@ void ReaderCore::Start() {
       if (Subscription* subscription = core.Find(epoch)) core.Detach(*subscription);
     });
   }));
+}
+
+// Paused partitions hold up to half of a window and the link a quarter, so a sixteenth more cannot
+// use it up.
+void ReaderCore::CollectCredit(const std::string& address, ReadCredit credit) {
+  ReadCredit& collected = collected_credit_[address];
+  collected.Add(credit);
+  if (!collected.Reaches(
+          {static_cast<int64_t>(options_.window_bytes / 16), options_.window_records / 16}))
+    return;
+  Post([address, all = std::exchange(collected, {})](ReaderCore& self) {
+    self.TakeBack(address, all.bytes, all.records);
+  });
 }
 
 void ReaderCore::DropLinks() {

@@ -97,6 +97,8 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void LookUpTopic(Subscription& subscription, const Status& refusal);
   void Fail(Subscription& subscription, const Status& status);
   void TakeBack(const std::string& address, int64_t bytes, int64_t records);
+  // The inbox calls it on any thread. Only larger amounts are worth waking the executor for.
+  void CollectCredit(const std::string& address, ReadCredit credit);
   void DropLinks();
   // Looks a few times whether brokers that have fallen silent still lead.
   void ArmWatch();
@@ -112,6 +114,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
   std::shared_ptr<FollowedTopic> followed_;  // under change_mutex_; null without AssignTopic
   std::unique_ptr<ReaderInbox> inbox_;
+  std::map<std::string, ReadCredit> collected_credit_;  // by broker; under the inbox's lock
   std::function<void()> ready_;
   std::atomic<bool> closed_{false};
   std::atomic<uint64_t> stale_{0}, reconnects_{0};

@@ -132,7 +132,7 @@ bool ReaderInbox::AtStop() const {
 }
 
 void ReaderInbox::Push(InboxItem item) {
-  std::lock_guard lock(mutex_);
+  Lock lock(mutex_);
   const bool news_only = item.news_only();
   const auto at = places_.find(item.epoch);
   if (at != places_.end() && item.batches) at->second.held[item.address].Add(item.credit());
@@ -144,7 +144,9 @@ void ReaderInbox::Push(InboxItem item) {
   } else {
     items_.push_back(std::move(item));
   }
-  Wake();
+  ready_.Set(true);
+  lock.unlock();  // Otherwise the poller wakes only to wait for the mutex.
+  changed_.notify_all();
 }
 
 void ReaderInbox::NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start) {

@@ -59,6 +59,7 @@ void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t cre
   open->mutable_credit()->set_bytes(credit_bytes);
   open->mutable_credit()->set_records(credit_records);
   open->set_max_message_bytes(message_bytes);
+  open->set_omit_repeated_progress(true);
   open->set_isolation(ToWire(isolation_));
   stream_->Write({request.SerializeAsString(), nullptr});
 }
@@ -110,6 +111,13 @@ void SubscribeLink::GiveUp(const Status& why) {
 Subscription* SubscribeLink::Find(uint32_t handle) {
   const auto at = subscriptions_.find(handle);
   return at == subscriptions_.end() ? nullptr : at->second;
+}
+
+// With a backlog, handing a message over may wait for a consumer that decodes the previous one.
+bool SubscribeLink::IsQuick(const wire::SubscribeReply& reply) {
+  constexpr size_t kLargestQuickData = 32 << 10;
+  return reply.has_progress() ||
+         (reply.has_data() && reply.data().batches().size() <= kLargestQuickData);
 }
 
 void SubscribeLink::OnMessage(wire::SubscribeReply& reply) {

@@ -96,6 +96,7 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
   uint32_t questions = 0;
   bool question_under_way = false;
 
+  [[nodiscard]] static bool IsQuick(const wire::SubscribeReply& reply);
   void OnMessage(wire::SubscribeReply& reply);
   void OnClosed(const Status& status);
 

@@ -23,8 +23,9 @@ template <class T>
 class Answer {
  public:
   void Set(T value) {
-    std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (!value_) value_.emplace(std::move(value));
+    lock.unlock();  // Otherwise the waiter wakes only to wait for the mutex.
     ready_.notify_all();
   }
   // The value, or nullopt when the time is over or a StopScope interrupts.

@@ -20,6 +20,7 @@
 #include "client/core/waiting.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/executor_loan.h"
 #include "common/env/random.h"
 #include "varve/client.h"
 #include "varve/status.h"
@@ -38,6 +39,15 @@ class Mailbox {
   void Post(Task task) {
     std::lock_guard lock(mutex_);
     if (executor_) executor_->Post(std::move(task));
+  }
+  // Runs `attempt` on this thread if the executor is idle. Returns its result, or else false.
+  template <class Attempt>
+  bool TryHere(const Attempt& attempt) {
+    std::unique_lock lock(mutex_);
+    if (executor_ == nullptr) return false;
+    const ExecutorLoan loan(*executor_);
+    lock.unlock();
+    return loan.granted() && attempt();
   }
   void Close() {
     std::lock_guard lock(mutex_);

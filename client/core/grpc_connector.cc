@@ -1,4 +1,4 @@
-// The transport over gRPC's callback API. No other file of the library makes gRPC calls.
+// The transport over gRPC's asynchronous API. No other file of the library makes gRPC calls.
 #include <google/protobuf/message_lite.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
@@ -10,12 +10,14 @@
 #include <deque>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <thread>
 #include <utility>
 
 #include "client/core/credentials.h"
 #include "client/core/fork_guard.h"
+#include "client/core/grpc_completions.h"
 #include "client/core/rpc.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
@@ -34,6 +36,8 @@ constexpr int kConnectTimeoutMs = 2'000;
 // gRPC resolves a name again after a connection fails, by default at most every 30 s.
 constexpr int kMinResolutionIntervalMs = 250;
 constexpr std::chrono::seconds kCloseTimeout{5};
+// A message that follows the previous one within this time is part of a burst.
+constexpr Nanos kBurstGap = 200 * kMicrosecond;
 
 int BackoffMs(Nanos backoff) {
   return static_cast<int>(std::min(backoff, 3'600 * kSecond) / kMillisecond);
@@ -64,9 +68,7 @@ ByteBuffer ToBuffer(OutgoingMessage message) {
   return ByteBuffer(slices, 2);
 }
 
-// The calls under way, so that channels are destroyed after the last of them: gRPC joins its
-// callback threads when the last channel goes, and one of those must not be the one that destroys
-// it.
+// The calls in flight, so that the completion queue is destroyed after the last of them.
 class CallsUnderWay {
  public:
   void Begin(grpc::ClientContext* context) {
@@ -125,111 +127,136 @@ class CountedContext {
 
 struct Destination {
   GrpcUse use;
+  std::shared_ptr<GrpcCompletions> completions = GrpcCompletions::Shared();
   std::shared_ptr<grpc::Channel> channel;
   std::shared_ptr<grpc::GenericStub> stub;
   std::shared_ptr<const ClientTls> renewed;  // the channel's TLS files, unless they are the first
-  // It is kept so that a callback thread never destroys the last channel that has made calls.
-  std::shared_ptr<grpc::Channel> replaced;
 };
 using Destinations = std::map<std::string, Destination>;
 
-class GrpcStream : public RpcStream, public grpc::ClientBidiReactor<ByteBuffer, ByteBuffer> {
+class GrpcStream : public RpcStream {
  public:
-  GrpcStream(std::shared_ptr<CallsUnderWay> calls, std::shared_ptr<RpcStreamListener> listener)
-      : context_(std::move(calls)), listener_(std::move(listener)) {}
+  GrpcStream(std::shared_ptr<CallsUnderWay> calls, std::shared_ptr<RpcStreamListener> listener,
+             GrpcCompletions& completions)
+      : context_(std::move(calls)), listener_(std::move(listener)), completions_(completions) {}
 
   grpc::ClientContext& context() { return *context_; }
 
   // Keeps `self` until the stream is over.
   void Start(grpc::GenericStub& stub, const std::string& method, std::shared_ptr<GrpcStream> self) {
+    const std::lock_guard lock(mutex_);
     self_ = std::move(self);
-    stub.PrepareBidiStreamingCall(&*context_, method, {}, this);
-    AddHold();  // for writes from outside of reactions; removed when reading ends
-    StartRead(&incoming_);
-    StartCall();
+    call_ = stub.PrepareCall(&*context_, method, completions_.queue());
+    call_->StartCall(&on_written_);
+    call_->Read(&incoming_, &on_read_);
   }
 
   void Write(OutgoingMessage message) override {
-    std::lock_guard lock(mutex_);
-    if (over_ || finishing_) return;
+    const std::lock_guard lock(mutex_);
+    if (writes_ended_ || finishing_) return;
     queue_.push_back(std::move(message));
-    if (!writing_) WriteNext();
+    WriteNext();
   }
   void FinishWrites() override {
-    std::lock_guard lock(mutex_);
-    if (over_ || finishing_) return;
+    const std::lock_guard lock(mutex_);
     finishing_ = true;
-    if (!writing_) StartWritesDone();
+    WriteNext();
   }
   void Cancel() override { context_->TryCancel(); }
 
-  void OnReadDone(bool ok) override {
-    if (ok) {
-      auto message = listener_->NewMessage();
-      if (Parse(&incoming_, message.get())) {
-        listener_->OnMessage(std::move(message));
-      } else {
-        context_->TryCancel();
-      }
-      incoming_.Clear();
-      StartRead(&incoming_);
-      return;
-    }
-    {
-      std::lock_guard lock(mutex_);
-      over_ = true;
+ private:
+  void OnRead(bool ok) {
+    if (!ok) {
+      const std::lock_guard lock(mutex_);
+      writes_ended_ = true;
       queue_.clear();
+      return call_->Finish(&status_, &on_finished_);
     }
-    RemoveHold();
+    auto message = listener_->NewMessage();
+    if (Parse(&incoming_, message.get())) {
+      listener_->OnMessage(std::move(message));
+    } else {
+      context_->TryCancel();
+    }
+    incoming_.Clear();
+    const std::shared_ptr<GrpcStream> self = self_;  // Another thread may see the end meanwhile.
+    call_->Read(&incoming_, &on_read_);
   }
-  void OnWriteDone(bool ok) override {
-    std::lock_guard lock(mutex_);
-    writing_ = false;
-    if (!ok) over_ = true;
-    if (over_) return;
-    if (!queue_.empty())
-      WriteNext();
-    else if (finishing_)
-      StartWritesDone();
+  void OnWritten(bool ok) {
+    std::unique_lock lock(mutex_);
+    NoteWritten(ok);
+    WriteNext();
+    CloseIfDone(std::move(lock));
   }
-  void OnDone(const grpc::Status& status) override {
-    listener_->OnClosed(FromGrpc(status, *context_));
-    listener_.reset();
-    std::shared_ptr<GrpcStream> last = std::move(self_);
+  void OnFinished() {
+    std::unique_lock lock(mutex_);
+    finished_ = true;
+    CloseIfDone(std::move(lock));
+  }
+  void CloseIfDone(std::unique_lock<std::mutex> lock) {
+    if (!finished_ || writing_) return;
+    lock.unlock();
+    const std::shared_ptr<GrpcStream> last = std::move(self_);
+    std::exchange(listener_, nullptr)->OnClosed(FromGrpc(status_, *context_));
   }
 
- private:
+  // These two need the mutex.
+  void NoteWritten(bool ok) {
+    writing_ = false;
+    writes_ended_ = writes_ended_ || !ok;
+    written_at_ = RealClock().Now();
+  }
   void WriteNext() {
+    if (writing_ || writes_ended_ || (queue_.empty() && !finishing_)) return;
     writing_ = true;
-    outgoing_ = ToBuffer(std::move(queue_.front()));
+    if (queue_.empty()) {
+      writes_ended_ = true;
+      return call_->WritesDone(&on_written_);
+    }
+    const ByteBuffer bytes = ToBuffer(std::move(queue_.front()));
     queue_.pop_front();
     grpc::WriteOptions options;
     if (!queue_.empty()) options.set_buffer_hint();  // one system call with those behind it
-    StartWrite(&outgoing_, options);
+    const auto write = [&] { call_->Write(bytes, options, &on_written_); };
+    // In a burst, further messages gather while the completion passes through the queue.
+    if (!queue_.empty() || finishing_ || RealClock().Now() - written_at_ < kBurstGap)
+      return write();
+    if (const std::optional<bool> ok = completions_.StartAndTake(&on_written_, write))
+      NoteWritten(*ok);
   }
 
-  CountedContext context_;
+  CountedContext context_;  // owns the memory of call_
   std::shared_ptr<RpcStreamListener> listener_;
+  GrpcCompletions& completions_;
   std::shared_ptr<GrpcStream> self_;
+  std::unique_ptr<grpc::GenericClientAsyncReaderWriter> call_;
+  Completion on_read_ = [this](bool ok) { OnRead(ok); };
+  Completion on_written_ = [this](bool ok) { OnWritten(ok); };
+  Completion on_finished_ = [this](bool /*ok*/) { OnFinished(); };
   ByteBuffer incoming_;
-  ByteBuffer outgoing_;
-  std::mutex mutex_;
+  grpc::Status status_;
+  std::mutex mutex_;  // guards the rest
   std::deque<OutgoingMessage> queue_;
-  bool writing_ = false;
+  MonoTime written_at_;
+  bool writing_ = true;  // The start of the call counts as the first write.
   bool finishing_ = false;
-  bool over_ = false;
+  bool writes_ended_ = false;
+  bool finished_ = false;
 };
 
 struct UnaryCall {
   explicit UnaryCall(std::shared_ptr<CallsUnderWay> calls) : context(std::move(calls)) {}
 
   CountedContext context;
-  ByteBuffer request;
+  std::unique_ptr<grpc::GenericClientAsyncResponseReader> reader;
+  Completion on_finished;  // owns the call until it has run
+  grpc::Status status;
   ByteBuffer reply_bytes;
   std::shared_ptr<MessageLite> reply;
   std::function<void(RpcStatus)> done;
 
-  void Finish(const grpc::Status& status) {
+  void Finish() {
+    on_finished = nullptr;
     RpcStatus out = FromGrpc(status, *context);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
       out.code = static_cast<int>(grpc::StatusCode::INTERNAL);
@@ -262,7 +289,7 @@ class Connector : public RpcConnector {
     arguments_.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   }
 
-  // Bounded. On a thread of its own, because the caller's may be one of gRPC's.
+  // Bounded. On a thread of its own, because the caller's may serve the completion queue.
   ~Connector() override {
     struct Closing {
       std::shared_ptr<CallsUnderWay> calls;
@@ -288,6 +315,7 @@ class Connector : public RpcConnector {
         closing->changed.notify_all();
       }).detach();
     }
+    if (GrpcCompletions::OnOwnThread()) return;
     std::unique_lock lock(closing->mutex);
     closing->changed.wait_for(lock, kCloseTimeout, [&] { return closing->done; });
   }
@@ -302,20 +330,24 @@ class Connector : public RpcConnector {
     call->context->set_deadline(
         std::chrono::system_clock::now() +
         std::chrono::ceil<std::chrono::microseconds>(std::chrono::nanoseconds(timeout)));
-    call->request = ToBuffer({request.SerializeAsString(), nullptr});
     call->reply = std::move(reply);
     call->done = std::move(done);
-    UnaryCall* raw = call.get();
-    StubOf(address)->UnaryCall(&*raw->context, method, {}, &raw->request, &raw->reply_bytes,
-                               [call](const grpc::Status& status) { call->Finish(status); });
+    call->on_finished = [call](bool /*ok*/) { call->Finish(); };
+    const auto [stub, completions] = StubOf(address);
+    call->reader = stub->PrepareUnaryCall(&*call->context, method,
+                                          ToBuffer({request.SerializeAsString(), nullptr}),
+                                          completions->queue());
+    call->reader->StartCall();
+    call->reader->Finish(&call->reply_bytes, &call->status, &call->on_finished);
   }
 
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
                                         std::shared_ptr<RpcStreamListener> listener) override {
     const BlockedSignals blocked;
-    auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener));
+    const auto [stub, completions] = StubOf(address);
+    auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener), *completions);
     Identify(stream->context());
-    stream->Start(*StubOf(address), method, stream);
+    stream->Start(*stub, method, stream);
     return stream;
   }
 
@@ -342,21 +374,23 @@ class Connector : public RpcConnector {
 
   // The client paces its attempts itself, and knows from others when a broker is back: gRPC's own
   // pause, which grows while one is away, must not come on top.
-  std::shared_ptr<grpc::GenericStub> StubOf(const std::string& address) {
+  std::pair<std::shared_ptr<grpc::GenericStub>, GrpcCompletions*> StubOf(
+      const std::string& address) {
     std::lock_guard lock(mutex_);
     Destination& to = destinations_[address];
-    if (to.stub != nullptr && to.channel->GetState(false) == GRPC_CHANNEL_READY) return to.stub;
+    if (to.stub != nullptr && to.channel->GetState(false) == GRPC_CHANNEL_READY)
+      return {to.stub, to.completions.get()};
     // The call needs a new connection, and a channel keeps the certificate that it was made with.
     const ClientTls* tls = credentials_->tls();
     const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
     if (to.stub == nullptr || to.renewed != renewed) {
       to.renewed = renewed;
-      to.replaced = std::exchange(to.channel, NewChannel(address, renewed ? renewed.get() : tls));
+      to.channel = NewChannel(address, renewed ? renewed.get() : tls);
       to.stub = std::make_shared<grpc::GenericStub>(to.channel);
     } else if (to.channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());
     }
-    return to.stub;
+    return {to.stub, to.completions.get()};
   }
 
   const std::string client_id_;

@@ -7,7 +7,8 @@
 
 namespace varve::client {
 
-// Holds the link weakly. `kind` names the stream in errors.
+// Holds the link weakly. `kind` names the stream in errors. Link::IsQuick says whether handling a
+// message takes little time and runs no function of the program.
 template <class Link, class Reply>
 class LinkListener : public RpcStreamListener {
  public:
@@ -21,6 +22,14 @@ class LinkListener : public RpcStreamListener {
     return std::make_unique<Reply>();
   }
   void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
+    // Waking the client's thread costs more than handling a small message does.
+    const bool handled = mailbox_->TryHere([&] {
+      const auto link = link_.lock();
+      if (link == nullptr || !link->IsQuick(static_cast<Reply&>(*message))) return false;
+      link->OnMessage(static_cast<Reply&>(*message));
+      return true;
+    });
+    if (handled) return;
     mailbox_->Post([link = link_, message = std::move(message)] {
       if (const auto alive = link.lock()) alive->OnMessage(static_cast<Reply&>(*message));
     });

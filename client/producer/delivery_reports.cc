@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "client/producer/waiting_sender.h"
 #include "common/base/strings.h"
 
 namespace varve::client {
@@ -13,8 +14,14 @@ bool DeliveryReports::Add(Group group) {
         group.callbacks, [](const DeliveryCallback& callback) { return callback != nullptr; });
     NoteUnheardFailure(group.report.status, group.records - static_cast<size_t>(heard));
   }
+  const bool needs_no_program =
+      group.report.status.ok() && std::ranges::all_of(group.callbacks, [](const auto& callback) {
+        return !callback || WaitingSender::IsIn(callback);
+      });
   groups_.push_back(std::move(group));
-  return groups_.size() == 1;
+  if (groups_.size() > 1) return false;
+  if (needs_no_program) Drain();
+  return !needs_no_program;
 }
 
 void DeliveryReports::Drain() {

@@ -31,7 +31,8 @@ class DeliveryReports {
   DeliveryReports(ClientCore& core, std::function<void(const Group&)> finished)
       : core_(core), finished_(std::move(finished)) {}
 
-  // On the executor. True if the caller must see to a call of Drain.
+  // On the executor. True if the caller must see to a call of Drain. A success that no callback of
+  // the program awaits is finished at once, unless other groups wait before it.
   bool Add(Group group);
   // On the executor, also from within a callback. Nothing is left when it returns.
   void Drain();

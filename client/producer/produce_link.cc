@@ -131,6 +131,12 @@ void ProduceLink::GiveUp(const Status& why) {
   OnClosed(why);
 }
 
+// An acknowledgement lets the next batches go, and compressing large ones takes long.
+bool ProduceLink::IsQuick(const wire::ProduceStreamReply& reply) const {
+  return owner_ != nullptr && reply.has_ack() && !reply.ack().has_error() &&
+         owner_->HasLittleToSend();
+}
+
 void ProduceLink::OnMessage(const wire::ProduceStreamReply& reply) {
   if (owner_ == nullptr) return;
   BeginWaiting();

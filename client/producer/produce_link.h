@@ -26,6 +26,7 @@ class ProduceLink;
 class ProduceLinkOwner {
  public:
   virtual ~ProduceLinkOwner() = default;
+  [[nodiscard]] virtual bool HasLittleToSend() const = 0;
   // The batch to send now, built; null when the partition has none any more. It stays with the
   // partition.
   virtual PartitionWindow::Attempt BatchToSend(ProduceLink& link, ProducerPartition& partition) = 0;
@@ -76,6 +77,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   [[nodiscard]] Nanos Silence() const;
   bool question_under_way = false;  // about the silence; the producer's
 
+  [[nodiscard]] bool IsQuick(const wire::ProduceStreamReply& reply) const;
   void OnMessage(const wire::ProduceStreamReply& reply);
   void OnClosed(const Status& status);
 

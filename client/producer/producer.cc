@@ -6,6 +6,7 @@
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_core.h"
 #include "client/producer/producer_durations.h"
+#include "client/producer/waiting_sender.h"
 #include "common/base/limits.h"
 
 namespace varve {
@@ -19,13 +20,7 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
   }
   if (Status status = core.client()->CheckCaller(); !status.ok()) return status;
   const auto answer = std::make_shared<Answer<Result<Delivery>>>();
-  const Status accepted = send([answer](const DeliveryReport& report) {
-    if (report.status.ok()) {
-      answer->Set(Delivery{report.partition, report.offset, report.timestamp_ms});
-    } else {
-      answer->Set(report.status);
-    }
-  });
+  const Status accepted = send(WaitingSender{answer});
   if (!accepted.ok()) return accepted;
   // The report comes within the delivery timeout, unless a quota holds the record back or a
   // callback blocks the client's thread.

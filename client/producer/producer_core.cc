@@ -8,6 +8,7 @@
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_durations.h"
+#include "client/producer/waiting_sender.h"
 #include "varve/stop_scope.h"
 
 namespace varve::client {
@@ -136,6 +137,8 @@ Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callb
 // partitions or changed its settings since the last refresh.
 Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
                              DeliveryCallback& callback) {
+  // A transaction's Send holds a lock of its session.
+  const bool sender_waits = !transactional() && WaitingSender::IsIn(callback);
   bool refreshed = false;
   while (true) {
     ProducerTopic* topic = topics_.Get(record.topic);
@@ -146,7 +149,7 @@ Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
       ProducerTopic::Added added =
           topic->Add(record, now, now + delivery_timeout_, bytes, callback, options_.batch_bytes);
       if (added.resolve) Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
-      if (added.wake != nullptr)
+      if (added.wake != nullptr && !(sender_waits && DispatchHere(*added.wake)))
         Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
       if (added.status.ok()) return {};
       if (topic->retired()) continue;

@@ -60,6 +60,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void AdoptPair(const ProducerPair& pair);
 
   PartitionWindow::Attempt BatchToSend(ProduceLink& link, ProducerPartition& partition) override;
+  [[nodiscard]] bool HasLittleToSend() const override;
   void OnTurnOver(ProducerPartition& partition) override { Dispatch(partition); }
   void OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt, Ack ack) override;
   void OnThrottled(ProducerPartition& partition) override;
@@ -84,6 +85,8 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   [[nodiscard]] bool MayBlock() const;
   // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
   Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback);
+  // Runs Dispatch on the calling thread if the executor is idle, and says whether it has.
+  bool DispatchHere(ProducerPartition& partition);
   // Refreshes the topic's metadata and waits for the reply, briefly. Not on the executor.
   void AwaitMetadata(ProducerTopic& topic);
 

@@ -5,6 +5,7 @@
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_core.h"
+#include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
@@ -17,6 +18,16 @@ constexpr size_t kIdleBatches = 8;
 
 bool ProducerCore::Idle() const {
   return in_flight_bytes_ < kIdleBytes && in_flight_batches_ < kIdleBatches;
+}
+
+bool ProducerCore::HasLittleToSend() const { return budget_.used() < kIdleBytes; }
+
+bool ProducerCore::DispatchHere(ProducerPartition& partition) {
+  const ExecutorLoan loan(core_->executor());
+  if (!loan.granted()) return false;
+  const BlockedSignals blocked;  // gRPC starts its threads on demand.
+  Dispatch(partition);
+  return true;
 }
 
 // A partition that has a batch under way collects a full one meanwhile, for as long as it may

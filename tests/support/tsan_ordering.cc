@@ -106,6 +106,14 @@ grpc_event grpc_completion_queue_next(grpc_completion_queue* cq, gpr_timespec de
   return event;
 }
 
+int grpc_completion_queue_thread_local_cache_flush(grpc_completion_queue* cq, void** tag, int* ok) {
+  static auto* const flush = Hidden<decltype(grpc_completion_queue_thread_local_cache_flush)>();
+  if (flush(cq, tag, ok) == 0) return 0;
+  __tsan_acquire(*tag);
+  __tsan_acquire(&server_started);
+  return 1;
+}
+
 // OnDone and OnCancel run on the executor. The server's two functions are replaced whole, because
 // they count a call's references, and ThreadSanitizer must see that.
 

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "tests/client/support/delivery_log.h"
@@ -38,6 +39,40 @@ TEST_F(ProducerTest, ARecordIsReportedWithPartitionOffsetAndTime) {
     EXPECT_EQ(delivery->offset, i);
     EXPECT_EQ(delivery->timestamp_ms, 1'000 + i);
   }
+}
+
+TEST_F(ProducerTest, CallbacksStayOnOneThreadWhileSendersWait) {
+  std::set<std::thread::id> threads;
+  int64_t reported = -1;
+  Producer producer = Make();
+  const ProducerRecord record{.topic = "t", .partition = 0, .value = "v"};
+  const auto note = [&](const DeliveryReport& report) {
+    threads.insert(std::this_thread::get_id());
+    reported = report.offset;
+  };
+  for (int64_t i = 0; i < 200; i += 2) {
+    ASSERT_TRUE(producer.Send(record, note).ok());
+    ASSERT_EQ(producer.SendSync(record)->offset, i + 1);
+    ASSERT_EQ(reported, i);
+  }
+  EXPECT_EQ(threads.size(), 1u);
+  EXPECT_FALSE(threads.contains(std::this_thread::get_id()));
+}
+
+TEST_F(ProducerTest, ABlockedCallbackDoesNotHoldUpAnotherClient) {
+  std::promise<void> blocked, released;
+  Producer producer = Make(), other = Make();
+  const ProducerRecord record{.topic = "t", .partition = 0, .value = "v"};
+  ASSERT_TRUE(producer.SendSync(record).ok());
+  const auto block = [&](const DeliveryReport&) {
+    blocked.set_value();
+    released.get_future().wait();
+  };
+  ASSERT_TRUE(producer.Send(record, block).ok());
+  blocked.get_future().wait();
+  EXPECT_TRUE(other.SendSync(record).ok());
+  released.set_value();
+  EXPECT_TRUE(producer.Flush(kPatience).ok());
 }
 
 TEST_F(ProducerTest, EveryRecordIsReportedOnceAndInOrderOfItsPartition) {
