@@ -76,12 +76,13 @@ class AsioLink final : public LinkConnection, public std::enable_shared_from_thi
   const LinkOptions options_;
   std::atomic<bool> closing_ = false;
 
-  // Guards the next five members. Send holds it while it writes, so the socket cannot be closed and
+  // Guards the next six members. Send holds it while it writes, so the socket cannot be closed and
   // its descriptor reused meanwhile.
   std::mutex mutex_;
   LinkLimits limits_;  // Only the thread changes them.
   SendQueue unsent_;
   int descriptor_ = -1;        // Of a plaintext socket that is open.
+  TlsStream* tls_ = nullptr;   // After its handshake, while it is open.
   bool thread_writes_ = true;  // The thread will write what is queued, or has yet to connect.
   bool sent_lately_ = false;
 
@@ -164,14 +165,19 @@ void AsioLink::Start(std::shared_ptr<TcpStream> tcp, const CertificateStore* tls
 
 void AsioLink::StartTls(const std::shared_ptr<TlsStream>& stream) {
   stream_ = stream;
-  stream->Handshake([self = shared_from_this()](const absl::StatusOr<size_t>& result) {
-    CertificateStore* refusals = std::exchange(self->refusals_, nullptr);
-    if (!result.ok() && refusals != nullptr)
-      refusals->NoteRefusal("peer", self->stream_->peer().address, MessageOf(result.status()));
-    if (!result.ok() || *result == 0) return self->EndByOtherSide(result.status());
-    self->WriteQueued();
-    self->DeliverAndRead();
-  });
+  stream->Handshake(
+      [self = shared_from_this(), tls = stream.get()](const absl::StatusOr<size_t>& result) {
+        CertificateStore* refusals = std::exchange(self->refusals_, nullptr);
+        if (!result.ok() && refusals != nullptr)
+          refusals->NoteRefusal("peer", self->stream_->peer().address, MessageOf(result.status()));
+        if (!result.ok() || *result == 0) return self->EndByOtherSide(result.status());
+        {
+          const std::lock_guard lock(self->mutex_);
+          self->tls_ = tls;
+        }
+        self->WriteQueued();
+        self->DeliverAndRead();
+      });
 }
 
 void AsioLink::DeliverAndRead() {
@@ -223,6 +229,8 @@ bool AsioLink::Send(std::vector<SharedBytes> frame, Task on_sent) {
   sent_lately_ = true;
   unsent_.Push(std::move(frame));
   if (!thread_writes_ && descriptor_ >= 0) unsent_.WriteTo(descriptor_);
+  if (SendQueue::Views views; !thread_writes_ && tls_ != nullptr)
+    unsent_.Consume(tls_->WriteAtOnce(unsent_.Front(views)));
   if (unsent_.empty()) return true;
   unsent_.WhenSent(std::move(on_sent));
   if (!std::exchange(thread_writes_, true))
@@ -292,6 +300,7 @@ void AsioLink::End(LinkEnd end, std::string_view farewell) {
   {
     const std::lock_guard lock(mutex_);
     descriptor_ = -1;
+    tls_ = nullptr;
     std::swap(dropped, unsent_);
   }
   if (dialer_ != nullptr) std::exchange(dialer_, nullptr)->Cancel();

@@ -81,9 +81,10 @@ class LinkConnection {
   virtual void Adopt(UniqueFd socket, CertificateStore* tls,
                      std::shared_ptr<LinkHandler> handler) = 0;
 
-  // Sends the pieces of one frame. A plaintext socket that is free is written on the calling
-  // thread. Returns true if that took all of it. Otherwise the connection's thread writes the rest
-  // and then runs `on_sent`, unless the connection ends first. It calls nothing inline.
+  // Sends the pieces of one frame. A free socket is written on the calling thread, with TLS only if
+  // the frame is small. Returns true if that took all of it. Otherwise the connection's thread
+  // writes the rest and then runs `on_sent`, unless the connection ends first. It calls nothing
+  // inline.
   virtual bool Send(std::vector<SharedBytes> frame, Task on_sent = nullptr) = 0;
   // No frame is delivered after the current one. `farewell` is the payload of a kClose frame, which
   // is sent if it is not empty and needs no waiting. Idempotent.

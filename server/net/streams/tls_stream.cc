@@ -18,6 +18,8 @@ namespace {
 
 constexpr size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
 constexpr size_t kMaxBytesPerWrite = 16 * kRecordBytes;
+// Encrypting this much costs about as much as waking the thread of the stream.
+constexpr size_t kMaxBytesAtOnce = 2 * kRecordBytes;
 constexpr size_t kReadAheadBytes = 4 * kRecordBytes;
 // Reached only by a client that provokes alerts or key updates and does not read them.
 constexpr size_t kMaxQueuedBytes = 2 * kMaxBytesPerWrite;
@@ -160,9 +162,12 @@ void TlsStream::Handshake(Done done) {
 }
 
 size_t TlsStream::Decrypt(std::span<char> space) {
-  ERR_clear_error();
+  std::unique_lock lock(mutex_);
   size_t filled = 0;
-  while (filled < space.size() && !ended_) {
+  // A read that can only fail would still allocate and free OpenSSL's buffer.
+  while (filled < space.size() && !ended_ &&
+         (!socket_drained_ || SSL_has_pending(ssl_.get()) != 0)) {
+    if (ERR_peek_error() != 0) ERR_clear_error();
     size_t bytes = 0;
     if (SSL_read_ex(ssl_.get(), space.data() + filled, space.size() - filled, &bytes) != 1) {
       NeedsInput(0);
@@ -170,6 +175,7 @@ size_t TlsStream::Decrypt(std::span<char> space) {
     }
     filled += bytes;
   }
+  lock.unlock();
   if (!ended_) Flush();
   return filled;
 }
@@ -195,7 +201,6 @@ size_t TlsStream::Encrypt(std::span<const std::string_view> pieces) {
   for (const std::string_view piece : pieces) total += piece.size();
   total = std::min(total, kMaxBytesPerWrite);
   queued_.reserve(queued_.size() + total + total / 128 + 128);
-  ERR_clear_error();
   const auto encrypt = [this](const char* bytes, size_t size) {
     size_t written = 0;
     return SSL_write_ex(ssl_.get(), bytes, size, &written) == 1 && written == size;
@@ -230,9 +235,29 @@ void TlsStream::Write(std::span<const std::string_view> pieces, Done done) {
   Flush();
 }
 
+size_t TlsStream::WriteAtOnce(std::span<const std::string_view> pieces) {
+  size_t total = 0;
+  for (const std::string_view piece : pieces) total += piece.size();
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock || total > kMaxBytesAtOnce || ended_ || flushing_ || !queued_.empty()) return 0;
+  if (Encrypt(pieces) == 0) {
+    ERR_clear_error();
+    return 0;
+  }
+  const ssize_t sent =
+      ::send(tcp_->descriptor(), queued_.data(), queued_.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  queued_.erase(0, static_cast<size_t>(std::max<ssize_t>(sent, 0)));
+  queued_.shrink_to_fit();
+  if (!queued_.empty()) tcp_->Defer([self = shared_from_this()] { self->Flush(); });
+  return total;
+}
+
 void TlsStream::Flush() {
-  if (!sending_.empty() || queued_.empty()) return;
-  sending_.swap(queued_);
+  {
+    const std::lock_guard lock(mutex_);
+    if (queued_.empty() || std::exchange(flushing_, true)) return;
+    sending_.swap(queued_);
+  }
   sent_ = 0;
   OnSent(0);
 }
@@ -244,12 +269,20 @@ void TlsStream::OnSent(size_t bytes) {
     return tcp_->Write(rest, [self = shared_from_this()](absl::StatusOr<size_t> written) {
       if (*written > 0) return self->OnSent(*written);
       self->sending_.clear();
-      self->queued_.clear();
+      {
+        const std::lock_guard lock(self->mutex_);
+        self->queued_.clear();
+        self->flushing_ = false;
+      }
       if (self->write_done_) std::exchange(self->write_done_, nullptr)(size_t{0});
     });
   }
   std::string().swap(sending_);
-  if (!queued_.empty()) return Flush();
+  std::unique_lock lock(mutex_);
+  flushing_ = false;
+  const bool more = !queued_.empty();
+  lock.unlock();
+  if (more) return Flush();
   if (write_done_) std::exchange(write_done_, nullptr)(write_bytes_);
 }
 

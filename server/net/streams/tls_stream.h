@@ -5,6 +5,7 @@
 #include <openssl/ssl.h>
 
 #include <memory>
+#include <mutex>
 #include <string>
 #include <utility>
 
@@ -27,6 +28,11 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   // Must succeed before Read and Write. `done` may be called before this returns. It receives zero
   // if the client has gone, and a positive number on success.
   void Handshake(Done done);
+
+  // Encrypts and sends all pieces on the calling thread, which may be any, unless they are large or
+  // the stream is busy. Returns the bytes taken. It must not overlap with Handshake, a Write or
+  // Close. An error is left for the next Read or Write to find.
+  size_t WriteAtOnce(std::span<const std::string_view> pieces);
 
   const StreamPeer& peer() const override { return peer_; }
   void Read(std::span<char> space, Done done) override;
@@ -60,16 +66,18 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
 
   const std::shared_ptr<TcpStream> tcp_;
   const std::shared_ptr<SSL_CTX> context_;
+  std::mutex mutex_;  // Guards ssl_, ended_, queued_ and flushing_ against WriteAtOnce.
   const std::unique_ptr<SSL, void (*)(SSL*)> ssl_;
   StreamPeer peer_;
   std::string dialled_host_;     // Empty on the accepting side.
   bool foreign_ = false;         // The dialled server is no broker of this cluster.
   bool socket_drained_ = false;  // The last read emptied the socket, so the next would block.
   bool ended_ = false;
-  absl::Status end_;     // OK if the client closed the connection.
-  std::string queued_;   // Records that wait for `sending_`.
-  std::string sending_;  // Records that the socket is writing.
-  size_t sent_ = 0;      // Of `sending_`.
+  absl::Status end_;       // OK if the client closed the connection.
+  std::string queued_;     // Records that wait for `sending_`.
+  std::string sending_;    // Records that the socket is writing.
+  size_t sent_ = 0;        // Of `sending_`.
+  bool flushing_ = false;  // `sending_` is in use.
   Done write_done_;
   size_t write_bytes_ = 0;
 };
