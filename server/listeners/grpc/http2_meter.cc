@@ -10,6 +10,7 @@
 #include "server/api/connection_memory.h"
 #include "server/listeners/grpc/header_block.h"
 #include "server/listeners/grpc/header_limit.h"
+#include "server/listeners/grpc/window_updates.h"
 
 namespace varve::server {
 namespace {
@@ -34,18 +35,24 @@ class Http2Cursor {
   enum Type : char { kData = 0, kHeaders = 1, kReset = 3, kContinuation = 9 };
   explicit Http2Cursor(size_t preface_bytes) : left_(preface_bytes) {}
 
-  // The preface appears as data of stream 0.
-  void Advance(std::string_view bytes, const auto& on_frame, const auto& on_payload) {
+  // The preface appears as data of stream 0. Returns whether the bytes may wait for later ones.
+  bool Advance(std::string_view bytes, const auto& on_frame, const auto& on_payload) {
+    const bool begins_frame = between_frames();
     while (!bytes.empty()) {
       if (const size_t size = std::min(left_, bytes.size()); size > 0) {
+        updates_.OnPayload(bytes.substr(0, size));
         on_payload(bytes.substr(0, size));
         bytes.remove_prefix(size);
         left_ -= size;
       } else if (header_.Fill(&bytes)) {
         left_ = http2::FrameSize(header()) - http2::kFrameHeaderBytes;
+        updates_.OnFrame(header());
         on_frame();
       }
     }
+    if (begins_frame && between_frames() && updates_.MayWait()) return true;
+    updates_.NoteForwarded();
+    return false;
   }
   [[nodiscard]] bool is(Type type) const { return header()[3] == type; }
   [[nodiscard]] bool has_fields() const { return is(kHeaders) || is(kContinuation); }
@@ -61,6 +68,7 @@ class Http2Cursor {
  private:
   SplitHeader<http2::kFrameHeaderBytes> header_;
   size_t left_;
+  WindowUpdates updates_;
 };
 
 class Http2Meter final : public RelayMeter {
@@ -76,9 +84,9 @@ class Http2Meter final : public RelayMeter {
   }
 
   size_t Allowance() override { return memory_.Allowance(level_); }
-  void OnInput(std::string_view bytes) override {
+  bool OnInput(std::string_view bytes) override {
     progress_.received += bytes.size();
-    input_.Advance(
+    const bool may_wait = input_.Advance(
         bytes,
         [this] {
           if (input_.has_fields()) headers_.OnFrame(input_.header());
@@ -93,9 +101,10 @@ class Http2Meter final : public RelayMeter {
     if (headers_.exceeded())
       FailOn(MakeErrorText(Reason::REQUEST_TOO_LARGE, HeaderLimit::Describe()));
     memory_.Allowance(level_);
+    return may_wait;
   }
-  void OnOutput(std::string_view bytes) override {
-    output_.Advance(
+  bool OnOutput(std::string_view bytes) override {
+    return output_.Advance(
         bytes,
         [this] {
           if (output_.is(Http2Cursor::kReset) || output_.ends_stream()) EndCall(output_.stream());

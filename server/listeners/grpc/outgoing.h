@@ -12,6 +12,7 @@
 
 #include "server/api/gate.h"
 #include "server/listeners/grpc/external_rewriter.h"
+#include "server/listeners/grpc/shard_completion.h"
 
 namespace varve::server {
 
@@ -152,7 +153,7 @@ class Outgoing {
       writing_ = true;
       grpc::WriteOptions options;
       if (queue_.size() > 1) options.set_buffer_hint();  // one system call with those behind it
-      reactor_.StartWrite(&queue_.front().message, options);
+      completion_.Start([&] { reactor_.StartWrite(&queue_.front().message, options); });
     } else if (end_) {
       finished_ = true;
       reactor_.Finish(*end_);
@@ -164,6 +165,7 @@ class Outgoing {
   const ClientRef client_;
   grpc::ByteBuffer* const request_;
   const ExternalRewriter* const external_;
+  const ShardCompletion completion_;
   mutable std::mutex mutex_;
   std::deque<Queued> queue_;
   size_t queued_bytes_ = 0;

@@ -15,6 +15,8 @@
 #include <string_view>
 #include <utility>
 
+#include "server/listeners/grpc/shard_completion.h"
+
 namespace varve::server {
 
 // Ends a call with `status`, and reads none of its messages. It deletes itself.
@@ -72,7 +74,8 @@ class RawService : public grpc::Service {
       return allowed.ok() ? handler(call) : new RefusedStreamOf<Reply>(allowed);
     };
     Add(method, /*unary=*/false, [guarded = std::move(guarded)] {
-      return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(guarded);
+      return ShardCompletion::Enable(
+          std::make_unique<grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>>(guarded));
     });
   }
 

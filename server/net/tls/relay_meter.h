@@ -14,8 +14,9 @@ class RelayMeter {
   virtual ~RelayMeter() = default;
   // The most that the next read may take. After 0, the meter wakes the connection.
   virtual size_t Allowance() = 0;
-  virtual void OnInput(std::string_view bytes) = 0;
-  virtual void OnOutput(std::string_view bytes) = 0;
+  // Both return whether the bytes may wait for the next ones in their direction, or the next tick.
+  virtual bool OnInput(std::string_view bytes) = 0;
+  virtual bool OnOutput(std::string_view bytes) = 0;
   // The relay calls OnTick every second while the meter is busy.
   [[nodiscard]] virtual bool busy() const = 0;
   virtual void OnTick(bool library_reads) = 0;

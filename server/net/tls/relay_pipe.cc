@@ -42,6 +42,18 @@ bool NameSocket(int socket, const std::string& name) {
   return ::bind(socket, reinterpret_cast<const sockaddr*>(&address), size) == 0;
 }
 
+// How many bytes can stay in the library's socket without blocking its next write. The kernel
+// charges each write with a buffer of its own, and the smallest write is an empty HTTP/2 frame.
+size_t BytesThatNeverBlock(int socket) {
+  constexpr size_t kChargePerWrite = 1536;
+  constexpr size_t kSmallestFrame = 9;
+  int room = 0;
+  socklen_t size = sizeof room;
+  ::getsockopt(socket, SOL_SOCKET, SO_SNDBUF, &room, &size);
+  return std::min(static_cast<size_t>(room) / kChargePerWrite * kSmallestFrame,
+                  kReplyBytesBeforeLogin / 8);
+}
+
 }  // namespace
 
 RelayPipe::RelayPipe(const RelayOptions& options, UniqueFd socket, int epoll, uint64_t key,
@@ -56,6 +68,16 @@ RelayPipe::RelayPipe(const RelayOptions& options, UniqueFd socket, int epoll, ui
                    : nullptr),
       client_(std::move(socket), context_.get()),
       login_deadline_(std::chrono::steady_clock::now() + options.timeout) {}
+
+void RelayPipe::Side::Send(std::string_view bytes, bool may_wait) {
+  if (may_wait) {
+    waiting.append(bytes);
+  } else if (!waiting.empty()) {
+    socket.Write(std::exchange(waiting, {}).append(bytes));
+  } else if (!bytes.empty()) {
+    socket.Write(bytes);
+  }
+}
 
 RelayPipe::~RelayPipe() { EndConnection(); }
 
@@ -80,9 +102,12 @@ void RelayPipe::TickMeter() {
   const Time now = std::chrono::steady_clock::now();
   if (now >= next_tick_) {
     meter_->OnTick(!library_->socket.has_unsent());
+    client_.Send({}, /*may_wait=*/false);
+    library_->Send({}, /*may_wait=*/false);
     next_tick_ = Time::max();
   }
-  if (next_tick_ == Time::max() && meter_->busy()) next_tick_ = now + std::chrono::seconds(1);
+  const bool needs_tick = meter_->busy() || !client_.waiting.empty() || !library_->waiting.empty();
+  if (next_tick_ == Time::max() && needs_tick) next_tick_ = now + std::chrono::seconds(1);
 }
 
 RelayPipe::Time RelayPipe::end_time() const {
@@ -171,18 +196,19 @@ bool RelayPipe::ConnectLibrary() {
   UniqueFd theirs(ends[1]);
   library_.emplace(UniqueFd(ends[0]), nullptr);
   if (!NameSocket(ends[0], connection_->client().socket_name)) return false;
+  if (options_.port == TlsPort::kGrpc) library_->socket.RemoveLazily(BytesThatNeverBlock(ends[1]));
   if (!opening_.empty()) library_->socket.Write(std::exchange(opening_, {}));
   connection_->Serve(std::move(theirs));
   return true;
 }
 
 void RelayPipe::Forward(std::string_view bytes) {
-  if (meter_ != nullptr) meter_->OnInput(bytes);
+  const bool may_wait = meter_ != nullptr && meter_->OnInput(bytes) && admitted_;
   if (meter_ != nullptr && meter_->failed()) return;
   if (!library_)
     opening_.append(bytes);
-  else if (!bytes.empty())
-    library_->socket.Write(bytes);
+  else
+    library_->Send(bytes, may_wait);
 }
 
 bool RelayPipe::MoveBeforeLogin(std::span<char> buffer) {
@@ -218,8 +244,8 @@ bool RelayPipe::MoveToClient(std::span<char> buffer) {
   if (client_.socket.has_unsent() || !library_->socket.readable()) return false;
   if (!admitted_) buffer = buffer.first(std::min(buffer.size(), kReplyBytesBeforeLogin));
   if (const size_t size = library_->socket.Read(buffer); size > 0) {
-    if (meter_ != nullptr) meter_->OnOutput({buffer.data(), size});
-    client_.socket.Write({buffer.data(), size});
+    const std::string_view bytes(buffer.data(), size);
+    client_.Send(bytes, meter_ != nullptr && meter_->OnOutput(bytes) && admitted_);
   }
   return !client_.socket.has_unsent() && library_->socket.readable();
 }

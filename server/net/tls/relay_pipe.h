@@ -36,7 +36,11 @@ class RelayPipe {
   // A socket and the events that epoll watches on it.
   struct Side {
     Side(UniqueFd descriptor, SSL_CTX* context) : socket(std::move(descriptor), context) {}
+    // Writes the bytes after those that wait, or lets them wait too.
+    void Send(std::string_view bytes, bool may_wait);
+
     SecureSocket socket;
+    std::string waiting;
     uint32_t watched = 0;
   };
 

@@ -3,10 +3,12 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstring>
 #include <utility>
 
 #include "common/base/check.h"
@@ -88,6 +90,29 @@ size_t SecureSocket::Receive(std::span<char> buffer) {
   return 0;
 }
 
+size_t SecureSocket::PeekAtFewBytes(std::span<char> buffer) {
+  // A blocked writer continues only when most of the socket is free, so a backlog is removed whole.
+  if (has_backlog_ || hung_up_) return 0;
+  int waiting = 0;
+  ::ioctl(socket_.get(), FIONREAD, &waiting);
+  if (waiting <= 0 || std::cmp_greater_equal(waiting, lazy_bytes_)) return 0;
+  // In some sandboxes, a peek sees only the first write.
+  if (::recv(socket_.get(), buffer.data(), static_cast<size_t>(waiting), MSG_PEEK) != waiting)
+    return 0;
+  socket_readable_ = false;
+  return static_cast<size_t>(waiting);
+}
+
+size_t SecureSocket::ReceiveLazily(std::span<char> buffer) {
+  const size_t seen = PeekAtFewBytes(buffer);
+  const size_t got = seen > 0 ? seen : Receive(buffer);
+  const size_t old = std::min(peeked_, got);
+  peeked_ = seen > 0 ? seen : peeked_ - old;
+  has_backlog_ = socket_readable_;
+  if (old > 0) std::memmove(buffer.data(), buffer.data() + old, got - old);
+  return got - old;
+}
+
 absl::StatusOr<bool> SecureSocket::Handshake() {
   if (session_ == nullptr) return true;
   allowance_ = kReceiveAllowance;
@@ -110,7 +135,7 @@ absl::StatusOr<bool> SecureSocket::Handshake() {
 
 size_t SecureSocket::Read(std::span<char> buffer) {
   if (session_ == nullptr) {
-    const size_t got = Receive(buffer);
+    const size_t got = lazy_bytes_ > 0 ? ReceiveLazily(buffer) : Receive(buffer);
     ended_ = at_eof_;
     return got;
   }
@@ -118,12 +143,17 @@ size_t SecureSocket::Read(std::span<char> buffer) {
   const size_t unsent_before = unsent_.size();
   size_t filled = 0;
   size_t got = 0;
-  while (filled < buffer.size() &&
-         SSL_read_ex(session_, buffer.data() + filled, buffer.size() - filled, &got) == 1)
+  int error = SSL_ERROR_WANT_READ;
+  // A read that can only fail would still allocate and free OpenSSL's buffer.
+  while (filled < buffer.size() && (socket_readable_ || SSL_has_pending(session_) != 0)) {
+    if (SSL_read_ex(session_, buffer.data() + filled, buffer.size() - filled, &got) != 1) {
+      error = SSL_get_error(session_, 0);
+      break;
+    }
     filled += got;
+  }
   buffered_ = filled == buffer.size();
-  if (const int error = buffered_ ? SSL_ERROR_WANT_READ : SSL_get_error(session_, 0);
-      error != SSL_ERROR_WANT_READ) {
+  if (error != SSL_ERROR_WANT_READ) {
     ended_ = true;
     failed_ = error != SSL_ERROR_ZERO_RETURN;
     ERR_clear_error();

@@ -43,6 +43,10 @@ class SecureSocket {
   absl::StatusOr<bool> Handshake();
   // Returns how many bytes it has put into `buffer`, which is not empty.
   size_t Read(std::span<char> buffer);
+  // For a Unix socket without TLS. Each read of it wakes a writer that always polls for room, as
+  // gRPC does. From now on, Read leaves fewer than `bytes` that it has returned in the socket, and
+  // removes them together later. Its buffer must be larger than that.
+  void RemoveLazily(size_t bytes) { lazy_bytes_ = bytes; }
   // Sends what the socket takes, and keeps the rest for Flush.
   void Write(std::string_view bytes);
   void Flush();
@@ -56,6 +60,9 @@ class SecureSocket {
   static int WriteForOpenSsl(BIO* bio, const char* from, int size);
   static const BIO_METHOD* Method();
   size_t Receive(std::span<char> buffer);
+  // Copies all that the socket holds without removing it, or returns 0 if it should be removed.
+  size_t PeekAtFewBytes(std::span<char> buffer);
+  size_t ReceiveLazily(std::span<char> buffer);
   size_t Send(std::string_view bytes);
 
   UniqueFd socket_;
@@ -65,6 +72,9 @@ class SecureSocket {
   // What OpenSSL may still receive in this call. Records without data cannot hold the thread.
   size_t allowance_ = 0;
   size_t replies_ = 0;  // bytes that OpenSSL wrote while it was reading
+  size_t lazy_bytes_ = 0;
+  size_t peeked_ = 0;         // bytes in the socket that Read has returned
+  bool has_backlog_ = false;  // the last Read did not reach the end of the socket
   bool socket_readable_ = true;
   bool hung_up_ = false;
   bool at_eof_ = false;    // of the socket; OpenSSL may still hold bytes

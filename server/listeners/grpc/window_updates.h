@@ -1,0 +1,67 @@
+// WindowUpdates: decides when the window updates of an HTTP/2 endpoint may wait for its next bytes.
+#ifndef VARVE_SERVER_LISTENERS_GRPC_WINDOW_UPDATES_H_
+#define VARVE_SERVER_LISTENERS_GRPC_WINDOW_UPDATES_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+namespace varve::server {
+
+// gRPC 1.51 answers every message with a packet of window updates, which costs as much as the
+// message. They may wait while they add up to at most a quarter of the endpoint's window, because
+// the other side can then go on sending. Not thread-safe.
+class WindowUpdates {
+ public:
+  // These follow all frames that the endpoint sends. A payload may come in pieces.
+  void OnFrame(std::string_view header) {
+    type_ = header[3];
+    field_ = 0;
+    field_bytes_ = 0;
+    urgent_ = urgent_ || type_ != kWindowUpdate || ++frames_ > kMaxWaitingFrames;
+  }
+  void OnPayload(std::string_view payload) {
+    urgent_ = urgent_ || type_ != kWindowUpdate || field_bytes_ + payload.size() > kIncrementBytes;
+    if (type_ != kWindowUpdate && type_ != kSettings) return;
+    for (const char byte : payload) {
+      field_ = field_ << 8 | static_cast<uint8_t>(byte);
+      ++field_bytes_;
+      if (type_ == kWindowUpdate && field_bytes_ == kIncrementBytes) increments_ += field_;
+      if (type_ == kSettings && field_bytes_ % kSettingBytes == 0 &&
+          static_cast<uint16_t>(field_ >> 32) == kInitialWindowSetting)
+        small_window_ = static_cast<uint32_t>(field_) < kDefaultWindow;
+    }
+  }
+
+  // Whether everything since the last NoteForwarded may wait.
+  [[nodiscard]] bool MayWait() const {
+    return !urgent_ && !small_window_ && increments_ <= kDefaultWindow / 4;
+  }
+  void NoteForwarded() {
+    urgent_ = false;
+    frames_ = 0;
+    increments_ = 0;
+  }
+
+ private:
+  // RFC 9113, sections 6.5 and 6.9.
+  static constexpr char kSettings = 4;
+  static constexpr char kWindowUpdate = 8;
+  static constexpr uint16_t kInitialWindowSetting = 4;
+  static constexpr size_t kSettingBytes = 6;
+  static constexpr size_t kIncrementBytes = 4;
+  static constexpr uint32_t kDefaultWindow = 65'535;
+  static constexpr size_t kMaxWaitingFrames = 64;
+
+  char type_ = 0;
+  uint64_t field_ = 0;  // the last eight bytes of the payload
+  size_t field_bytes_ = 0;
+  bool small_window_ = false;
+  bool urgent_ = false;
+  size_t frames_ = 0;
+  uint64_t increments_ = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_WINDOW_UPDATES_H_
