@@ -183,7 +183,7 @@ def test_messages_wait_in_their_queues_until_the_upgrade_is_final(make_cluster):
     send(channel, "before", AFTER_REBINDING)
     assert not cluster.api.call("ListQueues", prefix="amq.", with_delay_queues=True).queues
     cluster.varve("cluster", "finalize-upgrade")
-    wait_for(lambda: cluster[1].metric("varve_feature_level") >= 11, "the new level")
+    wait_for(lambda: cluster[1].metric("varve_cluster_feature_level") >= 11, "the new level")
     send(channel, "after", HOUR)
     _, properties, body = receive(channel, "reminders")
     assert (body, properties.headers) == (b"before", {"x-delay": -AFTER_REBINDING})
