@@ -378,7 +378,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "tls.{{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired"
+          summary: '{{ print "tls." $labels.file | reReplaceAll "tls.external_" "external.tls." }} of {{ $labels.instance }} expires within 14 days, or has expired'
           runbook: "docs/operations/alerts.md#varvecertificateexpiring"
       - alert: VarveCertificateNotReloaded  # doctor: certificate_not_reloaded
         expr: last_over_time(varve_tls_reload_failed[2m]) == 1

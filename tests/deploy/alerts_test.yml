@@ -1120,6 +1120,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b1:9644", file="cert"}', values: '1123200x15'}
+      - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b1:9644", file="external_cert"}', values: '1123200x15'}
     alert_rule_test:
       - eval_time: 10m
         alertname: VarveCertificateExpiring
@@ -1127,6 +1128,10 @@ tests:
           - exp_labels: {file: cert, instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
               summary: 'tls.cert of b1:9644 expires within 14 days, or has expired'
+              runbook: docs/operations/alerts.md#varvecertificateexpiring
+          - exp_labels: {file: external_cert, instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'external.tls.cert of b1:9644 expires within 14 days, or has expired'
               runbook: docs/operations/alerts.md#varvecertificateexpiring
   - name: VarveCertificateExpiring is silent
     interval: 1m

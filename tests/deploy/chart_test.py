@@ -130,6 +130,8 @@ def test_the_api_server_accepts_every_variant(test):
            "external.sourceRanges={192.0.2.0/24}", "external.annotations.a=b", "image.pullSecrets={registry}",
            "storage.className=fast", "nodeSelector.disk=ssd", "tolerations[0].operator=Exists", "podAnnotations.a=b",
            "priorityClassName=high", "updateStrategy=OnDelete")
+    render(test, "auth.allowAnonymous=true", "external.type=LoadBalancer", "external.domain=example.com",
+           "external.tls.secretName=outside", "external.tls.clientCaSecret=ca", "external.auth.adminPasswordSecret=a")
     items = render(test, *SECURE, "external.type=NodePort", "external.hosts={nodes.test}",
                    "settings.max_connections=1000000")
     ports = {port["name"]: port["nodePort"] for port in items["Service", "other-varve-2"]["spec"]["ports"]}

@@ -24,7 +24,7 @@ auth:
   adminPasswordSecret: ""
   # Set this instead to let anyone who reaches a broker read, write and delete everything.
   allowAnonymous: false
-  # Logins with the tokens of an OpenID Connect provider. They need adminPasswordSecret, an issuer and an audience.
+  # Logins with the tokens of an OpenID Connect provider. They need adminPasswordSecret (here or under external.auth), an issuer and an audience.
   oidc:
     issuer: ""
     audience: ""
@@ -89,6 +89,22 @@ external:
   annotations: {}
   # With LoadBalancer, only these networks (CIDR) may connect.
   sourceRanges: []
+  # TLS and logins for these listeners alone. With any of these values, the services no longer lead to the AMQP port.
+  tls:
+    # A secret with tls.crt and tls.key for the outside names, from any issuer. If empty, tls.secretName applies.
+    secretName: ""
+    # A secret whose ca.crt signs the certificates of clients outside. If empty, that of tls.secretName applies.
+    clientCaSecret: ""
+    # none, optional or required, and how a certificate names its user. If empty, they are as inside.
+    clientCertificates: ""
+    userRules: []
+    # Accepts plaintext too, while you move existing clients to TLS.
+    allowPlaintext: false
+  auth:
+    # Like auth.adminPasswordSecret, but it requires logins only outside. Use it with auth.allowAnonymous.
+    adminPasswordSecret: ""
+    # Accepts clients without a login too, while you give existing clients their users.
+    allowAnonymous: false
 
 zones:
   # The node label that names a zone. Brokers spread over its values, and it is their setting "rack".

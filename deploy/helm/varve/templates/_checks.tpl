@@ -11,8 +11,8 @@
 {{- fail "auth.adminPasswordSecret needs tls.secretName, because brokers identify each other by their certificates" -}}
 {{- end -}}
 {{- $oidc := $auth.oidc | default dict -}}
-{{- if and (compact (values $oidc)) (not (and $oidc.issuer $oidc.audience $auth.adminPasswordSecret)) -}}
-{{- fail "auth.oidc needs an issuer, an audience and auth.adminPasswordSecret" -}}
+{{- if and (compact (values $oidc)) (not (and $oidc.issuer $oidc.audience (include "varve.adminSecret" .))) -}}
+{{- fail "auth.oidc needs an issuer, an audience, and auth.adminPasswordSecret or external.auth.adminPasswordSecret" -}}
 {{- end -}}
 {{- if and $auth.adminPasswordSecret .Values.serviceMonitor.enabled (not .Values.serviceMonitor.loginSecret) -}}
 {{- fail "logins are required, so the ServiceMonitor needs serviceMonitor.loginSecret" -}}
@@ -39,6 +39,7 @@
 {{- else if or $external.domain $external.hosts -}}
 {{- fail "external.domain and external.hosts need external.type LoadBalancer or NodePort" -}}
 {{- end -}}
+{{- include "varve.checkExternalSecurity" . -}}
 
 {{- $variables := include "varve.environment" . -}}
 {{- range .Values.extraEnv -}}

@@ -71,10 +71,11 @@ securityContext:
 - {name: VARVE_TLS_KEY, value: /etc/varve/tls/tls.key}
 - {name: VARVE_TLS_CA, value: /etc/varve/tls/ca.crt}
 {{- end }}
-{{- if .Values.auth.adminPasswordSecret }}
-- {name: VARVE_SECURITY_AUTHENTICATION, value: required}
+{{- if include "varve.adminSecret" . }}
+- {name: VARVE_SECURITY_AUTHENTICATION, value: {{ empty .Values.auth.adminPasswordSecret | ternary "optional" "required" }}}
 - {name: VARVE_SECURITY_ADMIN_PASSWORD_FILE, value: /etc/varve/admin/password}
-{{- else }}
+{{- end }}
+{{- if .Values.auth.allowAnonymous }}
 - {name: VARVE_SECURITY_ALLOW_ANONYMOUS, value: "true"}
 {{- end }}
 {{- range $key, $value := .Values.auth.oidc }}

@@ -18,6 +18,9 @@ data:
     external.{{ $listener }}.advertise: "{{ include "varve.externalHost" (list $ $id) }}:{{ include "varve.externalPort" (list $ $id $listener) }}"
     {{- end }}
     {{- end }}
+    {{- with include "varve.externalSecurity" $ }}
+    {{- trim . | nindent 4 }}
+    {{- end }}
     {{- with $.Values.settings }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

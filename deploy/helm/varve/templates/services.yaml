@@ -39,6 +39,10 @@ spec:
 {{- $external := .Values.external }}
 {{- if ne $external.type "none" }}
 {{- $externalListeners := include "varve.externalListeners" . | fromYaml }}
+{{- /* AMQP has only its main listener, which would be a way around the rules of the external ones. */}}
+{{- if include "varve.externalSecurity" . }}
+{{- $ports = omit $ports "amqp" }}
+{{- end }}
 {{- range $index := until (int .Values.replicas) }}
 {{- $id := add1 $index }}
 {{- $annotations := deepCopy $external.annotations }}
@@ -66,7 +70,7 @@ spec:
     - name: {{ $listener }}
       port: {{ $port }}
       targetPort: {{ hasKey $externalListeners $listener | ternary "external-" "" }}{{ $listener }}
-      {{- if $opaque }}
+      {{- if or $opaque ($external.tls).secretName }}
       appProtocol: tcp
       {{- end }}
       {{- if eq $external.type "NodePort" }}

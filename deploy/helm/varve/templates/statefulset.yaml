@@ -33,6 +33,9 @@ spec:
       annotations:
         # A change of the configuration files restarts the brokers.
         checksum/config: {{ list .Values.settings (pick .Values.external "type" "domain" "hosts" "nodePorts") | toJson | sha256sum | quote }}
+        {{- with include "varve.externalSecurity" . }}
+        checksum/external: {{ sha256sum . | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -134,7 +137,13 @@ spec:
             {{- if (.Values.objectStore).caSecret }}
             - {name: store-ca, mountPath: /etc/varve/store-ca, readOnly: true}
             {{- end }}
-            {{- if .Values.auth.adminPasswordSecret }}
+            {{- if (.Values.external.tls).secretName }}
+            - {name: external-tls, mountPath: /etc/varve/external-tls, readOnly: true}
+            {{- end }}
+            {{- if (.Values.external.tls).clientCaSecret }}
+            - {name: external-ca, mountPath: /etc/varve/external-ca, readOnly: true}
+            {{- end }}
+            {{- if include "varve.adminSecret" . }}
             - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
@@ -168,7 +177,15 @@ spec:
         - name: store-ca
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
-        {{- with .Values.auth.adminPasswordSecret }}
+        {{- with (.Values.external.tls).secretName }}
+        - name: external-tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.external.tls).clientCaSecret }}
+        - name: external-ca
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with include "varve.adminSecret" . }}
         - name: admin
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
