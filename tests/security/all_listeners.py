@@ -44,7 +44,8 @@ class AllListeners(SecureCluster):
         self.channels = {}
 
     def amqp(self, user, node=1):
-        tls = {"ssl_options": pika.SSLOptions(self.tls_context(), "127.0.0.1")} if self.ca else {}
+        secured = self.ca and not self[node].plaintext_inside
+        tls = {"ssl_options": pika.SSLOptions(self.tls_context(), "127.0.0.1")} if secured else {}
         return super().amqp(node, credentials=pika.PlainCredentials(user, password_of(user)), **tls)
 
     def method(self, path, user, node, streams):

@@ -33,10 +33,12 @@ ENDLESS_BLOCKS = {
 }
 
 
-@pytest.fixture(params=["required", "optional"])
+@pytest.fixture(params=["required", "optional", "required outside"])
 def broker(make_cluster, request):
     cluster = secured_cluster(make_cluster, 1, {"shards": 1}, start=False)
-    cluster[1].settings.update({"tls.mode": "allowed", "security.authentication": request.param})
+    cluster[1].settings.update({"tls.mode": "allowed", "security.authentication": request.param.split()[0]})
+    if request.param == "required outside":
+        cluster[1].secure_only_outside()
     cluster.start()
     yield cluster[1]
     assert SERVING in outcome(cluster[1], call(1))

@@ -86,6 +86,8 @@ CASES = {
     "grpc, full table": ("grpc", "plaintext", grpc_full_table()),
     "grpc, too many headers": ("grpc", "plaintext", grpc_many_headers(440)),
     "grpc, TLS": ("grpc", "tls", grpc_many_headers(GRPC_HEADERS)),
+    "external kafka, TLS": ("kafka", "tls", kafka_scram(), "external"),
+    "external grpc, TLS": ("grpc", "tls", grpc_many_headers(GRPC_HEADERS), "external"),
     "http": ("http", "plaintext", http_head()),
     "http, TLS": ("http", "tls", http_head()),
     "peer, direct": ("peer", "refused", peer_opening()),
@@ -96,9 +98,9 @@ CASES = {
 class Probe:
     """A broker, and connections to one of its ports that each send `request` and then wait."""
 
-    def __init__(self, make_cluster, cleanup, port, transport, request):
+    def __init__(self, make_cluster, cleanup, port, transport, request, side="main"):
         self.cleanup, self.port, self.request = cleanup, port, request
-        cluster = secured_cluster(make_cluster, 1, {"shards": 1}, start=False)
+        cluster = secured_cluster(make_cluster, 1, {"shards": 1}, start=False, side=side)
         self.broker = cluster[1]
         if transport == "plaintext":
             self.broker.settings["tls.mode"] = "allowed"

@@ -6,9 +6,9 @@ import pika
 import pytest
 from all_listeners import AllListeners
 from secure_cluster import acl, password_of, produce_request, upsertion
-from varve_harness import HOST, isolate_network, run, wait_for
+from varve_harness import HOST, isolate_network, reserved_address, run, wait_for
 from varve_harness.management import Management
-from wire_client import error_codes
+from wire_client import WireClient, error_codes
 
 REMOTE = "192.0.2.1"
 
@@ -22,6 +22,8 @@ def cluster():
         address = cluster[1].settings[f"{port}.address"] = getattr(cluster[1], port).replace(HOST, REMOTE)
         setattr(cluster[1], port, address)
     cluster.bootstrap = cluster[1].kafka
+    cluster[1].settings |= {"external.kafka.address": reserved_address().replace(HOST, REMOTE),
+                            "external.authentication": "required"}
     with cluster:
         yield cluster
 
@@ -31,8 +33,10 @@ def scram(user):
             "-X", f"sasl.username={user}", "-X", f"sasl.password={password_of(user)}"]
 
 
-def test_plain_is_refused_before_the_password_is_sent(cluster):
-    with cluster.connect() as client:
+@pytest.mark.parametrize("listener", ["kafka", "external.kafka"])
+def test_plain_is_refused_before_the_password_is_sent(cluster, listener):
+    cluster[1].forget_log()
+    with WireClient(cluster[1].settings[listener + ".address"]) as client:
         response = client.ask("SaslHandshake", 1, mechanism="PLAIN")
         assert (response["error_code"], sorted(response["mechanisms"])) == (33, ["SCRAM-SHA-256", "SCRAM-SHA-512"])
         client.await_close()

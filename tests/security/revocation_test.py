@@ -15,9 +15,26 @@ from wire_client import error_codes
 
 
 @pytest.fixture(scope="module")
-def cluster():
+def main():
     with AllListeners(3, tls=True) as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="module")
+def external():
+    cluster = AllListeners(3, tls=True)
+    for broker in cluster:
+        broker.secure_only_outside()
+    with cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster(request):
+    return request.getfixturevalue(getattr(request, "param", "main"))
+
+
+on_both_sides = pytest.mark.parametrize("cluster", ["main", "external"], indirect=True)
 
 
 def await_everywhere(cluster):
@@ -64,6 +81,7 @@ def coordinator_of(cluster, group):
     return wait_for(find, "a coordinator")
 
 
+@on_both_sides
 def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(cluster):
     led = partitions_by_leader(cluster, "lost")
     cluster.create_topics("kept")
@@ -121,6 +139,7 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(clu
             connection.close()
 
 
+@on_both_sides
 def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed(cluster):
     node = next(node for node, partition in partitions_by_leader(cluster, "news").items() if partition == 0)
     create_user(cluster, "eve", "--topic news --read")
@@ -136,6 +155,7 @@ def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed(cluster):
         eve.await_close()
 
 
+@on_both_sides
 def test_a_producer_of_the_library_reports_the_lost_right(cluster):
     cluster.create_topics("diary")
     create_user(cluster, "pam", "--topic diary --write")
@@ -195,6 +215,7 @@ def test_bindings_and_dead_lettering_outlive_their_creator_and_cross_brokers_ove
     assert refusals() == before
 
 
+@on_both_sides
 def test_peek_counts_against_the_byte_quota(cluster):
     cluster.admin("queue", "create", "large")
     cluster.call("QueueService/Send", "admin", 1, queue="large", messages=[{"body": bytes(100_000)}])

@@ -17,7 +17,10 @@ UNKNOWN = [f"nobody{number}" for number in range(150)]
 
 @pytest.fixture(scope="module")
 def cluster():
-    with SecureCluster(3) as cluster:
+    cluster = SecureCluster(3)
+    cluster[2].secure_only_outside()  # Its external listener must answer like the main listener of broker 1.
+    cluster.servers = cluster[1].grpc
+    with cluster:
         upsert(cluster, "java", 1, java_salt(), 4096)
         upsert(cluster, "java", 2, java_salt(), 8192)
         hex_salt = secrets.token_hex(16).encode()

@@ -9,17 +9,21 @@ import threading
 from varve_harness import HOST
 
 PORTS = ("grpc", "http", "peer")
+SIDES = ("main", "external")
 
 
 def basic(user, password):
     return "Basic " + base64.b64encode((f"{user}:{password}").encode()).decode()
 
 
-def secured_cluster(make_cluster, size=3, settings=None, start=True):
-    """Requires TLS and a login. Even a single broker has a peer port."""
+def secured_cluster(make_cluster, size=3, settings=None, start=True, side="main"):
+    """Requires TLS and a login, on all ports or only on the external ones. Even a single broker has a peer port."""
     cluster = make_cluster(size, settings, start=False, tls=True, login=True)
     if size == 1:
         cluster.configure({"peer.address": cluster[1].peer, "bootstrap.nodes": f"1@{cluster[1].peer}"})
+    if side == "external":
+        for broker in cluster:
+            broker.secure_only_outside()
     if start:
         cluster.start()
     return cluster

@@ -10,7 +10,7 @@ import types
 
 import grpc
 import pytest
-from tls_cluster import PORTS, basic, connect, endpoint, get, secured_cluster
+from tls_cluster import PORTS, SIDES, basic, connect, endpoint, get, secured_cluster
 from varve_harness import ADMIN_PASSWORD, HOST, Authority, rpc, wait_for
 
 log = types.SimpleNamespace(**rpc.MESSAGES)
@@ -71,6 +71,7 @@ class Client:
     def __init__(self, cluster, cleanup):
         self.cluster, self.cleanup = cluster, cleanup
         self.broker, self.authority, self.admin = cluster[1], cluster.authority, cluster.cli
+        self.ports = ("grpc", "kafka") if self.broker.plaintext_inside else PORTS  # those with TLS
 
     def channel(self, pair=None, port="grpc", plaintext=False, more=()):
         options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0), *more]
@@ -113,16 +114,22 @@ class Client:
 
 
 @pytest.fixture(scope="module")
-def cluster(make_shared_cluster):
-    cluster = secured_cluster(make_shared_cluster, 1)
-    cluster.cli.await_success("user", "list")
-    cluster.varve("topic", "create", "t")
-    # They wait for the broker's time limit while the other tests run.
-    with contextlib.ExitStack() as cleanup, socket.create_connection(endpoint(cluster[1], "grpc"), 20) as stalled:
-        cluster.watcher = Client(cluster, cleanup).begin_http2(call_frames(1, HEALTH + "Watch"))
-        cluster.stalled = stalled
-        stalled.sendall(b"\x16\x03\x01")
-        yield cluster
+def clusters(make_shared_cluster):
+    clusters = {side: secured_cluster(make_shared_cluster, 1, side=side) for side in SIDES}
+    with contextlib.ExitStack() as cleanup:
+        for cluster in clusters.values():
+            cluster.cli.await_success("user", "list")
+            cluster.varve("topic", "create", "t")
+            # They wait for the broker's time limit while the other tests run.
+            cluster.watcher = Client(cluster, cleanup).begin_http2(call_frames(1, HEALTH + "Watch"))
+            cluster.stalled = cleanup.enter_context(socket.create_connection(endpoint(cluster[1], "grpc"), 20))
+            cluster.stalled.sendall(b"\x16\x03\x01")
+        yield clusters
+
+
+@pytest.fixture(params=SIDES)
+def cluster(clusters, request):
+    return clusters[request.param]
 
 
 @pytest.fixture
@@ -130,9 +137,12 @@ def client(cluster, cleanup):
     return Client(cluster, cleanup)
 
 
+main_only = pytest.mark.parametrize("cluster", ["main"], indirect=True)
+
+
 def test_every_port_speaks_both_versions(client):
     pair = client.authority.broker()
-    for port in PORTS:
+    for port in client.ports:
         for version, name in ((ssl.TLSVersion.TLSv1_2, "TLSv1.2"), (ssl.TLSVersion.TLSv1_3, "TLSv1.3")):
             context = client.authority.context(pair)
             context.maximum_version = version
@@ -142,11 +152,17 @@ def test_every_port_speaks_both_versions(client):
 
 def test_plaintext_is_told_the_cause(client):
     for port, method in (("grpc", WHO_AM_I), ("grpc", HEALTH + "Check"), ("peer", HELLO)):
+        if port not in client.ports:
+            continue
         channel = client.channel(port=port, plaintext=True)
         for _ in range(6):
             code, details = outcome(channel, method, ADMIN)
             assert code == Code.UNAUTHENTICATED
             assert "requires TLS" in details
+
+
+@main_only
+def test_plaintext_http_is_told_the_cause(client):
     status, _, body = get(client.broker, "/healthz", None)
     assert (status, "requires TLS" in body) == (400, True)
     wait_for(lambda: get(client.broker, "/", None) and (
@@ -155,9 +171,10 @@ def test_plaintext_is_told_the_cause(client):
 
 def test_bad_certificates_are_told_the_cause(client):
     foreign = Authority(client.cluster.directory, "foreign")
+    ca = "external.tls.ca" if client.broker.plaintext_inside else "tls.ca"
     for pair, alert, cause in ((client.authority.client("admin", days=-1), "CERTIFICATE_EXPIRED", "has expired"),
-                               (foreign.client("admin"), "UNKNOWN_CA", "is not signed by a CA in tls.ca")):
-        for port in PORTS:
+                               (foreign.client("admin"), "UNKNOWN_CA", "is not signed by a CA in " + ca)):
+        for port in client.ports:
             assert alert in client.alert(port, pair)
         # The broker logs only a few refusals each second.
         wait_for(lambda pair=pair, cause=cause: client.alert("grpc", pair) and (
@@ -168,6 +185,7 @@ def test_bad_certificates_are_told_the_cause(client):
         connect(client.broker, "grpc", foreign.context())
 
 
+@main_only
 def test_only_a_broker_opens_the_peer_port(client):
     admin = client.authority.client("admin")
     assert outcome(client.channel(client.authority.broker(), "peer"), HELLO)[0] == Code.OK
@@ -177,6 +195,7 @@ def test_only_a_broker_opens_the_peer_port(client):
     wait_for(lambda: client.alert("peer", admin) and "is not a broker's" in client.broker.log(), "the cause")
 
 
+@main_only
 def test_only_a_broker_opens_a_direct_connection(client):
     def reply(pair):
         context = client.authority.context(pair)
@@ -308,6 +327,7 @@ def test_health_is_open_and_reflection_is_not(client):
         assert b"varve.v1.LogService" in call(channel, method, ADMIN, list_services)
 
 
+@main_only
 def test_every_page_has_a_right(client):
     context = client.authority.context()
     # A 404 lists the pages. tests/console/api_test.py checks the rights of the console.
@@ -371,6 +391,14 @@ def test_little_is_read_before_a_login(client):
 def test_without_a_login_a_connection_gets_little_time(cluster):
     assert [kind for kind, _ in frames_until_closed(cluster.watcher)].count(DATA) == 1
     assert cluster.stalled.recv(1) == b""
+
+
+def test_client_certificates_can_be_required_outside_alone(make_cluster, cleanup):
+    client = Client(secured_cluster(make_cluster, 1, {"tls.client_certificates": "required"}, side="external"), cleanup)
+    for port in client.ports:
+        assert "CERTIFICATE_REQUIRED" in client.alert(port, None)
+    wait_for(lambda: outcome(client.channel(client.authority.client("admin")))[0] == Code.OK, "admin exists")
+    assert get(client.broker, "/metrics", None)[0] == 200
 
 
 def test_only_probes_do_without(make_cluster, cleanup):

@@ -39,6 +39,7 @@ class Broker:
         self.wrapper: list[str] = []
         self.authority: Authority | None = None  # Clients of the harness use TLS if this is set.
         self.login: tuple[str, str] | None = None  # They log in with this user and password.
+        self.plaintext_inside = False
         self.on_launch: Callable[[int, int], None] = lambda node, pid: None
         self.process: subprocess.Popen[bytes] | None = None
         self.frozen = False
@@ -54,6 +55,17 @@ class Broker:
             shutil.copyfile(source, target)
         self.settings.update({"tls.cert": self.cert, "tls.key": self.key, "tls.ca": self.ca})
         self.authority = authority
+
+    def secure_only_outside(self) -> None:
+        """Makes `grpc` and `kafka` external listeners, which take over the settings for TLS and logins. The main
+        listeners get new ports. They and all other ports speak plaintext and need no login."""
+        for key in [key for key in self.settings if key.startswith("tls.")]:
+            self.settings["external." + key] = self.settings.pop(key)
+        for key in ("grpc.address", "kafka.address"):
+            self.settings.update({"external." + key: self.settings[key], key: reserved_address()})
+        if mode := self.settings.get("security.authentication"):
+            self.settings.update({"external.authentication": mode, "security.authentication": "optional"})
+        self.plaintext_inside = True
 
     def command(self, **changes: object) -> list[str]:
         settings = [f"--{key}={str(value).lower() if isinstance(value, bool) else value}"
@@ -180,7 +192,8 @@ class Broker:
     def http_get(self, path: str, seconds: float = 30) -> tuple[int, str]:
         """The status and the body of a page."""
         connection = (http.client.HTTPSConnection(self.http, timeout=seconds, context=self.authority.context())
-                      if self.authority else http.client.HTTPConnection(self.http, timeout=seconds))
+                      if self.authority and not self.plaintext_inside
+                      else http.client.HTTPConnection(self.http, timeout=seconds))
         try:
             connection.request("GET", path, headers=self.authorization())
             response = connection.getresponse()
