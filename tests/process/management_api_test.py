@@ -26,6 +26,19 @@ def test_it_answers_as_rabbitmq_does(secured):
     assert unexpected_answers(Management.of(secured[2])) == []
 
 
+@pytest.mark.parametrize(("arguments", "policy", "limit"), [
+    ({}, {"max-length": 9}, "unlimited"),
+    ({}, {"dead-letter-exchange": "dead"}, 20),
+    ({"x-dead-letter-exchange": "dead"}, {"delivery-limit": -1}, "unlimited"),
+    ({"x-delivery-limit": 3}, {"delivery-limit": -1}, 3),
+    ({"x-delivery-limit": 3}, {"delivery-limit": 0}, 0)])
+def test_a_quorum_queue_shows_its_delivery_limit(api, name, arguments, policy, limit):
+    """Without the member, NServiceBus takes its own policy of -1 for a limit of 0, and refuses to start."""
+    api.call("PUT", f"policies/%2F/{name}", {"pattern": f"^{name}$", "definition": policy})
+    api.call("PUT", f"queues/%2F/{name}", {"durable": True, "arguments": {"x-queue-type": "quorum", **arguments}})
+    assert api.get(f"queues/%2F/{name}")["delivery_limit"] == limit
+
+
 def test_it_shows_the_messages_and_clients_of_all_brokers(secured, name):
     api = Management.of(secured[1])
     connection = secured.amqp(3)

@@ -13,6 +13,25 @@ namespace {
 // RabbitMQ calls a queue idle once it has had no work for about so long.
 constexpr int64_t kIdleQueueMs = 1000;
 
+// The limit of a quorum queue: the lower of its argument and its policy, where a negative number is
+// no limit. Without either, the default applies if the queue has a dead-letter exchange.
+Json DeliveryLimitJson(const Json& arguments, const Json& policy) {
+  constexpr int64_t kDefaultLimit = 20;
+  int64_t limit = -1;
+  bool is_set = false;
+  for (const Json& setting :
+       {arguments.value("x-delivery-limit", Json()), policy.value("delivery-limit", Json())}) {
+    if (!setting.is_number_integer()) continue;
+    is_set = true;
+    const auto number = setting.get<int64_t>();
+    if (number >= 0 && (limit < 0 || number < limit)) limit = number;
+  }
+  if (!is_set &&
+      (arguments.contains("x-dead-letter-exchange") || policy.contains("dead-letter-exchange")))
+    limit = kDefaultLimit;
+  return limit < 0 ? Json("unlimited") : Json(limit);
+}
+
 Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   Json json = ToJson(queue);
   json["type"] = queue.type().empty() ? "classic" : queue.type();
@@ -22,6 +41,9 @@ Json QueueJson(const v1::Queue& queue, bool with_statistics) {
   json["operator_policy"] =
       queue.operator_policy().empty() ? Json() : Json(queue.operator_policy());
   json["effective_policy_definition"] = definitions::TableToJson(queue.effective_policy());
+  if (queue.type() == "quorum")
+    json["delivery_limit"] =
+        DeliveryLimitJson(json.at("arguments"), json.at("effective_policy_definition"));
   const v1::QueueStatistics& statistics = queue.statistics();
   AddMessageCounts(statistics, json);
   if (!with_statistics) return json;
