@@ -110,6 +110,36 @@ def test_an_operator_lists_and_deletes_a_delay_queue_of_any_name(shared_cluster,
     assert receive(channel)[2] == b"soon"
 
 
+def test_a_null_delay_is_no_delay(channel):
+    bind_queue(channel)
+    send(channel, "now", None)
+    assert channel.basic_get("jobs")[1].headers == {"x-delay": None}
+
+
+def hold_one_and_refuse_two(cluster, channel, host):
+    bind_queue(channel, arguments=HOLDS_ONE)
+    for body, delay in [("first", 0), ("refused", 1), ("refused", 1), ("next hour", HOUR)]:
+        send(channel, body, delay)
+    wait_for(lambda: statistics(cluster, host=host).refused_dead_letters == 2, "the refusals")
+
+
+def test_deleting_a_delay_queue_discards_its_refused_messages(shared_cluster, host, channel):
+    hold_one_and_refuse_two(shared_cluster, channel, host.name)
+    counts = [shared_cluster.cli.json("queue", "delete", DELAY_QUEUE, "--vhost", host.name, flag)[0]["messages"]
+              for flag in ("--dry-run", "--yes")]
+    assert receive(channel)[2] == b"first"
+    send(channel, "after the next retry", AFTER_REBINDING)
+    assert (receive(channel)[2], counts) == (b"after the next retry", [3, 3])
+
+
+def test_deleting_a_virtual_host_counts_what_its_preview_counts(shared_cluster, name):
+    shared_cluster.varve("vhost", "create", name)
+    hold_one_and_refuse_two(shared_cluster, prepare(shared_cluster.amqp(virtual_host=name).channel()), name)
+    for flag in ("--dry-run", "--yes"):
+        deleted = shared_cluster.cli.json("vhost", "delete", name, flag)
+        assert (deleted["queues"], deleted["messages"]) == (1, 4)
+
+
 def test_clients_cannot_use_a_delay_queue(host, channel):
     send(channel, "next hour", HOUR)
     with pytest.raises(UnroutableError):

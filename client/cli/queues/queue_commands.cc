@@ -95,7 +95,8 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
     return RefusalError(reason, "queue " + QuoteText(name) + " has " + what,
                         "It would not be deleted with this condition.");
   };
-  const uint64_t messages = queue->statistics.ready + queue->statistics.delayed;
+  const uint64_t messages = queue->statistics.ready + queue->statistics.delayed +
+                            (IsDelayQueue(*queue) ? details->dead_letters : 0);
   if (conditions.if_unused && queue->statistics.consumers > 0)
     return refused("QUEUE_IN_USE", "consumers");
   if (conditions.if_empty &&

@@ -29,6 +29,11 @@ std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, O
 // One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
 std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
 
+// Whether the queue holds the messages of an x-delayed-message exchange.
+inline bool IsDelayQueue(const QueueDescription& queue) {
+  return queue.name.starts_with("amq.delayed.");
+}
+
 }  // namespace varve::cli
 
 #endif  // VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_

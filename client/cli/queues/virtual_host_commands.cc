@@ -116,10 +116,16 @@ Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
                           "Lift that with 'varve vhost alter --no-protect'.");
   const auto queues = QueueClient(client, name).List();
   if (!queues.ok()) return queues.status();
-  DeletedVirtualHost deleted{.queues = queues->size()};
-  for (const QueueDescription& queue : *queues)
+  DeletedVirtualHost deleted;
+  for (const QueueDescription& queue : *queues) {
+    if (IsDelayQueue(queue)) {
+      deleted.messages += queue.statistics.refused_dead_letters;
+    } else {
+      ++deleted.queues;
+    }
     deleted.messages +=
         queue.statistics.ready + queue.statistics.delayed + queue.statistics.unacknowledged;
+  }
   return deleted;
 }
 

@@ -457,8 +457,10 @@ void Dispatcher::ForwardDeadLetters() {
     *letter->mutable_queue() = parts_.stored.definition();
     if (parts_.policy != nullptr) NamePolicyUser(parts_.policy->stored(), letter);
     letter->set_needs_target(parts_.settings.dead_letters_need_target);
-    letter->set_last_attempt(deleted() && refused_.contains(taken.message.id) &&
-                             step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);
+    const bool retries_are_over =
+        refused_.contains(taken.message.id) &&
+        step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs;
+    letter->set_last_attempt(deleted() && (parts_.settings.is_delay_queue || retries_are_over));
     // MakePublish has serialized these bytes, and the log's checksums have covered them since.
     letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
     if (!parts_.settings.is_delay_queue)

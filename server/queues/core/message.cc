@@ -78,10 +78,10 @@ void EraseField(pb::FieldTable* table, std::string_view name) {
 
 bool IsWithinFieldDepth(const pb::FieldTable& table) { return NestsWithin(table, kMaxFieldDepth); }
 
-// As in RabbitMQ's plugin, x-delay may be a number or text, and a negative one means no delay.
+// As in RabbitMQ's plugin, x-delay may be a number or text. A negative or null one is no delay.
 absl::StatusOr<int64_t> DelayOf(const pb::QueueMessage& message) {
   const pb::FieldValue* const header = FindField(message.headers(), "x-delay");
-  if (header == nullptr) return 0;
+  if (header == nullptr || header->kind_case() == pb::FieldValue::KIND_NOT_SET) return 0;
   std::optional<int64_t> delay;
   if (header->has_integer()) delay = header->integer();
   if (header->has_text()) delay = ParseMilliseconds(header->text());

@@ -118,8 +118,10 @@ absl::StatusOr<Queue*> QueueTable::Create(pb::QueueDefinitionValue stored) {
 
 void QueueTable::Delete(Queue& queue) {
   by_name_.erase(queue.name());
+  // The forwarder discards the due messages of a deleted delay queue.
+  const size_t due = queue.settings().is_delay_queue ? queue.dead_letters() : 0;
   context_.drops.Add(DropReason::kQueueDeleted, queue.name(),
-                     queue.ready() + queue.delayed() + queue.unacknowledged());
+                     queue.ready() + queue.delayed() + queue.unacknowledged() + due);
   if (queue.dead_letters() > 0 && context_.keeps_letters_of_deleted) {
     Use(queue);
     return queue.MarkDeleted();

@@ -124,6 +124,9 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
     session.Settle({&held, 1}, std::move(how), nullptr);
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
+  // The delay queue is deleted, and its deletion has counted the message as dropped.
+  if (letter.last_attempt() && queues::IsDelayQueue(letter.queue().name()))
+    return settle(pb::QueueSettle::NONE, "");
   if (const absl::Status denied = AuditOnce(CheckPolicyUser(parts_, letter)); !denied.ok())
     return settle(pb::QueueSettle::ABANDONED, MessageOf(denied));
   const Source source = TakeSource(letter);

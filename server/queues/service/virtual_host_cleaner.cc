@@ -45,7 +45,11 @@ class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
     for (const pb::QueueInfo& queue : page.queues()) {
       if (!host_.Owns(queue.definition().name())) return DeleteSome();
       const pb::QueueStatistics& now = queue.statistics();
-      if (!queues::IsDelayQueue(queue.definition().name())) ++counts_->queues;
+      if (queues::IsDelayQueue(queue.definition().name())) {
+        counts_->messages += now.refused_dead_letters();
+      } else {
+        ++counts_->queues;
+      }
       counts_->messages += now.ready() + now.delayed() + now.unacknowledged();
       ids_.push_back(queue.id());
     }

@@ -370,7 +370,8 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
 absl::StatusOr<pb::QueueReply> CommandRunner::Delete(const Session& session,
                                                      const pb::QueueCommand& command) {
   VARVE_ASSIGN_OR_RETURN(Queue* const queue, Open(session, command));
-  const uint64_t messages = queue->ready() + queue->delayed();
+  const uint64_t messages = queue->ready() + queue->delayed() +
+                            (queue->settings().is_delay_queue ? queue->dead_letters() : 0);
   if (command.remove().if_unused() && queue->consumers().size() > 0)
     return MakeError(Reason::QUEUE_IN_USE, "queue ", NameInMessage(queue->name()), " in use");
   if (command.remove().if_empty() && messages + queue->taken() > 0)
