@@ -13,7 +13,8 @@ def test_progress_follows_data_unless_the_client_omits_repetitions(shared_cluste
     requests.put(MESSAGES["SubscribeRequest"](open={
         "partitions": [{"handle": 1, "topic": name, "from": {"start": True}}],
         "credit": {"bytes": 1 << 20, "records": 1000}, "omit_repeated_progress": omit}).SerializeToString())
-    call = shared_cluster[1].channel.stream_stream("/varve.v1.LogService/Subscribe")(iter(requests.get, None), timeout=60)
+    subscribe = shared_cluster[1].channel.stream_stream("/varve.v1.LogService/Subscribe")
+    call = subscribe(iter(requests.get, None), timeout=60)
     kinds = (MESSAGES["SubscribeReply"].FromString(reply).WhichOneof("message") for reply in call)
     try:
         assert [next(kinds), next(kinds)] == ["opened", "progress"]
