@@ -202,6 +202,22 @@ def test_a_backup_has_the_waiting_and_the_refused_messages(make_cluster, tmp_pat
     assert statistics(restored).delayed == 1
 
 
+def test_the_advice_restores_messages_to_an_exchange_that_is_in_use(make_cluster, tmp_path):
+    live = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    channel = prepare(live.amqp().channel())
+    hold_one_and_refuse_two(live, channel, "")
+    live.varve("backup", "now")
+    channel.queue_delete(DELAY_QUEUE)
+    send(channel, "new", HOUR)
+    with pytest.raises(AssertionError, match=r"--as amq\.delayed\.NEW"):
+        live.varve("queue", "restore", DELAY_QUEUE)
+    channel.exchange_declare("old", "fanout", durable=True)
+    channel.exchange_bind("later", "old")
+    live.varve("queue", "restore", DELAY_QUEUE, "--as", "amq.delayed.old")
+    assert [receive(channel)[2] for _ in range(3)] == [b"first", b"refused", b"refused"]
+    assert statistics(live, "amq.delayed.old").delayed == 1
+
+
 def test_messages_wait_in_their_queues_until_the_upgrade_is_final(make_cluster):
     cluster = make_cluster(1, {"upgrade.hold": "true"}, start=False)
     with tarfile.open(LEVEL_10) as archive:

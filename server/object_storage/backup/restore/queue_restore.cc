@@ -125,8 +125,12 @@ absl::Status QueueRestore::Connect() {
 absl::Status QueueRestore::Exists() const {
   return WithAdvice(
       MakeError(Reason::ALREADY_EXISTS, "queue ", QuoteText(name_), " exists already"),
-      "Restore it under another name with --as, and move its messages with 'varve queue redrive "
-      "--to'.");
+      name_.starts_with(queues::kDelayQueuePrefix)
+          ? "Create a fanout exchange NEW with a binding to the delayed-message exchange, and "
+            "restore with --as amq.delayed.NEW."
+          : "Restore it under another name with --as, and move its messages with 'varve queue "
+            "redrive "
+            "--to'.");
 }
 
 // A newer point may have the partly restored queue, so a repeated request keeps its point.
