@@ -156,6 +156,13 @@ def test_the_sides_share_users_and_records(trio):
     assert [line.endswith("external=true") for line in denials] == [False, True]
 
 
+def test_an_acl_of_anonymous_is_reported_as_ineffective(trio):
+    warning = "do not limit clients without a login"
+    assert warning not in trio.cli.attempt("doctor").stderr
+    assert warning in trio.cli.attempt("acl", "deny", "ANONYMOUS", "--topic", "t", "--all").stderr
+    wait_for(lambda: warning in trio.cli.attempt("doctor").stderr, "doctor's note", 20, pause=0.3)
+
+
 @pytest.mark.parametrize("relayed", [False, True])
 def test_a_forwarded_call_keeps_its_caller(trio, cleanup, relayed):
     def delete_records(channel, headers):

@@ -5,6 +5,7 @@
 
 #include "common/base/strings.h"
 #include "varve/raw_calls.h"
+#include "varve/security_admin.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::cli {
@@ -31,6 +32,16 @@ void NoteWeakerExternalListeners(const ExternalPolicies& policies,
   }
 }
 
+// Kafka limits the clients of a listener without logins through the ACLs of User:ANONYMOUS. They
+// arrive here with a mirror or with Kafka's tools, which cannot show a warning.
+void NoteAnonymousAcls(const Client& client, std::vector<std::string>* notes) {
+  const auto acls = SecurityAdmin(client).ListAcls({.user = "ANONYMOUS"});
+  if (!acls.ok() || acls->empty()) return;
+  notes->emplace_back(
+      "the ACLs of ANONYMOUS do not limit clients without a login, which have every right unless "
+      "authentication is required; see 'varve acl list ANONYMOUS'");
+}
+
 }  // namespace
 
 std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global) {
@@ -49,6 +60,7 @@ std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Globa
     const std::vector<Result<std::string>> answers = PerformCalls(*client, call);
     v1::DescribeBrokerReply reply;
     if (!answers.front().ok() || !reply.ParseFromString(*answers.front())) continue;
+    if (reply.node() == cluster.controller_node) NoteAnonymousAcls(*client, &notes);
     if (reply.has_external_policy()) policies[reply.node()] = reply.external_policy();
     if (reply.plaintext_passwords())
       notes.push_back(

@@ -10,7 +10,8 @@
 
 namespace varve::cli {
 
-// One note for each answering broker that accepts passwords without TLS. It asks each of them.
+// Notes passwords without TLS, weaker external listeners, and ACLs that limit nobody. It asks each
+// answering broker.
 std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global);
 
 }  // namespace varve::cli

@@ -73,7 +73,12 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
   } else if (Status status = admin.CreateAcls(*acls); !status.ok()) {
     return status;
   }
-  WarnIfUnknownUser(admin, global, acls->front().user);
+  if (acls->front().user == "ANONYMOUS")
+    Note(global,
+         "warning: ACLs do not limit clients without a login, which have every right unless "
+         "authentication is required");
+  else
+    WarnIfUnknownUser(admin, global, acls->front().user);
   if (acls->front().deny && acls->front().user.starts_with("group:"))
     Note(global,
          "this deny also applies to tokens without the groups claim, unless the brokers have "
