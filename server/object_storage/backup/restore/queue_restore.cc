@@ -129,8 +129,7 @@ absl::Status QueueRestore::Exists() const {
           ? "Create a fanout exchange NEW with a binding to the delayed-message exchange, and "
             "restore with --as amq.delayed.NEW."
           : "Restore it under another name with --as, and move its messages with 'varve queue "
-            "redrive "
-            "--to'.");
+            "redrive --to'.");
 }
 
 // A newer point may have the partly restored queue, so a repeated request keeps its point.
