@@ -36,7 +36,8 @@ class Http2Cursor {
   explicit Http2Cursor(size_t preface_bytes) : left_(preface_bytes) {}
 
   // The preface appears as data of stream 0. Returns whether the bytes may wait for later ones.
-  bool Advance(std::string_view bytes, const auto& on_frame, const auto& on_payload) {
+  bool Advance(std::string_view bytes, Http2Cursor& opposite, const auto& on_frame,
+               const auto& on_payload) {
     const bool begins_frame = between_frames();
     while (!bytes.empty()) {
       if (const size_t size = std::min(left_, bytes.size()); size > 0) {
@@ -47,6 +48,7 @@ class Http2Cursor {
       } else if (header_.Fill(&bytes)) {
         left_ = http2::FrameSize(header()) - http2::kFrameHeaderBytes;
         updates_.OnFrame(header());
+        if (is(kData)) opposite.updates_.OnDataReceived(stream(), static_cast<int64_t>(left_));
         on_frame();
       }
     }
@@ -54,6 +56,7 @@ class Http2Cursor {
     updates_.NoteForwarded();
     return false;
   }
+  WindowUpdates& updates() { return updates_; }
   [[nodiscard]] bool is(Type type) const { return header()[3] == type; }
   [[nodiscard]] bool has_fields() const { return is(kHeaders) || is(kContinuation); }
   [[nodiscard]] bool ends_stream() const {
@@ -87,7 +90,7 @@ class Http2Meter final : public RelayMeter {
   bool OnInput(std::string_view bytes) override {
     progress_.received += bytes.size();
     const bool may_wait = input_.Advance(
-        bytes,
+        bytes, output_,
         [this] {
           if (input_.has_fields()) headers_.OnFrame(input_.header());
           if (input_.is(Http2Cursor::kHeaders)) BeginCall(input_.stream());
@@ -105,7 +108,7 @@ class Http2Meter final : public RelayMeter {
   }
   bool OnOutput(std::string_view bytes) override {
     return output_.Advance(
-        bytes,
+        bytes, input_,
         [this] {
           if (output_.is(Http2Cursor::kReset) || output_.ends_stream()) EndCall(output_.stream());
         },
@@ -154,6 +157,8 @@ class Http2Meter final : public RelayMeter {
       return;
     }
     last_stream_ = stream;
+    input_.updates().OpenStream(stream);
+    output_.updates().OpenStream(stream);
     calls_[stream].memory = *std::move(memory);
   }
 
@@ -172,7 +177,10 @@ class Http2Meter final : public RelayMeter {
 
   void EndCall(uint32_t stream) {
     const auto call = calls_.extract(stream);
-    if (!call || call.mapped().missing == 0) return;
+    if (!call) return;
+    input_.updates().CloseStream(stream);
+    output_.updates().CloseStream(stream);
+    if (call.mapped().missing == 0) return;
     level_.unfinished -= call.mapped().arrived;
     level_.missing -= call.mapped().missing;
     memory_.Allowance(level_);

@@ -99,6 +99,9 @@ void RelayPipe::NoteEvent(uint64_t key, uint32_t events) {
 RelayPipe::Time RelayPipe::deadline() const { return std::min(end_time(), next_tick_); }
 
 void RelayPipe::TickMeter() {
+  // Traffic in the other direction can make the waiting bytes urgent.
+  if (!library_->waiting.empty()) Forward({});
+  if (!client_.waiting.empty()) client_.Send({}, meter_->OnOutput({}));
   const Time now = std::chrono::steady_clock::now();
   if (now >= next_tick_) {
     meter_->OnTick(!library_->socket.has_unsent());
