@@ -110,6 +110,17 @@ def test_an_operator_lists_and_deletes_a_delay_queue_of_any_name(shared_cluster,
     assert receive(channel)[2] == b"soon"
 
 
+def test_a_move_fails_while_the_source_holds_a_message(shared_cluster, cluster, host, channel):
+    source = shared_cluster[1]
+    cluster.varve("vhost", "create", host.name)
+    move = ["queue", "move", "--from", f"amqp://guest:guest@{source.amqp}/{host.name}", "--all",
+            "--management", f"http://{source.http}", "--statistics-age", "0s"]
+    cluster.varve(*move)
+    send(channel, "next hour", HOUR)
+    result = cluster.cli.attempt(*move)
+    assert result.returncode == 8 and "still holds delayed messages: 1" in result.stderr
+
+
 def test_a_null_delay_is_no_delay(channel):
     bind_queue(channel)
     send(channel, "now", None)

@@ -53,6 +53,8 @@ class HostMove {
 
   // Why the source may still have messages in this queue, or in a dry run why some would stay.
   [[nodiscard]] Status Outcome(const Queue& queue) const;
+  // Why the source's exchanges may still have messages.
+  [[nodiscard]] Status CheckExchanges() const { return CheckNoDelayedMessages(address_); }
   // The messages beyond those that AMQP shows, by the last listing: those that clients hold.
   static uint64_t Withheld(const Queue& queue);
   // Names the queue in front of the error.

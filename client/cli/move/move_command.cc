@@ -87,7 +87,12 @@ class MoveRun {
         break;
       }
     }
-    return options_.follow ? Status() : AwaitStatistics();
+    if (options_.follow) return {};
+    // The queues are counted after this, so a message that becomes due meanwhile is seen there.
+    for (const HostMove& host : hosts_)
+      if (options_.queues.empty() && host.error().ok() && exchange_error_.ok())
+        exchange_error_ = host.CheckExchanges();
+    return AwaitStatistics();
   }
 
   [[nodiscard]] std::string Report() const {
@@ -137,7 +142,7 @@ class MoveRun {
       for (const auto& [name, queue] : host.queues())
         if (const Status error = host.Outcome(queue); !error.ok()) return host.About(queue, error);
     }
-    return {};
+    return exchange_error_;
   }
   [[nodiscard]] uint64_t moved() const { return messages_; }
 
@@ -214,6 +219,7 @@ class MoveRun {
   const MoveOptions& options_;
   const std::chrono::nanoseconds statistics_age_;
   std::deque<HostMove> hosts_;
+  Status exchange_error_;
   std::set<std::string> warned_;
   std::chrono::steady_clock::time_point warned_until_;
   // The progress line's thread reads these.

@@ -212,6 +212,23 @@ Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, 
   return queues;
 }
 
+Status CheckNoDelayedMessages(const SourceAddress& address) {
+  const Result<nlohmann::json> listing =
+      AskForListing(address, "exchanges/" + PercentEncoded(address.virtual_host) +
+                                 "?columns=name,messages_delayed");
+  if (!listing.ok()) return listing.status();
+  for (const nlohmann::json& each : *listing) {
+    const auto held = each.find("messages_delayed");
+    if (held == each.end() || !held->is_number_unsigned() || *held == 0) continue;
+    return SourceError(
+        Reason::QUEUE_NOT_EMPTY,
+        "the source's exchange " + QuoteText(each["name"].get<std::string>()) + " in " +
+            QuoteText(address.virtual_host) + " still holds delayed messages: " + held->dump(),
+        "They can move only when they are due. Run the command with --follow until then.");
+  }
+  return {};
+}
+
 Result<std::vector<std::string>> ListSourceVirtualHosts(const SourceAddress& address) {
   const Result<nlohmann::json> user = AskManagementApi(address, "whoami");
   if (!user.ok()) return user.status();

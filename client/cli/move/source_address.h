@@ -57,6 +57,8 @@ struct ListedQueue {
 // The queues of the address's virtual host, from RabbitMQ's management API. AMQP itself cannot list
 // them. `version` is that of MessageSource::RabbitMqVersion.
 Result<std::vector<ListedQueue>> ListSourceQueues(const SourceAddress& address, int version);
+// It fails if an x-delayed-message exchange of the virtual host reports that it holds messages.
+Status CheckNoDelayedMessages(const SourceAddress& address);
 // It fails unless the user's tags let it see every virtual host.
 Result<std::vector<std::string>> ListSourceVirtualHosts(const SourceAddress& address);
 
