@@ -85,6 +85,14 @@ absl::StatusOr<int64_t> ParseNumber(const TopicSettingRow& row, std::string_view
   return number;
 }
 
+// Kafka accepts a plus sign before an integer. It is not stored, because brokers of 0.4.0 parse the
+// stored text and would ignore the setting.
+std::string_view WithoutPlusSign(const TopicSettingRow& row, std::string_view text) {
+  const bool integer = row.type == TopicSettingType::kInt || row.type == TopicSettingType::kLong;
+  const bool has_sign = text.size() > 1 && text[0] == '+' && text[1] >= '0' && text[1] <= '9';
+  return integer && has_sign ? text.substr(1) : text;
+}
+
 bool IsReplicaList(std::string_view text) {
   const auto is_number = [](std::string_view part) {
     return !part.empty() && part.find_first_not_of("0123456789") == std::string_view::npos;
@@ -247,6 +255,7 @@ absl::Status SetTopicSetting(std::string_view name, std::string_view value, Topi
   const TopicSettingRow* row = FindTopicSetting(name);
   if (row == nullptr) return Unknown(name);
   VARVE_RETURN_IF_ERROR(CheckSettingLength(*row, value));
+  value = WithoutPlusSign(*row, value);
   if (row->field == nullptr) {
     VARVE_RETURN_IF_ERROR(CheckSettingText(*row, value));
     config->texts[std::string(name)] = value;

@@ -72,6 +72,17 @@ def test_a_change_replaces_only_the_texts_that_it_names(shared_cluster, name):
     assert alter(broker, TOPIC, name, {"retention.ms": "5000".zfill(65)}) == {INVALID_CONFIG}
 
 
+def test_an_integer_may_have_a_plus_sign(cluster):
+    broker, plain = cluster[1], {"retention.ms": "5000", "compression.zstd.level": "5", "flush.ms": "0"}
+    assert create(broker, "t", {name: f"+{value}" for name, value in plain.items()}) == plain
+    assert not alter(broker, TOPIC, "t", {"retention.ms": " +6000"})
+    for wrong in ("+", "+-1", "++5000", "+ 5000"):
+        assert alter(broker, TOPIC, "t", {"retention.ms": wrong}) == {INVALID_CONFIG}
+    assert shown(broker, "t") == plain | {"retention.ms": "6000"}
+    assert not alter(broker, BROKER, "", {"log.retention.ms": "+7000"})
+    assert shown(broker, "", BROKER, OF_CLUSTER) == {"log.retention.ms": "7000"}
+
+
 @pytest.mark.parametrize(("before", "operation", "item", "after"), [
     ("delete", APPEND, "compact", "delete,compact"), ("compact", APPEND, "delete", "compact,delete"),
     ("delete,compact", APPEND, "delete", "delete,compact"), ("delete,compact", SUBTRACT, "delete", "compact")])
