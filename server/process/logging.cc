@@ -10,6 +10,7 @@
 #include <chrono>
 
 #include "absl/time/time.h"
+#include "common/base/text.h"
 #include "common/env/metric_cells.h"
 #include "server/process/log_writer.h"
 
@@ -43,33 +44,20 @@ std::string Timestamp() {
                           absl::FromChrono(std::chrono::system_clock::now()), absl::UTCTimeZone());
 }
 
-void AppendEscaped(std::string_view text, std::string* out) {
-  constexpr char kHex[] = "0123456789abcdef";
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte >= 0x20 && byte != 0x7f) {
-      *out += c;
-    } else if (c == '\n') {
-      *out += "\\n";
-    } else {
-      *out += "\\x";
-      *out += kHex[byte >> 4];
-      *out += kHex[byte & 15];
-    }
-  }
-}
-
 // Quoted when a reader could not tell where the value ends.
 void AppendValue(std::string_view value, std::string* out) {
   const bool quote = value.empty() || value.find_first_of(" =\"") != std::string_view::npos;
-  if (!quote) return AppendEscaped(value, out);
+  if (!quote) {
+    *out += EscapeText(value);
+    return;
+  }
   std::string inner;
   for (const char c : value) {
     if (c == '"' || c == '\\') inner += '\\';
     inner += c;
   }
   *out += '"';
-  AppendEscaped(inner, out);
+  *out += EscapeText(inner);
   *out += '"';
 }
 
@@ -132,8 +120,7 @@ std::string FormatFields(const std::vector<LogField>& fields) {
 
 std::string FormatTextLine(LogLevel level, std::string_view module, std::string_view message,
                            const std::vector<LogField>& fields) {
-  std::string line = StrCat(NameOf(level), " ", module, " ");
-  AppendEscaped(message, &line);
+  std::string line = StrCat(NameOf(level), " ", module, " ", EscapeText(message));
   if (!fields.empty()) line += ' ' + FormatFields(fields);
   return line;
 }

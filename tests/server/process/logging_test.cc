@@ -14,7 +14,9 @@ TEST(Logging, TextLinesAreWordsAndFields) {
 
 TEST(Logging, NothingBreaksOutOfItsLine) {
   EXPECT_EQ(FormatTextLine(LogLevel::kError, "m", "a\nb", {{"v", "c\r\x1b[31m\n"}}),
-            "error m a\\nb v=c\\x0d\\x1b[31m\\n");
+            "error m a\\nb v=c\\r\\x1b[31m\\n");
+  EXPECT_EQ(FormatTextLine(LogLevel::kInfo, "m", "\xc2\x9b", {{"v", "\xe2\x80\xa8"}}),
+            "info m \\u009b v=\\u2028");
   const std::string json =
       FormatJsonLine("T", LogLevel::kError, "m", "a\nb\xff", {{"v", "\n\"\\"}});
   EXPECT_EQ(json.find('\n'), std::string::npos);
