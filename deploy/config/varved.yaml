@@ -65,9 +65,8 @@ external:
   kafka:
     address: ""
     advertise: ""
-  # Their own logins and TLS, which must not be weaker than the main ones. See docs/operations/external-listeners.md.
-  # An empty value follows security.authentication or the same key under "tls".
-  authentication: ""
+  # Their own TLS, which must not be weaker than that of the main ones. See docs/operations/external-listeners.md.
+  # An empty value follows the same key under "tls".
   tls:
     cert: ""
     key: ""
@@ -76,6 +75,8 @@ external:
     user_rules: ""
     # allowed or required. With a certificate of their own, empty means required.
     mode: ""
+# With required, only the external listeners demand a login. If empty, security.authentication applies.
+external.authentication: ""
 peer:
   # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
   address: 127.0.0.1:9641
