@@ -1,9 +1,13 @@
 #include "server/net/connection_budget.h"
 
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <tuple>
 #include <utility>
 
 #include "server/net/listening_socket.h"
@@ -15,6 +19,14 @@ namespace {
 // The pause between two checks of all connections, per connection. It keeps the checks to a small
 // share of one processor however fast new connections arrive.
 constexpr std::chrono::microseconds kCheckPause{10};
+
+// False once the server has ended its output, or the connection is broken or closed.
+bool MayStillAnswer(int socket) {
+  tcp_info info{};
+  socklen_t size = sizeof(info);
+  ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size);
+  return info.tcpi_state == TCP_ESTABLISHED || info.tcpi_state == TCP_CLOSE_WAIT;
+}
 
 }  // namespace
 
@@ -78,15 +90,19 @@ void ConnectionBudget::MakeRoom() {
   next_check_ = {};
   DropClosed();
   if (connections_.empty() || connections_.size() < limit_ || silent_.size() > limit_ / 4) return;
-  const auto oldest = std::ranges::min_element(
-      connections_, {}, [](const auto& entry) { return entry.second.sequence; });
+  std::vector<std::tuple<bool, uint64_t, int>> ranks;
+  ranks.reserve(connections_.size());
+  for (const auto& [socket, connection] : connections_)
+    ranks.emplace_back(MayStillAnswer(socket), connection.sequence, socket);
+  const auto [unfinished, sequence, descriptor] = std::ranges::min(ranks);
   // The owner may close the descriptor at any time. A duplicate keeps referring to one socket.
-  const UniqueFd socket(::fcntl(oldest->first, F_DUPFD_CLOEXEC, 0));
-  if (SocketInode(socket.get()) != oldest->second.inode) return;
+  const UniqueFd socket(::fcntl(descriptor, F_DUPFD_CLOEXEC, 0));
+  if (!socket.valid() && errno != EBADF) return;
+  const Connection replaced = connections_.extract(descriptor).mapped();
+  silent_.erase(sequence);
+  if (SocketInode(socket.get()) != replaced.inode) return;
   ::shutdown(socket.get(), SHUT_RDWR);
-  ++listeners_[oldest->second.listener].refused;
-  silent_.erase(oldest->second.sequence);
-  connections_.erase(oldest);
+  if (unfinished) ++listeners_[replaced.listener].refused;
 }
 
 bool ConnectionBudget::EndSilence(int socket) {

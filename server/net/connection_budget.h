@@ -50,7 +50,8 @@ class ConnectionBudget {
   // Counts a new connection as silent. To make room it shuts down the oldest silent connection,
   // whose acceptor then sees it end. False if there is no room.
   bool Admit(size_t listener, int socket);
-  // If there is no room, shuts down the oldest connection, although it was handed over.
+  // If there is no room, shuts down a connection, although it was handed over: the oldest whose
+  // output has ended, or else the oldest of all.
   void MakeRoom();
   // The connection is no longer silent; call this before its descriptor is handed over or closed.
   // False if it was shut down to make room.

@@ -96,6 +96,20 @@ TEST_F(AcceptorTest, SilentConnectionsOfAnyListenerGiveWayToNewOnes) {
   EXPECT_TRUE(IsClosedByServer(b));
 }
 
+TEST_F(AcceptorTest, AFinishedConnectionIsReplacedBeforeTheOldest) {
+  const int port = Open({.replace_oldest = true});
+  const UniqueFd a = DialAndSpeak(port), oldest = AwaitHanded();
+  const UniqueFd b = DialAndSpeak(port), finished = AwaitHanded();
+  ::shutdown(finished.get(), SHUT_WR);
+  const UniqueFd c = DialAndSpeak(port), third = AwaitHanded();
+  EXPECT_EQ(::send(oldest.get(), "x", 1, MSG_NOSIGNAL), 1);
+  EXPECT_EQ(budget_->Report()[0].refused, 0U);
+
+  const UniqueFd d = DialAndSpeak(port), fourth = AwaitHanded();
+  EXPECT_EQ(::send(oldest.get(), "x", 1, MSG_NOSIGNAL), -1);
+  EXPECT_EQ(budget_->Report()[0].refused, 1U);
+}
+
 TEST_F(AcceptorTest, SilentConnectionsAreClosedInTimeAndAtTheStop) {
   EXPECT_TRUE(
       IsClosedByServer(DialLoopback(Open({.opening_timeout = std::chrono::milliseconds(1)}))));
