@@ -42,6 +42,8 @@ RequesterKey KeyOfRequester(const Requester& client) {
   return {client.identity.user, client.client_id, client.protocol, client.address};
 }
 
+}  // namespace
+
 // Limits the events of one cause.
 class SlowReportLimit {
  public:
@@ -73,8 +75,6 @@ struct ThrottledPeriod {
   Nanos delay = 0;  // up to `until`
   Nanos reported_delay = 0;
 };
-
-}  // namespace
 
 struct SlowRequests::State {
   struct PeerDisk {

@@ -11,12 +11,6 @@
 #include "server/cluster/catalogue.h"
 
 namespace varve::server {
-namespace {
-
-// Occurrences of one cause are merged while they follow each other within this time.
-constexpr Nanos kEventMergeGap = 10 * kSecond;
-// What the allocator and the pointers add to each stored object.
-constexpr size_t kEventOverheadBytes = 48;
 
 // What merged events have in common.
 struct EventCause {
@@ -37,6 +31,13 @@ struct StoredEvent {
   EventOccurrence occurrence;
 };
 using StoredEventRef = std::shared_ptr<const StoredEvent>;
+
+namespace {
+
+// Occurrences of one cause are merged while they follow each other within this time.
+constexpr Nanos kEventMergeGap = 10 * kSecond;
+// What the allocator and the pointers add to each stored object.
+constexpr size_t kEventOverheadBytes = 48;
 
 size_t EventBytes(const std::vector<EventField>& fields) {
   size_t bytes = fields.capacity() * sizeof(EventField);
