@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
-scripts/benchmark --runs 1 -o json steady-latency backlog-readers > result.json
+scripts/benchmark --runs 1 -o json steady-latency backlog-readers small-clients-kafka > result.json
 tests/bench/benchmark_chart.py result.json docs/images/versus-kafka.svg
 
 Several results may be named. The chart has a panel for each comparison that they contain.
@@ -27,8 +27,9 @@ class Panel:
     labels: tuple[str, str]
 
 
-def against_kafka(row: str, figure: str, title: str) -> Panel:
-    return Panel(row, title, (f"varve: {figure}", f"Kafka: {figure}"), ("varve\nwith fsync", "Kafka\nwithout fsync"))
+def against_kafka(row: str, figure: str, title: str, case: str = "") -> Panel:
+    return Panel(row, title, (f"{case}varve: {figure}", f"{case}Kafka: {figure}"),
+                 ("varve\nwith fsync", "Kafka\nwithout fsync"))
 
 
 PANELS = (
@@ -37,9 +38,9 @@ PANELS = (
     against_kafka("steady-latency", "p50 ms", "End-to-end p50 at 15 MB/s, ms"),
     against_kafka("steady-latency", "p99 ms", "End-to-end p99 at 15 MB/s, ms"),
     against_kafka("backlog-readers", "first read MB/s", "First read of a backlog, MB/s (higher is better)"),
-    against_kafka("backlog-readers", "second read MB/s", "Second read, MB/s (higher is better)"),
-    against_kafka("backlog-readers", "third read MB/s", "Third read, MB/s (higher is better)"),
     against_kafka("backlog-readers", "peak resident MiB", "Peak memory per broker, MiB"),
+    against_kafka("small-clients-kafka", "records/s", "32 small producers, TLS, records/s (higher is better)", "TLS, "),
+    against_kafka("small-clients-kafka", "records/s", "The same in plaintext (higher is better)", "plaintext, "),
 )
 
 
@@ -60,7 +61,7 @@ def draw(panels: list[Panel], rows: dict[str, Figures], path: Path) -> None:
     lines = (len(panels) + 1) // 2
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "varve", "font.size": 9}):
         chart = Figure(figsize=(9.6, 0.5 + 1.2 * lines), layout="constrained")
-        chart.suptitle("1 KiB records. Unless noted: three brokers, three replicas, acks=all, and lower is better")
+        chart.suptitle("Three brokers on two shared cores, three replicas, acks=all. Unless noted, lower is better")
         for number, panel in enumerate(panels, 1):
             axes = chart.add_subplot(lines, 2, number)
             values = [rows[panel.row][figure] for figure in panel.figures]
@@ -84,8 +85,8 @@ def main() -> None:
         rows = {name: figures for path in options.results for name, figures in read_rows(path).items()}
         panels = [panel for panel in PANELS if rows.get(panel.row, {}).keys() >= set(panel.figures)]
         if not panels:
-            sys.exit("benchmark_chart: there is nothing to draw; it takes the rows versus-kafka, cold, compaction, "
-                     "and small-records with BENCHMARK_BASELINE")
+            sys.exit("benchmark_chart: there is nothing to draw; it takes the rows "
+                     + ", ".join(sorted({panel.row for panel in PANELS})))
         draw(panels, rows, options.chart)
     except ModuleNotFoundError as error:
         sys.exit(f"benchmark_chart: {error}; install python3-matplotlib")
