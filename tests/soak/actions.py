@@ -109,7 +109,9 @@ class Actions:
         try:
             self._operate("topic", "alter", topic, "--replication", 2)
             await_placement(lambda partitions: all(len(each) == 2 for each in partitions), "two replicas")
-            target = nodes - {self._random.choice(sorted(placement()[0]))}
+            # The list is the leader's, and the controller may be moving the leader to balance the brokers.
+            holders = wait_for(lambda: placement()[0], f"{topic} to have a leader", PATIENCE, pause=1)
+            target = nodes - {self._random.choice(sorted(holders))}
             self._operate("partition", "move", topic, 0, "--to", ",".join(map(str, target)))
             await_placement(lambda partitions: partitions[0] == target, f"partition 0 on {target}")
         finally:
