@@ -1,5 +1,7 @@
 #include "tests/sim/cluster/monitor.h"
 
+#include <algorithm>
+
 #include "server/cluster/readiness.h"
 #include "tests/sim/cluster/storm.h"
 
@@ -15,7 +17,7 @@ constexpr Nanos kFirstCatchUp = kSecond;
 
 void Monitor::Look() {
   if (!controller_lost_) CheckMetadata();
-  for (const auto& [node, before] : small_disks_)
+  for (auto& [node, before] : small_disks_)
     if (world_.Serves(node)) CheckDisk(node, before);
 }
 
@@ -70,11 +72,15 @@ void Monitor::GrowAllDisks() {
 
 // On disks as small as these, a quarter must stay free for the queues. Clients and the journal also
 // take space, so the replicas that came and went must explain the excess by themselves.
-void Monitor::CheckDisk(size_t node, const SmallDisk& before) {
+void Monitor::CheckDisk(size_t node, SmallDisk& before) {
   const uint64_t limit = before.capacity * 3 / 4;
   const uint64_t used = world_.cluster.node(node).disk().used_bytes();
-  if (used <= limit || before.used > limit) return;
   const std::map<GroupId, uint64_t> now = LogBytes(node);
+  // The controller may use the space that other files have freed before the first move.
+  const auto same_group = [](const auto& a, const auto& b) { return a.first == b.first; };
+  if (std::ranges::equal(now, before.log_bytes, same_group))
+    before.used = std::min(before.used, used);
+  if (used <= limit || before.used > limit) return;
   uint64_t by_moves = before.used;
   for (const auto& [group, bytes] : now) by_moves += before.log_bytes.contains(group) ? 0 : bytes;
   for (const auto& [group, bytes] : before.log_bytes) by_moves -= now.contains(group) ? 0 : bytes;

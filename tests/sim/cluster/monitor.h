@@ -33,7 +33,7 @@ class Monitor {
     std::map<GroupId, uint64_t> log_bytes;
   };
   void CheckMetadata();
-  void CheckDisk(size_t node, const SmallDisk& before);
+  void CheckDisk(size_t node, SmallDisk& before);
   std::map<GroupId, uint64_t> LogBytes(size_t node);
 
   World& world_;
