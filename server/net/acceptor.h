@@ -30,8 +30,8 @@ struct AcceptorOptions {
   std::chrono::milliseconds unacknowledged_timeout{0};
   // Holds one descriptor back, so that a health check is answered when the process has no other.
   bool keep_spare_descriptor = false;
-  // For a port whose connections are short: when the budget is used up, the oldest one has stalled,
-  // and a new one replaces it.
+  // For a port whose connections are short: when the budget is used up, a new one replaces one
+  // that has finished, or else the oldest, which has probably stalled.
   bool replace_oldest = false;
 };
 
