@@ -19,6 +19,9 @@ constexpr EventKind kSlowRequest{"slow_request", EventLevel::kInfo, "a client's 
                                  EventAudience::kOperators};
 
 constexpr size_t kReportedClientsPerCause = 10;
+// A request may need two log entries in turn, such as those of a session and of its first command.
+// Each entry waits for the sync that is in flight, and then for its own.
+constexpr int kSyncsPerCommitRequest = 4;
 
 struct WaitCause {
   Nanos RequestWaits::*wait;
@@ -155,16 +158,18 @@ void SlowRequests::ReportCommit(const Requester& client, SlowRequest request, Na
     return request.broker == NodeId() || request.broker == node;
   };
   Nanos latency = counts(self_) && state_->disk_latency ? state_->disk_latency() : 0;
+  bool has_peers = false;
   {
     const MonoTime now = clock_.Now();
     const std::lock_guard lock(state_->mutex);
+    has_peers = !state_->peer_disks.empty();
     for (const auto& [node, disk] : state_->peer_disks)
       if (counts(node) && now - disk.noted_at <= duration + kSecond)
         latency = std::max(latency, disk.latency);
   }
-  // An entry waits for the sync that is in flight, and then for its own.
-  request.waits.disk = std::min(duration, 2 * latency);
-  request.waits.replication = duration - request.waits.disk;
+  request.waits.disk = std::min(duration, kSyncsPerCommitRequest * latency);
+  Nanos& rest = has_peers ? request.waits.replication : request.waits.queue;
+  rest = duration - request.waits.disk;
   Report(client, request);
 }
 

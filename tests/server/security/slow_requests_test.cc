@@ -61,6 +61,20 @@ TEST_F(SlowRequestsTest, ACommitBlamesOnlyTheLeadersDisk) {
   EXPECT_EQ(Reported("cause"), (Values{"replication", "disk", "replication"}));
 }
 
+TEST_F(SlowRequestsTest, ARequestThatWaitsForSeveralSyncsBlamesTheDisk) {
+  slow_.Configure(kSecond, NodeId(1), [] { return kSecond; });
+  slow_.NoteDiskLatency(NodeId(2), kMillisecond);
+  for (int syncs = 1; syncs <= 6; ++syncs)
+    slow_.ReportCommit(Named(StrCat(syncs)), {.name = "get"}, syncs * kSecond + kMillisecond);
+  EXPECT_EQ(Reported("cause"), Values(6, "disk"));
+}
+
+TEST_F(SlowRequestsTest, ASingleBrokerDoesNotBlameOtherReplicas) {
+  slow_.Configure(kSecond, NodeId(1), [] { return kMillisecond; });
+  slow_.ReportCommit(Named("a"), {.name = "get"}, 3 * kSecond);
+  EXPECT_EQ(Reported("cause"), Values{"queue"});
+}
+
 TEST_F(SlowRequestsTest, ShortQuotaDelaysAddUpAndAreForgotten) {
   const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
   ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
