@@ -177,7 +177,10 @@ class Segment {
   absl::Status RemoveIndex();
   absl::Status RemoveIndexDurably();
   [[nodiscard]] IndexFile ReadIndexFile(uint64_t end) const;
-  absl::Status WriteIndexFile(size_t first_row, std::string_view bytes) const;
+  // Releases `index_lock` once the file is open. If the index is removed after that, the rows go to
+  // the unlinked file, so a removal need not wait for the write.
+  absl::Status WriteIndexFile(size_t first_row, std::string_view bytes,
+                              std::unique_lock<std::mutex> index_lock = {}) const;
   void DropUnfitRows(uint64_t end, const LogEnd* log_end, IndexFile* index) const;
   // Returns the place from which the frames must be noted.
   WalkStart BeginIndexWith(std::vector<IndexRow> rows, bool saved);
@@ -226,7 +229,7 @@ class Segment {
   mutable std::atomic<bool> header_unchecked_ = false;
   mutable std::atomic<bool> foreign_ = false;
 
-  std::mutex index_mutex_;      // held over changes of the index file; before mutex_
+  std::mutex index_mutex_;      // held to open or remove the index file; before mutex_
   mutable std::mutex mutex_;    // guards all below
   uint64_t generation_ = 0;     // grows with what makes the index file void
   std::vector<IndexRow> rows_;  // empty while sealed

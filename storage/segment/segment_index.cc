@@ -48,23 +48,25 @@ UnsavedRows Segment::TakeUnsavedRows(uint64_t end) const {
 
 absl::Status Segment::SaveIndex(const UnsavedRows& rows) {
   if (rows.count == 0) return absl::OkStatus();
-  std::lock_guard index_lock(index_mutex_);
+  std::unique_lock index_lock(index_mutex_);
   {
     std::lock_guard lock(mutex_);
-    if (rows.generation != generation_) return absl::OkStatus();
+    if (removed_ || rows.generation != generation_) return absl::OkStatus();
   }
-  VARVE_RETURN_IF_ERROR(WriteIndexFile(rows.begin, rows.bytes));
+  VARVE_RETURN_IF_ERROR(WriteIndexFile(rows.begin, rows.bytes, std::move(index_lock)));
   std::lock_guard lock(mutex_);
   if (rows.generation == generation_) saved_rows_ = rows.begin + rows.count;
   return absl::OkStatus();
 }
 
-absl::Status Segment::WriteIndexFile(size_t first_row, std::string_view bytes) const {
+absl::Status Segment::WriteIndexFile(size_t first_row, std::string_view bytes,
+                                     std::unique_lock<std::mutex> index_lock) const {
   const std::string path = IndexPath();
   auto file = context_.files.Open(path, OpenMode::kReadWrite);
   const bool missing = absl::IsNotFound(file.status());
   if (missing) file = context_.files.Open(path, OpenMode::kCreate);
   VARVE_RETURN_IF_ERROR(file.status());
+  if (index_lock) index_lock.unlock();
   if (missing || first_row == 0) {
     if (absl::Status written = (*file)->WriteAt(0, HeaderBlock(FileKind::kIndex)); !written.ok()) {
       // A file without its header would look damaged.

@@ -88,7 +88,8 @@ class SegmentTest : public ::testing::Test {
     EXPECT_NE(MessageOf(status).find(part), std::string_view::npos) << status;
   }
 
-  SimFileSystem disk;
+  SimScheduler scheduler{1};
+  SimFileSystem disk{&scheduler};
   SegmentContext context_{disk, std::make_shared<FilePool>(disk, 4), {}};
   const std::string log_path = JoinPath("g", SegmentFileName(kRef.base_offset, kRef.file));
   const std::string index_path = JoinPath("g", IndexFileName(kRef.base_offset, kRef.file));
@@ -327,6 +328,27 @@ TEST_F(SegmentTest, RowsFromBeforeATruncationAreNotSaved) {
   again->Forget(positions[40]);
   ASSERT_TRUE(again->Truncate(positions[40]).ok());
   ASSERT_TRUE(again->SaveIndex(rows).ok());
+  EXPECT_TRUE(absl::IsNotFound(disk.Stat(index_path).status()));
+}
+
+TEST_F(SegmentTest, ATruncationOvertakesASlowIndexWrite) {
+  ASSERT_TRUE(disk.RemoveFile(index_path).ok());
+  const auto again = Make();
+  ASSERT_TRUE(again->Load(end).ok());
+  disk.AddFault({.kind = SimFault::Kind::kStall, .path_prefix = index_path, .stall = kSecond});
+  const auto writer = scheduler.NewExecutor("writer");
+  writer->Post([&] {
+    again->Forget(positions[40]);
+    EXPECT_TRUE(again->Truncate(positions[40]).ok());
+  });
+  ASSERT_TRUE(again->SaveIndex(again->TakeUnsavedRows(end)).ok());
+  EXPECT_TRUE(absl::IsNotFound(disk.Stat(index_path).status()));
+  EXPECT_EQ(again->TakeUnsavedRows(end).begin, 0U);
+}
+
+TEST_F(SegmentTest, ARemovedSegmentGetsNoNewIndexFile) {
+  ASSERT_TRUE(segment->Remove().ok());
+  ASSERT_TRUE(segment->SaveIndex(segment->TakeUnsavedRows(end)).ok());
   EXPECT_TRUE(absl::IsNotFound(disk.Stat(index_path).status()));
 }
 
