@@ -24,8 +24,15 @@ bool HaveReplicas(const TopicEntry& topic, size_t replicas) {
   });
 }
 
-absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, int64_t bytes,
-                        std::string_view where) {
+// Explains why none of the `candidates` takes the replica. A disk that has not been reported yet
+// takes nothing, but may well have space.
+absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, const Brokers& brokers,
+                        const std::set<NodeId>& candidates, std::string_view where) {
+  for (const NodeId node : candidates)
+    if (const Disk* disk = brokers.disks.Find(node); disk != nullptr && disk->capacity == 0)
+      return MakeError(Reason::OVERLOADED, "node ", node,
+                       " has not reported its free disk space yet");
+  const int64_t bytes = brokers.size_of(topic.partitions[partition].group);
   return MakeError(Reason::INVALID_REPLICATION, "a replica of partition ", partition,
                    " of topic \"", topic.name, "\" has ", (bytes >> 20) + 1,
                    " MiB, which would take ", where,
@@ -92,8 +99,11 @@ absl::Status TopicChanges::ChangeReplication(uint32_t replicas, TopicEntry* topi
       if (nodes.size() > replicas && !brokers.live.contains(node)) std::erase(nodes, node);
     nodes = KeptNodes(std::move(nodes), replicas, brokers.racks);
     const Growth growth = GrowReplicas(placement.group, replicas, &nodes, &brokers);
-    if (growth == Growth::kLacksSpace)
-      return NoSpaceFor(*topic, i, brokers.size_of(placement.group), "any other disk");
+    if (growth == Growth::kLacksSpace) {
+      std::set<NodeId> others = brokers.live;
+      for (const NodeId node : nodes) others.erase(node);
+      return NoSpaceFor(*topic, i, brokers, others, "any other disk");
+    }
     if (growth == Growth::kLacksBrokers)
       return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
                        " needs as many live brokers");
@@ -143,7 +153,8 @@ absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(
   const int64_t bytes = brokers.size_of(placement.group);
   for (const NodeId node : nodes)
     if (!request.cancel && !placement.MayBeOn(node) && !brokers.disks.Fits(node, bytes))
-      return NoSpaceFor(topic, request.partition.value(), bytes, StrCat("the disk of node ", node));
+      return NoSpaceFor(topic, request.partition.value(), brokers, {node},
+                        StrCat("the disk of node ", node));
 
   const bool resizes = nodes.size() != placement.replicas.size();
   placement = Reassigned(placement, nodes, brokers);

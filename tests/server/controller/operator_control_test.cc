@@ -174,6 +174,31 @@ TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   EXPECT_NE(Assignment()[0][0], holder);
 }
 
+TEST_F(OperatorControlTest, AMissingDiskReportIsNotTakenForAFullDisk) {
+  Start(3);
+  Fill(1, 1);
+  const NodeId holder = Assignment()[0][0];
+  SimNode& controller = cluster_->node(cluster_->Controller().value());
+  size_t index = 0;
+  while (cluster_->node(index).id() == holder || &cluster_->node(index) == &controller) ++index;
+  SimNode& late = cluster_->node(index);
+  late.Freeze();
+  Run(10);
+  cluster_->calls().Leave(SimNode::PeerAddress(controller.id()));
+  late.Thaw();
+  Run(10);
+
+  const MovePartitionRequest move{"t", PartitionId(0), {late.id()}, {}};
+  for (const absl::Status& status :
+       {SetReplication("t", 3), Ask(&BrokerService::MovePartition, move).status()}) {
+    EXPECT_TRUE(InfoOf(ReasonOf(status)).retryable) << status;
+    EXPECT_THAT(MessageOf(status), testing::HasSubstr(StrCat(late.id(), " has not reported")));
+  }
+  cluster_->calls().Serve(SimNode::PeerAddress(controller.id()), controller.broker().peers());
+  Run(10);
+  EXPECT_EQ(SetReplication("t", 3), absl::OkStatus());
+}
+
 TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUndoesTheMoves) {
   Start(3);
   Fill(4, 3);
