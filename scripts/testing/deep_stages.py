@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from runner import BUILD, ROOT, Run
+from sanitizer_reports import SUPPRESSIONS, TSAN_RAW_REPORTS, read_reports
 
 PROGRAMS = ["varved", "varve", "varve-history-check"]
 SECONDS_PER_FUZZER = 20
@@ -15,10 +16,6 @@ SECONDS_PER_FUZZER_SLOW = 160
 FEWEST_MUTATIONS = 200
 # Long allocation stacks and a large quarantine cost more time than the checks themselves.
 ASAN_OPTIONS = "malloc_context_size=12:quarantine_size_mb=64"
-# In a report of ThreadSanitizer: its own functions and the templates that libraries share with us, then the libraries.
-HELPER_FRAME = re.compile(r"^ +#0 .* <null> |/include/(c\+\+|absl)/")
-LIBRARY_FRAME = re.compile(r" \(lib(?!varve)[^ ]+\.so")
-TSAN_TOTAL = re.compile(r"ThreadSanitizer: reported \d+ warnings\n")
 
 
 def listed_tests(section: str) -> list[str]:
@@ -29,7 +26,7 @@ def listed_tests(section: str) -> list[str]:
 
 def _sanitizer_variables(shared: str = "") -> dict[str, str]:
     options = {"ASAN_OPTIONS": ASAN_OPTIONS, "UBSAN_OPTIONS": "print_stacktrace=1",
-               "TSAN_OPTIONS": f"history_size=4:suppressions='{ROOT}/scripts/testing/tsan_suppressions.txt'"}
+               "TSAN_OPTIONS": f"history_size=4:suppressions='{SUPPRESSIONS}'"}
     return {name: ":".join(filter(None, (value, os.environ.get(name), shared))) for name, value in options.items()}
 
 
@@ -38,32 +35,14 @@ def _collect_reports(directory: Path) -> dict[str, str]:
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     variables = _sanitizer_variables(f"log_path='{directory}/report':log_exe_name=1:handle_abort=1")
-    variables["TSAN_OPTIONS"] += ":exitcode=0"  # _reports decides which of them count.
+    variables["TSAN_OPTIONS"] += f":{TSAN_RAW_REPORTS}"  # read_reports decides which of them count.
     return variables
-
-
-def _is_library_race(report: str) -> bool:
-    """Whether a library that is not instrumented made one of the two accesses, perhaps through a template."""
-    if "ThreadSanitizer: data race" not in report:
-        return False
-    for access in report.split("\n\n")[:2]:
-        frames = re.findall(r"(?m)^ +#\d+ .*", access)
-        caller = next((frame for frame in frames if not HELPER_FRAME.search(frame)), "")
-        if LIBRARY_FRAME.search(caller):
-            return True
-    return False
-
-
-def _reports(directory: Path) -> list[tuple[Path, str]]:
-    return [(path, report) for path in sorted(directory.iterdir())
-            for report in re.split(r"(?m)^={18}\n", path.read_text(errors="replace"))
-            if report.strip() and not _is_library_race(report) and not TSAN_TOTAL.fullmatch(report)]
 
 
 def _run_sanitized_brokers(run: Run, preset: str) -> None:
     directory = BUILD / preset / "sanitizer-reports"
     run.ctest(preset, ["process"], listed_tests(preset), variables=_collect_reports(directory))
-    for path, report in _reports(directory):
+    for path, report in read_reports(directory):
         print(report[:8000], flush=True)
         summary = re.search(r"SUMMARY: .*", report)
         run.fail(str(path.relative_to(ROOT)), summary[0][:300] if summary else "a sanitizer began this report")
@@ -74,7 +53,7 @@ def _probe_tsan(run: Run) -> None:
     directory = BUILD / "tsan/probe-reports"
     for races in (True, False):
         command = [str(BUILD / "tsan/tsan_probe"), *(["race"] if races else [])]
-        if run.call(command, env=os.environ | _collect_reports(directory)) and bool(_reports(directory)) == races:
+        if run.call(command, env=os.environ | _collect_reports(directory)) and bool(read_reports(directory)) == races:
             run.report.passed += 1
         else:
             return run.fail("tsan_probe", f"the reports in {directory} are wrong for {' '.join(command)}")
