@@ -142,7 +142,11 @@ def check_names(live, expressions):
 
 
 class Prometheus:
-    """Scrapes the brokers each second with the shipped rules, which wait for a second only."""
+    """Scrapes the brokers every two seconds with the shipped rules, which wait for a second only.
+
+    The interval is also the timeout of a scrape. A busy machine can miss it, and the broker then counts as down and
+    has no series until the next scrape. Tests must therefore wait for what they expect to see.
+    """
 
     def __init__(self, directory, targets, rules):
         self.address = "127.0.0.1:%d" % reserved_ports(1)[0]
@@ -150,7 +154,7 @@ class Prometheus:
         shutil.copy(os.path.join(SOURCE, "deploy/prometheus/prometheus.yml"), directory)
         with open(os.path.join(directory, "prometheus.yml")) as file:
             config = yaml.safe_load(file)
-        config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
+        config["global"] = {"scrape_interval": "2s", "evaluation_interval": "1s"}
         rules = json.loads(json.dumps(rules))
         for group in rules["groups"]:
             for rule in group["rules"]:
@@ -275,7 +279,7 @@ def test_groups(cluster, prometheus):
     cluster.varve("produce", "watched", stdin="late\n" * 50)
     await_value("lag_records", 50)
     wait_for(lambda: prometheus.query('varve_group_lag_seconds{group="readers"} > 2'), "the lag gets older")
-    member = cluster.spawn([program("VARVE"), "consume", "watched", "-g", "readers", "--session-timeout", "1s"],
+    member = cluster.spawn([program("VARVE"), "consume", "watched", "-g", "readers", "--session-timeout", "5s"],
                            stdout=subprocess.DEVNULL)
     try:
         await_value("members", 1)
@@ -286,7 +290,7 @@ def test_groups(cluster, prometheus):
     await_value("members_expired_total", 1)
     await_value("members", 0)
     await_value("rebalances_total", 2)
-    assert prometheus.query('varve_group_commits_total{group="readers"} > 3'), "not only where it began"
+    wait_for(lambda: prometheus.query('varve_group_commits_total{group="readers"} > 3'), "the later commits")
 
 
 def test_transactions(cluster, prometheus):
@@ -326,7 +330,8 @@ def test_transactions(cluster, prometheus):
         producer.kill()
     cluster.varve("produce", "watched", "--transactional-id", "till", stdin="yes\n")
     await_ended("committed", "producer")
-    remembered = "sum(varve_producers) >= %d" % (int(prometheus.query("sum(varve_producers)")[0]["value"][1]) + 1)
+    before = wait_for(lambda: prometheus.query("sum(varve_producers) and sum(up) == 3"), "the producers of all brokers")
+    remembered = "sum(varve_producers) >= %d" % (int(before[0]["value"][1]) + 1)
     send_numbered(cluster, 1, transactional_id="left", transaction_timeout_ms=1000)
     wait_for(lambda: prometheus.query(remembered), "its producer is remembered")
     await_ended("aborted", "timeout")
@@ -356,14 +361,13 @@ def test_dashboard(prometheus):
 
 
 def test_broker_down(cluster, prometheus):
-    quiet = {name for name, _ in prometheus.firing()} & {"VarveBrokerDown", "VarveUnderReplicated", "VarveLeaderless"}
-    assert not quiet, quiet
+    watched = {"VarveBrokerDown", "VarveUnderReplicated", "VarveLeaderless"}
+    wait_for(lambda: not {name for name, _ in prometheus.firing()} & watched, "no alert fires")
     begin = time.monotonic()
     cluster[2].kill()
-    wait_for(lambda: ("VarveBrokerDown", cluster[2].http) in prometheus.firing(), "VarveBrokerDown fires for broker 2")
+    wait_for(lambda: [instance for name, instance in prometheus.firing() if name == "VarveBrokerDown"]
+             == [cluster[2].http], "VarveBrokerDown fires for broker 2 alone")
     print("VarveBrokerDown fired %.1f s after the kill" % (time.monotonic() - begin))
-    down = {instance for name, instance in prometheus.firing() if name == "VarveBrokerDown"}
-    assert down == {cluster[2].http}, down
     wait_for(lambda: ("VarveUnderReplicated", "") in prometheus.firing(), "VarveUnderReplicated fires")
     cluster[2].start()
     wait_for(lambda: not {name for name, _ in prometheus.firing()} &

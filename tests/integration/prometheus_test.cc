@@ -38,6 +38,12 @@ std::optional<double> Query(const std::string& address, const std::string& expre
   return std::stod(result[0]["value"][1].get<std::string>());
 }
 
+// After a scrape that timed out on a busy machine, the broker has no series until the next one.
+bool EventuallyPositive(const std::string& address, const std::string& expression) {
+  return WaitUntil([&] { return Query(address, expression).value_or(0) > 0; }, seconds(20),
+                   milliseconds(200));
+}
+
 void WriteConfig(const std::string& path, const std::string& target) {
   std::ofstream(path) << "global:\n  scrape_interval: 1s\nscrape_configs:\n  - job_name: varve\n"
                       << "    static_configs:\n      - targets: ['" << target << "']\n";
@@ -75,13 +81,10 @@ TEST(Prometheus, CountsWhatWasAcknowledged) {
       },
       seconds(40), milliseconds(200)))
       << "varve_records_in_total is " << records.value_or(-1) << ", expected " << acknowledged;
-  const auto batches = Query(address, "sum(varve_produce_seconds_count)");
-  EXPECT_GT(batches.value_or(0), 0);
-  EXPECT_GT(Query(address, "histogram_quantile(0.99,sum(varve_produce_seconds_bucket)by(le))")
-                .value_or(0),
-            0);
-  EXPECT_EQ(Query(address, "sum(varve_batches_in_total)"), batches);
-  EXPECT_EQ(Query(address, "up").value_or(0), 1);
+  for (const char* expression :
+       {"sum(varve_batches_in_total)==sum(varve_produce_seconds_count)",
+        "histogram_quantile(0.99,sum(varve_produce_seconds_bucket)by(le))", "up"})
+    EXPECT_TRUE(EventuallyPositive(address, expression)) << expression;
   HttpPost(address, "/-/quit");
   prometheus.join();
   EXPECT_EQ(ended.exit_code, 0) << ended;
