@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/sequence_gap.h"
 
 namespace varve::server {
 namespace {
@@ -74,12 +75,7 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
     Waiting& next = *queue.front();
     withheld.bytes += static_cast<int64_t>(next.bytes);
     withheld.records += 1;
-    // A gap that this stream explains is no fault of the producer's.
-    const Reason reason = ReasonOf(next.result->status);
-    if (failed &&
-        (reason == Reason::OUT_OF_ORDER_SEQUENCE || reason == Reason::PRODUCER_STATE_LOST))
-      next.result->status = MakeError(Reason::PRECEDING_BATCH_FAILED,
-                                      "the batch before failed: ", MessageOf(next.result->status));
+    if (failed) next.result->status = AfterFailedBatch(next.result->status);
     failed = !next.result->status.ok();
     if (events != nullptr) events->OnAck(next.request_id, *next.result);
     queue.pop_front();

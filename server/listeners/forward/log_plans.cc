@@ -10,6 +10,7 @@
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "common/record/record_batch.h"
+#include "server/api/sequence_gap.h"
 #include "server/cluster/catalogue.h"
 #include "server/listeners/forward/split_plan.h"
 #include "server/listeners/grpc/convert/produce_options.h"
@@ -88,11 +89,8 @@ void ProducePlan::KeepOrder(const Items& items, const Statuses& statuses,
   std::set<uint32_t> with_gap;
   for (size_t i = 0; i < items.size(); ++i) {
     const uint32_t partition = item(items[i]).partition();
-    const Reason reason = ReasonOf(statuses[i]);
     if ((*again)[i]) with_gap.insert(partition);
-    if ((reason == Reason::OUT_OF_ORDER_SEQUENCE || reason == Reason::PRODUCER_STATE_LOST) &&
-        with_gap.contains(partition))
-      (*again)[i] = true;
+    if (IsSequenceGap(statuses[i]) && with_gap.contains(partition)) (*again)[i] = true;
   }
 }
 

@@ -12,6 +12,7 @@
 #include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
+#include "server/api/sequence_gap.h"
 #include "server/api/slow_requests.h"
 #include "server/listeners/kafka/produce_pipeline.h"
 #include "server/listeners/kafka/produce_window.h"
@@ -57,6 +58,10 @@ ErrorCode ProduceError(const Call& call, const absl::Status& status) {
     case Reason::CONCURRENT_TRANSACTIONS:  // Older clients do not retry this code on Produce.
       return call.version() < 12 ? ErrorCode::NOT_ENOUGH_REPLICAS
                                  : ErrorCode::CONCURRENT_TRANSACTIONS;
+    // After a sequence error, librdkafka starts a new epoch. It would then write each batch with an
+    // unknown outcome a second time, in any partition.
+    case Reason::PRECEDING_BATCH_FAILED:
+      return ErrorCode::NOT_LEADER_OR_FOLLOWER;
     default:
       return PartitionError(call, status, /*knows_storage_error=*/call.version() >= 4);
   }
@@ -73,6 +78,17 @@ std::optional<ProducePipeline::SequencedBatch> SequenceOf(
       PartitionAt(partition),
       {batch.producer_id(), batch.producer_epoch()},
       batch.base_sequence()};
+}
+
+ProducePipeline::Result ResultOf(const absl::Status& status) {
+  using enum ProducePipeline::Result;
+  if (status.ok()) return kAppended;
+  const auto& info = InfoOf(ReasonOf(status));
+  // Kafka's clients also retry these codes.
+  const auto code = static_cast<ErrorCode>(info.kafka_code);
+  const bool retriable = info.retryable || code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION ||
+                         code == ErrorCode::KAFKA_STORAGE_ERROR;
+  return retriable ? kRetriable : kFailed;
 }
 
 ProducePacer::Request PacedRequestOf(const wire::ProduceRequest& request) {
@@ -204,8 +220,12 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   }
 
   void Take(const std::string& topic, const Submitted& batch, const ProduceResult& result) {
-    if (batch.sequenced) pipeline_->EndBatch(*batch.sequenced, result.status.ok());
-    if (!result.status.ok()) return Fail(topic, result.status, batch.out);
+    absl::Status status = result.status;
+    if (batch.sequenced) {
+      if (pipeline_->MayPrecedeRetry(*batch.sequenced)) status = AfterFailedBatch(status);
+      pipeline_->EndBatch(*batch.sequenced, ResultOf(result.status));
+    }
+    if (!status.ok()) return Fail(topic, status, batch.out);
     batch.out->base_offset = result.base_offset.value();
     batch.out->log_start_offset = result.log_start.value();
     if (result.log_append_time) batch.out->log_append_time_ms = result.append_time.value();

@@ -5,6 +5,10 @@
 namespace varve::server::kafka {
 namespace {
 
+// A client reads responses in order. Until it reads that of a failed batch, the rest of its window
+// before that batch can end, and as many later batches. A gap that lasts longer is a real one.
+constexpr size_t kMaxResultsBeforeRetry = 2 * (kRememberedBatches - 1);
+
 bool ComesAfter(const ProducePipeline::SequencedBatch& batch,
                 const std::optional<ProducePipeline::SequencedBatch>& failed) {
   if (!failed || failed->producer != batch.producer) return false;
@@ -32,15 +36,22 @@ bool ProducePipeline::BeginBatch(const SequencedBatch& batch) {
   return queue.in_flight++ == 0 && !ComesAfter(batch, queue.failed);
 }
 
-void ProducePipeline::EndBatch(const SequencedBatch& batch, bool appended) {
+bool ProducePipeline::MayPrecedeRetry(const SequencedBatch& batch) const {
+  return queues_.at({batch.topic, batch.partition}).results_before_retry > 0;
+}
+
+void ProducePipeline::EndBatch(const SequencedBatch& batch, Result result) {
   const auto found = queues_.find({batch.topic, batch.partition});
   PartitionQueue& queue = found->second;
-  if (appended) {
+  if (queue.results_before_retry > 0) --queue.results_before_retry;
+  if (result == Result::kRetriable) queue.results_before_retry = kMaxResultsBeforeRetry;
+  if (result == Result::kAppended) {
     queue.failed.reset();
   } else if (!ComesAfter(batch, queue.failed)) {
     queue.failed = batch;
   }
-  if (--queue.in_flight == 0 && !queue.failed) queues_.erase(found);
+  if (--queue.in_flight == 0 && !queue.failed && queue.results_before_retry == 0)
+    queues_.erase(found);
 }
 
 void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
@@ -49,7 +60,7 @@ void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
   if (queues_.size() >= kMaxRefusedPartitions || batch.topic.size() > limits::kMaxTopicNameBytes)
     return;
   BeginBatch(batch);
-  EndBatch(batch, /*appended=*/false);
+  EndBatch(batch, Result::kRetriable);
 }
 
 }  // namespace varve::server::kafka

@@ -19,8 +19,8 @@
 namespace varve::server::kafka {
 
 // Limits the bytes in flight, so that a fast producer is paused instead of refused, and decides
-// which idempotent batches may be the first that a partition sees of their producer. The connection
-// owns it and uses it on its executor. It stores nothing.
+// which idempotent batches may be the first that a partition sees of their producer, and which gaps
+// a retry will close. The connection owns it and uses it on its executor. It stores nothing.
 class ProducePipeline {
  public:
   // The connection's next request waits while this many bytes are in flight.
@@ -33,6 +33,8 @@ class ProducePipeline {
     int32_t first_sequence = 0;
   };
 
+  enum class Result : uint8_t { kAppended, kRetriable, kFailed };
+
   void BeginRequest(const CallPtr& call, size_t bytes);
   void EndRequest(size_t bytes);
   ProducePacer& pacer() { return pacer_; }
@@ -40,7 +42,10 @@ class ProducePipeline {
   // Returns ProduceItem::may_resume. A batch must not be accepted at an arbitrary sequence while an
   // earlier one may still be sent again: that one could then never be appended.
   bool BeginBatch(const SequencedBatch& batch);
-  void EndBatch(const SequencedBatch& batch, bool appended);
+  // Returns whether the client may have sent this batch, which is in flight, before it learned that
+  // it must retry an earlier one.
+  [[nodiscard]] bool MayPrecedeRetry(const SequencedBatch& batch) const;
+  void EndBatch(const SequencedBatch& batch, Result result);
   // Notes a batch for a partition that this broker may not have heard of yet.
   void RefuseBatch(const SequencedBatch& batch);
 
@@ -48,6 +53,7 @@ class ProducePipeline {
   struct PartitionQueue {
     size_t in_flight = 0;
     std::optional<SequencedBatch> failed;  // the earliest failure since the last success
+    size_t results_before_retry = 0;       // at most, after the latest retriable failure
   };
 
   ProducePacer pacer_;

@@ -218,9 +218,19 @@ TEST_F(KafkaRecordsTest, AForgottenProducerResumesButNeverOvertakesAFailedBatch)
 TEST_F(KafkaRecordsTest, AProducerResumesInANewTopicWithTheBatchThatCameTooEarly) {
   EXPECT_EQ(Produce(Sequenced(40)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
   Create();
-  EXPECT_EQ(Produce(Sequenced(41)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+  EXPECT_EQ(Produce(Sequenced(41)).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
   EXPECT_EQ(Produce(Sequenced(40)).base_offset, 0);
   EXPECT_EQ(Produce(Sequenced(41)).base_offset, 1);
+}
+
+TEST_F(KafkaRecordsTest, AGapThatTheProducerNeverClosesIsReported) {
+  ASSERT_EQ(Produce(Sequenced(1)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  Create();
+  // The success of an earlier batch does not show that the client knows of the failure.
+  ASSERT_EQ(Produce(Sequenced(0)).base_offset, 0);
+  for (int attempt = 0; attempt < 7; ++attempt)
+    ASSERT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER) << attempt;
+  EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
 }
 
 TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
