@@ -94,8 +94,11 @@ std::optional<server::RebalanceReply> Judge::AskForPlan() {
 
 // Empty when the leaders of each topic are spread evenly and no replica is about to move.
 std::string Judge::Unbalanced() {
+  const MonoTime asked = world_.Now();
   const auto plan = AskForPlan();
   if (!plan) return "the controller shows no plan";
+  // Moves wait for the same load reports as the plan, even if their callers have given up.
+  if (world_.Now() - asked >= 100 * kMillisecond) return "the controller has held back requests";
   const server::Broker& broker = AnyBroker();
   std::set<NodeId> live;
   for (const size_t i : world_.Members()) live.insert(world_.cluster.node(i).id());
