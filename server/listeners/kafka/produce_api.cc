@@ -83,6 +83,7 @@ std::optional<ProducePipeline::SequencedBatch> SequenceOf(
 ProducePipeline::Result ResultOf(const absl::Status& status) {
   using enum ProducePipeline::Result;
   if (status.ok()) return kAppended;
+  if (IsSequenceGap(status)) return kGap;
   const auto& info = InfoOf(ReasonOf(status));
   // Kafka's clients also retry these codes.
   const auto code = static_cast<ErrorCode>(info.kafka_code);

@@ -10,9 +10,9 @@ namespace {
 constexpr size_t kMaxResultsBeforeRetry = 2 * (kRememberedBatches - 1);
 
 bool ComesAfter(const ProducePipeline::SequencedBatch& batch,
-                const std::optional<ProducePipeline::SequencedBatch>& failed) {
-  if (!failed || failed->producer != batch.producer) return false;
-  const auto distance = SequenceDistance(failed->first_sequence, batch.first_sequence);
+                const std::optional<ProducePipeline::SequencedBatch>& other) {
+  if (!other || other->producer != batch.producer) return false;
+  const auto distance = SequenceDistance(other->first_sequence, batch.first_sequence);
   return distance > 0 && distance < kSequencesBehind;
 }
 
@@ -33,6 +33,13 @@ void ProducePipeline::EndRequest(size_t bytes) {
 
 bool ProducePipeline::BeginBatch(const SequencedBatch& batch) {
   PartitionQueue& queue = queues_[{batch.topic, batch.partition}];
+  // A client retries from its earliest unacknowledged batch. If one before that has failed here,
+  // another broker has appended it since.
+  const bool starts_retry = queue.results_before_retry > 0 && queue.latest &&
+                            queue.latest->producer == batch.producer &&
+                            !ComesAfter(batch, queue.latest);
+  if (starts_retry) queue.failed.reset();
+  queue.latest = batch;
   return queue.in_flight++ == 0 && !ComesAfter(batch, queue.failed);
 }
 
@@ -45,6 +52,7 @@ void ProducePipeline::EndBatch(const SequencedBatch& batch, Result result) {
   PartitionQueue& queue = found->second;
   if (queue.results_before_retry > 0) --queue.results_before_retry;
   if (result == Result::kRetriable) queue.results_before_retry = kMaxResultsBeforeRetry;
+  if (result == Result::kFailed) queue.results_before_retry = 0;
   if (result == Result::kAppended) {
     queue.failed.reset();
   } else if (!ComesAfter(batch, queue.failed)) {
@@ -57,7 +65,8 @@ void ProducePipeline::EndBatch(const SequencedBatch& batch, Result result) {
 void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
   // The client chooses these names, so their memory needs a limit.
   constexpr size_t kMaxRefusedPartitions = 1024;
-  if (queues_.size() >= kMaxRefusedPartitions || batch.topic.size() > limits::kMaxTopicNameBytes)
+  if (batch.topic.size() > limits::kMaxTopicNameBytes) return;
+  if (queues_.size() >= kMaxRefusedPartitions && !queues_.contains({batch.topic, batch.partition}))
     return;
   BeginBatch(batch);
   EndBatch(batch, Result::kRetriable);

@@ -33,7 +33,7 @@ class ProducePipeline {
     int32_t first_sequence = 0;
   };
 
-  enum class Result : uint8_t { kAppended, kRetriable, kFailed };
+  enum class Result : uint8_t { kAppended, kRetriable, kGap, kFailed };
 
   void BeginRequest(const CallPtr& call, size_t bytes);
   void EndRequest(size_t bytes);
@@ -52,6 +52,7 @@ class ProducePipeline {
  private:
   struct PartitionQueue {
     size_t in_flight = 0;
+    std::optional<SequencedBatch> latest;  // the batch that began last
     std::optional<SequencedBatch> failed;  // the earliest failure since the last success
     size_t results_before_retry = 0;       // at most, after the latest retriable failure
   };

@@ -233,6 +233,24 @@ TEST_F(KafkaRecordsTest, AGapThatTheProducerNeverClosesIsReported) {
   EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
 }
 
+TEST_F(KafkaRecordsTest, TheGapOfAPermanentFailureIsReportedAtOnce) {
+  ASSERT_EQ(Produce(Sequenced(0)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  Create({{"max.batch.bytes", "1024"}});
+  ASSERT_EQ(Produce(Sequenced(0)).base_offset, 0);
+  ASSERT_EQ(Produce(Sequenced(1, std::string(2000, 'x'))).error_code, ErrorCode::MESSAGE_TOO_LARGE);
+  EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+TEST_F(KafkaRecordsTest, AProducerResumesAlthoughAnotherBrokerTookItsRefusedBatches) {
+  for (const int32_t sequence : {40, 41})
+    ASSERT_EQ(Produce(Sequenced(sequence)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  Create();
+  for (const int32_t sequence : {50, 51})
+    ASSERT_EQ(Produce(Sequenced(sequence)).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+  EXPECT_EQ(Produce(Sequenced(50)).base_offset, 0);
+  EXPECT_EQ(Produce(Sequenced(51)).base_offset, 1);
+}
+
 TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
   Create();
   wire::FetchRequest request = FetchOf("t", 0);
