@@ -41,7 +41,7 @@ VARVE_ERROR(31, NEWER_FORMAT, ADMISSION, NOT_APPLIED, false, kFailedPrecondition
 VARVE_ERROR(32, UNSUPPORTED_FEATURE, ADMISSION, NOT_APPLIED, false, kUnimplemented, 35, 2, "This broker does not have the feature that the message names (see GetFeatures).")
 VARVE_ERROR(33, UNAUTHENTICATED, ADMISSION, NOT_APPLIED, false, kUnauthenticated, 58, 5, "Provide valid credentials.")
 VARVE_ERROR(34, PERMISSION_DENIED, ADMISSION, NOT_APPLIED, false, kPermissionDenied, 29, 5, "Ask an administrator for the right that the message names.")
-VARVE_ERROR(35, PRECEDING_BATCH_FAILED, ADMISSION, NOT_APPLIED, true, kAborted, 45, 1, "An earlier batch of this stream and partition failed: resend from that one on.")
+VARVE_ERROR(35, PRECEDING_BATCH_FAILED, ADMISSION, NOT_APPLIED, true, kAborted, 6, 1, "An earlier batch of this stream and partition failed: resend from that one on.")
 VARVE_ERROR(36, CANCELLED, PROPOSED, UNKNOWN, true, kCancelled, 7, 1, "The caller cancelled the request before its outcome was known.")
 VARVE_ERROR(37, UNAVAILABLE, PROPOSED, UNKNOWN, true, kUnavailable, 7, 6, "No broker answered: check address and network, and that varved runs.")
 VARVE_ERROR(38, CONSUMER_TOO_SLOW, ADMISSION, NOT_APPLIED, true, kAborted, -1, 1, "The stream was not read in time: subscribe again from the last next_offset.")

@@ -58,13 +58,14 @@ ErrorCode ProduceError(const Call& call, const absl::Status& status) {
     case Reason::CONCURRENT_TRANSACTIONS:  // Older clients do not retry this code on Produce.
       return call.version() < 12 ? ErrorCode::NOT_ENOUGH_REPLICAS
                                  : ErrorCode::CONCURRENT_TRANSACTIONS;
-    // After a sequence error, librdkafka starts a new epoch. It would then write each batch with an
-    // unknown outcome a second time, in any partition.
-    case Reason::PRECEDING_BATCH_FAILED:
-      return ErrorCode::NOT_LEADER_OR_FOLLOWER;
     default:
       return PartitionError(call, status, /*knows_storage_error=*/call.version() >= 4);
   }
+}
+
+std::string NameOrId(const wire::ProduceRequest::TopicProduceData& data) {
+  const auto& id = data.topic_id.bytes;
+  return data.topic_id.empty() ? data.name : std::string(id.begin(), id.end());
 }
 
 // Returns nothing unless the batch is from an idempotent producer.
@@ -72,12 +73,10 @@ std::optional<ProducePipeline::SequencedBatch> SequenceOf(
     const wire::ProduceRequest::TopicProduceData& data, int32_t partition,
     const RecordBatchView& batch) {
   if (batch.producer_id() == kNoProducerId || batch.base_sequence() < 0) return std::nullopt;
-  const auto& id = data.topic_id.bytes;
-  return ProducePipeline::SequencedBatch{
-      data.topic_id.empty() ? data.name : std::string(id.begin(), id.end()),
-      PartitionAt(partition),
-      {batch.producer_id(), batch.producer_epoch()},
-      batch.base_sequence()};
+  return ProducePipeline::SequencedBatch{NameOrId(data),
+                                         PartitionAt(partition),
+                                         {batch.producer_id(), batch.producer_epoch()},
+                                         batch.base_sequence()};
 }
 
 ProducePipeline::Result ResultOf(const absl::Status& status) {
@@ -90,6 +89,14 @@ ProducePipeline::Result ResultOf(const absl::Status& status) {
   const bool retriable = info.retryable || code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION ||
                          code == ErrorCode::KAFKA_STORAGE_ERROR;
   return retriable ? kRetriable : kFailed;
+}
+
+// Classifies the refusal of a batch that was not submitted.
+ProducePipeline::Result ResultOfRefusal(ErrorCode code) {
+  using enum ProducePipeline::Result;
+  const bool permanent =
+      code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code == ErrorCode::INVALID_REQUIRED_ACKS;
+  return permanent ? kFailed : kRetriable;
 }
 
 ProducePacer::Request PacedRequestOf(const wire::ProduceRequest& request) {
@@ -182,10 +189,11 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       const auto batch = ParseProducedBatch(data.partition_data[i].records, call_->version());
       const auto sequenced = batch.ok() ? SequenceOf(data, out.index, *batch) : std::nullopt;
       if (out.error_code != ErrorCode::NONE) {
-        if (sequenced) pipeline_->RefuseBatch(*sequenced);
+        if (sequenced) pipeline_->RefuseBatch(*sequenced, ResultOfRefusal(out.error_code));
         continue;
       }
       if (!batch.ok()) {
+        pipeline_->RefuseUnparsedBatch(NameOrId(data), PartitionAt(out.index));
         Fail(produce.topic, batch.status(), &out);
         continue;
       }
@@ -223,6 +231,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   void Take(const std::string& topic, const Submitted& batch, const ProduceResult& result) {
     absl::Status status = result.status;
     if (batch.sequenced) {
+      // After a sequence error, librdkafka starts a new epoch. It would then write each batch with
+      // an unknown outcome a second time, in any partition.
       if (pipeline_->MayPrecedeRetry(*batch.sequenced)) status = AfterFailedBatch(status);
       pipeline_->EndBatch(*batch.sequenced, ResultOf(result.status));
     }

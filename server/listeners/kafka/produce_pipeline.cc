@@ -62,14 +62,19 @@ void ProducePipeline::EndBatch(const SequencedBatch& batch, Result result) {
     queues_.erase(found);
 }
 
-void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
+void ProducePipeline::RefuseBatch(const SequencedBatch& batch, Result result) {
   // The client chooses these names, so their memory needs a limit.
   constexpr size_t kMaxRefusedPartitions = 1024;
   if (batch.topic.size() > limits::kMaxTopicNameBytes) return;
   if (queues_.size() >= kMaxRefusedPartitions && !queues_.contains({batch.topic, batch.partition}))
     return;
   BeginBatch(batch);
-  EndBatch(batch, Result::kRetriable);
+  EndBatch(batch, result);
+}
+
+void ProducePipeline::RefuseUnparsedBatch(const std::string& topic, PartitionId partition) {
+  if (const auto found = queues_.find({topic, partition}); found != queues_.end())
+    found->second.results_before_retry = 0;
 }
 
 }  // namespace varve::server::kafka

@@ -46,8 +46,10 @@ class ProducePipeline {
   // it must retry an earlier one.
   [[nodiscard]] bool MayPrecedeRetry(const SequencedBatch& batch) const;
   void EndBatch(const SequencedBatch& batch, Result result);
-  // Notes a batch for a partition that this broker may not have heard of yet.
-  void RefuseBatch(const SequencedBatch& batch);
+  // Notes a batch that was not submitted. This broker may not have heard of its partition yet.
+  void RefuseBatch(const SequencedBatch& batch, Result result);
+  // Notes a permanent failure of a batch whose producer and sequence are unknown.
+  void RefuseUnparsedBatch(const std::string& topic, PartitionId partition);
 
  private:
   struct PartitionQueue {

@@ -241,6 +241,23 @@ TEST_F(KafkaRecordsTest, TheGapOfAPermanentFailureIsReportedAtOnce) {
   EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
 }
 
+TEST_F(KafkaRecordsTest, TheGapOfABatchThatDoesNotParseIsReportedAtOnce) {
+  ASSERT_EQ(Produce(Sequenced(0)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  Create();
+  ASSERT_EQ(Produce(Sequenced(0)).base_offset, 0);
+  ASSERT_EQ(Produce(Sequenced(1) + "surplus").error_code, ErrorCode::INVALID_RECORD);
+  EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+TEST_F(KafkaRecordsTest, TheGapOfAPermanentRefusalIsReportedAtOnce) {
+  Create();
+  ASSERT_EQ(Produce(Sequenced(0)).base_offset, 0);
+  const auto refused = kafka->Ask(9, ProduceOf("t", Sequenced(1), /*acks=*/2));
+  ASSERT_EQ(refused.responses.at(0).partition_responses.at(0).error_code,
+            ErrorCode::INVALID_REQUIRED_ACKS);
+  EXPECT_EQ(Produce(Sequenced(2)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
 TEST_F(KafkaRecordsTest, AProducerResumesAlthoughAnotherBrokerTookItsRefusedBatches) {
   for (const int32_t sequence : {40, 41})
     ASSERT_EQ(Produce(Sequenced(sequence)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
