@@ -117,11 +117,14 @@ void Partition::Start() {
   if (options_.leads_first && log_->end().last_index == Index{1}) CampaignFirst(30);
 }
 
-// The other replicas of a new group may not exist yet, so the campaign is repeated.
+// The other replicas of a new group may not exist yet, so the pre-vote is repeated. A candidate
+// has reached a majority and waits for disks, which a new election would only delay.
 void Partition::CampaignFirst(int attempts) {
   constexpr Nanos kAgain = 100 * kMillisecond;
   if (replica_->stopped() || attempts == 0 || replica_->leader_is_known()) return;
-  if (raft_->core().term() <= Term{1} || raft_->core().role() != raft::Role::kFollower)
+  const raft::Role role = raft_->core().role();
+  if (role == raft::Role::kPreCandidate ||
+      (role == raft::Role::kFollower && raft_->core().term() <= Term{1}))
     raft_->Give(raft::Campaign{});
   first_election_.Arm(kAgain, [this, attempts] { CampaignFirst(attempts - 1); });
 }
