@@ -74,20 +74,30 @@ class Ledger:
 
 @contextlib.contextmanager
 def feeding(bootstrap, written):
-    """Writes about 200 records a second, and appends each acknowledged one to `written`."""
+    """Writes up to 200 records a second, and appends each acknowledged one to `written`.
+
+    Each partition has one batch at a time. When a request to a frozen leader times out, librdkafka can send the next
+    batch to the new leader before the retry. Before version 2.3, the sequence error that follows is fatal.
+    """
     producer = confluent_kafka.Producer({
         "bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 20, "log_level": 0,
         "socket.timeout.ms": 2000, "request.timeout.ms": 2000, "topic.metadata.refresh.interval.ms": 500,
         "metadata.max.age.ms": 60_000})
     stop = threading.Event()
+    in_flight = dict.fromkeys(PARTITIONS, 0)
+    numbers = itertools.count()
 
     def note(error, record):
+        in_flight[record.partition()] -= 1
         written.append(error or f"{record.partition()}:{record.offset()}:{record.value().decode()}")
 
     def feed():
-        for number in itertools.takewhile(lambda _: not stop.wait(0.005), range(100_000)):
-            producer.produce("jobs", str(number), partition=number % len(PARTITIONS), on_delivery=note)
+        while not stop.wait(0.03):
             producer.poll(0)
+            for partition in [each for each in PARTITIONS if not in_flight[each]]:
+                for number in itertools.islice(numbers, 3):
+                    in_flight[partition] += 1
+                    producer.produce("jobs", str(number), partition=partition, on_delivery=note)
 
     thread = threading.Thread(target=feed)
     thread.start()
