@@ -72,6 +72,36 @@ TEST(ClientBootstrap, AChangeDoesNotFollowAHintToAFrozenController) {
             "OK");
 }
 
+TEST(ClientBootstrap, AnOffsetLookupLeavesAFrozenLeaderForTheNewOne) {
+  const TempDirectory directory;
+  demo::DemoCluster cluster(VarvedPath(), directory.path());
+  ASSERT_EQ(cluster.Start(), "");
+  Admin first(*Client::Create({.bootstrap = {cluster.address(0)}}));
+  ASSERT_TRUE(first.CreateTopic({.name = "t", .partitions = 1, .replication_factor = 3}).ok());
+  uint32_t leader = 0;
+  ASSERT_TRUE(WaitUntil(
+      [&] {
+        if (const auto topic = first.GetTopic("t"); topic.ok())
+          leader = topic->partitions.at(0).leader_node;
+        return leader != 0;
+      },
+      kPatience));
+  // The timeout ends before a keepalive ping can fail.
+  Admin admin(*Client::Create(
+      {.bootstrap = {cluster.address(leader % 3)}, .request_timeout = milliseconds(25'000)}));
+  const auto look_up = [&] {
+    const auto answers = admin.ListOffsets({{{"t", 0}, StartPosition::End()}});
+    return (answers.ok() ? answers->front().status : answers.status()).ToString();
+  };
+  // This leaves a connection to the leader open.
+  ASSERT_EQ(look_up(), "OK");
+
+  ASSERT_EQ(kill(cluster.pid(leader - 1), SIGSTOP), 0);
+  siginfo_t stopped;
+  ASSERT_EQ(waitid(P_PID, static_cast<id_t>(cluster.pid(leader - 1)), &stopped, WSTOPPED), 0);
+  EXPECT_EQ(look_up(), "OK");
+}
+
 TEST_F(ConsumerTest, AnAddressMayBeAList) {
   const auto client =
       Client::Create({.bootstrap = {"127.0.0.1:1, " + broker_.address() + ",\r\n"}});
