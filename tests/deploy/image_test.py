@@ -14,7 +14,7 @@ import pytest
 import yaml
 from support.cases import CACHE, attempt, conda_environment, require, run, wait_for
 from support.image import DIES_WITH_TEST, DOCKERFILE, build_image
-from support.network import with_hosts
+from support.network import pin_bridge_addresses, with_hosts
 from support.podman import docker_api, podman, private_engine
 from varve_harness import BUILD, SOURCE, Skip, isolate_network
 
@@ -160,6 +160,7 @@ def brokers_that_prometheus_sees():
 @pytest.fixture(scope="module", name="brokers")
 def brokers_of_the_compose_file(test):
     test.compose("up", "--detach", "--no-build", *BROKERS)
+    pin_bridge_addresses()
     containers = [test.compose("ps", "--quiet", name).strip() for name in BROKERS]
     for container in containers:
         wait_until_healthy(container)

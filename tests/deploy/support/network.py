@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import socket
 import subprocess
 import threading
@@ -17,6 +18,16 @@ def make_bridge():
     run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "type", "bridge")
     run("ip", "address", "add", ADDRESS + "/24", "dev", BRIDGE)
     run("ip", "link", "set", BRIDGE, "up")
+
+
+def pin_bridge_addresses():
+    """Fixes the MAC address of each bridge in the test's network namespace.
+
+    netavark 1.4 sets none, so its bridge takes the lowest address of its ports. When that container stops, the others
+    cannot reach the name server on the bridge until their ARP entries expire.
+    """
+    for bridge in json.loads(run("ip", "-json", "link", "show", "type", "bridge")):
+        run("ip", "link", "set", bridge["ifname"], "address", bridge["address"])
 
 
 def with_hosts(hosts, *command):
