@@ -30,9 +30,9 @@ def upsertion(user, mechanism=1):
     return {"name": user, "mechanism": mechanism, "iterations": 4096, "salt": salt, "salted_password": salted}
 
 
-def produce_request(*topics, value=b"v", transactional=False):
-    """Writes one record to partition 0 of each topic."""
-    builder = DefaultRecordBatchBuilder(2, 0, transactional, *([1, 0, 0] if transactional else [-1, -1, -1]), 1 << 30)
+def produce_request(*topics, value=b"v", transactional=False, producer=(-1, -1, -1)):
+    """Writes one record to partition 0 of each topic. `producer` is an id, an epoch and a sequence number."""
+    builder = DefaultRecordBatchBuilder(2, 0, transactional, *([1, 0, 0] if transactional else producer), 1 << 30)
     builder.append(0, None, None, value, [])
     data = [{"index": 0, "records": bytes(builder.build())}]
     return {"transactional_id": "x" if transactional else None, "acks": -1, "timeout_ms": 30_000,

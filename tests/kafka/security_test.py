@@ -254,6 +254,22 @@ def test_a_connection_that_has_used_thousands_of_rights_ends_when_the_first_is_r
     await_log(cluster, "has used too many rights")
 
 
+def test_the_sequence_gap_of_a_denied_batch_is_reported_at_once(cluster):
+    topic_authorization_failed, out_of_order_sequence_number = 29, 45
+    cluster.create_topics("gap")
+    cluster.add_user("denied", ("Describe", "topic"))
+    ids = cluster.administer("InitProducerId", 0, transactional_id=None, transaction_timeout_ms=60_000)
+
+    def batch(sequence):
+        return produce_request("gap", producer=(ids["producer_id"], ids["producer_epoch"], sequence))
+
+    cluster.administer("Produce", 9, **batch(0))
+    with cluster.connect("denied") as client:
+        assert topic_authorization_failed in error_codes(client.ask("Produce", 9, **batch(1)))
+        cluster.administer("CreateAcls", 3, creations=[acl("denied", "Write", "topic", "gap")])
+        assert out_of_order_sequence_number in error_codes(client.ask("Produce", 9, **batch(2)))
+
+
 def test_a_user_over_its_quota_is_slowed_and_another_is_not(cluster):
     cluster.create_topics("bulk")
     for user in ("slow", "fast"):
