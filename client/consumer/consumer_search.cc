@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/consumer/consumer_core.h"
+#include "client/consumer/offset_request.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/group.pb.h"
@@ -184,18 +185,17 @@ void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Foun
   item->set_partition(search.partition.partition);
   ToWire(to, item->mutable_position());
   request.set_isolation(ToWire(options_.reader.isolation));
-  auto reply = std::make_shared<wire::ListOffsetsReply>();
-  const auto done = [search, to, found = std::move(found), reply](
-                        ConsumerCore& self, const Status& status, const std::string&) {
-    const bool answered = status.ok() && reply->results_size() == 1;
-    const Status result = answered ? FromWire(reply->results(0).error()) : status;
+  const auto done = [search, to, found = std::move(found)](ConsumerCore& self, const Status& status,
+                                                           const wire::ListOffsetsReply& reply) {
+    const bool answered = status.ok() && reply.results_size() == 1;
+    const Status result = answered ? FromWire(reply.results(0).error()) : status;
     if (!answered || !result.ok()) return self.FindAgain(search, to, found, result);
     self.search_failures_ = 0;
-    const wire::ListOffsetsResult& at = reply->results(0);
+    const wire::ListOffsetsResult& at = reply.results(0);
     found(self, StartPosition::Offset(at.offset(), at.leader_epoch()));
   };
-  core_->CallAt(leader, "/varve.v1.LogService/ListOffsets", request, reply, kPatience,
-                IfAlive(done));
+  const Nanos timeout = std::max(kPatience, ToNanos(core_->options().request_timeout));
+  RequestOffsets(*core_, leader, request, timeout, IfAlive(done));
 }
 
 // For as long as the partition is the member's: whoever assigns it knows that it exists.

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "client/consumer/offset_request.h"
 #include "client/consumer/subscribe_link.h"
 #include "client/core/admin_call.h"
 #include "client/core/blocking.h"
@@ -16,11 +17,6 @@ namespace varve::client {
 namespace {
 
 using Answers = std::vector<OffsetAnswer>;
-
-// A leader that is silent for so long may have been replaced. If the cluster still names it, the
-// search may be a slow one, and the next attempt gets four times as long.
-constexpr Nanos kFirstLookupTimeout = 3 * kSecond;
-constexpr int kLookupTimeoutGrowth = 4;
 
 // One look-up under way: rounds of finding the leaders, then asking them. Belongs to the executor.
 class OffsetLookup : public std::enable_shared_from_this<OffsetLookup> {
@@ -45,7 +41,6 @@ class OffsetLookup : public std::enable_shared_from_this<OffsetLookup> {
   struct Group {  // of one leader
     wire::ListOffsetsRequest request;
     std::vector<size_t> queries;
-    std::shared_ptr<wire::ListOffsetsReply> reply = std::make_shared<wire::ListOffsetsReply>();
   };
 
   void FindLeaders();
@@ -65,7 +60,6 @@ class OffsetLookup : public std::enable_shared_from_this<OffsetLookup> {
   Answers answers_;
   std::vector<size_t> open_;  // queries that this round is about
   std::map<std::string, std::shared_ptr<const TopicInfo>> topics_;
-  std::map<std::string, Nanos> attempt_timeouts_;  // by the leader's address
   size_t awaited_ = 0;
   uint32_t round_ = 0;
 };
@@ -101,16 +95,13 @@ void OffsetLookup::AskLeaders() {
   awaited_ = groups.size();
   if (awaited_ == 0) return EndRound();
   for (const auto& [address, group] : groups) {
-    const Nanos timeout = attempt_timeouts_.try_emplace(address, kFirstLookupTimeout).first->second;
-    core_.CallAt(address, "/varve.v1.LogService/ListOffsets", group.request, group.reply,
-                 std::clamp<Nanos>(deadline_ - core_.Now(), kMillisecond, timeout),
-                 [self = shared_from_this(), queries = group.queries, reply = group.reply,
-                  began = core_.Now()](const Status& status, const std::string& from) {
-                   Nanos& next = self->attempt_timeouts_[from];
-                   next = std::max(next, kLookupTimeoutGrowth * (self->core_.Now() - began));
-                   self->TakeAnswers(queries, status, *reply);
-                   if (--self->awaited_ == 0) self->EndRound();
-                 });
+    RequestOffsets(core_, address, group.request,
+                   std::max<Nanos>(deadline_ - core_.Now(), kMillisecond),
+                   [self = shared_from_this(), queries = group.queries](
+                       const Status& status, const wire::ListOffsetsReply& reply) {
+                     self->TakeAnswers(queries, status, reply);
+                     if (--self->awaited_ == 0) self->EndRound();
+                   });
   }
 }
 

@@ -112,6 +112,7 @@ void Metadata::Merge(const std::shared_ptr<Question>& question) {
         if (leader.empty()) leader = question->answered_by;
       }
       fresh->leaders.push_back(std::move(leader));
+      fresh->leader_nodes.push_back(partition.leader_node());
     }
     info = fresh;
     topics_[question->topic] = info;

@@ -24,6 +24,8 @@ struct TopicInfo {
   bool compacted = false;
   // host:port of each partition's leader; empty while there is none.
   std::vector<std::string> leaders;
+  // The node id of each leader at the last refresh, or 0. NoteLeader does not change it.
+  std::vector<uint32_t> leader_nodes;
 };
 
 // The error for a client that finds another topic under the name of the one it was using.
