@@ -18,6 +18,7 @@ uint32_t LeaderNodeOf(const TopicInfo* topic, uint32_t partition) {
   return known ? topic->leader_nodes[partition] : 0;
 }
 
+// The callbacks of the RPC, the timer and the refreshes share ownership of this object.
 class OffsetRequest : public std::enable_shared_from_this<OffsetRequest> {
  public:
   OffsetRequest(ClientCore& core, std::string leader, OffsetsCallback done)
@@ -80,7 +81,7 @@ class OffsetRequest : public std::enable_shared_from_this<OffsetRequest> {
   ClientCore& core_;
   const std::string leader_;
   OffsetsCallback done_;  // This is empty once the request has finished.
-  // Leaders are compared by node id, because one broker can have several addresses.
+  // The leaders by topic and partition. These are node ids, as a broker can have several addresses.
   std::map<std::string, std::map<uint32_t, uint32_t>> leader_nodes_;
   TimerId timer_;
 };

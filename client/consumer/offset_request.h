@@ -16,8 +16,11 @@ using OffsetsCallback = std::function<void(const Status&, const wire::ListOffset
 // Sends `request` to `leader`, which the client's metadata names for all of its partitions.
 //
 // No timeout can tell a slow search, as in an archive, from a frozen leader. The request therefore
-// gets all of `timeout`, but fails with the retryable NOT_LEADER as soon as the cluster names
-// another leader for one of the partitions. Call this on the executor, where `done` runs too.
+// gets all of `timeout`, and the client refreshes the metadata every two seconds meanwhile. If one
+// of the partitions has another leader, the request fails with the retryable NOT_LEADER. Its RPC is
+// not cancelled, and a late reply is ignored.
+//
+// Call this on the executor. `done` runs there once, unless `core` is destroyed first.
 void RequestOffsets(ClientCore& core, const std::string& leader,
                     const wire::ListOffsetsRequest& request, Nanos timeout, OffsetsCallback done);
 
