@@ -12,13 +12,16 @@
 namespace varve::server {
 namespace {
 
-void LogProviderKeys(const absl::StatusOr<size_t>& keys) {
+void LogProviderKeys(const absl::StatusOr<KeySet>& keys) {
   if (!keys.ok())
     return Log(LogLevel::kWarn, "oidc",
                "cannot fetch the provider's keys; the known ones stay in use",
                {{"error", MessageOf(keys.status())}});
-  Log(*keys > 0 ? LogLevel::kInfo : LogLevel::kWarn, "oidc", "fetched the provider's keys",
-      {{"usable_keys", *keys}});
+  for (const KeySet::SkippedKey& key : keys->skipped())
+    Log(key.for_signatures ? LogLevel::kWarn : LogLevel::kInfo, "oidc",
+        StrCat("skipped the provider's key ", QuoteText(key.id, 128)), {{"reason", key.reason}});
+  Log(keys->size() > 0 ? LogLevel::kInfo : LogLevel::kWarn, "oidc", "fetched the provider's keys",
+      {{"usable_keys", keys->size()}});
 }
 
 TokenRules TokenRulesOf(const Config& config) {

@@ -15,10 +15,36 @@ bool KeyServes(std::string_view of_key, std::string_view of_token) {
   return of_key == of_token || (of_token == "EdDSA" && of_key.starts_with("Ed"));
 }
 
-std::shared_ptr<const PublicKey> ImportSigningKey(const nlohmann::json& jwk) {
-  const std::string type = JsonText(jwk, "kty"), use = JsonText(jwk, "use"),
+bool IsMeantToVerify(const nlohmann::json& jwk) {
+  const nlohmann::json& use = JsonField(jwk, "use");
+  if (!use.is_null() && use != "sig" && !(use.is_string() && JsonText(jwk, "use").empty()))
+    return false;
+  const nlohmann::json& operations = JsonField(jwk, "key_ops");
+  return operations.is_null() ||
+         (operations.is_array() &&
+          std::find(operations.begin(), operations.end(), "verify") != operations.end());
+}
+
+bool AlgorithmFitsKey(const nlohmann::json& jwk) {
+  const std::string type = JsonText(jwk, "kty"), algorithm = JsonText(jwk, "alg"),
                     curve = JsonText(jwk, "crv");
-  if (!use.empty() && use != "sig") return nullptr;
+  if (algorithm.empty()) return true;
+  if (type == "OKP") return KeyServes(curve, algorithm);
+  if (type == "EC") return algorithm == AlgorithmOfCurve(curve);
+  constexpr std::string_view kOfRsa[] = {"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"};
+  return std::ranges::count(kOfRsa, algorithm) > 0;
+}
+
+// Empty if the key's description has no fault.
+std::string_view WhyKeyIsSkipped(const nlohmann::json& jwk) {
+  if (!IsMeantToVerify(jwk)) return "its use or key_ops is not for verifying signatures";
+  if (!AlgorithmFitsKey(jwk)) return "its alg is no supported signature algorithm for such a key";
+  if (!JsonText(jwk, "d").empty()) return "its private part is published, so anybody can sign";
+  return {};
+}
+
+std::shared_ptr<const PublicKey> ImportSigningKey(const nlohmann::json& jwk) {
+  const std::string type = JsonText(jwk, "kty"), curve = JsonText(jwk, "crv");
   if (type == "OKP") return PublicKey::ImportEdwards(curve, JsonText(jwk, "x"));
   if (type == "EC") return PublicKey::ImportEcdsa(curve, JsonText(jwk, "x"), JsonText(jwk, "y"));
   if (type == "RSA") return PublicKey::ImportRsa(JsonText(jwk, "n"), JsonText(jwk, "e"));
@@ -36,10 +62,17 @@ absl::StatusOr<KeySet> KeySet::Parse(std::string_view text) {
                      kMaxKeys, " keys");
   KeySet set;
   for (const nlohmann::json& jwk : keys) {
-    Key key{JsonText(jwk, "kid"), JsonText(jwk, "alg"), ImportSigningKey(jwk)};
+    std::string_view reason = WhyKeyIsSkipped(jwk);
+    Key key{JsonText(jwk, "kid"), JsonText(jwk, "alg"),
+            reason.empty() ? ImportSigningKey(jwk) : nullptr};
+    if (key.key == nullptr) {
+      if (reason.empty()) reason = "it is malformed, weak, or of an unsupported type or size";
+      set.skipped_.push_back({key.id, std::string(reason), IsMeantToVerify(jwk)});
+      continue;
+    }
     if (key.algorithm.empty()) key.algorithm = AlgorithmOfCurve(JsonText(jwk, "crv"));
     if (JsonText(jwk, "kty") == "OKP") key.algorithm = JsonText(jwk, "crv");
-    if (key.key != nullptr) set.keys_.push_back(std::move(key));
+    set.keys_.push_back(std::move(key));
   }
   return set;
 }

@@ -17,11 +17,18 @@ class KeySet {
  public:
   static constexpr size_t kMaxKeys = 100;
 
-  // Skips the keys that are not for signatures, or of an unsupported kind. UNAVAILABLE if the text
+  struct SkippedKey {
+    std::string id;
+    std::string reason;
+    bool for_signatures;  // Many providers also publish keys for encryption, which is no fault.
+  };
+
+  // Skips the keys that are not meant or not fit to verify signatures. UNAVAILABLE if the text
   // is no key set.
   static absl::StatusOr<KeySet> Parse(std::string_view text);
 
   [[nodiscard]] size_t size() const { return keys_.size(); }
+  [[nodiscard]] const std::vector<SkippedKey>& skipped() const { return skipped_; }
   [[nodiscard]] bool Contains(std::string_view key_id) const;
   // `read` is what ReadToken made of `token`. UNAUTHENTICATED names the cause.
   [[nodiscard]] absl::Status CheckSignature(std::string_view token,
@@ -34,6 +41,7 @@ class KeySet {
     std::shared_ptr<const PublicKey> key;
   };
   std::vector<Key> keys_;
+  std::vector<SkippedKey> skipped_;
 };
 
 }  // namespace varve::server

@@ -161,7 +161,7 @@ absl::Status OidcVerifier::FetchKeys() {
   if (!document.empty() && document == document_) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(KeySet keys, KeySet::Parse(document));
   document_ = std::move(document);
-  if (options_.report) options_.report(keys.size());
+  if (options_.report) options_.report(keys);
   const std::lock_guard lock(mutex_);
   keys_ = std::make_shared<const KeySet>(std::move(keys));
   verified_.clear();

@@ -24,9 +24,9 @@ struct OidcOptions {
   TokenRules rules = {};
   std::string jwks_url = {};  // empty: found by discovery; may be file:///PATH
   Nanos refresh_interval = 300 * kSecond;
-  // Gets the number of usable keys when they change, and the error when fetching begins to fail,
+  // Gets the keys when they change, and the error when fetching begins to fail,
   // or fails in another way.
-  std::function<void(const absl::StatusOr<size_t>&)> report = {};
+  std::function<void(const absl::StatusOr<KeySet>&)> report = {};
   std::string token_file = {};  // the broker's own token for the provider, if that wants one
 };
 

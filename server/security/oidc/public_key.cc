@@ -69,6 +69,39 @@ Owned<EVP_PKEY> KeyFromParameters(const char* type, OSSL_PARAM* parameters) {
   return key;
 }
 
+bool PassesPublicCheck(EVP_PKEY* key) {
+  const Owned<EVP_PKEY_CTX> context(EVP_PKEY_CTX_new_from_pkey(nullptr, key, nullptr),
+                                    EVP_PKEY_CTX_free);
+  const bool passes = context != nullptr && EVP_PKEY_public_check(context.get()) == 1;
+  ERR_clear_error();
+  return passes;
+}
+
+// Anybody can sign for such an Edwards point, and OpenSSL accepts it. The points of order 1, 2 and
+// 4 have y * y = 0 or 1. Ed25519 also has points of order 8, with x * x = -y * y, for which the
+// curve's equation becomes (121665 * y * y - 243332) * y * y + 121666 = 0. Also true without
+// memory.
+bool HasSmallOrder(std::string_view point, bool ed448) {
+  std::string big_endian(point.rbegin(), point.rend());
+  big_endian.front() &= 0x7f;  // The top bit is the sign of x.
+  // The primes are 2^448 - 2^224 - 1 and 2^255 - 19.
+  const Owned<BIGNUM> prime =
+      BigNumber(ed448 ? std::string(27, '\xff') + '\xfe' + std::string(28, '\xff')
+                      : '\x7f' + std::string(30, '\xff') + '\xed');
+  const Owned<BIGNUM> square = BigNumber(big_endian);
+  const Owned<BN_CTX> context(BN_CTX_new(), BN_CTX_free);
+  if (prime == nullptr || square == nullptr || context == nullptr ||
+      BN_mod_sqr(square.get(), square.get(), prime.get(), context.get()) != 1 ||
+      BN_num_bits(square.get()) <= 1)
+    return true;
+  if (ed448) return false;
+  const Owned<BIGNUM> sum(BN_dup(square.get()), BN_free);
+  return sum == nullptr || BN_mul_word(sum.get(), 121665) != 1 ||
+         BN_sub_word(sum.get(), 243332) != 1 ||
+         BN_mod_mul(sum.get(), sum.get(), square.get(), prime.get(), context.get()) != 1 ||
+         BN_add_word(sum.get(), 121666) != 1 || BN_cmp(sum.get(), prime.get()) == 0;
+}
+
 const EVP_MD* DigestOfAlgorithm(std::string_view algorithm) {
   if (algorithm.ends_with("S256")) return EVP_sha256();
   if (algorithm.ends_with("S384")) return EVP_sha384();
@@ -167,7 +200,10 @@ std::string_view AlgorithmOfCurve(std::string_view curve) {
 std::shared_ptr<const PublicKey> PublicKey::ImportRsa(std::string_view n, std::string_view e) {
   const Owned<BIGNUM> modulus = BigNumber(FromBase64Url(n));
   const Owned<BIGNUM> exponent = BigNumber(FromBase64Url(e));
-  if (modulus == nullptr || exponent == nullptr || BN_is_zero(exponent.get()) != 0) return nullptr;
+  if (modulus == nullptr || exponent == nullptr) return nullptr;
+  if (BN_is_odd(exponent.get()) == 0 || BN_is_one(exponent.get()) != 0 ||
+      BN_cmp(exponent.get(), modulus.get()) >= 0)
+    return nullptr;
   const int bytes = BN_num_bytes(modulus.get());
   if (bytes < kMinModulusBytes || bytes > kMaxModulusBytes) return nullptr;
   const Owned<OSSL_PARAM_BLD> builder(OSSL_PARAM_BLD_new(), OSSL_PARAM_BLD_free);
@@ -177,7 +213,8 @@ std::shared_ptr<const PublicKey> PublicKey::ImportRsa(std::string_view n, std::s
     return nullptr;
   const Owned<OSSL_PARAM> parameters(OSSL_PARAM_BLD_to_param(builder.get()), OSSL_PARAM_free);
   Owned<EVP_PKEY> key = KeyFromParameters("RSA", parameters.get());
-  return key == nullptr ? nullptr : std::make_shared<const RsaKey>(std::move(key));
+  if (key == nullptr || !PassesPublicCheck(key.get())) return nullptr;
+  return std::make_shared<const RsaKey>(std::move(key));
 }
 
 std::shared_ptr<const PublicKey> PublicKey::ImportEcdsa(std::string_view curve, std::string_view x,
@@ -208,7 +245,8 @@ std::shared_ptr<const PublicKey> PublicKey::ImportEdwards(std::string_view curve
       EVP_PKEY_new_raw_public_key(type, nullptr, UnsignedBytes(bytes), bytes.size()),
       EVP_PKEY_free);
   ERR_clear_error();
-  return key == nullptr ? nullptr : std::make_shared<const EdwardsKey>(std::move(key), curve);
+  if (key == nullptr || HasSmallOrder(bytes, type == EVP_PKEY_ED448)) return nullptr;
+  return std::make_shared<const EdwardsKey>(std::move(key), curve);
 }
 
 bool PublicKey::HasSigned(std::string_view token, std::string_view algorithm) const {
