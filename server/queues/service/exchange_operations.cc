@@ -7,6 +7,7 @@
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/move_rights.h"
 #include "server/queues/service/queue_audit.h"
+#include "server/queues/service/queue_count_limit.h"
 #include "server/queues/service/queue_operations.h"
 #include "server/queues/service/route_listing.h"
 
@@ -162,7 +163,7 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (!request.passive) {
     absl::StatusOr<pb::RouteRequest> change = ToDeclaration(*scope, request);
     if (!change.ok()) return done(change.status());
-    if (!change->declare().has_alternate())
+    if (!change->declare().has_alternate() && !change->declare().delayed())
       return ChangeRoutes(scope, *std::move(change), std::move(done));
     return CreateExchange(scope, {std::move(request)},
                           [done = std::move(done)](const absl::StatusOr<bool>& created) mutable {
@@ -192,12 +193,20 @@ void CreateExchange(const ScopeRef& scope, CreateExchangeRequest request, QueueR
     };
     const absl::Status right =
         missing ? AuthorizeAlternate(*scope, change.declare()) : absl::OkStatus();
-    if (!right.ok()) return finish(right);
-    // Without that check, the leader must not get the request: the exchange may be gone by then.
-    if (!dry && (missing || !change.declare().has_alternate()))
-      return ChangeRoutes(scope, std::move(change), std::move(finish));
-    const absl::Status tried = TryDeclaration(*cache.Read(), change);
-    finish(tried);
+    const std::string name = change.declare().name();
+    const bool adds_delay_queue = missing && change.declare().delayed();
+    StatusDone declare = [scope, dry, missing, wanted = std::move(change),
+                          done = std::move(finish)](const absl::Status& allowed) mutable {
+      if (!allowed.ok()) return done(allowed);
+      // Without the check of rights, the leader must not get the request: the exchange may be gone
+      // by then.
+      if (!dry && (missing || !wanted.declare().has_alternate()))
+        return ChangeRoutes(scope, std::move(wanted), std::move(done));
+      const absl::Status tried = TryDeclaration(*scope->backend.routes().Read(), wanted);
+      done(tried);
+    };
+    if (!right.ok() || !adds_delay_queue) return declare(right);
+    CheckDelayQueueLimit(scope, name, std::move(declare));
   });
 }
 
