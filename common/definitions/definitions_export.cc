@@ -360,7 +360,7 @@ void DefinitionsExport::WriteBinding(const v1::Binding& binding) {
 absl::StatusOr<bool> DefinitionsExport::WriteEnd() {
   // Listings leave out what the user may not see, and do not say so.
   VARVE_ASSIGN_OR_RETURN(const auto me, calls_.Call<v1::WhoAmIReply>(v1::WhoAmIRequest()));
-  if (!me.super_user() && me.method() != "anonymous")
+  if (!HasEveryRight(me))
     Omit("entities hidden from", "", me.user(),
          "The export has only the virtual hosts, queues, exchanges and bindings that this user may "
          "describe, and policies only if it has the right describe-configs on the cluster.");

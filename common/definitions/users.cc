@@ -38,6 +38,10 @@ std::string ReadPermissionPattern(const std::string& key, Fields& fields) {
 
 }  // namespace
 
+bool HasEveryRight(const v1::WhoAmIReply& me) {
+  return me.super_user() || (me.method() == "anonymous" && me.anonymous_rights() != "acls");
+}
+
 bool IsUserName(std::string_view name) {
   return !name.empty() && name.size() <= kMaxImportedUserNameBytes && EscapeText(name) == name &&
          name.find(':') == std::string_view::npos && name != "*" && name != "anonymous" &&

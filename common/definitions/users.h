@@ -18,6 +18,8 @@ inline constexpr char kPermissionsFeature[] = "permissions";
 
 // Whether a user can have this name. Other names have special meanings in an ACL.
 bool IsUserName(std::string_view name);
+// Whether the caller is a super user, or has no login and is not held to ACLs.
+bool HasEveryRight(const v1::WhoAmIReply& me);
 
 struct UserDefinition {
   v1::CreateUserRequest request;

@@ -29,6 +29,16 @@ std::string_view NameOf(Resource::Kind kind) {
   return index < kNames.size() ? kNames[index] : "unknown";
 }
 
+std::string_view NameOf(AuthenticationMode mode) {
+  if (mode == AuthenticationMode::kOff) return "off";
+  return mode == AuthenticationMode::kOptional ? "optional" : "required";
+}
+
+std::string_view NameOf(AnonymousRights rights) {
+  if (rights == AnonymousRights::kAll) return "all";
+  return rights == AnonymousRights::kAcls ? "acls" : "none";
+}
+
 std::string_view NameOf(LoginMethod method) {
   static constexpr auto kNames =
       std::to_array<std::string_view>({"anonymous", "password", "scram-sha-256", "scram-sha-512",

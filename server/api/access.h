@@ -11,6 +11,11 @@
 namespace varve::server {
 
 inline constexpr std::string_view kAnonymousUser = "anonymous";
+// Kafka's name for that user, which ACLs and quotas use.
+inline constexpr std::string_view kAnonymousPrincipal = "ANONYMOUS";
+constexpr std::string_view PrincipalOfUser(std::string_view user) {
+  return user == kAnonymousUser ? kAnonymousPrincipal : user;
+}
 
 enum class LoginMethod : uint8_t {
   kAnonymous,
@@ -32,6 +37,8 @@ struct Identity {
   uint64_t credential = 0;
   // Set for LoginMethod::kToken. The copies of an identity share it, so they all see a renewal.
   std::shared_ptr<TokenSession> token = {};
+  // The broker that forwarded this anonymous client's call has security.anonymous_rights=acls.
+  bool held_to_acls = false;
   bool operator==(const Identity&) const = default;
 };
 
@@ -49,6 +56,32 @@ struct ClientOrigin {
 struct ExternalPolicy {
   bool requires_login = false;
   bool requires_tls = false;
+  bool requires_certificate = false;
+};
+
+// The setting security.authentication.
+enum class AuthenticationMode : uint8_t {
+  kOff,       // Every client is anonymous and has every right. Listeners ignore credentials.
+  kOptional,  // A client may log in and is then held to its ACLs.
+  kRequired,  // Anonymous clients are refused.
+};
+
+enum class AnonymousRights : uint8_t { kAll, kAcls, kNone };
+
+// How a broker's main listeners can be reached. MainListenerPolicy in cluster.proto has the
+// details.
+struct TransportPolicy {
+  bool requires_tls = false;
+  bool requires_certificate = false;
+  bool loopback_only = true;
+  bool open_peer_port = false;
+};
+
+// What the main listeners demand of their clients.
+struct MainPolicy {
+  AuthenticationMode mode = AuthenticationMode::kOff;
+  AnonymousRights anonymous_rights = AnonymousRights::kAll;
+  TransportPolicy transport = {};
 };
 
 // Kafka's operations, with Kafka's numbers. The numbers are stored.
@@ -107,6 +140,8 @@ std::string DescribeResource(const Resource& resource);
 std::string_view NameOf(Operation operation);
 std::string_view NameOf(Resource::Kind kind);
 std::string_view NameOf(LoginMethod method);
+std::string_view NameOf(AuthenticationMode mode);
+std::string_view NameOf(AnonymousRights rights);
 
 }  // namespace varve::server
 

@@ -222,6 +222,7 @@ absl::Status Gate::CheckRight(const RequestContext& context, Operation operation
                               const Resource& resource) const {
   if (security_ == nullptr) return absl::OkStatus();
   const uint64_t revision = security_->revision();
+  const bool had_acls = security_->authenticator().ready();
   const Resource placed = WithVirtualHost(context, resource);
   if (security_->Allows(context, operation, placed)) {
     // What the broker does on a client's behalf is no right that the client could lose.
@@ -236,12 +237,17 @@ absl::Status Gate::CheckRight(const RequestContext& context, Operation operation
                        MessageOf(invalid));
     return invalid;
   }
+  const bool anonymous = context.identity.method == LoginMethod::kAnonymous;
+  if (anonymous && !had_acls)
+    return operation == Operation::kNone
+               ? absl::OkStatus()
+               : MakeError(Reason::STARTING, "the broker has not read its ACLs yet");
   const std::string what = DescribeResource(placed);
   security_->Audit(AuditKind::kDenied, context, NameOf(operation), what);
-  absl::Status denied =
-      MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),
-                " lacks the right ", NameOf(operation), " on ", what,
-                HasUnknownGroups(context.identity) ? kUnknownGroupsHint : "");
+  absl::Status denied = MakeError(
+      Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user), " lacks the right ",
+      NameOf(operation), " on ", what, HasUnknownGroups(context.identity) ? kUnknownGroupsHint : "",
+      anonymous ? "; log in, or have the right granted to ANONYMOUS" : "");
   return WithFact(std::move(denied), Fact::kDeniedKind, NameOf(resource.kind));
 }
 

@@ -22,13 +22,6 @@
 
 namespace varve::server {
 
-// The setting security.authentication.
-enum class AuthenticationMode : uint8_t {
-  kOff,       // Every client is anonymous and has every right. Listeners ignore credentials.
-  kOptional,  // A client may log in and is then held to its ACLs. Anonymous has every right.
-  kRequired,  // Anonymous clients are refused.
-};
-
 enum class ScramMechanism : uint8_t { kSha256 = 1, kSha512 = 2 };  // Kafka's numbers
 
 inline constexpr size_t kMaxUserNameBytes = 128;
@@ -169,6 +162,9 @@ class Security {
   [[nodiscard]] virtual AuthenticationMode mode() const = 0;
   // Whether the listener through which a client came refuses anonymous clients.
   [[nodiscard]] virtual bool RequiresLogin(const ClientOrigin& origin) const = 0;
+  // Whether the identity is anonymous, and has only the rights that ACLs give it.
+  [[nodiscard]] virtual bool RestrictsAnonymous(const Identity& identity) const = 0;
+  [[nodiscard]] virtual MainPolicy main_policy() const = 0;
   // Absent if this broker has no external listener.
   [[nodiscard]] virtual std::optional<ExternalPolicy> external_policy() const = 0;
   virtual Authenticator& authenticator() = 0;
@@ -251,6 +247,13 @@ class Security {
 
   virtual ConnectionRegistry& connections() = 0;
 };
+
+// True for an anonymous client that has every right or is refused, whatever the ACLs say.
+// `security` may be null.
+inline bool IsExemptFromAcls(const Security* security, const Identity& identity) {
+  return identity.method == LoginMethod::kAnonymous &&
+         (security == nullptr || !security->RestrictsAnonymous(identity));
+}
 
 }  // namespace varve::server
 

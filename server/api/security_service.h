@@ -235,6 +235,7 @@ struct WhoAmIReply {
   bool super_user = false;
   AuthenticationMode mode = AuthenticationMode::kOff;
   std::vector<std::string> tags = {};
+  AnonymousRights anonymous_rights = AnonymousRights::kAll;
 };
 
 // Thread-safe, with BrokerService's rules for admission and replies. Any broker takes any request.

@@ -67,6 +67,7 @@ struct DescribeBrokerReply {
   std::vector<GroupId> served_groups;
   bool plaintext_passwords = false;
   std::optional<ExternalPolicy> external_policy;
+  MainPolicy main_policy;
 };
 
 struct DescribePartitionsRequest {

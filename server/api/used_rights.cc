@@ -12,8 +12,8 @@
 
 namespace varve::server {
 
-void UsedRights::Track(RequestContext* context) {
-  if (context->identity.method != LoginMethod::kAnonymous && context->used_rights == nullptr)
+void UsedRights::Track(const Security* security, RequestContext* context) {
+  if (!IsExemptFromAcls(security, context->identity) && context->used_rights == nullptr)
     context->used_rights = std::make_shared<UsedRights>();
 }
 

@@ -18,6 +18,7 @@
 namespace varve::server {
 
 class Gate;
+class Security;
 
 // A listener uses it to end a connection or stream when its user loses a right. It only decides
 // about that: the Gate checks every request whatever is noted here. Thread-safe.
@@ -30,8 +31,8 @@ class UsedRights {
   static constexpr size_t kBytesPerRight = 96;
 
   // Makes the Gate note the rights that it grants to `context` and to its later copies. It does
-  // nothing for an anonymous client, or if the context has its UsedRights already.
-  static void Track(RequestContext* context);
+  // nothing for a client that is exempt from ACLs, or if the context has its UsedRights already.
+  static void Track(const Security* security, RequestContext* context);
   // Returns the Gate's denial of a right that `context` has used and no longer has, and forgets
   // that right. Returns UNAVAILABLE if the user may have lost a right that was forgotten, so that
   // the client connects again and is checked afresh. Returns OK if the login itself is gone; the

@@ -27,6 +27,9 @@ struct ListenerSecurity {
   [[nodiscard]] bool has_tls() const { return !cert.text.empty(); }
   [[nodiscard]] bool requires_tls() const { return has_tls() && mode.text == "required"; }
   [[nodiscard]] bool requires_login() const { return authentication.text == "required"; }
+  [[nodiscard]] bool requires_certificate() const {
+    return requires_tls() && client_certificates.text == "required";
+  }
   bool operator==(const ListenerSecurity&) const = default;
 
   Value authentication;

@@ -230,8 +230,15 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "off",
      .choices = "off|optional|required",
      .description = "With required, every client must log in and may do only what ACLs allow. "
-                    "With optional, clients that do not log in keep every right; use it while you "
-                    "secure a running cluster. With off, credentials are ignored."},
+                    "With optional, clients that do not log in have security.anonymous_rights. "
+                    "With off, credentials are ignored."},
+    {.key = "security.anonymous_rights",
+     .type = SettingType::kChoice,
+     .initial = "all",
+     .choices = "all|acls",
+     .description = "The rights of clients without a login while security.authentication is "
+                    "optional. With all, they may do everything. With acls, they may do what ACLs "
+                    "allow to the users ANONYMOUS and *."},
     {.key = "security.admin_password_file",
      .type = SettingType::kPath,
      .description = "A file whose first line is a password. While the cluster has no super user, "
@@ -289,7 +296,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kFlag,
      .initial = "false",
      .description = "Allows addresses beyond loopback although authentication is not required: "
-                    "anyone who reaches a port can read, write and delete everything."},
+                    "anyone who reaches a port can read, write and delete everything, unless "
+                    "security.anonymous_rights is acls."},
     {.key = "security.allow_plaintext_passwords",
      .type = SettingType::kFlag,
      .initial = "false",

@@ -97,6 +97,7 @@ class HttpAccess {
       : view_(view),
         login_required_(config.Text("security.authentication") == "required"),
         login_off_(config.Text("security.authentication") == "off"),
+        anonymous_acls_(config.Text("security.anonymous_rights") == "acls"),
         certificate_required_(config.Text("tls.client_certificates") == "required") {}
 
   // Logs the caller in, and checks its right on the cluster.
@@ -114,11 +115,13 @@ class HttpAccess {
     // The pages that need the right Describe are those with which an operator finds the cause.
     if (broker != nullptr && operation != Operation::kDescribe)
       VARVE_RETURN_IF_ERROR(broker->gate().CheckCurrent());
-    if (login_off_ || (anonymous && !login_required_)) return Identified(context, caller);
+    const bool without_login = anonymous && !login_required_;
+    if (login_off_ || (without_login && !anonymous_acls_)) return Identified(context, caller);
     Security* security = broker != nullptr ? broker->gate().security() : nullptr;
     if (security == nullptr)
       return MakeError(Reason::STARTING, "the broker has not read its users yet");
-    absl::StatusOr<Identity> identity = LogInOverHttp(*security, context, caller);
+    absl::StatusOr<Identity> identity =
+        without_login ? Identity{} : LogInOverHttp(*security, context, caller);
     if (!identity.ok()) return broker->gate().DoubtLogin(identity.status());
     context.identity = *std::move(identity);
     VARVE_RETURN_IF_ERROR(broker->gate().Authorize(context, operation, kClusterResource));
@@ -139,6 +142,7 @@ class HttpAccess {
   const AdminView& view_;
   const bool login_required_;
   const bool login_off_;
+  const bool anonymous_acls_;
   const bool certificate_required_;
 };
 

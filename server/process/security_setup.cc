@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/credentials/password_file.h"
 #include "server/config/listener_security.h"
@@ -40,6 +41,20 @@ absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSyste
   return file->password;
 }
 
+TransportPolicy TransportPolicyOf(const Config& config) {
+  const ListenerSecurity main = ListenerSecurity::Main(config);
+  TransportPolicy policy{main.requires_tls(), main.requires_certificate()};
+  for (const Config::Entry& entry : config.entries()) {
+    const std::string_view key = entry.setting->key;
+    if (entry.setting->type != SettingType::kAddress || !config.Listens(key) ||
+        IsLoopback(config.Address(key).host))
+      continue;
+    if (!ListenerSecurity::Of(config, key).requires_login()) policy.loopback_only = false;
+    if (key == "peer.address") policy.open_peer_port = !main.requires_tls();
+  }
+  return policy;
+}
+
 }  // namespace
 
 absl::Status CheckSecuritySettings(const Config& config, FileSystem& files) {
@@ -55,8 +70,11 @@ absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, File
   if (mode == "required") options.mode = AuthenticationMode::kRequired;
   if (config.Listens("external.grpc.address") || config.Listens("external.kafka.address")) {
     const ListenerSecurity external = ListenerSecurity::External(config);
-    options.external = {external.requires_login(), external.requires_tls()};
+    options.external = {external.requires_login(), external.requires_tls(),
+                        external.requires_certificate()};
   }
+  options.anonymous_acls = config.Text("security.anonymous_rights") == "acls";
+  options.transport = TransportPolicyOf(config);
   options.audit = LogAuditEvent;
   options.plaintext_passwords = config.Flag("security.allow_plaintext_passwords");
   if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {

@@ -35,7 +35,7 @@ bool CoversOperation(const Acl& acl, Operation wanted) {
 size_t CountPrincipals(const AccessRequest& request) { return 2 + request.groups.size(); }
 std::string_view PrincipalAt(const AccessRequest& request, size_t index) {
   if (index >= 2) return WithoutDenialMark(request.groups[index - 2]);
-  return index == 0 ? request.user : kWildcard;
+  return index == 0 ? PrincipalOfUser(request.user) : kWildcard;
 }
 
 bool FilterSelectsName(const AclFilter& filter, const Acl& acl) {

@@ -81,6 +81,24 @@ bool PermissionAllows(const SecurityData& data, const RequestContext& context, O
   return allows(kRead) || allows(kWrite) || allows(kCreate);
 }
 
+bool RightsAllow(const SecurityData& data, const RequestContext& context, TokenGroups groups,
+                 Operation operation, const Resource& resource) {
+  if (operation == Operation::kNone) return true;
+  const bool topic = resource.kind == Resource::Kind::kTopic;
+  // An internal topic holds the state of every user, so no ACL opens it. Clients describe it to
+  // find their coordinators.
+  if (topic && resource.name.starts_with('@')) return operation == Operation::kDescribe;
+  const std::string& user = context.identity.user;
+  AccessRequest request{user, context.origin.address, AclOperationOf(operation), resource, groups};
+  const AclVerdict verdict = data.acls.Decide(request);
+  if (verdict != AclVerdict::kNone) return verdict == AclVerdict::kAllow;
+  if (!topic)
+    return PermissionAllows(data, context, operation, resource) ||
+           TagsAllow(data.FindUser(user), operation, resource.kind);
+  request.resource = kClusterResource;
+  return operation == Operation::kCreate && data.acls.Decide(request) == AclVerdict::kAllow;
+}
+
 // A policy can drop, divert and delete, so it must not be a way around a deny.
 bool HasDenyOnPolicyTargets(const AclSet& acls, const RequestContext& context,
                             std::string_view virtual_host) {
@@ -103,6 +121,10 @@ absl::Status NoCredentialsSent() {
 
 template <class ByRights>
 bool BrokerSecurity::Decide(const Identity& identity, ByRights by_rights) const {
+  // A store that is still loading may have an allow and lack a later deny.
+  if (RestrictsAnonymous(identity))
+    return store_.open() &&
+           store_.Read([&](const SecurityData& data) { return by_rights(data, TokenGroups()); });
   if (mode_ == AuthenticationMode::kOff || identity.method == LoginMethod::kInternal) return true;
   if (identity.method == LoginMethod::kAnonymous) return mode_ == AuthenticationMode::kOptional;
   // The listeners watch the expiry, so that what they have admitted before it is completed.
@@ -126,6 +148,17 @@ bool BrokerSecurity::RequiresLogin(const ClientOrigin& origin) const {
          (origin.external && external_ && external_->requires_login);
 }
 
+bool BrokerSecurity::RestrictsAnonymous(const Identity& identity) const {
+  return identity.method == LoginMethod::kAnonymous && mode_ != AuthenticationMode::kRequired &&
+         (anonymous_acls_ || identity.held_to_acls);
+}
+
+MainPolicy BrokerSecurity::main_policy() const {
+  using enum AnonymousRights;
+  if (mode_ == AuthenticationMode::kRequired) return {mode_, kNone, transport_};
+  return {mode_, anonymous_acls_ ? kAcls : kAll, transport_};
+}
+
 bool BrokerSecurity::LacksLogin(const RequestContext& context) const {
   return context.identity.method == LoginMethod::kAnonymous && RequiresLogin(context.origin);
 }
@@ -140,7 +173,8 @@ absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
     return MakeError(Reason::UNAUTHENTICATED, "the token of user ", QuoteText(identity.user),
                      " has expired, and the client has not renewed it");
   }
-  if (Decide(identity, [](const SecurityData&, TokenGroups) { return true; }))
+  if (RestrictsAnonymous(identity) ||
+      Decide(identity, [](const SecurityData&, TokenGroups) { return true; }))
     return absl::OkStatus();
   if (identity.method == LoginMethod::kAnonymous) return NoCredentialsSent();
   return MakeError(Reason::UNAUTHENTICATED, "user ", QuoteText(identity.user),
@@ -154,21 +188,7 @@ bool BrokerSecurity::IsUnrestricted(const Identity& identity) const {
 bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
                             const Resource& resource) const {
   return Decide(context, [&](const SecurityData& data, TokenGroups groups) {
-    if (operation == Operation::kNone) return true;
-    const bool topic = resource.kind == Resource::Kind::kTopic;
-    // An internal topic holds the state of every user, so no ACL opens it. Clients describe it to
-    // find their coordinators.
-    if (topic && resource.name.starts_with('@')) return operation == Operation::kDescribe;
-    const std::string& user = context.identity.user;
-    AccessRequest request{user, context.origin.address, AclOperationOf(operation), resource,
-                          groups};
-    const AclVerdict verdict = data.acls.Decide(request);
-    if (verdict != AclVerdict::kNone) return verdict == AclVerdict::kAllow;
-    if (!topic)
-      return PermissionAllows(data, context, operation, resource) ||
-             TagsAllow(data.FindUser(user), operation, resource.kind);
-    request.resource = kClusterResource;
-    return operation == Operation::kCreate && data.acls.Decide(request) == AclVerdict::kAllow;
+    return RightsAllow(data, context, groups, operation, resource);
   });
 }
 
@@ -229,6 +249,13 @@ std::optional<uint64_t> BrokerSecurity::MaxQueues(std::string_view virtual_host)
 
 bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const {
+  RequestContext context;
+  context.origin.address = std::string(address);
+  // The work of an anonymous client stays under its ACLs when logins become required.
+  if (user == kAnonymousUser)
+    return IsUnrestricted(context.identity) || store_.Read([&](const SecurityData& data) {
+      return RightsAllow(data, context, {}, operation, resource);
+    });
   const std::string_view whole = user;
   if (!TakeGroupChecksums(&user).empty() && DeniesUser(whole, address, operation, resource))
     return false;
@@ -237,10 +264,8 @@ bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
     return known == nullptr ? 0 : known->id();
   });
   // Like a certificate, this identity depends on the user and on none of its passwords.
-  RequestContext context;
   context.identity = {std::string(user), LoginMethod::kCertificate, id};
   if (user.starts_with(kTokenUserPrefix)) context.identity = DelegatedTokenIdentity(user);
-  context.origin.address = std::string(address);
   return Allows(context, operation, resource);
 }
 
@@ -319,6 +344,7 @@ bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operat
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const {
   if (mode_ == AuthenticationMode::kOff) return false;
+  if (user == kAnonymousUser && IsUnrestricted({})) return false;
   const std::string_view checksums = TakeGroupChecksums(&user);
   return store_.Read([&](const SecurityData& data) {
     if (user == kWildcard) return data.acls.DeniesAnyone(operation, resource);

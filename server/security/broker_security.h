@@ -24,16 +24,21 @@ class BrokerSecurity final : public Security, public RightsHistory {
  public:
   BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
       : mode_(options.mode),
+        anonymous_acls_(options.anonymous_acls && mode_ == AuthenticationMode::kOptional),
+        transport_(options.transport),
         external_(options.external),
         clock_(clock),
         audit_(clock, metrics_, options.audit),
         authenticator_(clock, store_, workers, audit_, metrics_, options.tokens,
                        options.plaintext_passwords),
-        quotas_(clock, mode_, store_, audit_, metrics_),
+        quotas_(clock, mode_ == AuthenticationMode::kOff || anonymous_acls_, store_, audit_,
+                metrics_),
         connections_(std::make_shared<ConnectionRegistry>(clock)) {}
 
   [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
   [[nodiscard]] bool RequiresLogin(const ClientOrigin& origin) const override;
+  [[nodiscard]] bool RestrictsAnonymous(const Identity& identity) const override;
+  [[nodiscard]] MainPolicy main_policy() const override;
   [[nodiscard]] std::optional<ExternalPolicy> external_policy() const override { return external_; }
   StoreAuthenticator& authenticator() override { return authenticator_; }
   Quotas& quotas() override { return quotas_; }
@@ -70,7 +75,8 @@ class BrokerSecurity final : public Security, public RightsHistory {
   [[nodiscard]] bool allows_plaintext_passwords() const override {
     return authenticator_.allows_plaintext_passwords();
   }
-  // Whether the identity has every right: a super user, or an anonymous client that is admitted.
+  // Whether the identity has every right: a super user, or an anonymous client that is admitted
+  // and not held to ACLs.
   [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
 
   [[nodiscard]] absl::StatusOr<queues::VirtualHost> FindVirtualHost(
@@ -85,7 +91,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
     return store_.Watch(std::move(changed));
   }
   [[nodiscard]] uint64_t LastRestriction(std::string_view user) const override {
-    return store_.LastRestriction(user);
+    return store_.LastRestriction(PrincipalOfUser(user));
   }
   void Audit(AuditKind kind, const RequestContext& context, std::string_view action,
              std::string_view detail) override {
@@ -102,6 +108,8 @@ class BrokerSecurity final : public Security, public RightsHistory {
   [[nodiscard]] bool LacksLogin(const RequestContext& context) const;
 
   const AuthenticationMode mode_;
+  const bool anonymous_acls_;
+  const TransportPolicy transport_;
   const std::optional<ExternalPolicy> external_;
   const Clock& clock_;
   SecurityMetrics metrics_;

@@ -38,6 +38,9 @@ struct SecuritySettings {
   bool plaintext_passwords = false;
   // Absent without external listeners. They can require a login only if `mode` is not kOff.
   std::optional<ExternalPolicy> external = {};
+  // security.anonymous_rights is acls. It matters only if `mode` is kOptional.
+  bool anonymous_acls = false;
+  TransportPolicy transport = {};  // The broker only reports this.
 };
 
 }  // namespace varve::server

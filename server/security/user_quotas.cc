@@ -14,8 +14,6 @@ constexpr Nanos kQuotaSavings = kSecond;
 constexpr Nanos kMaxQuotaDebt = 3600 * kSecond;
 // A read that finds nothing makes no charge, and must not hold the others up for long.
 constexpr Nanos kQuotaTurn = 50 * kMillisecond;
-// Kafka's name for the user of a client that has not logged in.
-constexpr std::string_view kAnonymousQuotaUser = "ANONYMOUS";
 
 // The default quota does not bind super users, so that it cannot lock the administrator out.
 bool HasDefaultQuota(const SecurityData& data, const Identity& identity) {
@@ -42,10 +40,9 @@ UserQuotas::Limit UserQuotas::LimitOf(const Identity& identity, std::string_view
   return store_.Read([&](const SecurityData& data) -> Limit {
     if (data.quotas.empty()) return {};
     const bool anonymous = identity.method == LoginMethod::kAnonymous;
-    const std::string_view user = anonymous ? kAnonymousQuotaUser : std::string_view(identity.user);
-    // While logins are optional, an anonymous client is treated as a super user.
-    const bool has_default =
-        anonymous ? mode_ == AuthenticationMode::kOff : HasDefaultQuota(data, identity);
+    const std::string_view user = PrincipalOfUser(identity.user);
+    const bool has_default = anonymous ? anonymous_has_default_ || identity.held_to_acls
+                                       : HasDefaultQuota(data, identity);
     const std::string_view id = client_id.empty() ? kWildcard : client_id;
     constexpr std::string_view kAbsent;
     // This order is Kafka's precedence.

@@ -24,9 +24,14 @@ class UserQuotas final : public Quotas {
   // While so many meters are in use, the further client ids under a default quota share one.
   static constexpr size_t kMaxMeters = 10'000;
 
-  UserQuotas(const Clock& clock, AuthenticationMode mode, const SecurityStore& store,
+  // With `anonymous_has_default`, the rates of the user "*" also bind anonymous clients.
+  UserQuotas(const Clock& clock, bool anonymous_has_default, const SecurityStore& store,
              AuditLog& audit, SecurityMetrics& metrics)
-      : clock_(clock), mode_(mode), store_(store), audit_(audit), metrics_(metrics) {}
+      : clock_(clock),
+        anonymous_has_default_(anonymous_has_default),
+        store_(store),
+        audit_(audit),
+        metrics_(metrics) {}
 
   [[nodiscard]] uint64_t Rate(const Identity& identity, std::string_view client_id,
                               Traffic traffic) const override;
@@ -59,7 +64,7 @@ class UserQuotas final : public Quotas {
   void DropUnused(MonoTime now);
 
   const Clock& clock_;
-  const AuthenticationMode mode_;
+  const bool anonymous_has_default_;
   const SecurityStore& store_;
   AuditLog& audit_;
   SecurityMetrics& metrics_;

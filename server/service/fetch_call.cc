@@ -10,6 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/security.h"
 #include "server/api/throttle.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
@@ -437,7 +438,7 @@ using RepeatFetch = absl::AnyInvocable<void(Reply<FetchReply>)>;
 // A fetch may wait for long, so the caller's right is checked again before it gets the records.
 static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContext& context,
                                            RepeatFetch repeat, Reply<FetchReply> reply) {
-  if (context.identity.method == LoginMethod::kAnonymous && !repeat) return reply;
+  if (IsExemptFromAcls(gate.security(), context.identity) && !repeat) return reply;
   RequestContext caller = context;
   caller.cancellation = nullptr;
   return [&gate, caller = std::move(caller), repeat = std::move(repeat),

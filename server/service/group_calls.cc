@@ -65,7 +65,7 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
   beat.epoch = request.epoch;
   beat.subscription = std::move(request.subscription);
   if (beat.subscription && !beat.subscription->pattern.empty()) {
-    beat.subscription->user = DelegatingUser(parts_.catalogue, context.identity);
+    beat.subscription->user = DelegatingUser(parts_.catalogue, parts_.gate, context.identity);
     if (!beat.subscription->user.empty()) beat.subscription->address = context.origin.address;
   }
   if (request.held) beat.held = HeldOf(parts_.catalogue, *request.held);

@@ -569,10 +569,12 @@ void LocalSecurityService::WhoAmI(RequestContext context, WhoAmIRequest request,
   const AuthenticationMode mode = parts_.security.RequiresLogin(context.origin)
                                       ? AuthenticationMode::kRequired
                                       : parts_.security.mode();
+  const AnonymousRights anonymous_rights = parts_.security.main_policy().anonymous_rights;
   List(context, call, std::move(reply),
-       [identity = context.identity, mode](const SecurityData& data) {
+       [identity = context.identity, mode, anonymous_rights](const SecurityData& data) {
          const UserValue* user = data.FindLogin(identity);
          WhoAmIReply out{identity, user != nullptr && user->super_user(), mode};
+         out.anonymous_rights = anonymous_rights;
          if (user != nullptr) out.tags.assign(user->tags().begin(), user->tags().end());
          return out;
        });

@@ -316,7 +316,10 @@ DescribeBrokerReply LocalService::DescribeSelf(const BrokerSight& sight) const {
   out.address = parts_.advertised_address;
   const Security* security = parts_.gate.security();
   out.plaintext_passwords = security != nullptr && security->allows_plaintext_passwords();
-  if (security != nullptr) out.external_policy = security->external_policy();
+  if (security != nullptr) {
+    out.external_policy = security->external_policy();
+    out.main_policy = security->main_policy();
+  }
   if (const auto self = parts_.view.FindBroker(parts_.self)) {
     out.address = self->client_address;
     out.peer_address = self->peer_address;

@@ -8,6 +8,7 @@
 
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/api/security.h"
 
 namespace varve::server {
 
@@ -37,11 +38,10 @@ class Visibility {
   RequestContext caller_;
 };
 
-// Makes `reply` pass a successful answer through `filter(visibility, &answer)` first. An anonymous
-// caller sees everything or is refused, so its reply stays as it is.
+// Makes `reply` pass a successful answer through `filter(visibility, &answer)` first.
 template <class T, class Filter>
 Reply<T> Filtered(const Gate& gate, const RequestContext& context, Reply<T> reply, Filter filter) {
-  if (context.identity.method == LoginMethod::kAnonymous) return reply;
+  if (IsExemptFromAcls(gate.security(), context.identity)) return reply;
   return [visible = Visibility(gate, context), filter = std::move(filter),
           reply = std::move(reply)](absl::StatusOr<T> answer) mutable {
     if (answer.ok()) filter(visible, &*answer);

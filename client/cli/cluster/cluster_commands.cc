@@ -132,8 +132,7 @@ CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t show
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";
-  for (const std::string& note : SecurityNotes(*cluster, global))
-    std::cerr << "note: " << note << "\n";
+  for (const std::string& line : SecurityNotes(*cluster, global)) std::cerr << line << "\n";
   // Without a controller, the listing might wait for its whole timeout.
   if (cluster->controller_node != 0 && cluster->brokers.size() >= kTolerantReplicas) {
     // Only a listing with partitions has the settings.

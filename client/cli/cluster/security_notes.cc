@@ -1,8 +1,12 @@
 #include "client/cli/cluster/security_notes.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <string_view>
 
+#include "client/cli/core/anonymous_rights.h"
 #include "common/base/strings.h"
 #include "varve/raw_calls.h"
 #include "varve/security_admin.h"
@@ -11,65 +15,155 @@
 namespace varve::cli {
 namespace {
 
-using ExternalPolicies = std::map<uint32_t, v1::ExternalListenerPolicy>;  // by node
+struct BrokerAccess {
+  v1::DescribeBrokerReply reply;
+  AnonymousAccess anonymous;  // of the main listeners; empty if unknown
+};
+
+struct ListenerDemand {
+  std::string_view listeners;
+  std::string_view what;
+  std::string_view settings;
+  auto operator<=>(const ListenerDemand&) const = default;
+};
+
+// Says for each demand whether the broker makes it. It leaves out those that are unknown or moot.
+std::map<ListenerDemand, bool> DemandsOf(const BrokerAccess& broker) {
+  const v1::DescribeBrokerReply& reply = broker.reply;
+  const auto& [authentication, rights] = broker.anonymous;
+  std::map<ListenerDemand, bool> demands;
+  if (!rights.empty())
+    demands[{"main", "require a login", "security.authentication"}] = rights == "none";
+  if (!rights.empty() && rights != "none") {
+    demands[{"main", "check logins", "security.authentication"}] = authentication != "off";
+    demands[{"main", "hold clients without a login to ACLs", "security.anonymous_rights"}] =
+        rights == "acls";
+  }
+  if (reply.has_main_policy()) {
+    demands[{"main", "require TLS", "tls.cert and tls.mode"}] = reply.main_policy().requires_tls();
+    demands[{"main", "require a client certificate", "tls.client_certificates"}] =
+        reply.main_policy().requires_certificate();
+  }
+  if (!reply.has_external_policy()) return demands;
+  const v1::ExternalListenerPolicy& external = reply.external_policy();
+  demands[{"external", "require a login", "external.authentication"}] = external.requires_login();
+  demands[{"external", "require TLS", "external.tls.cert and external.tls.mode"}] =
+      external.requires_tls();
+  if (reply.has_main_policy())
+    demands[{"external", "require a client certificate", "external.tls.client_certificates"}] =
+        external.requires_certificate();
+  return demands;
+}
 
 // One broker that was left out of a change keeps the whole cluster open.
-void NoteWeakerExternalListeners(const ExternalPolicies& policies,
-                                 std::vector<std::string>* notes) {
-  bool login = false;
-  bool tls = false;
-  for (const auto& [node, policy] : policies) {
-    login = login || policy.requires_login();
-    tls = tls || policy.requires_tls();
+void WarnOfWeakerListeners(const std::vector<BrokerAccess>& brokers,
+                           std::vector<std::string>* lines) {
+  std::map<ListenerDemand, bool> made_by_any;
+  for (const BrokerAccess& broker : brokers)
+    for (const auto& [demand, made] : DemandsOf(broker))
+      if (made) made_by_any[demand] = true;
+  for (const BrokerAccess& broker : brokers)
+    for (const auto& [demand, made] : DemandsOf(broker))
+      if (!made && made_by_any[demand])
+        lines->push_back(StrCat("warning: the ", demand.listeners, " listeners of node ",
+                                broker.reply.node(), " do not ", demand.what,
+                                ", unlike those of other brokers; check its ", demand.settings));
+}
+
+bool AclsLetAnonymousAdminister(const std::vector<AclEntry>& acls) {
+  bool allowed = false;
+  for (const AclEntry& acl : acls) {
+    if (acl.resource != AclResource::kCluster || acl.host != "*" ||
+        (acl.operation != AclOperation::kAlter && acl.operation != AclOperation::kAll))
+      continue;
+    if (acl.deny) return false;
+    allowed = true;
   }
-  const auto note = [notes](uint32_t node, const char* what, const char* settings) {
-    notes->push_back(StrCat("the external listeners of node ", node, " do not require ", what,
-                            ", unlike those of other brokers; check its ", settings));
+  return allowed;
+}
+
+void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& brokers, bool alone,
+                          std::vector<std::string>* lines) {
+  const auto any_gives = [&brokers](std::string_view rights) {
+    return std::ranges::any_of(
+        brokers, [rights](const BrokerAccess& one) { return one.anonymous.rights == rights; });
   };
-  for (const auto& [node, policy] : policies) {
-    if (login && !policy.requires_login()) note(node, "a login", "external.authentication");
-    if (tls && !policy.requires_tls()) note(node, "TLS", "external.tls.cert and external.tls.mode");
+  if (!any_gives("all") && !any_gives("acls")) return;
+  std::vector<AclEntry> acls;
+  for (const char* user : {kAnonymousAclUser, "*"})
+    if (const auto own = admin.ListAcls({.user = user}); own.ok())
+      acls.insert(acls.end(), own->begin(), own->end());
+  // Such ACLs also arrive with a mirror or with Kafka's tools, which cannot show a warning.
+  if (any_gives("all") && std::ranges::any_of(acls, SeemsToLimitAnonymous))
+    lines->push_back(StrCat("note: ", kAclsDoNotLimitAnonymous,
+                            "; see those of ANONYMOUS and * in 'varve acl list'"));
+  const v1::DescribeBrokerReply& first = brokers.front().reply;
+  if (alone && (!first.has_main_policy() || first.main_policy().loopback_only())) return;
+  if (any_gives("all")) {
+    if (const auto users = admin.ListUsers(); users.ok() && !users->empty())
+      lines->emplace_back(
+          "note: the cluster has users, yet anybody may administer it without a login; set "
+          "security.authentication to required, or to optional with "
+          "security.anonymous_rights=acls");
+  } else if (AclsLetAnonymousAdminister(acls)) {
+    lines->emplace_back(
+        "note: anybody may administer the cluster without a login, because an ACL lets ANONYMOUS "
+        "or * alter it; see 'varve acl list --cluster'");
+  } else if (std::ranges::any_of(brokers, [](const BrokerAccess& one) {
+               return one.reply.main_policy().open_peer_port();
+             })) {
+    lines->emplace_back(
+        "note: anybody who reaches a peer port may administer the cluster, because it does not "
+        "require TLS; let only brokers reach peer.address");
   }
 }
 
-// Kafka limits the clients of a listener without logins through the ACLs of User:ANONYMOUS. They
-// arrive here with a mirror or with Kafka's tools, which cannot show a warning.
-void NoteAnonymousAcls(const Client& client, std::vector<std::string>* notes) {
-  const auto acls = SecurityAdmin(client).ListAcls({.user = "ANONYMOUS"});
-  if (!acls.ok() || acls->empty()) return;
-  notes->emplace_back(
-      "the ACLs of ANONYMOUS do not limit clients without a login, which have every right unless "
-      "authentication is required; see 'varve acl list ANONYMOUS'");
+std::optional<BrokerAccess> AskBrokerAccess(const Client& client) {
+  v1::DescribeBrokerRequest request;
+  request.set_max_conditions(1);
+  const RawCalls call{.method = "varve.v1.ClusterService/DescribeBroker",
+                      .requests = {request.SerializeAsString()}};
+  const Result<std::string> bytes = PerformCalls(client, call).front();
+  BrokerAccess broker;
+  if (!bytes.ok() || !broker.reply.ParseFromString(*bytes)) return std::nullopt;
+  if (broker.reply.has_main_policy()) {
+    const v1::MainListenerPolicy& policy = broker.reply.main_policy();
+    broker.anonymous = {policy.authentication(), policy.anonymous_rights()};
+  } else if (broker.reply.state() == "serving") {
+    // A broker before 0.6.0 describes only the caller's listener, which may be an external one.
+    broker.anonymous = AskAnonymousAccess(client);
+    if (broker.anonymous.rights == "none" && broker.reply.external_policy().requires_login())
+      broker.anonymous = {};
+  }
+  return broker;
 }
 
 }  // namespace
 
 std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global) {
-  v1::DescribeBrokerRequest request;
-  request.set_max_conditions(1);
-  const RawCalls call{.method = "varve.v1.ClusterService/DescribeBroker",
-                      .requests = {request.SerializeAsString()}};
-  std::vector<std::string> notes;
-  ExternalPolicies policies;
+  std::vector<std::string> lines;
+  std::vector<BrokerAccess> brokers;
+  std::optional<Client> controller;
   for (const BrokerStatus& broker : cluster.brokers) {
     if (!broker.status.ok()) continue;
     GlobalOptions direct = global;
     if (!broker.address.empty()) direct.server = broker.address;
     const Result<Client> client = Connect(direct);
     if (!client.ok()) continue;
-    const std::vector<Result<std::string>> answers = PerformCalls(*client, call);
-    v1::DescribeBrokerReply reply;
-    if (!answers.front().ok() || !reply.ParseFromString(*answers.front())) continue;
-    if (reply.node() == cluster.controller_node) NoteAnonymousAcls(*client, &notes);
-    if (reply.has_external_policy()) policies[reply.node()] = reply.external_policy();
-    if (reply.plaintext_passwords())
-      notes.push_back(
-          StrCat("node ", reply.node(),
+    const std::optional<BrokerAccess> access = AskBrokerAccess(*client);
+    if (!access) continue;
+    brokers.push_back(*access);
+    if (access->reply.node() == cluster.controller_node) controller = *client;
+    if (access->reply.plaintext_passwords())
+      lines.push_back(
+          StrCat("note: node ", access->reply.node(),
                  " has security.allow_plaintext_passwords, so anyone who can read the network "
                  "can learn the passwords of its clients"));
   }
-  NoteWeakerExternalListeners(policies, &notes);
-  return notes;
+  WarnOfWeakerListeners(brokers, &lines);
+  if (controller)
+    NoteWhoMayAdminister(SecurityAdmin(*controller), brokers, cluster.brokers.size() == 1, &lines);
+  return lines;
 }
 
 }  // namespace varve::cli

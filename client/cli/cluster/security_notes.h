@@ -10,8 +10,9 @@
 
 namespace varve::cli {
 
-// Notes passwords without TLS, weaker external listeners, and ACLs that limit nobody. It asks each
-// answering broker.
+// Asks each answering broker who can get in, and returns lines that begin with "warning:" or
+// "note:". They leave the cluster healthy, because brokers must differ while a rolling restart
+// secures them.
 std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global);
 
 }  // namespace varve::cli

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
@@ -47,11 +48,12 @@ bool WarnOfHiddenNames(const Client& client, std::initializer_list<AclResource> 
                         ", because the user's rights are unknown: ", login.status().message()));
     return true;
   }
-  // A caller without a login sees everything or is refused.
-  if (login->super_user || login->method == "anonymous") return false;
+  const bool anonymous = login->method == "anonymous";
+  if (login->super_user || (anonymous && AskAnonymousAccess(client).rights == "all")) return false;
+  const std::string user = anonymous ? kAnonymousAclUser : login->user;
   const Result<std::vector<AclEntry>> acls = admin.ListAcls();
   for (const AclResource kind : kinds) {
-    if (acls.ok() && AclsShowAll(*acls, login->user, kind, virtual_host)) continue;
+    if (acls.ok() && AclsShowAll(*acls, user, kind, virtual_host)) continue;
     const char* const name = kind == AclResource::kTopic   ? "topic"
                              : kind == AclResource::kQueue ? "queue"
                                                            : "exchange";

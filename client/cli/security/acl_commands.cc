@@ -1,10 +1,12 @@
 // varve acl allow | deny | list | delete
 #include <unistd.h>
+#include <algorithm>
 
 #include <map>
 #include <set>
 #include <tuple>
 
+#include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/acl_arguments.h"
@@ -64,6 +66,12 @@ Result<std::vector<AclEntry>> FindAcls(SecurityAdmin& admin, const AclOptions& o
   return std::vector<AclEntry>(found.begin(), found.end());
 }
 
+void WarnIfAnonymousIsExempt(const GlobalOptions& global, const std::vector<AclEntry>& acls) {
+  if (std::ranges::any_of(acls, SeemsToLimitAnonymous) &&
+      AskAnonymousAccess(Connect(global)).rights == "all")
+    Note(global, std::string("warning: ") + kAclsDoNotLimitAnonymous);
+}
+
 CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
                         const AclOptions& options) {
   const Result<std::vector<AclEntry>> acls = AclsOf(options.Collected());
@@ -73,12 +81,8 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
   } else if (Status status = admin.CreateAcls(*acls); !status.ok()) {
     return status;
   }
-  if (acls->front().user == "ANONYMOUS")
-    Note(global,
-         "warning: ACLs do not limit clients without a login, which have every right unless "
-         "authentication is required");
-  else
-    WarnIfUnknownUser(admin, global, acls->front().user);
+  WarnIfAnonymousIsExempt(global, *acls);
+  WarnIfUnknownUser(admin, global, acls->front().user);
   if (acls->front().deny && acls->front().user.starts_with("group:"))
     Note(global,
          "this deny also applies to tokens without the groups claim, unless the brokers have "
@@ -91,6 +95,7 @@ CommandEnd RunAclList(SecurityAdmin& admin, const GlobalOptions& global,
   if (Status status = CheckVirtualHostUse(options.Collected()); !status.ok()) return status;
   const Result<std::vector<AclEntry>> acls = FindAcls(admin, options);
   if (!acls.ok()) return acls.status();
+  WarnIfAnonymousIsExempt(global, *acls);
   return ShowAcls(global, *acls);
 }
 

@@ -1,6 +1,7 @@
 // varve quota set | list | delete
 #include <unistd.h>
 
+#include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/security_commands.h"
@@ -73,8 +74,16 @@ CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
     return UsageError("no limit was given", "Add --produce-rate, --consume-rate or --connections.");
   const Result<ClientQuota> quota = admin.AlterClientQuota(options.user, options.client_id, change);
   if (!quota.ok()) return quota.status();
-  if (!options.user.empty() && options.user != "ANONYMOUS")
-    WarnIfUnknownUser(admin, global, options.user);
+  if (!options.user.empty()) WarnIfUnknownUser(admin, global, options.user);
+  if (options.user == kAnonymousAclUser && change.connections)
+    Note(global, "warning: --connections does not limit clients without a login");
+  if (options.user == "*") {
+    const AnonymousAccess access = AskAnonymousAccess(Connect(global));
+    if (access.rights == "all" && access.authentication != "off")
+      Note(global,
+           "warning: this quota does not limit clients without a login while "
+           "security.anonymous_rights is all; set one for ANONYMOUS");
+  }
   if (options.dry_run) Note(global, "nothing was changed");
   return ShowQuotas(global, {*quota});
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/password_input.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/security_commands.h"
@@ -299,7 +300,8 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
 
 void WarnIfUnknownUser(SecurityAdmin& admin, const GlobalOptions& global, const std::string& user) {
   if (user.find(':') != std::string::npos) return;  // The provider of tokens keeps these names.
-  if (user != "*" && admin.GetUser(user).status().reason() == "UNKNOWN_USER")
+  if (user != "*" && user != kAnonymousAclUser &&
+      admin.GetUser(user).status().reason() == "UNKNOWN_USER")
     Note(global, "warning: user " + QuoteText(user) + " does not exist yet");
 }
 

@@ -172,9 +172,9 @@ function Acls() {
 export function AccessPage({ tab = 'users', me }: { tab?: string; me: WhoAmIReply }) {
   return (
     <Page title="Users and ACLs" actions={tab === 'acls' ? <CreateAcl /> : <CreateUser />}>
-      {me.authentication !== 'required' && (
+      {me.anonymousRights === 'all' && (
         <Notice tone="warning">
-          <span>Anonymous clients may do everything, because <code>security.authentication</code> is {me.authentication}. Set it to required to enforce logins and ACLs.</span>
+          <span>Anonymous clients may do everything, whatever the ACLs say. Set <code>security.authentication</code> to required, or to optional with <code>security.anonymous_rights</code> set to acls.</span>
         </Notice>
       )}
       <Tabs base={['access']} tabs={[['users', 'Users'], ['acls', 'ACLs']]} current={tab} />

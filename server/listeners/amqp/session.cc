@@ -377,7 +377,7 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
     return Fail(failure, AddContext(identity.status(), "the login was refused"));
   }
   context_.identity = *identity;
-  UsedRights::Track(&context_);
+  UsedRights::Track(shared_.security, &context_);
   host_.user = identity->method == LoginMethod::kAnonymous ? std::string(kGuest) : identity->user;
   host_.anonymous = identity->method == LoginMethod::kAnonymous;
   handshake_.AcceptLogin();

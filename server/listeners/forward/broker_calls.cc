@@ -79,6 +79,8 @@ class AttachedCluster final : public ClusterAccess {
                     std::hash<ClientRef>()(caller.client),
                     timeout,
                     from_console};
+    call.caller.identity.held_to_acls =
+        broker_.gate().security()->RestrictsAnonymous(caller.identity);
     broker_.peer_client()->Call(known->peer_address, std::move(call), timeout,
                                 [done = std::move(done)](absl::StatusOr<ClientCallReply> answer) {
                                   if (!answer.ok()) return done(answer.status());

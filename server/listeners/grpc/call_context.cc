@@ -120,7 +120,7 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
 
 RequestContext StreamContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
   RequestContext context = ContextOf(call, parts);
-  UsedRights::Track(&context);
+  UsedRights::Track(parts.gate.security(), &context);
   return context;
 }
 

@@ -41,7 +41,7 @@ Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Execu
 bool Login::trusted() const {
   if (security_ == nullptr || accepted_ || !security_->RequiresLogin(context_.origin)) return true;
   // The certificate of a deleted user still passes the TLS handshake.
-  return !certificate_name_.empty() &&
+  return !certificate_name_.empty() && certificate_name_ != kAnonymousUser &&
          security_->AllowsUser(certificate_name_, context_.origin.address, Operation::kNone,
                                kClusterResource);
 }
@@ -193,7 +193,7 @@ absl::Status Login::Accept(Identity identity) {
   } else {
     context_.identity = std::move(identity);
   }
-  UsedRights::Track(&context_);
+  UsedRights::Track(security_, &context_);
   checked_revision_.reset();
   if (!accepted_) {
     VARVE_ASSIGN_OR_RETURN(connection_permit_, security_->quotas().OpenConnection(context_));
@@ -209,6 +209,9 @@ absl::Status Login::AcceptWithoutSasl() {
                                                   context_, certificate_name_));
     return Accept(std::move(identity));
   }
+  // A Kafka client gives up after a denial, but tries again after a disconnect.
+  if (security_->RestrictsAnonymous(context_.identity) && !security_->authenticator().ready())
+    return MakeError(Reason::STARTING, "the broker has not read its ACLs yet");
   if (!security_->RequiresLogin(context_.origin)) return Accept({});
   return Audited(MakeError(Reason::UNAUTHENTICATED,
                            "the client has not logged in: set its security.protocol to SASL_SSL or "

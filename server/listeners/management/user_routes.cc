@@ -66,7 +66,7 @@ absl::StatusOr<bool> WantsSuperUser(Backend& cluster, const v1::CreateUserReques
   if (current.super_user() || std::ranges::count(current.tags(), "administrator") > 0)
     return current.super_user();
   VARVE_ASSIGN_OR_RETURN(const auto me, cluster.Call<v1::WhoAmIReply>(v1::WhoAmIRequest()));
-  return me.super_user() || me.method() == "anonymous";
+  return definitions::HasEveryRight(me);
 }
 
 // Until the cluster can store tags, two of them keep the meaning that they had without that.

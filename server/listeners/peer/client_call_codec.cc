@@ -1,4 +1,5 @@
 // The conversions of ClientCall and ClientCallReply, which peer_methods.h declares.
+#include <string_view>
 #include <utility>
 
 #include "common/base/host_port.h"
@@ -6,9 +7,15 @@
 #include "server/listeners/peer/peer_methods.h"
 
 namespace varve::server {
+namespace {
+
+constexpr std::string_view kHeldToAclsPrefix = "anonymous_rights=acls:";
+
+}  // namespace
 
 void ToProto(ClientCall in, internal::v1::ConsoleRequest* out) {
   out->set_node(in.node.value());
+  if (in.caller.identity.held_to_acls) in.method.insert(0, kHeldToAclsPrefix);
   out->set_method(std::move(in.method));
   out->set_request(std::move(in.request));
   out->set_client(in.connection);
@@ -37,6 +44,8 @@ absl::StatusOr<ClientCall> FromProto(internal::v1::ConsoleRequest in) {
                        in.by_password() ? LoginMethod::kPassword : LoginMethod::kCertificate,
                        in.credential()};
   if (!in.token_user().empty()) caller.identity = DelegatedTokenIdentity(in.token_user());
+  caller.identity.held_to_acls = in.method().starts_with(kHeldToAclsPrefix);
+  if (caller.identity.held_to_acls) in.mutable_method()->erase(0, kHeldToAclsPrefix.size());
   caller.origin = {in.address(), in.tls(), IsLoopback(in.address()), in.external()};
   const bool from_old_console = in.listener().empty();
   caller.listener = from_old_console ? "http" : in.listener();

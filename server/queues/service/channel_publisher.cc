@@ -68,7 +68,10 @@ std::shared_ptr<const pb::QueueHold> HoldOfPublish(const pb::QueueMessage& messa
 absl::Status CheckUserIdProperty(const ChannelScope& scope, const pb::QueueMessage& message) {
   const Identity& identity = scope.connection->identity();
   const Security* security = scope.backend.parts().gate.security();
-  if (!message.has_user_id() || identity.method == LoginMethod::kAnonymous ||
+  // RabbitMQ's default login stands for none.
+  if (identity.method == LoginMethod::kAnonymous && message.user_id() == "guest")
+    return absl::OkStatus();
+  if (!message.has_user_id() || IsExemptFromAcls(security, identity) ||
       message.user_id() == identity.user ||
       (security != nullptr && security->HasTag(identity, kImpersonatorTag)))
     return absl::OkStatus();

@@ -33,7 +33,7 @@ bool RecordsUsers(const ServiceParts& parts) {
 
 pb::QueueUser QueueUserOf(const ServiceParts& parts, const RequestContext& caller) {
   pb::QueueUser user;
-  user.set_name(DelegatingUser(parts.catalogue, caller.identity));
+  user.set_name(DelegatingUser(parts.catalogue, parts.gate, caller.identity));
   if (!user.name().empty()) user.set_address(caller.origin.address);
   return user;
 }

@@ -137,7 +137,8 @@ absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy,
   VARVE_RETURN_IF_ERROR(queues::CheckPolicy(*policy, keep_unknown_keys));
   VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(kFeatureLevel7, "a policy"));
   pb::QueueUser& user = *policy->mutable_set_by();
-  user.set_name(DelegatingUser(catalogue, scope.connection->identity()));
+  user.set_name(
+      DelegatingUser(catalogue, scope.backend.parts().gate, scope.connection->identity()));
   user.set_address(user.name().empty() ? "" : scope.connection->origin().address);
   return AuthorizeNewPolicy(scope, *policy);
 }

@@ -39,8 +39,8 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
   };
   const bool at_level_6 = scope.backend.parts().catalogue.feature_level() >= kFeatureLevel6;
   if (!has("x-varve-topic") && !(at_level_6 && has("x-dead-letter-exchange"))) return;
-  definition->set_creator(
-      DelegatingUser(scope.backend.parts().catalogue, scope.connection->identity()));
+  definition->set_creator(DelegatingUser(scope.backend.parts().catalogue,
+                                         scope.backend.parts().gate, scope.connection->identity()));
   if (!definition->creator().empty())
     definition->set_creator_address(scope.connection->origin().address);
 }

@@ -119,7 +119,15 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"ListConsumers", ""},
 };
 
-TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
+// The parameter is the user of the ACLs for a client without a login, or empty for one with a
+// login.
+class AllRightsTest : public SecurityFixture, public testing::WithParamInterface<std::string> {
+ protected:
+  AllRightsTest() : SecurityFixture(!GetParam().empty()) {}
+};
+INSTANTIATE_TEST_SUITE_P(Callers, AllRightsTest, testing::Values("", "ANONYMOUS", "*"));
+
+TEST_P(AllRightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
   RequestScope scope;
   scope.AddTopic("x").AddGroup("x").AddTransactionalId("x").AddQueue("x").AddExchange("x");
   int users = 0;
@@ -127,8 +135,14 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
     const std::string method(row.method.substr(row.method.find('/') + 1));
     SCOPED_TRACE(method);
     const auto admit_with = [&](std::vector<Acl> acls) {
-      const RequestContext user = NewUser(StrCat("user", ++users));
-      for (Acl& acl : acls) acl.user = user.identity.user;
+      ++users;
+      const RequestContext user = anonymous_acls_
+                                      ? From(StrCat("10.1.", users / 256, ".", users % 256))
+                                      : NewUser(StrCat("user", users));
+      for (Acl& acl : acls) {
+        acl.user = anonymous_acls_ ? GetParam() : user.identity.user;
+        acl.host = user.origin.address;
+      }
       if (!acls.empty()) Grant(acls);
       return gate_.Admit(user, row.rpc, scope).status();
     };
@@ -143,7 +157,9 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
     }
     ASSERT_TRUE(kExpectedRights.contains(method));
     EXPECT_EQ(text, kExpectedRights.at(method));
-    EXPECT_EQ(ReasonOf(gate_.Admit(From(), row.rpc, scope).status()), Reason::UNAUTHENTICATED);
+    if (!anonymous_acls_) {
+      EXPECT_EQ(ReasonOf(gate_.Admit(From(), row.rpc, scope).status()), Reason::UNAUTHENTICATED);
+    }
     EXPECT_TRUE(admit_with(needed).ok());
     for (size_t i = 0; i < needed.size(); ++i) {
       std::vector<Acl> lacking = needed;
@@ -156,10 +172,32 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
   }
 }
 
+TEST_F(RightsTest, TheWorkOfAnAnonymousClientStaysUnderItsAclsWhenLoginsAreRequired) {
+  const Resource topic{Resource::Kind::kTopic, "t"};
+  EXPECT_FALSE(security_.AllowsUser(kAnonymousUser, "10.0.0.1", Operation::kRead, topic));
+  Grant({AclFor("ANONYMOUS", Operation::kRead, topic.kind, "t")});
+  EXPECT_TRUE(security_.AllowsUser(kAnonymousUser, "10.0.0.1", Operation::kRead, topic));
+  RequestContext forwarded = From();
+  forwarded.identity.held_to_acls = true;
+  EXPECT_EQ(ReasonOf(gate_.Authorize(forwarded, Operation::kRead, topic)), Reason::UNAUTHENTICATED);
+}
+
+TEST_F(RightsTest, AnAnonymousClientIsNotDeniedBeforeTheAclsAreRead) {
+  BrokerSecurity starting({.mode = AuthenticationMode::kOptional, .anonymous_acls = true},
+                          scheduler_.clock(), inline_workers_);
+  Gate gate(scheduler_.clock());
+  gate.SetSecurity(&starting);
+  EXPECT_TRUE(gate.Admit(From(), Rpc::kGetFeatures, {}).ok());
+  EXPECT_EQ(ReasonOf(gate.Admit(From(), Rpc::kDescribeBroker, {}).status()), Reason::STARTING);
+  starting.store().Open();
+  EXPECT_EQ(ReasonOf(gate.Admit(From(), Rpc::kDescribeBroker, {}).status()),
+            Reason::PERMISSION_DENIED);
+}
+
 TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
   constexpr Resource::Kind kGroup = Resource::Kind::kGroup;
   RequestContext ann = NewUser("ann");
-  UsedRights::Track(&ann);
+  UsedRights::Track(nullptr, &ann);
   Grant({AclFor("ann", Operation::kRead, kGroup, "*")});
   const auto use = [&](const std::string& name) {
     EXPECT_TRUE(gate_.Authorize(ann, Operation::kRead, {kGroup, name}).ok());
@@ -195,7 +233,7 @@ TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
 // The broker creates the coordinators' topics for the first client that needs them.
 TEST_F(RightsTest, WhatTheBrokerDoesForAClientIsNoRightThatItCouldLose) {
   RequestContext ann = NewUser("ann");
-  UsedRights::Track(&ann);
+  UsedRights::Track(nullptr, &ann);
   RequestContext broker = ann;
   broker.identity.method = LoginMethod::kInternal;
   const Resource internal{Resource::Kind::kTopic, "@transactions"};

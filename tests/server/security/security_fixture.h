@@ -24,7 +24,8 @@ inline Acl AclFor(std::string user, Operation operation, Resource::Kind kind, st
 
 class SecurityFixture : public testing::Test {
  protected:
-  SecurityFixture() {
+  // With `anonymous_acls`, logins are optional. Otherwise they are required.
+  explicit SecurityFixture(bool anonymous_acls = false) : anonymous_acls_(anonymous_acls) {
     gate_.SetSecurity(&security_);
     gate_.Open();
     security_.store().Open();
@@ -69,12 +70,14 @@ class SecurityFixture : public testing::Test {
     return outcome;
   }
 
+  const bool anonymous_acls_;
   SimScheduler scheduler_{1};
   std::vector<AuditEvent> audited_;
   WorkPool inline_workers_{std::vector<Executor*>()};
   BrokerSecurity security_{
-      {.mode = AuthenticationMode::kRequired,
-       .audit = [this](const AuditEvent& event) { audited_.push_back(event); }},
+      {.mode = anonymous_acls_ ? AuthenticationMode::kOptional : AuthenticationMode::kRequired,
+       .audit = [this](const AuditEvent& event) { audited_.push_back(event); },
+       .anonymous_acls = anonymous_acls_},
       scheduler_.clock(),
       inline_workers_};
   Gate gate_{scheduler_.clock()};

@@ -197,7 +197,16 @@ void ToProto(const DescribeBrokerReply& in, v1::DescribeBrokerReply* out) {
   if (in.external_policy) {
     out->mutable_external_policy()->set_requires_login(in.external_policy->requires_login);
     out->mutable_external_policy()->set_requires_tls(in.external_policy->requires_tls);
+    out->mutable_external_policy()->set_requires_certificate(
+        in.external_policy->requires_certificate);
   }
+  v1::MainListenerPolicy& policy = *out->mutable_main_policy();
+  policy.set_authentication(std::string(NameOf(in.main_policy.mode)));
+  policy.set_anonymous_rights(std::string(NameOf(in.main_policy.anonymous_rights)));
+  policy.set_requires_tls(in.main_policy.transport.requires_tls);
+  policy.set_requires_certificate(in.main_policy.transport.requires_certificate);
+  policy.set_loopback_only(in.main_policy.transport.loopback_only);
+  policy.set_open_peer_port(in.main_policy.transport.open_peer_port);
 }
 
 void ToProto(const DescribePartitionsReply& in, v1::DescribePartitionsReply* out) {

@@ -327,9 +327,8 @@ void Write(const WhoAmIReply& in, v1::WhoAmIReply* out) {
   out->set_method(std::string(NameOf(in.identity.method)));
   if (in.identity.method == LoginMethod::kPassword) out->set_credential_id(in.identity.credential);
   out->set_super_user(in.super_user);
-  out->set_authentication(in.mode == AuthenticationMode::kOff        ? "off"
-                          : in.mode == AuthenticationMode::kOptional ? "optional"
-                                                                     : "required");
+  out->set_authentication(std::string(NameOf(in.mode)));
+  out->set_anonymous_rights(std::string(NameOf(in.anonymous_rights)));
 }
 
 template <class ProtoRequest, class ProtoReply, class Request, class Answer>
