@@ -142,6 +142,7 @@ absl::Status LocalDirectory::Start(Random& random) {
     status = StartJournal(fresh);
   }
   VARVE_RETURN_IF_ERROR(status);
+  reads_->EndRecovery();
   writer_->SetJournal(journal_.get());
   journal_->SetNeedSegmentSync([writer = writer_] { writer->RequestSync(); });
   StartReferences();

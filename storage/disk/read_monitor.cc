@@ -8,7 +8,8 @@ namespace varve::storage {
 namespace {
 
 constexpr EventKind kDiskReadFailed{"disk_read_failed", EventLevel::kError,
-                                    "the disk failed a read", EventAudience::kOperators};
+                                    "a data file could not be opened or read",
+                                    EventAudience::kOperators};
 constexpr Nanos kReadFailureEventInterval = 60 * kSecond;
 
 template <class T>
@@ -36,13 +37,22 @@ class DeviceFileSystem final : public ForwardingFileSystem {
 
 }  // namespace
 
+bool ReadMonitor::IsFailure(const absl::Status& status) const {
+  if (status.ok() || absl::IsNotFound(status)) return false;
+  const Reason reason = ReasonOf(status);
+  return recovered_ ? reason != Reason::OVERLOADED && reason != Reason::NO_SPACE
+                    : reason == Reason::DISK_FAILED;
+}
+
 template <class Call>
 auto ReadMonitor::Run(DiskWatch& watch, Call call) {
   const DiskWatch::Scope watched(&watch);
   auto first = call();
-  if (ReasonOf(first.status()) != Reason::DISK_FAILED) return first;
+  if (!IsFailure(first.status())) return first;
   auto second = call();
   NoteFailure(first.status(), second.ok());
+  if (IsFailure(second.status()))
+    second = MakeErrorText(Reason::DISK_FAILED, MessageOf(second.status()));
   return MarkedAsRead(std::move(second));
 }
 

@@ -2,6 +2,7 @@
 #ifndef VARVE_STORAGE_DISK_READ_MONITOR_H_
 #define VARVE_STORAGE_DISK_READ_MONITOR_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -34,6 +35,9 @@ class ReadMonitor final : public ForwardingFileSystem,
 
   absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override;
   [[nodiscard]] Failures failures() const;
+  // From now on, every error but a missing file or a shortage is a failed read. Until then only the
+  // device's errors are, because a wrong owner or mount must stop a start and cost no data.
+  void EndRecovery() { recovered_ = true; }
   // Nothing is emitted or posted any more.
   void Detach();
 
@@ -41,12 +45,14 @@ class ReadMonitor final : public ForwardingFileSystem,
   class MonitoredFile;
   template <class Call>
   auto Run(DiskWatch& watch, Call call);
+  [[nodiscard]] bool IsFailure(const absl::Status& status) const;
   void NoteFailure(const absl::Status& why, bool passed);
 
   const Clock& clock_;
   const std::shared_ptr<DiskWatch> watch_;
   const std::shared_ptr<DiskWatch> uncached_watch_;
   const NodeId node_;
+  std::atomic<bool> recovered_{false};
   mutable std::mutex mutex_;  // guards all below
   EventSink* events_;
   Failures failures_;

@@ -4,7 +4,9 @@
 #include <set>
 
 #include "common/base/error.h"
+#include "common/env/file_error.h"
 #include "common/env/forwarding_file_system.h"
+#include "storage/lost_entries.h"
 #include "tests/support/recorded_events.h"
 #include "tests/support/sim/faulty_file_system.h"
 #include "tests/support/storage/one_log_test.h"
@@ -60,6 +62,19 @@ TEST_F(UnusualDiskTest, ManyFailedReadsMakeOneEventThatNamesTheFile) {
   ASSERT_EQ(found.size(), 1u);
   EXPECT_NE(found[0].reason.find(GroupFiles(".log").at(0)), std::string::npos);
   EXPECT_EQ(host.directory->health(), absl::OkStatus());
+}
+
+TEST_F(UnusualDiskTest, EveryErrorButAShortageIsAFailedRead) {
+  script.Append(3, 100);
+  host.scheduler.RunFor(10 * kSecond);
+  for (const int error : {ENOMEM, EMFILE, EACCES, EPERM, ESTALE, ENXIO, EISDIR}) {
+    faulty.AddFault({.ops = {FileOp::kRead}, .path_suffix = ".log", .error = error});
+    const absl::Status read = host.Read(kGroup, Index{2}, Index{2}, 1).status();
+    EXPECT_EQ(IsReadFailure(read), !IsShortageErrno(error)) << read;
+    EXPECT_NE(read.message().find(StrCat("errno ", error)), std::string::npos) << read;
+    faulty.ClearFaults();
+  }
+  EXPECT_EQ(host.Read(kGroup, Index{2}, Index{2}, 1).status(), absl::OkStatus());
 }
 
 // Accepts allocations, and reserves nothing for them.
