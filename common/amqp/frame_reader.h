@@ -41,7 +41,7 @@ class FrameReader {
   void Skip(size_t bytes) { begin_ += bytes; }
 
   // Returns the next frame, or nothing if more bytes are needed or failure() is set. `max_bytes`
-  // includes the frame's overhead and must not exceed kMaxFrameBytes.
+  // includes the frame's overhead.
   std::optional<Frame> Next(uint32_t max_bytes);
   // Set once the input has lost its framing. No further frames are returned.
   [[nodiscard]] const MaybeFailure& failure() const { return failure_; }

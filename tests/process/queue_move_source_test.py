@@ -64,8 +64,8 @@ class Source:
             self.send(spec.Basic.ConsumeOk("c"))
             self.send(spec.Basic.Deliver("c", tag, False, "", "q"))
 
-    def content(self, size, body):
-        header = frame.Header(self.channel, size, spec.BasicProperties())
+    def content(self, size, body, **properties):
+        header = frame.Header(self.channel, size, spec.BasicProperties(**properties))
         return header.marshal() + frame.Body(self.channel, body).marshal()
 
     def error(self):
@@ -119,6 +119,26 @@ def test_an_acknowledgement_covers_no_delivery_that_was_not_stored(target, name,
         source.connection.sendall(frame.Heartbeat().marshal() + source.content(1, b"a"))
         acknowledged = source.serve_until(spec.Basic.Ack)
         assert (acknowledged.delivery_tag, acknowledged.multiple) == (tag, tag == 1)
+
+
+def test_headers_above_the_frame_limit_are_moved(target, name):
+    headers = {"trace": "x" * 300_000}
+    with moving(target, name) as source:
+        source.begin_delivery()
+        source.connection.sendall(source.content(1, b"a", headers=headers))
+        source.serve_until(spec.Basic.Ack)
+    with target.amqp() as connection:
+        assert connection.channel().basic_get(name)[1].headers == headers
+
+
+def test_a_message_whose_headers_varve_cannot_store_is_passed_and_named(target, name):
+    with moving(target, name, "--statistics-age", "0s") as source:
+        source.begin_delivery()
+        source.connection.sendall(source.content(1, b"a", message_id="huge", headers={"trace": "x" * (34 << 20)}))
+        while isinstance(source.serve_until(spec.Queue.Declare, spec.Connection.Close), spec.Queue.Declare):
+            source.send(spec.Queue.DeclareOk("q", 0, 0))
+        source.send(spec.Connection.CloseOk())
+        assert 'the message "huge"' in source.mover.stdout.read() and source.mover.wait() == 8
 
 
 def test_flow_is_answered_and_a_cancelled_consumer_ends_its_round(target, name):

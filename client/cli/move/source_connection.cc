@@ -16,6 +16,9 @@ using std::chrono::steady_clock;
 constexpr uint16_t kSourceHeartbeatSeconds = 60;
 constexpr std::chrono::seconds kSourceAnswerTime{30};
 constexpr std::chrono::seconds kSourceLoginTime{12};  // for each step
+// AMQP cannot split a content header, so RabbitMQ sends one that has outgrown frame_max as it is.
+// This is its limit for a whole message.
+constexpr uint32_t kMaxDeliveredFrameBytes = uint32_t{512} << 20;
 
 std::string SourceClientProperties() {
   std::string table;
@@ -199,7 +202,10 @@ Result<bool> SourceConnection::NextFrame(uint16_t channel, Deadline deadline, am
   if (!socket_) return Broken("the connection has ended");
   if (Status status = Flush(); !status.ok()) return status;
   while (true) {
-    const std::optional<amqp::Frame> next = reader_.Next(amqp::kMaxFrameBytes);
+    const bool is_header =
+        reader_.unread().starts_with(static_cast<char>(amqp::FrameType::kHeader));
+    const std::optional<amqp::Frame> next =
+        reader_.Next(is_header ? kMaxDeliveredFrameBytes : amqp::kMaxFrameBytes);
     if (const amqp::MaybeFailure& failure = reader_.failure())
       return Broken("its answer is not valid AMQP 0-9-1: " + failure->text);
     if (!next) {
