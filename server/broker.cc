@@ -158,7 +158,8 @@ void Broker::MakeShareDelivery() {
   share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
       clock_, gate_, metrics_, catalogue_, *host_, groups_->share(),
       WithDropEvents(view_.events(), options_.report_share_drop), workers_,
-      GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client), append});
+      GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client), append,
+      forwards_});
 }
 
 void Broker::MakeQueues() {
@@ -175,6 +176,7 @@ void Broker::MakeQueues() {
                        .partitions = *host_,
                        .broker = *service_,
                        .workers = workers_,
+                       .forwards = forwards_,
                        .store = *store_,
                        .thread = executors_.queues != nullptr ? *executors_.queues
                                                               : host_->ShardOf(kRoutesPartition),
@@ -550,6 +552,11 @@ void Broker::NoteConditions() {
 }
 
 void Broker::HandOver(Task done) {
+  if (ready() && !forwards_.Drain(clock_.Now())) {
+    Task again = [this, done = std::move(done)]() mutable { HandOver(std::move(done)); };
+    host_->ShardOf(kMetadataGroup).RunAt(clock_.Now() + kDrainInterval, std::move(again));
+    return;
+  }
   if (peers_ == nullptr || !ready()) return done();
   Drain(/*step=*/0, /*led=*/0, std::move(done));
 }

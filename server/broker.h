@@ -14,6 +14,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
+#include "server/api/pending_forwards.h"
 #include "server/api/security_service.h"
 #include "server/api/services.h"
 #include "server/api/slow_requests.h"
@@ -169,6 +170,7 @@ class Broker {
   [[nodiscard]] bool in_cluster() const;
   // Opens the metadata partition, catches up, opens every replica; `ready` runs on a shard.
   void Start(absl::AnyInvocable<void(absl::Status)> ready);
+  // First finishes the dead letters and due messages that it is forwarding, and takes no more.
   // Hands over what it leads, to brokers that are there, within a few seconds, and leads nothing
   // from then on. Requests are still taken, and told who leads now: before Stop, while the doors
   // are open, this is what makes the gap of a restart short. `done` runs on one of the executors.
@@ -284,6 +286,7 @@ class Broker {
   std::unique_ptr<RoomWatch> room_watch_;
   std::shared_ptr<LoadReporter> load_reporter_;
   Gate gate_;
+  PendingForwards forwards_;
   std::unique_ptr<BrokerReadiness> readiness_;  // null without peers
   std::unique_ptr<LocalTransactionService> transactions_;
   std::unique_ptr<BrokerService> service_;

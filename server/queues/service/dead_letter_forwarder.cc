@@ -107,9 +107,22 @@ DeadLetterForwarder::Source DeadLetterForwarder::TakeSource(pb::QueueDeadLetter&
           std::string(queues::ExchangeOfDelayQueue(queue)), !hold.dead_letter()};
 }
 
+void DeadLetterForwarder::Decline(const HeldMessage& held) {
+  PartitionSession& session = sessions_[held.partition];
+  pb::QueueSettle unseen;
+  unseen.set_outcome(pb::QueueSettle::UNSEEN);
+  session.Settle({&held, 1}, std::move(unseen), nullptr);
+  pb::QueueCredit credit;
+  credit.set_withdrawn(kDeadLetterCredit);
+  if (session.leader() == parts_.self) session.Grant(std::move(credit));
+}
+
 void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& letter) {
-  Done settle = [this, held, bytes = letter.credit_bytes(), needs_target = letter.needs_target(),
-                 last = letter.last_attempt()](pb::QueueSettle::Loss loss, std::string_view why) {
+  PendingForwards::Ticket ticket = parts_.forwards.Begin();
+  if (ticket == nullptr) return Decline(held);
+  Done settle = [this, held, ticket = std::move(ticket), bytes = letter.credit_bytes(),
+                 needs_target = letter.needs_target(), last = letter.last_attempt()](
+                    pb::QueueSettle::Loss loss, std::string_view why) mutable {
     pb::QueueSettle how;
     how.set_refusal(std::string(why));
     if (loss != pb::QueueSettle::NONE && !last &&
@@ -121,7 +134,8 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
       Forget(held);
     }
     PartitionSession& session = sessions_[held.partition];
-    session.Settle({&held, 1}, std::move(how), nullptr);
+    session.Settle({&held, 1}, std::move(how),
+                   [until_committed = std::move(ticket)](const absl::Status&) {});
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
   // The delay queue is deleted, and its deletion has counted the message as dropped.

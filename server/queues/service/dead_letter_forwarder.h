@@ -44,6 +44,8 @@ class DeadLetterForwarder {
     bool deduplicates = false;
   };
 
+  // Leaves the letter to the next leader or process, and asks for no more.
+  void Decline(const HeldMessage& held);
   // Also prepares the message for routing.
   Source TakeSource(pb::QueueDeadLetter& letter) const;
   void Send(const HeldMessage& held, const Source& source, pb::QueueMessage message, Done done);

@@ -118,6 +118,7 @@ ServiceParts LocalQueueHost::PartsFor(Executor& executor, uint32_t index) {
           .counts = counts_,
           .clock = host_.clock,
           .gate = host_.gate,
+          .forwards = host_.forwards,
           .catalogue = host_.catalogue,
           .view = host_.view,
           .broker = host_.broker,

@@ -35,6 +35,7 @@ class ClusterView;
 class Gate;
 class PartitionHost;
 class PeerClient;
+class PendingForwards;
 class QueueLink;
 class QueueService;
 class WorkPool;
@@ -48,6 +49,7 @@ struct QueueHostParts {
   PartitionHost& partitions;
   BrokerService& broker;
   WorkPool& workers;
+  PendingForwards& forwards;
   storage::StateStore& store;
   Executor& thread;   // of the service itself; should not be a shard
   Executor& flusher;  // These two may block.

@@ -17,6 +17,7 @@
 #include "common/base/murmur2.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/pending_forwards.h"
 #include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
@@ -103,6 +104,7 @@ struct ServiceParts {
   BrokerCounts& counts;
   const Clock& clock;
   Gate& gate;
+  PendingForwards& forwards;
   const Catalogue& catalogue;
   const ClusterView& view;
   BrokerService& broker;

@@ -51,6 +51,8 @@ void DeadLetterWriter::Advance() {
     failure_ = absl::OkStatus();
     return;
   }
+  ticket_ = parts_.forwards.Begin();
+  if (ticket_ == nullptr) return failed_.clear();
   store_.AwaitDurable(lifetime_.GuardOn(shard_, [this, now](const absl::Status& stored) {
     stored.ok() || store_.valid_at() >= now ? ReadRecords() : Finish(stored);
   }));
@@ -128,9 +130,11 @@ void DeadLetterWriter::Finish(const absl::Status& status) {
       window_.Archive(range);
       archived += static_cast<size_t>(range.last - range.first + 1);
     }
+    store_.AwaitDurable([until_stored = ticket_](const absl::Status&) {});
   } else {
     retry_at_ = parts_.clock.Now() + kDeadLetterRetryPause;
   }
+  ticket_.reset();
   options_.attempted(archived);
 }
 

@@ -57,6 +57,7 @@ class DeadLetterWriter {
   absl::Status failure_;  // of the last attempt
   MonoTime failing_since_;
   MemoryPermit memory_;
+  PendingForwards::Ticket ticket_;  // of the present attempt
   Lifetime lifetime_;
 };
 

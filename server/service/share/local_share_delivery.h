@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "server/api/pending_forwards.h"
 #include "server/api/share_delivery_service.h"
 #include "server/coordinator/group_links.h"
 
@@ -29,6 +30,7 @@ struct ShareDeliveryParts {
   WorkPool& workers;
   GroupLinks links;
   GroupCallHandler append_dead_letters;  // to the partitions that this broker leads
+  PendingForwards& forwards;
 };
 
 class LocalShareDelivery final : public ShareDeliveryService {

@@ -214,6 +214,22 @@ TEST_F(ShareDeadLetters, OfADeletedTopicAreNotReported) {
   EXPECT_EQ(Blocked(), "");
 }
 
+TEST_F(ShareDeadLetters, AreWrittenOnceAcrossACleanStop) {
+  CreateDeadLetterTopic();
+  for (int64_t offset = 0; offset < 3; ++offset) {
+    Produce({"a"});
+    ASSERT_EQ(Fetch().size(), 1u);
+    SimNode& leader = cluster.node(Leader());
+    Acknowledge(offset, offset, ShareAckType::kReject);
+    leader.Stop();
+    leader.Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(5 * kSecond);
+  }
+  Fetch();
+  EXPECT_THAT(Summary(), ElementsAre("0=-", "1=-", "2=-"));
+}
+
 TEST_F(ShareDeadLetters, FitTheLimitOfTheirTopic) {
   Set(kDeadLetterCopies, "true");
   CreateDeadLetterTopic();
