@@ -3,7 +3,7 @@ varve_library(varve_groups ${VARVE_QUICK_COLD} FOLDERS groups DEPS varve_common 
 varve_library(varve_transactions ${VARVE_QUICK_COLD} FOLDERS transactions DEPS varve_common varve_proto_state)
 varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/core queues/core/commands
   TOGETHER "queues/.*"
-  DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS re2::re2)
+  DEPS varve_common varve_pattern varve_proto_state absl::btree PRIVATE_DEPS re2::re2)
 
 if(VARVE_QUICK_COLD)  # the simulators spend much of their time here
   set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)

@@ -9,6 +9,7 @@
 
 #include "storage/disk/dirty_budget.h"
 #include "storage/disk/read_pacer.h"
+#include "storage/extent_reader.h"
 #include "storage/log/log_compaction.h"
 #include "storage/log/read_ahead.h"
 #include "storage/log/scrubber.h"
@@ -40,7 +41,7 @@ struct LogParts {
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what
 // it wrote is carried out.
-class SegmentLog final : public PartitionLog {
+class SegmentLog final : public PartitionLog, public ExtentReader {
  public:
   SegmentLog(const LogParts& parts, std::shared_ptr<ReplicaFiles> files, Executor& shard);
   ~SegmentLog() override;
@@ -99,6 +100,9 @@ class SegmentLog final : public PartitionLog {
   void ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) override;
   void FindAppendTime(WallTime time, Index through, TimeDone done) override;
   void FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) override;
+  void ReadAround(Offset offset, absl::AnyInvocable<void(PlacedEntries)> done) const override;
+  void ReadExtents(std::vector<Extent> extents,
+                   absl::AnyInvocable<void(std::vector<std::string>)> done) const override;
 
  private:
   struct Draft {  // a frame and its file work, while they are made

@@ -364,7 +364,75 @@ absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(
   }
 }
 
+// The sound file with `offset`, unless the entry is in memory or outside the log.
+std::optional<FilePlace> LocateUncached(ReplicaFiles& files, Offset offset) {
+  const std::lock_guard lock(files.mutex);
+  if (files.segments.empty() || offset < files.scalars.start.offset ||
+      (!files.cache.empty() && offset >= files.cache.front().header.base_offset))
+    return std::nullopt;
+  FilePlace place = Locate(files, offset, Index{});
+  if (place.suspect || !place.damage.ok() || offset >= place.next_offset) return std::nullopt;
+  return place;
+}
+
+PlacedEntries ReadAroundBlocking(ReplicaFiles& files, Offset offset) {
+  const std::optional<FilePlace> place = LocateUncached(files, offset);
+  if (!place) return {};
+  WalkStart next = place->segment->Before(offset);
+  PlacedEntries out{next.position, {}};
+  // The interval's last frame may be large, so it is read only if it has the offset.
+  for (const size_t max_bytes : {limits::kIndexIntervalBytes, size_t{1}}) {
+    auto run = place->segment->Read(next, place->end, next.first_index, place->last_in_file,
+                                    std::nullopt, max_bytes);
+    if (!run.ok() || run->empty()) return {};
+    for (Entry& entry : *run) {
+      next = {next.position + entry.frame.size(), entry.header.last_index + 1};
+      out.entries.push_back(std::move(entry));
+    }
+    if (out.entries.back().header.last_offset >= offset) break;
+  }
+  const std::lock_guard lock(files.mutex);
+  if (!CheckTerms(files, *place, out.entries).ok()) return {};
+  return out;
+}
+
+// Returns false if the file cannot be read.
+bool ReadExtentBlocking(ReplicaFiles& files, const Extent& extent, std::string* bytes) {
+  const std::optional<FilePlace> place = LocateUncached(files, extent.offset);
+  if (!place) return true;
+  const auto file = place->segment->context().pool->Get(place->segment->path());
+  if (!file.ok()) return false;
+  bytes->resize(extent.length);
+  const auto read = (*file)->ReadAt(extent.position, bytes->size(), bytes->data());
+  bytes->resize(read.value_or(0));
+  return read.ok();
+}
+
 }  // namespace
+
+const ExtentReader& ExtentReader::Of(const PartitionLog& log) {
+  return dynamic_cast<const SegmentLog&>(log);
+}
+
+void SegmentLog::ReadAround(Offset offset, absl::AnyInvocable<void(PlacedEntries)> done) const {
+  auto answer = OnShard(std::move(done));
+  if (!LocateUncached(*files_, offset)) return answer(PlacedEntries{});
+  parts_.cold_readers->Post([files = files_, offset, answer = std::move(answer)]() mutable {
+    answer(ReadAroundBlocking(*files, offset));
+  });
+}
+
+void SegmentLog::ReadExtents(std::vector<Extent> extents,
+                             absl::AnyInvocable<void(std::vector<std::string>)> done) const {
+  parts_.cold_readers->Post(
+      [files = files_, extents = std::move(extents), answer = OnShard(std::move(done))]() mutable {
+        std::vector<std::string> all(extents.size());
+        // A failing read can take seconds, so the first one ends the task.
+        for (size_t i = 0; i < all.size(); ++i)
+          if (!ReadExtentBlocking(*files, extents[i], &all[i])) break;
+        answer(std::move(all));
+      });
+}
 
 std::vector<Entry> SegmentLog::ReadCached(Index from, Index through, size_t max_bytes) const {
   std::lock_guard lock(files_->mutex);

@@ -1,5 +1,6 @@
 """An x-delayed-message exchange holds a message, and routes it when it is due."""
 import pathlib
+import random
 import tarfile
 
 import pika
@@ -22,6 +23,7 @@ from varve_harness.management import Management
 from varve_harness.queue_scenarios import VirtualHost
 
 DELAY_QUEUE = "amq.delayed.later"
+BESIDE_JOBS = "copy40"  # in the same partition as the queue "jobs", so that the two share their messages
 HOLDS_ONE = {"x-max-length": 1, "x-overflow": "reject-publish"}
 LEVEL_10 = pathlib.Path(__file__).resolve().parents[1] / "upgrade/golden/feature_level_10_share.tar.xz"
 
@@ -141,6 +143,58 @@ def test_deleting_a_delay_queue_discards_its_refused_messages(shared_cluster, ho
     assert receive(channel)[2] == b"first"
     send(channel, "after the next retry", AFTER_REBINDING)
     assert (receive(channel)[2], counts) == (b"after the next retry", [3, 3])
+
+
+def test_the_preview_of_deleting_an_exchange_counts_its_messages(shared_cluster, host, channel):
+    preview = ("exchange", "delete", "later", "--vhost", host.name, "--dry-run")
+    assert shared_cluster.cli.json(*preview)[0]["delayed_messages"] == 0
+    hold_one_and_refuse_two(shared_cluster, channel, host.name)
+    assert shared_cluster.cli.json(*preview)[0]["delayed_messages"] == 3
+    assert "3 delayed messages wait" in shared_cluster.cli.attempt(*preview).stderr
+
+
+def test_a_metric_shows_how_late_the_oldest_due_message_is(shared_cluster, host, channel):
+    def overdue():
+        return shared_cluster[1].metric("varve_queue_overdue_seconds", queue=DELAY_QUEUE, vhost=host.name)
+
+    hold_one_and_refuse_two(shared_cluster, channel, host.name)
+    wait_for(overdue, "the refused messages to be late")
+    channel.queue_delete("jobs")
+    wait_for(lambda: overdue() == 0, "only a message that is not due to be left")
+
+
+@pytest.mark.parametrize(("exchange", "count", "batch"),
+                         [("later", 4000, 500), ("later", 2000, 4), ("amq.fanout", 4000, 500)])
+def test_messages_with_individual_delays_are_read_about_once(make_cluster, exchange, count, batch):
+    def bytes_read():
+        return int(pathlib.Path(f"/proc/{cluster[1].pid}/io").read_text().split()[1])
+
+    cluster = make_cluster(1, settings={"storage.cache_bytes": 0})
+    channel = prepare(cluster.amqp().channel())
+    bind_queue(channel, exchange=exchange)
+    if exchange == "amq.fanout":
+        bind_queue(channel, BESIDE_JOBS, exchange=exchange)
+    draw = random.Random(1)
+    messages = [{"body": draw.randbytes(1000), "routing_key": "key", "delay_ms": draw.randrange(1000, 3000)}
+                for _ in range(count)]
+    before = bytes_read()
+    for at in range(0, count, batch):
+        cluster.api.call("Send", exchange=exchange, messages=messages[at:at + batch])
+    deliveries = channel.consume("jobs", auto_ack=True, inactivity_timeout=60)
+    assert {next(deliveries)[2] for _ in messages} == {message["body"] for message in messages}
+    factor = (bytes_read() - before) / (1000 * count)
+    print(f"the broker read {factor:.1f} times the size of the messages")
+    assert factor < 20
+
+
+def test_a_clean_restart_duplicates_no_due_message(cluster):
+    bind_queue(prepare(cluster.amqp().channel()))
+    for _ in range(4):
+        cluster.api.call("Send", exchange="later",
+                         messages=[{"routing_key": "key", "delay_ms": 1 + number // 4} for number in range(4000)])
+        cluster[1].restart()
+    wait_for(lambda: not (held := statistics(cluster)).delayed + held.ready + held.dead_letters, "the last message")
+    assert statistics(cluster, "jobs").ready == 16000
 
 
 def test_deleting_a_virtual_host_counts_what_its_preview_counts(shared_cluster, name):

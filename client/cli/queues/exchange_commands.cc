@@ -11,6 +11,7 @@
 #include "client/cli/queues/exchange_output.h"
 #include "client/cli/queues/queue_commands.h"
 #include "common/base/text.h"
+#include "varve/queue.h"
 
 namespace varve::cli {
 namespace {
@@ -123,6 +124,30 @@ Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, 
   return Status();
 }
 
+// Says how many messages wait in the exchange, and returns that number, or null if it is unknown.
+Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virtual_host,
+                            const std::string& name) {
+  const std::string queue = "amq.delayed." + name;
+  const Result<Client> client = Connect(global);
+  const Result<QueueDetails> found =
+      client.ok() ? QueueClient(*client, virtual_host).Details(queue) : client.status();
+  if (found.status().reason() == "UNKNOWN_QUEUE") return 0;
+  if (!found.ok()) {
+    Note(global,
+         "its delayed messages could not be counted: " + std::string(found.status().message()));
+    return nullptr;
+  }
+  const QueueStatistics& held = found->description.statistics;
+  const uint64_t count = held.delayed + held.ready + found->dead_letters;
+  if (count > 0)
+    Note(global, std::to_string(count) +
+                     (count == 1 ? " delayed message waits" : " delayed messages wait") + " in " +
+                     QuoteText(queue) +
+                     "; each would be dropped when it is due, unless the exchange is created and "
+                     "bound again");
+  return count;
+}
+
 CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
                            const ExchangeOptions& options) {
   if (!options.yes && !options.dry_run) {
@@ -152,6 +177,9 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
     }
     deleted.push_back(Json::object({{"name", name}, {"dry_run", options.dry_run}}));
     Note(global, "exchange " + QuoteText(name) + (options.dry_run ? " would be" : "") + " deleted");
+    if (options.dry_run)
+      deleted.back()["delayed_messages"] =
+          PreviewDelayedMessages(global, options.virtual_host, name);
   }
   if (global.output == OutputFormat::kTable) return end;
   const Status written = WriteOut(DumpJson(deleted, global.output));

@@ -3,6 +3,8 @@
 #define VARVE_SERVER_QUEUES_COORDINATOR_CHUNK_FETCH_H_
 
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -10,6 +12,7 @@
 #include "common/env/lifetime.h"
 #include "server/partition/partition.h"
 #include "server/queues/core/chunk_cache.h"
+#include "server/queues/core/chunk_positions.h"
 
 namespace varve::server {
 
@@ -20,7 +23,8 @@ class ChunkFetch {
   // `done` may destroy the fetch.
   using Done = absl::AnyInvocable<void(absl::StatusOr<queues::FetchedChunks>)>;
 
-  explicit ChunkFetch(Partition& partition) : partition_(partition) {}
+  ChunkFetch(Partition& partition, queues::ChunkPositions& positions)
+      : partition_(partition), positions_(positions) {}
 
   // `stored` is what the state store has for the key: one row, or none if the chunk is gone.
   absl::Status Add(const std::string& key, const std::vector<queues::Row>& stored);
@@ -29,10 +33,15 @@ class ChunkFetch {
 
  private:
   void ReadNext();
+  void ReadAround(Offset offset);
   absl::Status Take(const ReadOutcome& read);
+  // With the position of the entry in its file, it also notes those of the other delayed messages.
+  absl::Status TakeFrom(const Entry& entry, std::optional<uint64_t> in_file);
 
   Partition& partition_;
+  queues::ChunkPositions& positions_;
   std::map<Offset, std::string> wanted_;
+  std::set<Offset> scattered_;  // wanted chunks whose neighbours may be wanted at other times
   queues::FetchedChunks fetched_;
   bool met_damage_ = false;
   Done done_;

@@ -101,6 +101,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   std::unique_ptr<queues::QueueCore> core_;
   Term core_term_;
   uint64_t discards_ = 0;
+  std::optional<queues::ChunkPositions> positions_;
   std::unique_ptr<ChunkFetch> fetch_;
   std::vector<state::v1::QueueSessionRequest> requests_;
   MonoTime cycle_begun_;
@@ -235,7 +236,8 @@ void QueueLeader::Read(std::vector<queues::StoreRead> reads, absl::AnyInvocable<
 }
 
 void QueueLeader::PlanFetch(std::vector<queues::StoreRead>* reads) {
-  fetch_ = std::make_unique<ChunkFetch>(partition_);
+  if (!positions_) positions_.emplace(parts_.memory_bytes());
+  fetch_ = std::make_unique<ChunkFetch>(partition_, *positions_);
   for (const std::string& key : core_->TakeWantedChunks())
     reads->push_back({key, "", 1, [this, key](const std::vector<queues::Row>& stored) {
                         return fetch_->Add(key, stored);
@@ -328,6 +330,7 @@ void QueueLeader::Discard(const absl::Status& why) {
   ++discards_;
   wait_timer_.Cancel();
   fetch_.reset();
+  positions_.reset();
   if (const auto core = std::exchange(core_, nullptr)) Send(core->BreakLinks(why));
   for (const auto& request : std::exchange(requests_, {}))
     Send({queues::RefuseRequest(request, why)});

@@ -11,10 +11,6 @@ namespace {
 
 constexpr size_t kDelayedPerRead = 256;
 
-int64_t DueTimeIn(std::string_view key) {
-  return static_cast<int64_t>(NumberAt(key, kBacklogPrefixBytes + kKeyNumberBytes));
-}
-
 }  // namespace
 
 std::string DelayedMessages::Prefix(uint64_t generation) const {
@@ -128,11 +124,13 @@ int64_t DelayedMessages::next_due_ms() const {
   return std::min(progress_.next_due_ms(), DueTimeIn(due_.front().key));
 }
 
+int64_t DelayedMessages::first_due_ms() const {
+  return std::min(next_due_ms(), unreadable_.empty() ? kNever : DueTimeIn(*unreadable_.begin()));
+}
+
 void DelayedMessages::Save(pb::QueueDelayProgress* progress) const {
   *progress = progress_;
-  progress->set_next_due_ms(size() == 0 ? 0 : next_due_ms());
-  if (!unreadable_.empty())
-    progress->set_next_due_ms(std::min(next_due_ms(), DueTimeIn(*unreadable_.begin())));
+  progress->set_next_due_ms(size() == 0 ? 0 : first_due_ms());
 }
 
 }  // namespace varve::server::queues

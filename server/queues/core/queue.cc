@@ -388,6 +388,15 @@ uint64_t Queue::live_bytes() const {
          backlog_.stored_bytes() + delayed_.stored_bytes() + window_.stored_bytes();
 }
 
+// The message of a delay queue is late until its targets have it. Its due time is not kept after
+// its release, so it then counts from the release.
+int64_t Queue::FirstDueMs() const {
+  if (!settings_.is_delay_queue) return delayed_.first_due_ms();
+  const std::map<uint64_t, Taken>& released = backlog_.taken().all();
+  return std::min({delayed_.first_due_ms(), backlog_.oldest_ms(),
+                   released.empty() ? kNever : released.begin()->second.message.enqueued_ms});
+}
+
 pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   pb::QueueInfo info;
   info.set_id(id_);
@@ -403,6 +412,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_outbound(backlog_.taken().outbound());
   statistics->set_consumers(static_cast<uint32_t>(dispatcher_.consumers().size()));
   statistics->set_oldest_age_ms(now_ms - std::min(now_ms, backlog_.oldest_ms()));
+  statistics->set_overdue_ms(now_ms - std::min(now_ms, FirstDueMs()));
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
   dispatcher_.refused().Describe(now_ms, statistics);
   *statistics->mutable_counters() = counters_;

@@ -110,6 +110,7 @@ class Queue {
            (settings_.is_delay_queue && ready() + dead_letters() > 0);
   }
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
+  [[nodiscard]] int64_t FirstDueMs() const;
 
   QueueContext& context_;
   const uint64_t id_;

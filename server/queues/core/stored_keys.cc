@@ -37,4 +37,13 @@ bool IsChunkKey(std::string_view key) {
   return kind == BacklogKind::kChunk || kind == BacklogKind::kDelayed;
 }
 
+bool IsDelayedKey(std::string_view key) {
+  return key.size() > kBacklogPrefixBytes && key[0] == static_cast<char>(KeyKind::kBacklog) &&
+         key[kBacklogPrefixBytes - 1] == static_cast<char>(BacklogKind::kDelayed);
+}
+
+int64_t DueTimeIn(std::string_view key) {
+  return static_cast<int64_t>(NumberAt(key, kBacklogPrefixBytes + kKeyNumberBytes));
+}
+
 }  // namespace varve::server::queues

@@ -49,6 +49,9 @@ uint64_t NumberAt(std::string_view key, size_t position);
 
 // Whether the record's value is a chunk, of which the state store keeps only the index.
 bool IsChunkKey(std::string_view key);
+bool IsDelayedKey(std::string_view key);
+// The key must be that of a delayed message.
+int64_t DueTimeIn(std::string_view key);
 
 }  // namespace varve::server::queues
 

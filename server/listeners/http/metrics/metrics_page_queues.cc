@@ -19,7 +19,7 @@ constexpr char kTemporarySeries[] = "_temporary";
 
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
-  double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
+  double oldest_age_seconds = 0, stalled_seconds = 0, overdue_seconds = 0, refused_dead_letters = 0;
   double topic_lag = 0, topic_lag_seconds = 0, problems = 0, critical_problems = 0,
          dead_letters = 0;
   std::optional<state::v1::QueueCounters> counters;  // absent if queues share the series
@@ -43,6 +43,7 @@ struct QueueSeries {
     refused_dead_letters += static_cast<double>(now.refused_dead_letters());
     oldest_age_seconds =
         std::max(oldest_age_seconds, static_cast<double>(now.oldest_age_ms()) / 1e3);
+    overdue_seconds = std::max(overdue_seconds, static_cast<double>(now.overdue_ms()) / 1e3);
     stalled_seconds =
         std::max(stalled_seconds, static_cast<double>(queues::StalledMs(queue)) / 1e3);
   }
@@ -97,6 +98,9 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
       &QueueSeries::unacknowledged);
   add("varve_queue_delayed_messages", "Messages that wait for a delay or a back-off.",
       &QueueSeries::delayed);
+  add("varve_queue_overdue_seconds",
+      "How late the oldest delayed message is that is due and still waits.",
+      &QueueSeries::overdue_seconds);
   add("varve_queue_waiting_dead_letters", "Dead letters that no target has stored yet.",
       &QueueSeries::dead_letters);
   add("varve_queue_consumers", "Consumers of the queue.", &QueueSeries::consumers);
