@@ -93,9 +93,11 @@ advertise: ""
 security:
   # off, optional or required. With required, every client logs in and may do only what ACLs allow. Cluster: required.
   authentication: "off"
+  # all or acls. With acls and optional authentication, clients without a login may do only what ACLs allow to ANONYMOUS.
+  anonymous_rights: all
   # A file with the password of the super user admin, which the broker creates while the cluster has no super user.
   admin_password_file: ""
-  # Unless authentication is required, anyone who reaches a port can read, write and delete everything. The broker
+  # Unless authentication is required, anyone who reaches a port has the anonymous_rights. The broker
   # then listens beyond loopback only if this is true.
   allow_anonymous: false
   # Whether AMQP, HTTP and Kafka's PLAIN accept passwords without TLS from other machines.

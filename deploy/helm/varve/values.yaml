@@ -32,6 +32,8 @@ auth:
   # Lets anyone who reaches a broker read, write and delete everything. Together with adminPasswordSecret it makes logins optional,
   # which is a step in securing a running cluster.
   allowAnonymous: false
+  # With acls, clients without a login may do only what ACLs allow to the user ANONYMOUS. It needs adminPasswordSecret, here or under external.auth.
+  anonymousRights: all
   # Logins with the tokens of an OpenID Connect provider. They need adminPasswordSecret (here or under external.auth), an issuer and an audience.
   oidc:
     issuer: ""

@@ -7,6 +7,9 @@
 {{- if and $auth.adminPasswordSecret (not .Values.tls.secretName) -}}
 {{- fail "auth.adminPasswordSecret needs tls.secretName, because brokers identify each other by their certificates" -}}
 {{- end -}}
+{{- if and (eq (toString $auth.anonymousRights) "acls") (not (include "varve.adminSecret" .)) -}}
+{{- fail "auth.anonymousRights=acls needs auth.adminPasswordSecret or external.auth.adminPasswordSecret, or nobody could administer the cluster" -}}
+{{- end -}}
 {{- $oidc := $auth.oidc | default dict -}}
 {{- if and (compact (values $oidc)) (not (and $oidc.issuer $oidc.audience (include "varve.adminSecret" .))) -}}
 {{- fail "auth.oidc needs an issuer, an audience, and auth.adminPasswordSecret or external.auth.adminPasswordSecret" -}}
@@ -53,7 +56,7 @@
 {{- end -}}
 {{- end -}}
 
-{{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "tls.cert" "tls.key" "tls.ca" "rack" -}}
+{{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "security.anonymous_rights" "tls.cert" "tls.key" "tls.ca" "rack" -}}
 {{- range $key, $value := .Values.settings -}}
 {{- $keys := list $key -}}
 {{- if kindIs "map" $value -}}

@@ -13,6 +13,10 @@ external.{{ $listener }}.advertise: "{{ include "varve.externalHost" (list $root
 {{- with include "varve.externalSecurity" $root }}
 {{ trim . }}
 {{- end }}
+{{- /* An older image must refuse this key. It would ignore a variable, and give everybody every right. */}}
+{{- if eq (toString $root.Values.auth.anonymousRights) "acls" }}
+security.anonymous_rights: acls
+{{- end }}
 {{- with $root.Values.settings }}
 {{ toYaml . }}
 {{- end }}
