@@ -1,5 +1,6 @@
 """The chart's values external.tls and external.auth. A broker on loopback runs with what helm renders for its pod."""
 import re
+import shlex
 
 import pytest
 from support.chart import examples, render, template
@@ -9,6 +10,7 @@ EXPOSED = ("external.type=LoadBalancer", "external.domain=example.com")
 OPEN = ("auth.allowAnonymous=true", *EXPOSED)
 SECURE = ("tls.secretName=tls", "auth.adminPasswordSecret=admin", *EXPOSED)
 MANUAL = re.findall(r"--set (\S+)", examples("sh outside")[0])
+GRANT = shlex.split(re.findall(r"-- varve (acl .*)", examples("sh outside")[0].replace("\\\n", ""))[0])
 
 
 def start_as_pod(cluster, values, secrets):
@@ -54,6 +56,8 @@ def test_who_gets_in_from_outside(make_cluster, more, admitted):
         "varve-admin": {"password": ADMIN_PASSWORD}, "clients": {"ca.crt": ca.cert.read_text()}})
     login = ("--user", "admin", "--password-file", cluster.directory / "etc/varve/admin/password")
     cluster.cli.await_success("whoami", *login)
+    assert "lacks the right" in cluster.cli.attempt("topic", "create", "from-inside").stderr
+    cluster.varve(*GRANT, *login)
     cluster.varve("topic", "create", "from-inside")
     tls = ("--tls-ca", ca.cert)
     clients = {"plaintext": (), "anonymous": tls, "password": (*tls, *login),
@@ -80,12 +84,13 @@ def test_a_stricter_policy_restarts_the_brokers():
 
 def test_the_values_of_an_older_release_give_the_same_pods():
     old, new = (render(*SECURE, *more)["StatefulSet", "varve"]["spec"]
-                for more in (("external.tls=null", "external.auth=null"), ()))
+                for more in (("external.tls=null", "external.auth=null", "auth.anonymousRights=null"), ()))
     assert old == new
 
 
 @pytest.mark.parametrize(("values", "cause"), [
     (("auth.allowAnonymous=true", "external.tls.secretName=a"), "need external.type"),
+    ((*OPEN, "auth.anonymousRights=acls"), "nobody could administer"),
     ((*OPEN, "external.auth.adminPasswordSecret=a"), "need external.tls.secretName"),
     ((*OPEN, "external.auth.allowAnonymous=true"), "needs external.auth.adminPasswordSecret"),
     ((*MANUAL, "external.tls.clientCertificates=required"), "need external.tls.clientCaSecret"),

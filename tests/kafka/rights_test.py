@@ -104,8 +104,17 @@ HIDDEN = {("ListGroups", "group"): "modern", ("ListTransactions", "transactional
 
 @pytest.fixture(scope="module")
 def cluster():
-    with SecureCluster() as cluster:
-        SHARE_TOPIC["topic_id"] = cluster.create_topics("t")[0]["topic_id"]
+    yield from prepared_cluster({})
+
+
+@pytest.fixture
+def cluster_under_acls():
+    yield from prepared_cluster({"security.authentication": "optional", "security.anonymous_rights": "acls"})
+
+
+def prepared_cluster(settings):
+    with SecureCluster(1, settings) as cluster:
+        cluster.create_topics("t")
         with cluster.connect("admin") as connection:
             prepare(connection)
         yield cluster
@@ -132,15 +141,19 @@ def prepare(admin):
     succeeds("ListTransactions", 1)
 
 
-def ask_with(cluster, api, kind, rights, denied=None):
+def ask_with(cluster, anonymous, api, kind, rights, denied=None):
     """Sends the sample as a user with just these rights, or with all but one on the kind `denied`."""
     user = "-".join(["user", *(f"{one}.{operation}" for one, operation in rights.items()), f"not.{denied}"])
-    if user not in users:
+    granted = [(operation, one) for one, operation in rights.items()]
+    granted += [("All", denied), (rights[denied], denied, "*", False)] if denied else []
+    if anonymous:
+        cluster.administer("DeleteAcls", 3, filters=[ANY_ACL_OF_NOBODY | {"principal_filter": "User:ANONYMOUS"}])
+        cluster.administer("CreateAcls", 3, creations=[acl("ANONYMOUS", *right) for right in granted])
+    elif user not in users:
         users.add(user)
-        exception = [("All", denied), (rights[denied], denied, "*", False)] if denied else []
-        cluster.add_user(user, *((operation, one) for one, operation in rights.items()), *exception)
+        cluster.add_user(user, *granted)
     version, request = SAMPLES.get((api, kind)) or SAMPLES[api]
-    with cluster.connect(user) as client:
+    with cluster.connect(None if anonymous else user) as client:
         if api == "ShareAcknowledge":
             client.ask("ShareFetch", version, **SHARE_SESSION)
         return client.ask(api, version, **request)
@@ -157,17 +170,20 @@ def test_every_served_api_has_a_row_and_needs_a_login(cluster):
             client.await_close()
 
 
-def test_each_right_of_each_row_is_needed_and_is_enough(cluster):
+@pytest.mark.parametrize("anonymous", [False, True])
+def test_each_right_of_each_row_is_needed_and_is_enough(request, anonymous):
+    cluster = request.getfixturevalue("cluster_under_acls" if anonymous else "cluster")
+    SHARE_TOPIC["topic_id"] = cluster.administer("Metadata", 12, topics=[{"name": "t"}])["topics"][0]["topic_id"]
     wrong = []
     for api, rights in TABLE.items():
         for kind in [] if api in BEFORE_LOGIN else rights or [None]:
             hidden = repr(HIDDEN[api, kind]) if (api, kind) in HIDDEN else None
-            response = ask_with(cluster, api, kind, rights)
+            response = ask_with(cluster, anonymous, api, kind, rights)
             if error_codes(response) & set(DENIALS.values()) or (hidden and hidden not in repr(response)):
                 wrong.append(f"{api} with its rights: {response}")
             if kind is None:
                 continue
-            response = ask_with(cluster, api, kind, rights, denied=kind)
+            response = ask_with(cluster, anonymous, api, kind, rights, denied=kind)
             if error_codes(response) != (set() if hidden else {DENIALS[kind]}) or (hidden and hidden in repr(response)):
                 wrong.append(f"{api} without its right on the {kind}: {response}")
     assert not wrong, "\n".join(wrong)

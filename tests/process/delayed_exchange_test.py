@@ -99,6 +99,23 @@ def test_a_topic_waits_and_a_queue_deduplicates(shared_cluster, channel, name):
     wait_for(lambda: [value for _, value in shared_cluster.api.read(name)] == ["a", "a", "b"], "the records")
 
 
+def test_max_queues_limits_delayed_exchanges_and_the_queues_that_they_leave(shared_cluster, host, channel):
+    host.api.call("PUT", f"vhost-limits/{host.name}/max-queues", {"value": 3})
+    for job in range(99):
+        declare_delayed(channel, f"job{job}")
+        if job < 4:
+            send(channel, "next hour", HOUR, f"job{job}")
+        if job < 2:
+            channel.exchange_delete(f"job{job}")
+    with pytest.raises(ChannelClosedByBroker, match=r"406.*max-queues.* 100 delayed exchanges"):
+        declare_delayed(host.channel(), "more")
+    for known in ("later", "job0"):
+        declare_delayed(channel, known)
+        send(channel, "next hour", HOUR, known)
+    shared_cluster.varve("queue", "delete", "amq.delayed.job1", "--vhost", host.name, "--yes")
+    declare_delayed(channel, "more")
+
+
 def test_an_operator_lists_and_deletes_a_delay_queue_of_any_name(shared_cluster, host, channel):
     longest = "x" * 255
     declare_delayed(channel, longest)

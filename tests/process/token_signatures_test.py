@@ -3,7 +3,7 @@ import base64
 
 import pytest
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from varve_harness import Refused, rpc
 from varve_harness.identity_provider import IdentityProvider
 
@@ -24,6 +24,8 @@ def number(value, size):
 
 
 def jwk(name):
+    if name == "edwards":
+        return {}
     public, size = KEYS[name].public_key().public_numbers(), (KEYS[name].key_size + 7) // 8
     if name == "rsa":
         return {"kty": "RSA", "n": number(public.n, size), "e": number(public.e, 3)}
@@ -31,16 +33,43 @@ def jwk(name):
 
 
 POINT, MODULUS = KEYS["P-256"].public_key().public_numbers(), KEYS["rsa"].public_key().public_numbers().n
+# Its factors are large primes.
+LARGEST_MODULUS = (2**4423 - 1) * (2**3217 - 1) * (2**521 - 1) * (2**31 - 1)
+EDWARDS = ed25519.Ed25519PrivateKey.generate()
+
+
+def edwards(y, curve="Ed25519"):
+    point = y.to_bytes(57 if curve == "Ed448" else 32, "little")
+    return {"kty": "OKP", "crv": curve, "x": base64url_encode(point).decode()}
+
+
+ORDER_8 = 0x05fc536d880238b13933c6d305acdfd5f098eff289f4c345b027b2c28f95e826
+BASE_POINT = 4 * pow(5, -1, 2**255 - 19) % (2**255 - 19)
 # The signer, its algorithm, what the provider changes in the published key, and the outcome.
 VARIANTS = {
     "padded": ("rsa", "RS256", {"n": number(MODULUS, 256) + "=="}, ACCEPTED),
     "leading-zero": ("rsa", "RS256", {"n": number(MODULUS, 257)}, ACCEPTED),
     "2040-bits": ("rsa", "RS256", {"n": number(2**2040 - 1, 256)}, UNUSABLE),
-    "8192-bits": ("rsa", "RS256", {"n": number(2**8192 - 1, 1024)}, WRONG),
+    "8192-bits": ("rsa", "RS256", {"n": number(LARGEST_MODULUS, 1024)}, WRONG),
     "8193-bits": ("rsa", "RS256", {"n": number(2**8192 + 1, 1025)}, UNUSABLE),
     "no-exponent": ("rsa", "RS256", {"e": ""}, UNUSABLE),
     "not-base64": ("rsa", "RS256", {"e": "AQ AB"}, UNUSABLE),
     "for-encryption": ("rsa", "RS256", {"use": "enc"}, UNUSABLE),
+    "may-verify": ("rsa", "RS256", {"key_ops": ["sign", "verify"]}, ACCEPTED),
+    "may-only-encrypt": ("rsa", "RS256", {"key_ops": ["encrypt"]}, UNUSABLE),
+    "list-of-uses": ("rsa", "RS256", {"use": ["enc"]}, UNUSABLE),
+    "exponent-1": ("rsa", "RS256", {"e": number(1, 1)}, UNUSABLE),
+    "exponent-3": ("rsa", "RS256", {"e": number(3, 1)}, WRONG),
+    "even-exponent": ("rsa", "RS256", {"e": number(65536, 3)}, UNUSABLE),
+    "prime-modulus": ("rsa", "RS256", {"n": number(2**2203 - 1, 276)}, UNUSABLE),
+    "small-factor": ("rsa", "RS256", {"n": number(3 * MODULUS, 257)}, UNUSABLE),
+    "private-part": ("P-256", "ES256", {"d": number(KEYS["P-256"].private_numbers().private_value, 32)}, UNUSABLE),
+    "large-order": ("edwards", "EdDSA", edwards(BASE_POINT), WRONG),
+    "for-key-agreement": ("edwards", "EdDSA", edwards(BASE_POINT) | {"alg": "ECDH-ES"}, UNUSABLE),
+    "order-1": ("edwards", "EdDSA", edwards(1), UNUSABLE),
+    "order-2": ("edwards", "EdDSA", edwards(2**448 - 2**224 - 2, "Ed448"), UNUSABLE),
+    "order-4": ("edwards", "EdDSA", edwards(2**255), UNUSABLE),
+    "order-8": ("edwards", "EdDSA", edwards(ORDER_8), UNUSABLE),
     "for-pss": ("rsa", "RS256", {"alg": "PS256"}, UNUSABLE),
     "off-the-curve": ("P-256", "ES256", {"y": number(POINT.y ^ 1, 32)}, UNUSABLE),
     "origin": ("P-256", "ES256", {"x": number(0, 32), "y": number(0, 32)}, UNUSABLE),
@@ -48,9 +77,9 @@ VARIANTS = {
     "short-coordinates": ("P-384", "ES384", jwk("P-256") | {"crv": "P-384"}, UNUSABLE),
     "unknown-curve": ("secp256k1", "ES256", {"alg": "ES256"}, UNUSABLE),
     "hash-of-another-curve": ("P-256", "ES384", {}, UNUSABLE),
-    "labelled-as-another-curve": ("P-256", "ES384", {"alg": "ES384"}, WRONG),
-    "rsa-labelled-as-ecdsa": ("P-256", "ES256", jwk("rsa") | {"alg": "ES256"}, WRONG),
-    "ecdsa-labelled-as-rsa": ("rsa", "RS256", jwk("P-256") | {"alg": "RS256"}, WRONG),
+    "labelled-as-another-curve": ("P-256", "ES384", {"alg": "ES384"}, UNUSABLE),
+    "rsa-labelled-as-ecdsa": ("P-256", "ES256", jwk("rsa") | {"alg": "ES256"}, UNUSABLE),
+    "ecdsa-labelled-as-rsa": ("rsa", "RS256", jwk("P-256") | {"alg": "RS256"}, UNUSABLE),
 }
 
 
@@ -67,14 +96,17 @@ class Provider(IdentityProvider):
 @pytest.fixture(scope="module")
 def provider():
     with Provider() as running:
-        running.keys = KEYS
+        running.keys = KEYS | {"edwards": EDWARDS}
         yield running
 
 
 @pytest.fixture(scope="module")
-def outcome(make_shared_cluster, provider):
-    broker = make_shared_cluster(1, {**provider.settings, "security.authentication": "optional"})[1]
+def broker(make_shared_cluster, provider):
+    return make_shared_cluster(1, {**provider.settings, "security.authentication": "optional"})[1]
 
+
+@pytest.fixture(scope="module")
+def outcome(broker):
     def log_in(message, signature):
         token = (message + b"." + base64url_encode(signature)).decode()
         with rpc.open_channel(broker.grpc, None) as channel:
@@ -117,3 +149,10 @@ def test_the_algorithm_fixes_the_padding_and_the_hash(provider, outcome, algorit
 def test_an_ecdsa_signature_in_der_is_refused(provider, outcome):
     message, _ = provider.signed("P-256", "ES256")
     assert WRONG in outcome(message, KEYS["P-256"].sign(message, ec.ECDSA(hashes.SHA256())))
+
+
+def test_the_log_names_a_skipped_key(broker):
+    broker.await_log("usable_keys")
+    for name, reason in (("may-only-encrypt", "key_ops"), ("exponent-1", "weak")):
+        (line,) = (line for line in broker.log().splitlines() if name in line and "skipped" in line)
+        assert reason in line

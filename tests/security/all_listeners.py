@@ -39,6 +39,8 @@ class Stream:
 
 
 class AllListeners(SecureCluster):
+    """The user None does not log in."""
+
     def __init__(self, size=1, settings=None, tls=False):
         super().__init__(size, settings, tls)
         self.channels = {}
@@ -46,7 +48,8 @@ class AllListeners(SecureCluster):
     def amqp(self, user, node=1):
         secured = self.ca and not self[node].plaintext_inside
         tls = {"ssl_options": pika.SSLOptions(self.tls_context(), "127.0.0.1")} if secured else {}
-        return super().amqp(node, credentials=pika.PlainCredentials(user, password_of(user)), **tls)
+        login = (user, password_of(user)) if user else ("guest", "guest")
+        return super().amqp(node, credentials=pika.PlainCredentials(*login), **tls)
 
     def method(self, path, user, node, streams):
         """Returns the function that begins the call "Service/Method", and the class of its requests."""
@@ -62,7 +65,7 @@ class AllListeners(SecureCluster):
         make = self.channels[node].stream_stream if streams else self.channels[node].unary_unary
         stub = make(f"/varve.v1.{path}", request.SerializeToString, reply.FromString)
         login = [("authorization", "Basic " + base64.b64encode(f"{user}:{password_of(user)}".encode()).decode())]
-        return lambda argument: stub(argument, metadata=login, timeout=25), request
+        return lambda argument: stub(argument, metadata=login if user else [], timeout=25), request
 
     def call(self, path, user, node, /, **fields):
         begin, request = self.method(path, user, node, streams=False)

@@ -29,12 +29,24 @@ def external():
         yield cluster
 
 
+@pytest.fixture(scope="module")
+def anonymous():
+    with AllListeners(3, {"security.authentication": "optional", "security.anonymous_rights": "acls"}) as cluster:
+        yield cluster
+
+
 @pytest.fixture
 def cluster(request):
     return request.getfixturevalue(getattr(request, "param", "main"))
 
 
 on_both_sides = pytest.mark.parametrize("cluster", ["main", "external"], indirect=True)
+
+
+def for_user_and_anonymous(user, *sides):
+    """`login` is None for a client without a login. `user` is the name in its ACLs."""
+    cases = [*((side, user, user) for side in sides), ("anonymous", "ANONYMOUS", None)]
+    return pytest.mark.parametrize(("cluster", "user", "login"), cases, indirect=["cluster"])
 
 
 def await_everywhere(cluster):
@@ -51,7 +63,8 @@ def await_log(cluster, text):
 
 def create_user(cluster, user, *rights):
     """Each right is the further arguments of `varve acl allow`."""
-    cluster.add_user(user, ("Describe", "transactional_id", "unused"))
+    if user != "ANONYMOUS":
+        cluster.add_user(user, ("Describe", "transactional_id", "unused"))
     for right in rights:
         cluster.admin("acl", "allow", user, *right.split())
     await_everywhere(cluster)
@@ -81,38 +94,38 @@ def coordinator_of(cluster, group):
     return wait_for(find, "a coordinator")
 
 
-@on_both_sides
-def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(cluster):
+@for_user_and_anonymous("ann", "main", "external")
+def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(cluster, user, login):
     led = partitions_by_leader(cluster, "lost")
     cluster.create_topics("kept")
     cluster.admin("queue", "create", "lost", "kept")
-    create_user(cluster, "ann", *(f"--topic {name} --queue {name} --group {name} --read --write"
-                                  for name in ("lost", "kept")))
+    create_user(cluster, user, *(f"--topic {name} --queue {name} --group {name} --read --write"
+                                 for name in ("lost", "kept")))
     opened = {"lost": [], "kept": []}
     for name, clients in opened.items():
         for node in cluster.brokers:
-            kafka = cluster.connect("ann", node)
+            kafka = cluster.connect(login, node)
             assert 29 not in error_codes(kafka.ask("Produce", 9, **produce_request(name)))
-            producer = cluster.stream("LogService/ProduceStream", "ann", node, open={"handle": 1, "topic": name})
+            producer = cluster.stream("LogService/ProduceStream", login, node, open={"handle": 1, "topic": name})
             assert reason_of(producer.next_with("opened").error) == "OK"
-            worker = cluster.stream("QueueService/Consume", "ann", node, open={"queue": name})
+            worker = cluster.stream("QueueService/Consume", login, node, open={"queue": name})
             worker.next_with("opened")
-            consumer, publisher = cluster.amqp("ann", node), cluster.amqp("ann", node)
+            consumer, publisher = cluster.amqp(login, node), cluster.amqp(login, node)
             Inbox(consumer.channel(), name)
             (channel := publisher.channel()).confirm_delivery()
             publish(channel, name, "held")
             clients.append((kafka, [producer, worker], [consumer, publisher]))
-    readers = [cluster.stream("LogService/Subscribe", "ann", node, open={"partitions": [
+    readers = [cluster.stream("LogService/Subscribe", login, node, open={"partitions": [
         {"handle": 1, "topic": "lost", "partition": partition, "from": {"end": True}}]})
         for node, partition in led.items()]
     for reader in readers:
         reader.next_with("opened")
-    member = cluster.stream("GroupService/Session", "ann", coordinator_of(cluster, "lost"), group="lost",
+    member = cluster.stream("GroupService/Session", login, coordinator_of(cluster, "lost"), group="lost",
                             member="m", session=1,
                             subscription={"topics": ["kept"]})
     member.next_with("assignment")
 
-    cluster.admin("acl", "delete", "ann", "--topic", "lost", "--queue", "lost", "--group", "lost")
+    cluster.admin("acl", "delete", user, "--topic", "lost", "--queue", "lost", "--group", "lost")
     for kafka, streams, connections in opened["lost"]:
         kafka.await_close()
         for stream in streams:
@@ -123,7 +136,8 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(clu
                 pump(connection, lambda: False, "the broker to close the connection")
     for reader in readers:
         assert reason_of(reader.next_with("end").error) == "PERMISSION_DENIED"
-        assert reader.await_end() == ("UNAVAILABLE", 'user "ann" lacks the right read on topic "lost"')
+        code, message = reader.await_end()
+        assert code == "UNAVAILABLE" and f'user "{user.lower()}" lacks the right read on topic "lost"' in message
     assert member.await_end()[0] == "PERMISSION_DENIED"
     # The deliveries that the closed consumers held are ready again.
     with cluster.amqp("admin") as admin:
@@ -139,15 +153,15 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(clu
             connection.close()
 
 
-@on_both_sides
-def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed(cluster):
+@for_user_and_anonymous("eve", "main", "external")
+def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed(cluster, user, login):
     node = next(node for node, partition in partitions_by_leader(cluster, "news").items() if partition == 0)
-    create_user(cluster, "eve", "--topic news --read")
-    with cluster.connect("eve", node) as eve, cluster.connect("admin", node) as admin:
+    create_user(cluster, user, "--topic news --read")
+    with cluster.connect(login, node) as eve, cluster.connect("admin", node) as admin:
         eve.send("Fetch", 12, **fetch_request("news", min_bytes=1, max_wait_ms=50_000))
         wait_for(lambda: not error_codes(admin.ask("Fetch", 12, **fetch_request("news"))), "the leader")
         assert not error_codes(admin.ask("DeleteAcls", 3, filters=[{
-            "resource_type_filter": 1, "pattern_type_filter": 1, "principal_filter": "User:eve", "operation": 1,
+            "resource_type_filter": 1, "pattern_type_filter": 1, "principal_filter": f"User:{user}", "operation": 1,
             "permission_type": 1}]))
         assert not error_codes(admin.ask("Produce", 9, **produce_request("news")))
         (partition,) = eve.response("Fetch", 12)["responses"][0]["partitions"]
@@ -172,23 +186,24 @@ def test_a_producer_of_the_library_reports_the_lost_right(cluster):
     assert cluster.admin("consume", "diary", "-e") == "before\n"
 
 
-def test_a_queue_reads_a_topic_only_while_its_creator_may(cluster):
+@for_user_and_anonymous("fay", "main")
+def test_a_queue_reads_a_topic_only_while_its_creator_may(cluster, user, login):
     cluster.create_topics("feed")
-    create_user(cluster, "fay", "--topic feed --read", "--queue fays --create --read")
-    with cluster.amqp("fay") as fay, cluster.amqp("admin", 2) as admin:
+    create_user(cluster, user, "--topic feed --read", "--queue fays --create --read")
+    with cluster.amqp(login) as fay, cluster.amqp("admin", 2) as admin:
         fay.channel().queue_declare("fays", arguments={"x-varve-topic": "feed"})
         (witness := admin.channel()).queue_declare("admins", arguments={"x-varve-topic": "feed"})
-    with cluster.amqp("fay", 3) as fay, cluster.amqp("admin", 2) as admin:
+    with cluster.amqp(login, 3) as fay, cluster.amqp("admin", 2) as admin:
         reader, witness = fay.channel(), admin.channel()
         cluster.admin("produce", "feed", "first")
         assert get(reader, "fays")[2] == get(witness, "admins")[2] == b"first"
-        cluster.admin("acl", "delete", "fay", "--topic", "feed")
+        cluster.admin("acl", "delete", user, "--topic", "feed")
         await_everywhere(cluster)
         cluster.admin("produce", "feed", "second")
         await_log(cluster, "has stopped copying")
         assert get(witness, "admins")[2] == b"second"
         assert depth(reader, "fays") == 0
-        cluster.admin("acl", "allow", "fay", "--topic", "feed", "--read")
+        cluster.admin("acl", "allow", user, "--topic", "feed", "--read")
         assert get(reader, "fays")[2] == b"second"
 
 
@@ -280,6 +295,16 @@ def check_pattern_assignment(cluster, kind, group):
 def test_a_pattern_assigns_a_member_only_topics_that_it_may_see(cluster):
     check_pattern_assignment(cluster, NativeMember, "native")
     check_pattern_assignment(cluster, KafkaMember, "modern")
+
+
+@pytest.mark.parametrize(("kind", "group"), [(NativeMember, "native"), (KafkaMember, "modern")])
+def test_a_pattern_without_a_login_matches_only_allowed_topics(anonymous, kind, group):
+    anonymous.create_topics(f"{group}-open", f"{group}-secret")
+    create_user(anonymous, "ANONYMOUS", f"--group {group} --topic {group}-open --read")
+    member, node = kind(anonymous, "m", group, f"{group}-.*"), coordinator_of(anonymous, group)
+    member.user = None
+    wait_for(lambda: member.beat(node) == {f"{group}-open": 1}, "the allowed topic")
+    assert "secret" not in anonymous.admin("group", "describe", group, "-o", "json")
 
 
 def test_the_kafka_and_amqp_ports_speak_both_versions_and_reload_the_certificate(cluster):

@@ -32,6 +32,7 @@ def test_weaker_or_incomplete_settings_are_refused(stopped):
             (main_tls | {"external.tls.mode": "allowed"}, weaker + "tls.mode"),
             (main_tls | {"tls.client_certificates": "required", "external.tls.client_certificates": "optional"},
              weaker + "tls.client_certificates"),
+            ({"security.authentication": "off", "security.anonymous_rights": "acls"}, "anonymous_rights is acls"),
             ({"security.authentication": "off"}, "set it to optional"),
             ({"external.grpc.address": "", "external.kafka.address": ""}, "needs external.grpc.address or"),
             ({"external.tls.key": ""}, "external.tls.cert is set, which needs external.tls.key"),
@@ -214,7 +215,7 @@ def test_a_running_cluster_is_secured_outside(make_cluster):
     new_load, sent = Load(cluster, new, "t", "new"), old_load.finish()
     cluster.configure({"external.tls.mode": None, "external.authentication": "required"})
     restart(1, 2)
-    wait_for(lambda: laxer_brokers() == [("3", "a login"), ("3", "TLS")], "doctor to name the last broker")
+    wait_for(lambda: laxer_brokers() == [("3", "TLS"), ("3", "a login")], "doctor to name the last broker")
     restart(3)
     assert laxer_brokers() == []
     sent += inside_load.finish() + new_load.finish()

@@ -35,7 +35,8 @@ def test_three_rolling_restarts(make_cluster):
     admin.await_success("user", "list")
     admin.run("user", "create", "app", "--password-stdin", stdin="the app's password\n")
     admin.run("acl", "allow", "app", "--topic", "t", "--read", "--write")
-    restart_each(cluster, admin, {"tls.mode": "preferred"})
+    admin.run("acl", "allow", "ANONYMOUS", "--topic", "*", "--read", "--write")
+    restart_each(cluster, admin, {"tls.mode": "preferred", "security.anonymous_rights": "acls"})
 
     app = cluster.command_line(("app", "the app's password"))
     new_load = Load(cluster, app, "t", "app")
