@@ -5,6 +5,7 @@ released_symbols.txt lists the functions that the releases exported on x86-64. H
 import pathlib
 import platform
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -72,3 +73,29 @@ def test_old_binaries(old, cluster):
     run([old / "admin", cluster.servers, "first"])
     assert "account 1: +20" in run([old / "transaction", cluster.servers, "bookings"])
     assert run([old / "consume_group", cluster.servers, "g", "bookings", 3]).endswith("\n2 records\n")
+
+
+@pytest.fixture(params=["g++", "clang++"])
+def each_compiler(request):
+    if not shutil.which(request.param):
+        pytest.skip(f"needs {request.param}")
+    return [request.param, *compiler(SOURCE)[1:], "-xc++"]
+
+
+@pytest.mark.parametrize("checks", [0, 1])
+def test_correct_uses_of_record_fields(each_compiler, checks, tmp_path):
+    """Without the checks, the fields have the types of release 0.5.0."""
+    built = attempt(*each_compiler, *STRICT, "-Wpedantic", "-Wshadow", "-Wconversion", f"-DVARVE_VIEW_CHECKS={checks}",
+                    SOURCE / "tests/client/record_fields/correct.cc.in", "-o", tmp_path / "correct")
+    assert (built.returncode, built.stderr) == (0, ""), built.stderr
+    run([tmp_path / "correct"])
+
+
+def test_dangling_record_fields(each_compiler):
+    """CMake makes the headers of an installed package system headers, which must not hide the warnings."""
+    path = SOURCE / "tests/client/record_fields/dangling.cc.in"
+    marks = ("// all", "// " + each_compiler[0].rstrip("+"))
+    expected = {number for number, line in enumerate(path.read_text().splitlines(), 1) if line.endswith(marks)}
+    built = attempt(*each_compiler, "-isystem", SOURCE / "client/include", "-fsyntax-only", path)
+    warned = {int(number) for number in re.findall(r"\.cc\.in:(\d+):\d+: warning", built.stderr)}
+    assert (built.returncode, warned) == (0, expected), built.stderr

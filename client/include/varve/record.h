@@ -12,14 +12,15 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/borrowed.h"
 
 namespace varve {
 inline namespace v0 {
 
 // A header of a record, seen in place.
 struct HeaderView {
-  std::string_view key;
-  std::optional<std::string_view> value;
+  std::string_view key;  // not Borrowed, because readers pass it to templates that need this type
+  Borrowed<std::optional<std::string_view>> value;
 };
 
 // Compression of record batches. Every reader understands all of them.
@@ -28,20 +29,21 @@ enum class Compression { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, kZstd = 4 
 // Takes the client's clock when the record is sent.
 inline constexpr int64_t kTimestampNow = -1;
 
-// A record to send. Views: the bytes are copied before Send returns.
+// A record to send. Its fields are views, so their bytes must live until Send has returned.
+// To fill a record step by step, use OwnedRecord.
 //   producer.Send({.topic = "orders", .key = "7", .value = "paid"}, on_delivery);
 struct ProducerRecord {
-  std::string_view topic;
+  Borrowed<std::string_view> topic;
   // Absent: by the key (murmur2, as Kafka's clients do), or without a key one partition after
   // another, a batch each.
   std::optional<uint32_t> partition = {};
-  std::optional<std::string_view> key = {};
-  std::optional<std::string_view> value = {};  // absent: a tombstone
-  std::span<const HeaderView> headers = {};
+  Borrowed<std::optional<std::string_view>> key = {};
+  Borrowed<std::optional<std::string_view>> value = {};  // absent: a tombstone
+  Borrowed<std::span<const HeaderView>> headers = {};
   int64_t timestamp_ms = kTimestampNow;  // since the Unix epoch
 };
 
-// A record that was read. Views into the Records that it came from.
+// A record that was read. Views into the Records that it came from; OwnedRecord::Copy keeps it.
 struct ReadRecord {
   std::string_view topic;
   uint32_t partition = 0;

@@ -241,7 +241,8 @@ TEST_F(ProducerFaultTest, TheDeliveryTimeoutCoversAllWaiting) {
   ASSERT_TRUE(no_answer.SendSync({.topic = "t", .partition = 0, .value = "warm"}).ok());
   broker_.HoldAcks(true);
   // Too large for one batch.
-  const ProducerRecord large{.topic = "t", .partition = 0, .value = std::string(3000, 'v')};
+  const std::string value(3000, 'v');
+  const ProducerRecord large{.topic = "t", .partition = 0, .value = value};
   ASSERT_TRUE(no_answer.Send(large, log_.Callback("sent")).ok());
   ASSERT_TRUE(no_answer.Send(large, log_.Callback("queued")).ok());
   ASSERT_TRUE(log_.AwaitSize(2));
