@@ -132,7 +132,7 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
   ++attempt_;
   if (const auto stream = std::exchange(stream_, nullptr)) stream->Cancel();
   registered_ = false;
-  held_.clear();
+  inbox_.Drop(std::exchange(held_, {}));
   for (const auto& [id, done] : std::exchange(settling_, {}))
     done(WithOutcome(why, RequestOutcome::kUnknown));
   if (const Done closed = std::exchange(closed_, nullptr)) closed({});
@@ -177,8 +177,12 @@ void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
 
 void QueueConsumerCore::Close(Done done) {
   const bool first = !std::exchange(closing_, true);
-  if (first && registered_ && done) {
+  if (first && stream_ && done) {
     closed_ = std::move(done);
+    wire::ConsumeQueueRequest request;
+    wire::ConsumeQueueRequest::Leaving* leaving = request.mutable_settle()->mutable_leaving();
+    for (const std::string& receipt : inbox_.Taken(held_)) leaving->add_seen_receipts(receipt);
+    Write(request);
     return stream_->FinishWrites();
   }
   OnStreamEnd(Error(Reason::CANCELLED, "the consumer is closed"));

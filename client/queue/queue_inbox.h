@@ -25,7 +25,6 @@ class QueueInbox {
  public:
   void Add(std::vector<QueueDelivery> deliveries) {
     const std::lock_guard lock(mutex_);
-    if (ended_) return;
     std::ranges::move(deliveries, std::back_inserter(waiting_));
     ready_.Set(true);
     changed_.notify_all();
@@ -46,10 +45,15 @@ class QueueInbox {
   // Take fails from now on, with the error of the first call.
   void End(Status why) {
     const std::lock_guard lock(mutex_);
-    waiting_.clear();
     if (!std::exchange(ended_, true)) trouble_ = std::move(why);
     ready_.Set(true);
     changed_.notify_all();
+  }
+  // Those of `receipts` that Take has returned. After End, the answer is final.
+  std::set<std::string> Taken(std::set<std::string> receipts) {
+    const std::lock_guard lock(mutex_);
+    for (const QueueDelivery& one : waiting_) receipts.erase(one.receipt);
+    return receipts;
   }
 
   Result<std::vector<QueueDelivery>> Take(std::chrono::milliseconds timeout, size_t most) {

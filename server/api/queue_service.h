@@ -127,6 +127,9 @@ class QueueChannel {
   virtual void Settle(std::vector<Settlement> settlements, QueueDone done) = 0;
   // Requeues every unsettled delivery of the channel.
   virtual void Recover(QueueDone done) = 0;
+  // Declares that the client's program gets no deliveries but these. Recover and Close then return
+  // the others, also later ones, without counting an attempt.
+  virtual void SetSeen(std::vector<uint64_t> tags) = 0;
 
   // From now on publishes and settlements are buffered until Commit or Rollback. OnPublished
   // reports committed publishes before the reply to Commit, and never those that were rolled back.

@@ -87,3 +87,27 @@ def test_a_dead_letter_queue_brings_a_delivery_limit(client, name):
 def test_a_given_delivery_limit_replaces_the_default(client, name, options, limit):
     client.create_queue(name, dead_letter_queue=f"{name}.dead", **options)
     assert [each.arguments.get("x-delivery-limit", -1) for each in client.list_queues() if each.name == name] == [limit]
+
+
+@pytest.mark.parametrize("prefetch", [1, 10])
+@pytest.mark.parametrize("stop_within_job", [False, True])
+def test_a_job_that_never_reached_the_program_uses_up_no_attempt(client, name, prefetch, stop_within_job):
+    client.create_queue(name)
+    for _ in range(6):
+        client.enqueue(name, b"")
+    for _ in range(6):
+        with client.worker(name, prefetch=prefetch) as worker, worker.receive(60) as message:
+            assert message.attempt == 1
+            if stop_within_job:
+                worker.stop()
+
+
+def test_a_job_that_the_program_has_dropped_uses_up_one_attempt(client, name):
+    client.create_queue(name)
+    for body in b"dropped", b"unseen":
+        client.enqueue(name, body)
+    with client.worker(name, prefetch=10) as worker:
+        assert worker.receive(60).body == b"dropped"
+    with client.worker(name, prefetch=10) as worker:
+        messages = [worker.receive(60), worker.receive(60)]
+    assert {message.body: message.attempt for message in messages} == {b"dropped": 2, b"unseen": 1}

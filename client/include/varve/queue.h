@@ -168,7 +168,8 @@ class VARVE_API QueueConsumer {
   void SettleAsync(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement,
                    std::function<void(const Status&)> done);
 
-  // Unsettled deliveries return to the queue. Poll fails with CANCELLED afterwards.
+  // Unsettled deliveries return to the queue, and those that Poll has not returned use up no
+  // attempt. Poll fails with CANCELLED afterwards.
   void Close();
 
  private:

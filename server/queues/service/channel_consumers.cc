@@ -395,6 +395,8 @@ void ChannelConsumers::Unsettle(const std::vector<SettledDelivery>& settled) {
 void ChannelConsumers::RequeueAll(StatusDone done) {
   std::vector<SettledDelivery> all;
   book_.Take({.kind = Settlement::Kind::kRequeue, .multiple = true}, &all).IgnoreError();
+  for (SettledDelivery& one : all)
+    if (seen_ && !seen_->contains(one.tag)) one.outcome = pb::QueueSettle::UNSEEN;
   // It stays in the first command to its queue, so no other message becomes ready before it.
   const auto end = all.begin() + std::min<ptrdiff_t>(std::ssize(all), queues::kMaxSettleIds);
   if (!all.empty()) std::rotate(all.begin(), all.begin() + 1, end);

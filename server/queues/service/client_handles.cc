@@ -147,6 +147,10 @@ class ChannelHandle final : public QueueChannel {
       channel.consumers().RequeueAll(std::move(end));
     });
   }
+  void SetSeen(std::vector<uint64_t> tags) override {
+    home_.Post(
+        [channel = channel_, tags = std::move(tags)] { channel->consumers().SetSeen(tags); });
+  }
 
   void SelectTransactions() override {
     Do(nullptr, [](ClientChannel& channel, QueueDone end) {

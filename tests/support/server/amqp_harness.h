@@ -154,6 +154,7 @@ class ScriptedQueues final : public QueueService {
     void Settle(std::vector<Settlement> /*settlements*/, QueueDone done) override {
       script_.Later("", std::move(done));
     }
+    void SetSeen(std::vector<uint64_t>) override {}
     void Recover(QueueDone done) override { script_.Later("", std::move(done)); }
     void SelectTransactions() override {}
     void Commit(QueueDone done) override { script_.Later("", std::move(done)); }

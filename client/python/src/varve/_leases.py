@@ -25,23 +25,27 @@ class Leases(Subscription):
         self.promises_heartbeats = options.lease_ms <= 30_000
         self.ready: collections.deque[Any] = collections.deque()
         self._options = options
+        self._opened: Stream | None = None
         self._receipts: set[str] = set()
         self._taken: set[str] = set()  # the receipts of the unsettled messages that the program refers to
+        self._seen: set[str] = set()  # those of all unsettled messages that it has got
         self._ids = itertools.count(1)
         self._answers: dict[int, list[Any]] = {}
 
     def on_open(self) -> None:
         self.send(open=self._options)
+        self._opened = self.stream
         self._leave_if_finished()
 
     def take(self) -> Any:
         """Returns the next delivery, or None. The caller holds the lock, and must call `forget` later."""
-        if not self.ready:
+        if not self.ready or self.closed:
             return None
         self._taken.add(self.ready[0].receipt)
         if self.stopped:  # This check comes second, because `stop` takes no lock.
             self.forget(self.ready[0].receipt)
             return None
+        self._seen.add(self.ready[0].receipt)
         return self.ready.popleft()
 
     def forget(self, receipt: str) -> None:
@@ -54,6 +58,12 @@ class Leases(Subscription):
 
     def _leave_if_finished(self) -> None:
         if self.stopped and not self._taken and (stream := self.stream):
+            self.half_close(stream)
+
+    def half_close(self, stream: Stream) -> None:
+        """Names the messages that the program has got, so that the others use up no attempt."""
+        if stream is self._opened:  # No request may precede `open`. Otherwise `on_open` calls this again.
+            stream.send(pb.ConsumeQueueRequest(settle={"leaving": {"seen_receipts": list(self._seen)}}))
             stream.half_close()
 
     def is_over(self) -> bool:
@@ -74,14 +84,13 @@ class Leases(Subscription):
             self._answers[reply.settled.id].extend(reply.settled.results)
         if reply.HasField("expired"):
             self._receipts.difference_update(reply.expired.receipts)
+            self._seen.difference_update(reply.expired.receipts)
             self.ready = collections.deque(each for each in self.ready if each.receipt in self._receipts)
 
     def on_end(self) -> None:
-        if self.stopped and self.ready:
-            log.warning("the %s returns %d prefetched message(s), and the queue counts an attempt for each", self.name,
-                        len(self.ready))
         self.ready.clear()
         self._taken.clear()
+        self._seen.clear()
         self._receipts.clear()
 
     async def settle(self, stream: Stream | None, settlement: Any, timeout: float | None) -> bool:
@@ -94,6 +103,7 @@ class Leases(Subscription):
                 if self.stream is stream:
                     self._receipts.discard(settlement.receipt)
                     self.send(settle={"id": number, "settlements": [settlement]})
+                    self._seen.discard(settlement.receipt)
                     self.forget(settlement.receipt)
             await self.changed.until(lambda: results or self.stream is not stream, timeout or self.connection.timeout)
         finally:

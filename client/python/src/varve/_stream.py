@@ -184,6 +184,10 @@ class Subscription(Closable):
         if self.stream:
             self.stream.send(METHODS[self._method].request(**fields))
 
+    def half_close(self, stream: Stream) -> None:
+        """Sends the last request of a call that ends cleanly."""
+        stream.half_close()
+
     def end_call(self) -> None:
         with self.lock:
             stream, self.stream = self.stream, None
@@ -246,7 +250,7 @@ class Subscription(Closable):
         with self.lock:
             self.closed = True
             if self.stream:
-                self.stream.half_close()
+                self.half_close(self.stream)
         try:
             if not holds(self.lock) and not holds(self.connection.lock):
                 await self.changed.until(lambda: not self.stream, min(Deadline(timeout).left(), 5))

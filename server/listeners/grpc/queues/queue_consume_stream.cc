@@ -131,6 +131,12 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
 
 absl::Status QueueConsumeStream::Settle(const varve::v1::ConsumeQueueRequest::Settle& settle) {
   VARVE_RETURN_IF_ERROR(CheckSettlements(settle.settlements()));
+  if (settle.has_leaving()) {
+    const auto& seen = settle.leaving().seen_receipts();
+    if (!seen.empty()) VARVE_RETURN_IF_ERROR(CheckItemCount(static_cast<size_t>(seen.size())));
+    holder_->SetSeen(seen);
+    leaving_ = true;
+  }
   unresponsive_ = false;
   UpdatePause();
   QueueHolder::Settlements settlements;
@@ -189,7 +195,8 @@ void QueueConsumeStream::ExchangeHeartbeats() {
 void QueueConsumeStream::UpdatePause() {
   if (holder_ == nullptr || holder_->closed()) return;
   const size_t backlog = outgoing_.queued_bytes();
-  const bool pause = half_closed_ || draining_ || unresponsive_ || backlog > kConsumeBacklogBytes ||
+  const bool pause = half_closed_ || leaving_ || draining_ || unresponsive_ ||
+                     backlog > kConsumeBacklogBytes ||
                      (backlog > 0 && parts_.gate.Exhausted(context_.client, MemoryUse::kReplies));
   if (std::exchange(paused_, pause) != pause) holder_->channel().SetPaused(pause);
 }

@@ -71,6 +71,7 @@ class QueueConsumeStream final
   bool unresponsive_ = false;  // A lease has ended since the client's last request.
   bool paused_ = false;
   bool half_closed_ = false;
+  bool leaving_ = false;   // The client's program takes no further delivery.
   bool draining_ = false;  // The broker stops, and waits for the client's settlements.
   bool stopped_ = false;
 };

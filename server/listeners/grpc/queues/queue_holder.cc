@@ -166,6 +166,15 @@ void QueueHolder::Settle(const Settlements& settlements, Settled done) {
                    }));
 }
 
+void QueueHolder::SetSeen(const google::protobuf::RepeatedPtrField<std::string>& receipts) {
+  if (closed()) return;
+  std::vector<uint64_t> tags;
+  for (const std::string& text : receipts)
+    if (const Receipt receipt = Receipt::Parse(text); receipt.holder == id_)
+      tags.push_back(receipt.tag);
+  channel_->SetSeen(std::move(tags));
+}
+
 void QueueHolder::FinishSettle(uint64_t number, const absl::Status& status) {
   const auto entry = pending_settles_.extract(number);
   PendingSettle& pending = entry.mapped();

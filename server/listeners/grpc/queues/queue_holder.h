@@ -72,6 +72,8 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   [[nodiscard]] bool has_leases() const { return !leases_.empty(); }
   // `done` gets a result for each settlement once all are durable, or when the holder closes.
   void Settle(const Settlements& settlements, Settled done);
+  // Only these deliveries count as attempts when the holder closes.
+  void SetSeen(const google::protobuf::RepeatedPtrField<std::string>& receipts);
 
   // Closes the holder as soon as it has no lease and no settlement in flight.
   void CloseWhenIdle();
