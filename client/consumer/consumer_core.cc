@@ -256,6 +256,11 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
 
 // What the application is to hear; nullopt: nothing.
 std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
+  if (status.reason() == "FOREIGN_CLUSTER") {
+    // Without the partition's name, because the error ends the whole consumer.
+    Resign(Error(Reason::FOREIGN_CLUSTER, status.message()));
+    return std::nullopt;
+  }
   const TopicPartition partition = PartitionOf(status);
   const auto at = reading_.find(partition);
   if (at == reading_.end()) return std::nullopt;  // it was of a partition that is gone
@@ -291,6 +296,7 @@ void ConsumerCore::PlanRedelivery(const Records& records) {
 
 // While the member reads, it need not know that nobody coordinates.
 Status ConsumerCore::Trouble() const {
+  if (search_trouble_ && member_.Wants(search_trouble_->first)) return search_trouble_->second;
   const bool idle =
       std::ranges::all_of(reading_, [](const auto& one) { return one.second.paused; });
   if (idle || !member_.MayDeliver(core_->Now())) return trouble_;

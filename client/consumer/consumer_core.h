@@ -96,6 +96,9 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void Changed();
   void WakePollers();
   void SyncReader();
+  // Ends a consumer that can never read again, and leaves the group.
+  void Resign(const Status& why);
+  void Fail(const Status& why);
 
   // --- On the executor
   void Work();
@@ -129,12 +132,15 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void AskLeader(const Search& search, const StartPosition& to, Found found,
                  const std::string& leader);
   void FindAgain(const Search& search, const StartPosition& to, Found found, const Status& why);
+  // Lets the application know why a partition does not begin.
+  void ReportSearchFailure(const Search& search, const Status& why);
   void OnFound(const Search& search, const StartPosition& offset, bool committed);
   // Records below the log start are gone: the partition goes on with the oldest that is left.
   void FindLogStart(const TopicPartition& partition);
   static Status NotHeld(const TopicPartition& partition);
   void NoteLastCommit(const Status& status);
   void Leave();
+  void SendLeave();
   void End();
 
   const ConsumerOptions options_;
@@ -156,8 +162,9 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   std::map<TopicPartition, ConsumerMember::Reading> reading_;  // as the reader has them
   ReadyFlag ready_;
   ConsumerStats stats_;
-  Status fatal_;    // the consumer is over
-  Status trouble_;  // of the coordinator
+  Status fatal_;                                             // the consumer is over
+  Status trouble_;                                           // of the coordinator
+  std::optional<std::pair<Search, Status>> search_trouble_;  // the last search without an answer
   uint64_t progress_ = 1;
   MonoTime returned_;     // when the application last stopped asking
   bool may_join_ = true;  // it has asked since the last membership ended
@@ -166,6 +173,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   bool polling_ = false;
   bool has_callback_ = false;
   bool beat_wanted_ = false;
+  bool resigned_ = false;
   bool closing_ = false;
   bool ended_ = false;
   bool finished_ = false;  // ended, and the callbacks of commits have run
@@ -178,6 +186,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   uint64_t beats_ = 0;
   bool joining_ = false;
   bool leaving_ = false;
+  enum class LeaveRequest { kUnsent, kInFlight, kAnswered } leave_request_ = LeaveRequest::kUnsent;
   Nanos beat_interval_ = 0;
   uint32_t search_failures_ = 0;
   size_t topic_checks_ = 0;             // in flight

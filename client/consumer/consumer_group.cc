@@ -63,6 +63,7 @@ void ConsumerCore::Work() {
   std::vector<std::function<void()>> done;
   bool beat = false;
   bool leave = false;
+  bool resigned = false;
   {
     std::lock_guard lock(mutex_);
     work_posted_ = false;
@@ -71,12 +72,14 @@ void ConsumerCore::Work() {
     commit = member_.commits().Next();
     done = member_.commits().TakeDone();
     beat = std::exchange(beat_wanted_, false) || member_.HasGivenUp();
+    resigned = resigned_;
     leave = closing_ && member_.commits().empty();
   }
   for (const std::function<void()>& each : done) each();
   if (!searches.empty()) FindCommitted(searches);
   if (commit) SendCommit(*commit);
   if (leave && !joining_) return Leave();  // who joins is not heard leaving before
+  if (resigned && !joining_) SendLeave();
   if (beat) SendBeat();
   Deliver();
 }
@@ -170,10 +173,22 @@ void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
     may_join_ = polling_ || has_callback_;
     beat_wanted_ = !over && may_join_;
   }
-  if (over && fatal_.ok()) {
-    fatal_ = status;
-    core_->Log(LogLevel::kError, StrCat("the consumer has stopped: ", status.message()));
-  }
+  if (over) Fail(status);
+  Changed();
+}
+
+void ConsumerCore::Fail(const Status& why) {
+  if (!fatal_.ok()) return;
+  fatal_ = why;
+  core_->Log(LogLevel::kError, StrCat("the consumer has stopped: ", why.message()));
+}
+
+void ConsumerCore::Resign(const Status& why) {
+  if (!fatal_.ok()) return;
+  if (!member_.commits().empty()) NoteLastCommit(why);
+  member_.OnLost(member_.membership(), why);
+  resigned_ = true;
+  Fail(why);
   Changed();
 }
 
@@ -309,16 +324,25 @@ void ConsumerCore::Leave() {
   bool member = options_.member.empty();
   {
     std::lock_guard lock(mutex_);
-    member = member && fatal_.ok() && member_.epoch() != 0;
+    member = resigned_ || (member && fatal_.ok() && member_.epoch() != 0);
   }
-  if (!member) return End();
+  if (!member || leave_request_ == LeaveRequest::kAnswered) return End();
+  SendLeave();
+}
+
+void ConsumerCore::SendLeave() {
+  if (leave_request_ != LeaveRequest::kUnsent) return;
+  leave_request_ = LeaveRequest::kInFlight;
   auto request = std::make_shared<wire::LeaveGroupRequest>();
   request->set_group(options_.group);
   request->set_member(member_name_);
   request->set_session(session_);
   link_->Call("/varve.v1.GroupService/LeaveGroup", request,
               std::make_shared<wire::LeaveGroupReply>(), kLeavePatience,
-              IfAlive([](ConsumerCore& self, const Status&) { self.End(); }));
+              IfAlive([](ConsumerCore& self, const Status&) {
+                self.leave_request_ = LeaveRequest::kAnswered;
+                if (self.leaving_) self.End();
+              }));
 }
 
 void ConsumerCore::End() {

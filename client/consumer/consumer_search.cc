@@ -80,9 +80,10 @@ void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& 
   const auto committed = std::make_shared<std::vector<std::pair<Search, StartPosition>>>();
   for (size_t i = 0; i < searches.size(); ++i) {
     const Search& search = searches[i];
-    const bool answered = status.ok() && static_cast<int>(i) < reply.offsets_size() &&
-                          !reply.offsets(static_cast<int>(i)).has_error();
-    if (!answered) {
+    const bool answered = status.ok() && static_cast<int>(i) < reply.offsets_size();
+    if (!answered || reply.offsets(static_cast<int>(i)).has_error()) {
+      ReportSearchFailure(search,
+                          answered ? FromWire(reply.offsets(static_cast<int>(i)).error()) : status);
       again.push_back(search);
     } else if (const wire::CommittedOffset& at = reply.offsets(static_cast<int>(i));
                at.offset() >= 0) {
@@ -201,6 +202,7 @@ void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Foun
 // For as long as the partition is the member's: whoever assigns it knows that it exists.
 void ConsumerCore::FindAgain(const Search& search, const StartPosition& to, Found found,
                              const Status& why) {
+  ReportSearchFailure(search, why);
   if (search_failures_ == 0 && !why.ok())
     core_->Log(LogLevel::kWarning,
                StrCat("cannot find the start offset of a partition of topic \"",
@@ -216,8 +218,26 @@ void ConsumerCore::FindAgain(const Search& search, const StartPosition& to, Foun
         });
 }
 
+void ConsumerCore::ReportSearchFailure(const Search& search, const Status& why) {
+  std::lock_guard lock(mutex_);
+  const std::string_view reason = why.reason();
+  // If the partition does not exist, the coordinator takes it away.
+  if (why.ok() || !member_.Wants(search) || reason == "UNKNOWN_TOPIC" ||
+      reason == "UNKNOWN_PARTITION")
+    return;
+  if (reason == "FOREIGN_CLUSTER") return Resign(why);
+  if (!why.retryable()) {
+    subscription_refusal_ = why;
+    Changed();
+  } else if (reason == "UNAVAILABLE" || reason == "DEADLINE_EXCEEDED") {
+    search_trouble_.emplace(search, why);
+    ready_.Set(true);
+  }
+}
+
 void ConsumerCore::OnFound(const Search& search, const StartPosition& offset, bool committed) {
   std::lock_guard lock(mutex_);
+  search_trouble_.reset();
   // Nothing will be read from there, and the member leaves without committing it.
   if (closing_) return;
   member_.OnFound(search, offset.value, committed, offset.leader_epoch);
@@ -239,6 +259,7 @@ void ConsumerCore::FindLogStart(const TopicPartition& partition) {
   Find(search, StartPosition::Start(),
        [search, position](ConsumerCore& self, const StartPosition& start) {
          std::lock_guard lock(self.mutex_);
+         self.search_trouble_.reset();
          if (start.value <= position || !self.member_.Wants(search)) return;
          self.member_.Seek(search.partition, start);
          self.Changed();

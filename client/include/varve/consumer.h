@@ -133,6 +133,8 @@ class VARVE_API Consumer {
   //     LOG_DIVERGED with a "divergent_offset": records that were processed are gone, after a loss
   //     of most brokers, and others have their offsets: told once, then reading goes on with these;
   //   MEMBER_FENCED: another instance has this member's name; this consumer is over;
+  //   FOREIGN_CLUSTER: the cluster was replaced; this consumer is over, and leaves its group;
+  //   PERMISSION_DENIED and its like: the start of a partition cannot be found; it is retried;
   //   INVALID_REQUEST: the group refuses the subscription;
   //   UNAVAILABLE and its like: nothing came because of the connection, which is being retried.
   Result<Records> Poll(std::chrono::milliseconds timeout);
