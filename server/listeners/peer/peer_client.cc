@@ -3,11 +3,13 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <mutex>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -21,50 +23,43 @@
 namespace varve::server {
 namespace {
 
-// Channels that calls share, by address.
+// The channels that calls share, by address. A channel never reconnects, because it would use its
+// first certificates, and would dial the address that the name had before. Thread-safe, but not for
+// the threads of gRPC.
 class Channels {
  public:
+  // Returns the connected channel, or else the latest attempt.
   std::shared_ptr<grpc::Channel> To(const std::string& address, const CertificateStore* tls) {
-    // A channel would reconnect with the certificates that it began with.
-    if (tls != nullptr)
-      if (const auto pem = tls->Pem(); std::exchange(pem_, pem) != pem) channels_.clear();
-    std::shared_ptr<grpc::Channel>& channel = channels_[address];
-    if (channel == nullptr) channel = OpenPeerChannel(address, "call", {}, tls);
-    return channel;
-  }
-  void Drop(const std::string& address) { channels_.erase(address); }
-
- private:
-  std::shared_ptr<const TlsPem> pem_;
-  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
-};
-
-// The channel to each broker for the calls of clients. It stays while calls fail, because most of
-// their errors are the client's business. Thread-safe, but not for the threads of gRPC.
-class ClientCallChannels {
- public:
-  std::shared_ptr<grpc::Channel> To(NodeId node, const std::string& address,
-                                    const CertificateStore* tls) {
     const MonoTime now = RealClock().Now();
     const std::lock_guard lock(mutex_);
-    Connection& known = connections_[node];
-    if (known.channel == nullptr || known.address != address ||
-        (known.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
-         now >= known.opened + kRenewal))
-      known = {address, now, OpenPeerChannel(address, "calls", {}, tls)};
-    return known.channel;
+    std::vector<Attempt>& attempts = attempts_[address];
+    const auto ready = std::ranges::find_if(attempts, [](const Attempt& attempt) {
+      return attempt.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
+    });
+    if (ready != attempts.end()) {
+      if (attempts.size() > 1) attempts = {*ready};
+      return attempts.front().channel;
+    }
+    std::erase_if(attempts,
+                  [now](const Attempt& old) { return now >= old.began + kAttemptTimeout; });
+    if (attempts.empty() || now >= attempts.back().began + kRenewal)
+      attempts.push_back({now, OpenPeerChannel(address, "calls", {}, tls)});
+    return attempts.back().channel;
+  }
+  void Drop(const std::string& address) {
+    const std::lock_guard lock(mutex_);
+    attempts_.erase(address);
   }
 
  private:
-  // A channel that cannot connect is replaced so often. A new one uses the current certificates.
-  static constexpr Nanos kRenewal = 200 * kMillisecond;
-  struct Connection {
-    std::string address;
-    MonoTime opened;
+  // An attempt may be slow, or may dial an outdated address, so the next one runs beside it.
+  static constexpr Nanos kRenewal = 300 * kMillisecond;
+  struct Attempt {
+    MonoTime began;
     std::shared_ptr<grpc::Channel> channel;
   };
   std::mutex mutex_;
-  std::map<NodeId, Connection> connections_;
+  std::map<std::string, std::vector<Attempt>> attempts_;
 };
 
 using OpenCalls = OpenLinks<grpc::ClientContext*>;
@@ -208,7 +203,7 @@ class GrpcPeerClient final : public RemotePeerClient {
     const bool from_console = request.from_console;
     const std::shared_ptr<Cancellation> cancellation = request.caller.cancellation;
     const auto call = NewCall(std::move(request), timeout, std::move(done));
-    call->channel = client_channels_.To(node, address, tls_);
+    call->channel = client_channels_.To(address, tls_);
     // gRPC does not say whether a failed call was sent, so only this check makes that certain.
     if (!from_console && call->channel->GetState(/*try_to_connect=*/true) != GRPC_CHANNEL_READY)
       return call->done(MakeError(Reason::LEADER_UNKNOWN, "the call needs node ", node,
@@ -241,7 +236,8 @@ class GrpcPeerClient final : public RemotePeerClient {
   // Touched on the loop alone, and when every call is done.
   const std::shared_ptr<Channels> kept_ = std::make_shared<Channels>();
   const std::shared_ptr<OpenCalls> calls_ = std::make_shared<OpenCalls>();
-  ClientCallChannels client_channels_;
+  // These stay while calls fail, because most of their errors concern only the client.
+  Channels client_channels_;
   std::optional<DirectCaller> direct_;
 };
 
