@@ -81,8 +81,8 @@ def test_unreadable_records_raise_until_they_are_skipped(shared_cluster, client,
 
 def test_a_large_compressed_record_is_read(client, name):
     client.create_topic(name, settings={"compression.type": "zstd"})
-    fill(client, name, [b"a", bytes(6 << 20), b"b"])
-    assert [len(record.value) for record in client.reader(name, stop_at_end=True)] == [1, 6 << 20, 1]
+    fill(client, name, [b"a", bytes(9 << 20), b"b"])
+    assert [len(record.value) for record in client.reader(name, stop_at_end=True)] == [1, 9 << 20, 1]
 
 
 def test_what_does_not_exist_raises(client, topic):
