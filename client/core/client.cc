@@ -109,6 +109,13 @@ Status Client::SetPassword(std::string_view password) {
   return core_->credentials().SetPassword(password);
 }
 
+Status Client::AllowForwarding() {
+  if (core_->options().bootstrap.size() > 1)
+    return client::Error(Reason::INVALID_CONFIG, "forwarding requires a single bootstrap address");
+  core_->connector().Allow();
+  return {};
+}
+
 Latency Client::TakeLatency(LatencyOf operation) const {
   return core_->latencies().Take(operation);
 }

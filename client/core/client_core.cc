@@ -48,6 +48,13 @@ bool MayResendWrite(const Status& status) {
          status.reason() == "OFFSET_NOT_AVAILABLE";
 }
 
+std::unique_ptr<RpcConnector> NewTransport(const ClientOptions& options,
+                                           const std::shared_ptr<Credentials>& credentials) {
+  auto grpc = GrpcConnector(options.client_id, ToNanos(options.retry_backoff),
+                            ToNanos(options.retry_backoff_max), credentials);
+  return SecureConnector(RenewingConnector(std::move(grpc), credentials), credentials);
+}
+
 bool IsSecurityMethod(std::string_view method) {
   return method.starts_with("/varve.v1.SecurityService/");
 }
@@ -72,11 +79,8 @@ struct ClientCore::CallState {
 ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials)
     : options_(std::move(options)),
       credentials_(credentials ? std::move(credentials) : std::make_shared<Credentials>()),
-      connector_(SecureConnector(
-          RenewingConnector(GrpcConnector(options_.client_id, ToNanos(options_.retry_backoff),
-                                          ToNanos(options_.retry_backoff_max), credentials_),
-                            credentials_),
-          credentials_)),
+      connector_(std::make_unique<ForwardingConnector>(*this, options_.bootstrap.front(),
+                                                       NewTransport(options_, credentials_))),
       random_(SystemRandom()),
       metadata_(std::make_unique<Metadata>(*this)),
       brokers_(options_.bootstrap),
@@ -134,15 +138,16 @@ void ClientCore::AwaitRunningTask() {
   passed->Wait(200 * kMillisecond);
 }
 
-void ClientCore::CallAt(const std::string& address, const std::string& method,
+void ClientCore::CallAt(const RpcTarget& target, const std::string& method,
                         const MessageLite& request, std::shared_ptr<MessageLite> reply,
                         Nanos timeout, Done done) {
-  connector_->Call(address, method, request, std::move(reply), timeout,
-                   [mailbox = mailbox_, address, done = std::move(done)](RpcStatus status) {
-                     mailbox->Post([address, done, status = std::move(status)] {
-                       done(FromRpc(status, address), address);
-                     });
-                   });
+  connector_->Call(
+      target, method, request, std::move(reply), timeout,
+      [mailbox = mailbox_, address = target.address, done = std::move(done)](RpcStatus status) {
+        mailbox->Post([address, done, status = std::move(status)] {
+          done(FromRpc(status, address), address);
+        });
+      });
 }
 
 void ClientCore::Call(CallKind kind, const std::string& method,

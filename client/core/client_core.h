@@ -15,6 +15,7 @@
 #include "client/core/broker_choice.h"
 #include "client/core/callbacks.h"
 #include "client/core/fork_guard.h"
+#include "client/core/forwarding_connector.h"
 #include "client/core/latency_table.h"
 #include "client/core/rpc.h"
 #include "client/core/waiting.h"
@@ -79,7 +80,7 @@ class ClientCore {
   Executor& executor() { return *executor_; }
   // For threads that may outlive this object.
   const std::shared_ptr<Mailbox>& mailbox() { return mailbox_; }
-  RpcConnector& connector() { return *connector_; }
+  ForwardingConnector& connector() { return *connector_; }
   Metadata& metadata() { return *metadata_; }
   [[nodiscard]] MonoTime Now() const { return RealClock().Now(); }
   Nanos BackoffFor(uint32_t failures);
@@ -122,7 +123,7 @@ class ClientCore {
   // nothing of use.
   void AskSomebodyElse(const std::string& than);
   // One attempt at one broker.
-  void CallAt(const std::string& address, const std::string& method,
+  void CallAt(const RpcTarget& target, const std::string& method,
               const google::protobuf::MessageLite& request,
               std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout, Done done);
   // The same for an address of brokers(). A learnt address may have passed to another cluster, so
@@ -146,7 +147,7 @@ class ClientCore {
 
   const ClientOptions options_;
   const std::shared_ptr<Credentials> credentials_;
-  std::unique_ptr<RpcConnector> connector_;
+  std::unique_ptr<ForwardingConnector> connector_;
   std::unique_ptr<Random> random_;  // executor only
   std::unique_ptr<Metadata> metadata_;
   std::mutex log_mutex_;

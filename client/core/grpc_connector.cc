@@ -32,7 +32,10 @@ using grpc::ByteBuffer;
 // The broker must answer a keepalive ping within the timeout, or the connection counts as broken.
 constexpr int kKeepaliveMs = 20'000;
 constexpr int kKeepaliveTimeoutMs = 10'000;
-constexpr int kConnectTimeoutMs = 2'000;
+// The time for a connection attempt doubles after each failure, so that a loaded broker can finish
+// its handshakes.
+constexpr Nanos kFirstConnectTimeout = 2 * kSecond;
+constexpr Nanos kLongestConnectTimeout = 32 * kSecond;
 // gRPC resolves a name again after a connection fails, by default at most every 30 s.
 constexpr int kMinResolutionIntervalMs = 250;
 constexpr std::chrono::seconds kCloseTimeout{5};
@@ -47,7 +50,8 @@ int BackoffMs(Nanos backoff) {
 RpcStatus FromGrpc(const grpc::Status& status, const grpc::ClientContext& context) {
   RpcStatus out{static_cast<int>(status.error_code()), status.error_message(),
                 status.error_details()};
-  if (status.error_code() != grpc::StatusCode::UNAVAILABLE) return out;
+  const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
+  if (status.error_code() != grpc::StatusCode::UNAVAILABLE && !late) return out;
   const auto connection = context.auth_context();
   out.unsent = connection == nullptr || connection->begin() == connection->end();
   return out;
@@ -131,6 +135,8 @@ struct Destination {
   std::shared_ptr<grpc::Channel> channel;
   std::shared_ptr<grpc::GenericStub> stub;
   std::shared_ptr<const ClientTls> renewed;  // the channel's TLS files, unless they are the first
+  MonoTime opened;
+  Nanos connect_timeout = kFirstConnectTimeout;
 };
 using Destinations = std::map<std::string, Destination>;
 
@@ -254,10 +260,12 @@ struct UnaryCall {
   ByteBuffer reply_bytes;
   std::shared_ptr<MessageLite> reply;
   std::function<void(RpcStatus)> done;
+  bool reconnects = false;  // An earlier attempt to connect has failed.
 
   void Finish() {
     on_finished = nullptr;
     RpcStatus out = FromGrpc(status, *context);
+    if (reconnects && out.unsent) out.code = static_cast<int>(grpc::StatusCode::UNAVAILABLE);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
       out.code = static_cast<int>(grpc::StatusCode::INTERNAL);
       out.message = "the broker's reply cannot be parsed";
@@ -278,8 +286,6 @@ class Connector : public RpcConnector {
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
     arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
     arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, BackoffMs(first_backoff));
-    // Its name notwithstanding, this is how long an attempt to connect may take.
-    arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectTimeoutMs);
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, BackoffMs(most_backoff));
     arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kMinResolutionIntervalMs);
     arguments_.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
@@ -320,20 +326,21 @@ class Connector : public RpcConnector {
     closing->changed.wait_for(lock, kCloseTimeout, [&] { return closing->done; });
   }
 
-  void Call(const std::string& address, const std::string& method, const MessageLite& request,
+  void Call(const RpcTarget& target, const std::string& method, const MessageLite& request,
             std::shared_ptr<MessageLite> reply, Nanos timeout,
             std::function<void(RpcStatus)> done) override {
     // gRPC starts its threads on demand, and this may be a thread of the program.
     const BlockedSignals blocked;
     auto call = std::make_shared<UnaryCall>(calls_);
     Identify(*call->context);
+    if (target.node != 0) call->context->AddMetadata("varve-broker", StrCat(target.node));
     call->context->set_deadline(
         std::chrono::system_clock::now() +
         std::chrono::ceil<std::chrono::microseconds>(std::chrono::nanoseconds(timeout)));
     call->reply = std::move(reply);
     call->done = std::move(done);
     call->on_finished = [call](bool /*ok*/) { call->Finish(); };
-    const auto [stub, completions] = StubOf(address);
+    const auto [stub, completions] = StubOf(target.address, &call->reconnects);
     call->reader = stub->PrepareUnaryCall(&*call->context, method,
                                           ToBuffer({request.SerializeAsString(), nullptr}),
                                           completions->queue());
@@ -359,8 +366,11 @@ class Connector : public RpcConnector {
   }
 
   [[nodiscard]] std::shared_ptr<grpc::Channel> NewChannel(const std::string& address,
-                                                          const ClientTls* tls) const {
+                                                          const ClientTls* tls,
+                                                          Nanos connect_timeout) const {
     grpc::ChannelArguments arguments = arguments_;
+    // Its name notwithstanding, this is how long an attempt to connect may take.
+    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, BackoffMs(connect_timeout));
     if (tls == nullptr) {
       // A proxy named in the environment would carry a password off this machine.
       if (IsLocalAddress(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
@@ -375,19 +385,27 @@ class Connector : public RpcConnector {
   // The client paces its attempts itself, and knows from others when a broker is back: gRPC's own
   // pause, which grows while one is away, must not come on top.
   std::pair<std::shared_ptr<grpc::GenericStub>, GrpcCompletions*> StubOf(
-      const std::string& address) {
+      const std::string& address, bool* failed_before = nullptr) {
     std::lock_guard lock(mutex_);
     Destination& to = destinations_[address];
-    if (to.stub != nullptr && to.channel->GetState(false) == GRPC_CHANNEL_READY)
-      return {to.stub, to.completions.get()};
+    const grpc_connectivity_state state = to.stub ? to.channel->GetState(false) : GRPC_CHANNEL_IDLE;
+    if (state == GRPC_CHANNEL_READY) return {to.stub, to.completions.get()};
+    const Nanos age = RealClock().Now() - to.opened;
+    // A channel whose connection has ended would first dial the address that the name had before.
+    const bool ended = state == GRPC_CHANNEL_IDLE && age >= kFirstConnectTimeout;
+    const bool failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE && age >= to.connect_timeout;
+    if (ended) to.connect_timeout = kFirstConnectTimeout;
+    if (failed) to.connect_timeout = std::min(2 * to.connect_timeout, kLongestConnectTimeout);
+    if (failed_before != nullptr) *failed_before = to.connect_timeout > kFirstConnectTimeout;
     // The call needs a new connection, and a channel keeps the certificate that it was made with.
     const ClientTls* tls = credentials_->tls();
     const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
-    if (to.stub == nullptr || to.renewed != renewed) {
+    if (to.stub == nullptr || to.renewed != renewed || ended || failed) {
       to.renewed = renewed;
-      to.channel = NewChannel(address, renewed ? renewed.get() : tls);
+      to.opened = RealClock().Now();
+      to.channel = NewChannel(address, renewed ? renewed.get() : tls, to.connect_timeout);
       to.stub = std::make_shared<grpc::GenericStub>(to.channel);
-    } else if (to.channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+    } else if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());
     }
     return {to.stub, to.completions.get()};

@@ -20,11 +20,11 @@ class TokenRenewer final : public RpcConnector {
   }
   ~TokenRenewer() override { credentials_->token_source()->Cancel(); }
 
-  void Call(const std::string& address, const std::string& method,
+  void Call(const RpcTarget& target, const std::string& method,
             const google::protobuf::MessageLite& request,
             std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout,
             std::function<void(RpcStatus)> done) override {
-    transport_->Call(address, method, request, std::move(reply), timeout, std::move(done));
+    transport_->Call(target, method, request, std::move(reply), timeout, std::move(done));
   }
 
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,

@@ -2,10 +2,12 @@
 #ifndef VARVE_CLIENT_CORE_RPC_H_
 #define VARVE_CLIENT_CORE_RPC_H_
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "common/env/clock.h"
 #include "varve/status.h"
@@ -25,6 +27,14 @@ struct RpcStatus {
   std::string details;
   Status cause = {};    // set if the client has found the cause by itself
   bool unsent = false;  // the call failed before it had a connection
+};
+
+// The address to connect to, and the node to which that broker forwards the call, or 0.
+struct RpcTarget {
+  // NOLINTNEXTLINE(google-explicit-constructor): most calls name only an address
+  RpcTarget(std::string to, uint32_t forward_to = 0) : address(std::move(to)), node(forward_to) {}
+  std::string address;
+  uint32_t node;
 };
 
 // One message to write: `head`, then the bytes of `tail`, which are not copied.
@@ -61,7 +71,7 @@ class RpcConnector {
  public:
   virtual ~RpcConnector() = default;
   // `done` runs on a thread of the transport; `reply` is filled by then if the code is 0.
-  virtual void Call(const std::string& address, const std::string& method,
+  virtual void Call(const RpcTarget& target, const std::string& method,
                     const google::protobuf::MessageLite& request,
                     std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout,
                     std::function<void(RpcStatus)> done) = 0;

@@ -8,28 +8,11 @@
 #include "client/core/credentials.h"
 #include "client/core/failure_explainer.h"
 #include "client/core/fork_guard.h"
+#include "client/core/watched_listener.h"
 #include "common/env/posix_signals.h"
 
 namespace varve::client {
 namespace {
-
-class ExplainedListener final : public RpcStreamListener {
- public:
-  ExplainedListener(std::shared_ptr<RpcStreamListener> listener, FailureExplainer::Done closed)
-      : listener_(std::move(listener)), closed_(std::move(closed)) {}
-
-  std::unique_ptr<google::protobuf::MessageLite> NewMessage() override {
-    return listener_->NewMessage();
-  }
-  void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
-    listener_->OnMessage(std::move(message));
-  }
-  void OnClosed(RpcStatus status) override { closed_(std::move(status)); }
-
- private:
-  const std::shared_ptr<RpcStreamListener> listener_;
-  const FailureExplainer::Done closed_;
-};
 
 // A stream that ended before it began.
 class RefusedStream final : public RpcStream {
@@ -48,13 +31,13 @@ class SecuredConnector final : public RpcConnector {
         explainer_(std::make_shared<FailureExplainer>(credentials_)) {}
   ~SecuredConnector() override { explainer_->Close(); }
 
-  void Call(const std::string& address, const std::string& method,
+  void Call(const RpcTarget& target, const std::string& method,
             const google::protobuf::MessageLite& request,
             std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout,
             std::function<void(RpcStatus)> done) override {
-    if (Refuse(address, done)) return;
-    transport_->Call(address, method, request, std::move(reply), timeout,
-                     explainer_->Wrap(address, std::move(done)));
+    if (Refuse(target.address, done)) return;
+    transport_->Call(target, method, request, std::move(reply), timeout,
+                     explainer_->Wrap(target.address, std::move(done)));
   }
 
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
@@ -65,8 +48,8 @@ class SecuredConnector final : public RpcConnector {
     if (Refuse(address, closed)) return std::make_shared<RefusedStream>();
     return transport_->OpenStream(
         address, method,
-        std::make_shared<ExplainedListener>(std::move(listener),
-                                            explainer_->Wrap(address, std::move(closed))));
+        std::make_shared<WatchedListener>(std::move(listener),
+                                          explainer_->Wrap(address, std::move(closed))));
   }
 
  private:

@@ -124,15 +124,25 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
                       "Choose one of 'varve topic describe'.");
 }
 
-CommandEnd Doctor(const GlobalOptions& global, const Client& client, size_t shown,
-                  std::chrono::nanoseconds queue_wait, const std::string& bundle) {
+// A broker that clients cannot reach is a finding, so this command forwards only when told to.
+CommandEnd Doctor(GlobalOptions global, size_t shown, std::chrono::nanoseconds queue_wait,
+                  const std::string& bundle, bool tunnel) {
+  global.forwarding = tunnel;
+  const Result<Client> connected = Connect(global);
+  if (!connected.ok()) return connected.status();
+  const Client& client = *connected;
   Result<ClusterHealth> cluster = Admin(client).DescribeHealth();
   if (!cluster.ok() && !bundle.empty())
     return WriteBundle(global, client, bundle, cluster.status());
   if (!cluster.ok()) return cluster.status();
-  for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
-    std::cerr << "note: " << note << "\n";
-  for (const std::string& line : SecurityNotes(*cluster, global)) std::cerr << line << "\n";
+  if (!tunnel)
+    for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
+      std::cerr << "note: " << note << "\n";
+  const auto answered = [](const BrokerStatus& broker) { return broker.status.ok(); };
+  if (!tunnel && std::ranges::none_of(cluster->brokers, answered))
+    std::cerr << "note: no broker answers at the address that it advertises; behind a port-forward "
+                 "or a tunnel, add --tunnel\n";
+  for (const std::string& line : SecurityNotes(*cluster, client)) std::cerr << line << "\n";
   // Without a controller, the listing might wait for its whole timeout.
   if (cluster->controller_node != 0 && cluster->brokers.size() >= kTolerantReplicas) {
     // Only a listing with partitions has the settings.
@@ -236,7 +246,10 @@ void AddDoctorCommand(CLI::App& root, CommandContext& context) {
       ->type_name("FILE")
       ->check([](const std::string& path) { return path.empty() ? "the name is empty" : ""; });
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  SetClientAction(*command, context, Doctor, shown, queue_wait, bundle);
+  auto tunnel = std::make_shared<bool>(false);
+  command->add_flag("--tunnel", *tunnel,
+                    "Do not require that this machine reaches the brokers' advertised addresses");
+  SetAction(*command, context, Doctor, shown, queue_wait, bundle, tunnel);
 }
 
 }  // namespace varve::cli

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "client/cli/core/anonymous_rights.h"
+#include "client/cli/core/await_query.h"
 #include "common/base/strings.h"
 #include "varve/raw_calls.h"
 #include "varve/security_admin.h"
@@ -118,12 +119,11 @@ void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& 
   }
 }
 
-std::optional<BrokerAccess> AskBrokerAccess(const Client& client) {
+std::optional<BrokerAccess> AskBrokerAccess(const Client& client, const std::string& address) {
   v1::DescribeBrokerRequest request;
   request.set_max_conditions(1);
-  const RawCalls call{.method = "varve.v1.ClusterService/DescribeBroker",
-                      .requests = {request.SerializeAsString()}};
-  const Result<std::string> bytes = PerformCalls(client, call).front();
+  const Result<std::string> bytes = AwaitQuery(
+      client, {"varve.v1.ClusterService/DescribeBroker", request.SerializeAsString(), address});
   BrokerAccess broker;
   if (!bytes.ok() || !broker.reply.ParseFromString(*bytes)) return std::nullopt;
   if (broker.reply.has_main_policy()) {
@@ -131,7 +131,7 @@ std::optional<BrokerAccess> AskBrokerAccess(const Client& client) {
     broker.anonymous = {policy.authentication(), policy.anonymous_rights()};
   } else if (broker.reply.state() == "serving") {
     // A broker before 0.6.0 describes only the caller's listener, which may be an external one.
-    broker.anonymous = AskAnonymousAccess(client);
+    broker.anonymous = AskAnonymousAccess(client, address);
     if (broker.anonymous.rights == "none" && broker.reply.external_policy().requires_login())
       broker.anonymous = {};
   }
@@ -140,20 +140,16 @@ std::optional<BrokerAccess> AskBrokerAccess(const Client& client) {
 
 }  // namespace
 
-std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global) {
+std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Client& client) {
   std::vector<std::string> lines;
   std::vector<BrokerAccess> brokers;
-  std::optional<Client> controller;
+  bool has_controller = false;
   for (const BrokerStatus& broker : cluster.brokers) {
     if (!broker.status.ok()) continue;
-    GlobalOptions direct = global;
-    if (!broker.address.empty()) direct.server = broker.address;
-    const Result<Client> client = Connect(direct);
-    if (!client.ok()) continue;
-    const std::optional<BrokerAccess> access = AskBrokerAccess(*client);
+    const std::optional<BrokerAccess> access = AskBrokerAccess(client, broker.address);
     if (!access) continue;
     brokers.push_back(*access);
-    if (access->reply.node() == cluster.controller_node) controller = *client;
+    if (access->reply.node() == cluster.controller_node) has_controller = true;
     if (access->reply.plaintext_passwords())
       lines.push_back(
           StrCat("note: node ", access->reply.node(),
@@ -161,8 +157,8 @@ std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Globa
                  "can learn the passwords of its clients"));
   }
   WarnOfWeakerListeners(brokers, &lines);
-  if (controller)
-    NoteWhoMayAdminister(SecurityAdmin(*controller), brokers, cluster.brokers.size() == 1, &lines);
+  if (has_controller)
+    NoteWhoMayAdminister(SecurityAdmin(client), brokers, cluster.brokers.size() == 1, &lines);
   return lines;
 }
 

@@ -13,7 +13,7 @@ namespace varve::cli {
 // Asks each answering broker who can get in, and returns lines that begin with "warning:" or
 // "note:". They leave the cluster healthy, because brokers must differ while a rolling restart
 // secures them.
-std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const GlobalOptions& global);
+std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Client& client);
 
 }  // namespace varve::cli
 

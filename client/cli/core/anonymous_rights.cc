@@ -1,15 +1,14 @@
 #include "client/cli/core/anonymous_rights.h"
 
-#include "varve/raw_calls.h"
+#include "client/cli/core/await_query.h"
 #include "varve/v1/security.pb.h"
 
 namespace varve::cli {
 
-AnonymousAccess AskAnonymousAccess(const Result<Client>& client) {
+AnonymousAccess AskAnonymousAccess(const Result<Client>& client, const std::string& address) {
   if (!client.ok()) return {};
-  const RawCalls call{
-      .method = "varve.v1.SecurityService/WhoAmI", .requests = {""}, .repeatable = true};
-  const Result<std::string> bytes = PerformCalls(*client, call).front();
+  const Result<std::string> bytes =
+      AwaitQuery(*client, {"varve.v1.SecurityService/WhoAmI", "", address});
   v1::WhoAmIReply reply;
   if (!bytes.ok() || !reply.ParseFromString(*bytes)) return {};
   if (reply.anonymous_rights().empty())  // The broker is older than 0.6.0.

@@ -19,8 +19,8 @@ struct AnonymousAccess {
   std::string authentication;  // "off", "optional" or "required", on the caller's listener
   std::string rights;          // "all", "acls" or "none", on the main listeners
 };
-// Asks one broker. The texts are empty if it does not answer.
-AnonymousAccess AskAnonymousAccess(const Result<Client>& client);
+// Asks the broker at `address`, or else any. The texts are empty if it does not answer.
+AnonymousAccess AskAnonymousAccess(const Result<Client>& client, const std::string& address = "");
 
 // Whether the ACL reads as a limit on clients without a login.
 inline bool SeemsToLimitAnonymous(const AclEntry& acl) {

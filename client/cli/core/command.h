@@ -36,6 +36,7 @@ struct GlobalOptions {
   std::string virtual_host = "/";  // of the commands below `varve queue`
   // The arguments as given, quoted for a shell: reports repeat them.
   std::string command_text = {};
+  bool forwarding = true;  // as Client::AllowForwarding, if `server` is a single address
 };
 
 // How a command ended: an exit code, and an error to report unless it is OK.

@@ -87,6 +87,11 @@ class VARVE_API Client {
   // cluster ends them because the old one was removed. INVALID_CONFIG if the client has no user.
   Status SetPassword(std::string_view password);
 
+  // If the addresses that the brokers advertise turn out to be out of reach, as behind a tunnel,
+  // the broker at the bootstrap address forwards all calls. That is slower. INVALID_CONFIG if the
+  // client has several bootstrap addresses.
+  Status AllowForwarding();
+
   // The latency of everything made from this client, since the previous call with this argument.
   Latency TakeLatency(LatencyOf operation) const;
 

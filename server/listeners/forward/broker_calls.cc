@@ -143,6 +143,14 @@ class BrokerCallsImpl final : public BrokerCalls {
     ForwardedCall::Begin(cluster->parts(), rpc, caller, std::move(plan), std::move(done));
     return true;
   }
+  void ForwardTo(NodeId node, Rpc rpc, const RequestContext& caller,
+                 const google::protobuf::Message& request, Done done) override {
+    AttachedCluster* cluster = attached_.load();
+    if (cluster == nullptr) return done(NotAttached());
+    auto plan = PlanCallAt(node, rpc, request, *cluster);
+    if (!plan.ok()) return done(plan.status());
+    ForwardedCall::Begin(cluster->parts(), rpc, caller, *std::move(plan), std::move(done));
+  }
   [[nodiscard]] const Topology* topology() const override {
     AttachedCluster* cluster = attached_.load();
     return cluster != nullptr ? &cluster->broker().services().topology : nullptr;

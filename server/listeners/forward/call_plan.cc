@@ -1,6 +1,7 @@
 // Which broker serves which method, and the plan of a request that goes to one broker as a whole.
 #include "server/listeners/forward/call_plan.h"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 
@@ -32,6 +33,7 @@ struct WholeRoute {
   std::function<void(google::protobuf::Message&, NodeId)> amend = {};
   // Corrects the errors within a reply that follows an attempt with an unknown outcome.
   void (*doubt_results)(google::protobuf::Message&) = nullptr;
+  bool addressed = false;  // as CallPlan::Addressed
 };
 
 class WholePlan final : public CallPlan {
@@ -63,6 +65,7 @@ class WholePlan final : public CallPlan {
   [[nodiscard]] bool Confirms(const absl::Status& error) const override {
     return ReasonOf(error) == route_.confirmed_by;
   }
+  [[nodiscard]] bool Addressed() const override { return route_.addressed; }
 
  private:
   const WholeRoute route_;
@@ -255,6 +258,25 @@ std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
   if (plan == nullptr) plan = planner.ForGroups(rpc);
   if (plan == nullptr) plan = planner.ForTransactions(rpc);
   return plan != nullptr ? std::move(plan) : planner.ForOthers(rpc);
+}
+
+absl::StatusOr<std::unique_ptr<CallPlan>> PlanCallAt(NodeId node, Rpc rpc,
+                                                     const google::protobuf::Message& request,
+                                                     const ClusterAccess& cluster) {
+  std::string name(RowOf(rpc).method);
+  std::ranges::replace(name, '/', '.');
+  const auto* method = google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
+  if (method == nullptr) return MakeError(Reason::INVALID_REQUEST, name, " cannot be forwarded");
+  // These hold passwords, which must not cross a plaintext link. Every broker serves them alike.
+  if (rpc == Rpc::kCreateUser || rpc == Rpc::kAlterUser) node = cluster.Self();
+  const bool reads = rpc == Rpc::kFetch || RowOf(rpc).kind == RpcKind::kLookUp;
+  return std::make_unique<WholePlan>(
+      request,
+      *google::protobuf::MessageFactory::generated_factory()->GetPrototype(method->output_type()),
+      WholeRoute{.locate = [&cluster, node] { return RequireLiveBroker(cluster, node); },
+                 .repeat = reads ? Repeat::kReadOnly : Repeat::kNever,
+                 .use = rpc == Rpc::kFetch ? MemoryUse::kStreams : MemoryUse::kRequests,
+                 .addressed = true});
 }
 
 }  // namespace varve::server

@@ -58,12 +58,18 @@ class CallPlan {
   virtual bool BeginNextRound(MonoTime /*now*/) { return false; }
   // Whether the reply can leave without the items that are not answered yet.
   [[nodiscard]] virtual bool Satisfied() const { return false; }
+  // Whether the caller has chosen the broker, and so handles that broker's errors itself.
+  [[nodiscard]] virtual bool Addressed() const { return false; }
 };
 
 // Returns null, and leaves `request` unchanged, if every broker serves the request itself.
 // Otherwise the plan takes its contents. `cluster` must outlive the plan.
 std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
                                    const ClusterAccess& cluster, MonoTime now);
+// The plan of a call whose metadata varve-broker names `node`.
+absl::StatusOr<std::unique_ptr<CallPlan>> PlanCallAt(NodeId node, Rpc rpc,
+                                                     const google::protobuf::Message& request,
+                                                     const ClusterAccess& cluster);
 
 }  // namespace varve::server
 

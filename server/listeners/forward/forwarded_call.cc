@@ -17,6 +17,8 @@ namespace {
 constexpr Nanos kLongestReplyMargin = 200 * kMillisecond;
 // A topic that another broker has just created may be unknown here for a moment.
 constexpr Nanos kMetadataLag = 300 * kMillisecond;
+// An addressed call waits only for the connection to its broker.
+constexpr Nanos kConnectPatience = 700 * kMillisecond;
 constexpr Nanos kLivenessInterval = 250 * kMillisecond;
 
 MonoTime GiveUpTime(MonoTime now, MonoTime deadline) {
@@ -211,6 +213,8 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
   const MonoTime now = parts_.clock.Now();
   const Nanos failing = retries.FailingFor(now) + retries.next_pause();
   if (!retries.IsSafe(error) || now + 2 * retries.next_pause() >= give_up_) return false;
+  if (plan_->Addressed())
+    return ReasonOf(error) == Reason::LEADER_UNKNOWN && failing < kConnectPatience;
   if (const std::optional<Nanos> patience = plan_->Patience();
       patience && some_succeeded_ && failing > *patience)
     return false;
@@ -233,7 +237,7 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
 }
 
 void ForwardedCall::FailItem(size_t item, absl::Status error, bool of_call) {
-  error = items_[item].FinalError(error);
+  if (!plan_->Addressed()) error = items_[item].FinalError(error);
   if (!plan_->Fail(item, error)) return End(std::move(error));
   // A failover that outlasts the call fails it as a whole, so that a client's retry policy applies.
   if (!of_call && error.code() != absl::StatusCode::kUnavailable) return;

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
@@ -90,6 +91,14 @@ absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const
   if (absl::EqualsIgnoreCase(ToAbsl(value), "true")) return true;
   return MakeError(Reason::INVALID_REQUEST, "the metadata ", name, " is ", QuoteText(value, 64),
                    ", but must be true or false");
+}
+
+absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call) {
+  const std::string_view value = MetadataValue(call, "varve-broker");
+  uint32_t node = 0;
+  if (value.empty() || (absl::SimpleAtoi(ToAbsl(value), &node) && node != 0)) return NodeId(node);
+  return MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker is ", QuoteText(value, 64),
+                   ", but must be a node id");
 }
 
 Nanos LongestCall(Rpc rpc) {

@@ -61,6 +61,8 @@ struct DoorParts {
 void SetClientMetadata(std::string_view client_id, std::string_view trace, RequestContext* context);
 // Whether the call's metadata `name` is "true". INVALID_REQUEST for an unknown value.
 absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name);
+// The node that the metadata varve-broker names, or 0 without it. INVALID_REQUEST for a bad value.
+absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call);
 // The longest time that a unary call of this method may take.
 Nanos LongestCall(Rpc rpc);
 

@@ -27,6 +27,10 @@ class Forwarder {
   virtual bool Forward(Rpc rpc, const RequestContext& caller, google::protobuf::Message& request,
                        Done done) = 0;
 
+  // Has `node` run the request as if the caller had connected to it. `done` runs as above.
+  virtual void ForwardTo(NodeId node, Rpc rpc, const RequestContext& caller,
+                         const google::protobuf::Message& request, Done done) = 0;
+
   // For a stream that routes its calls itself. Null until the broker has started.
   [[nodiscard]] virtual const Topology* topology() const = 0;
   // Requires topology().

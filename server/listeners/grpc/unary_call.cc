@@ -76,6 +76,9 @@ void UnaryCall::Start(grpc::ByteBuffer* request) {
   const absl::StatusOr<bool> forwards = MetadataFlag(*call_, "varve-forward");
   if (!forwards.ok()) return Refuse(forwards.status());
   if (*forwards) reach_ = Reach::kCluster;
+  const absl::StatusOr<NodeId> addressed = AddressedBroker(*call_);
+  if (!addressed.ok()) return Refuse(addressed.status());
+  addressed_ = *addressed;
   Decode(request);
 }
 
@@ -162,13 +165,19 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
   if (by_key && reach_ == Reach::kThisBroker && context_.forward)
     return Refuse(MakeError(Reason::UNSUPPORTED_FEATURE,
                             "the broker that took this call does not support partition_by_key"));
-  if (reach_ == Reach::kCluster || by_key) {
+  const bool addressed = addressed_ != NodeId();
+  if (addressed && (reach_ == Reach::kCluster || by_key))
+    return Refuse(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
+                            "combined with varve-forward or partition_by_key"));
+  if (reach_ == Reach::kCluster || by_key || addressed) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
       if (!reply.ok()) return Refuse(reply.status());
       if (parts_.external != nullptr) parts_.external->Rewrite(*reply);
       Answer(**reply);
     };
+    if (parts_.forwarder != nullptr && addressed)
+      return parts_.forwarder->ForwardTo(addressed_, method_.rpc, context_, request, done);
     if (parts_.forwarder != nullptr &&
         parts_.forwarder->Forward(method_.rpc, context_, request, done))
       return;

@@ -68,6 +68,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   const UnaryMethod& method_;
   RequestContext context_;  // until the service gets it
   Reach reach_ = Reach::kThisBroker;
+  NodeId addressed_{};  // 0 without the metadata varve-broker
   const std::shared_ptr<Cancellation> cancellation_;
   const ClientRef client_;
   grpc::ByteBuffer* const reply_;

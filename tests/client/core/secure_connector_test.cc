@@ -15,7 +15,7 @@ namespace {
 
 // Connects to nothing. The test ends each call by hand.
 struct HeldTransport : RpcConnector {
-  void Call(const std::string&, const std::string&, const google::protobuf::MessageLite&,
+  void Call(const RpcTarget&, const std::string&, const google::protobuf::MessageLite&,
             std::shared_ptr<google::protobuf::MessageLite>, Nanos,
             std::function<void(RpcStatus)> done) override {
     calls.push_back(std::move(done));
