@@ -23,7 +23,7 @@ varve_library(varve_server BROKER
     queues/routes queues/coordinator queues/service .
   TOGETHER "partition.*" "(coordinator|service/share)?" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
   ADMIN ${simulated_admin} ^object_storage/backup/ "^broker"
-    "^service/(change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
+    "^service/(catch_up_|change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
   DEPS varve_server_base

@@ -134,6 +134,18 @@ jobs:
       - run: scripts/test --programs "$RUNNER_TEMP"/varve-*
       - run: sudo apt-get update && sudo apt-get install --yes podman
       - run: scripts/release image
+      - name: Run the chart and the image on kind
+        if: runner.arch == 'X64'
+        env:
+          TESTED_KUBECONFIG: ${{ runner.temp }}/kubeconfig
+          TESTED_CONTEXT: kind-varve
+          TESTED_IMAGE: varve:tested
+        run: |
+          docker build --file deploy/docker/Dockerfile --build-context packages=build/packages --tag "$TESTED_IMAGE" .
+          kind create cluster --name varve --kubeconfig "$TESTED_KUBECONFIG" --wait 5m
+          kind load docker-image --name varve "$TESTED_IMAGE"
+          programs=$(echo "$RUNNER_TEMP"/varve-*/bin)
+          VARVED=$programs/varved VARVE=$programs/varve /usr/bin/python3 -m pytest tests/deploy/kubernetes_test.py
       - uses: actions/upload-artifact@v7
         with:
           name: release-tarball-${{ runner.arch }}

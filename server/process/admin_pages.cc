@@ -51,16 +51,28 @@ HttpResponse Ready(AdminView& view) {
   return response;
 }
 
-HttpResponse ReadyPage(AdminView& view, ReplicaSyncProbe& probe, const HttpQuery& query) {
+struct ReadyProbes {
+  ReplicaSyncProbe in_sync{ReplicaSyncProbe::Question::kInSync};
+  ReplicaSyncProbe caught_up{ReplicaSyncProbe::Question::kCaughtUp};
+};
+
+// Earlier releases ignore an unknown key, so one probe serves the chart with every image.
+HttpResponse ReadyPage(AdminView& view, ReadyProbes& probes, const HttpQuery& query) {
   HttpResponse response = Ready(view);
-  const auto replicas = query.find("replicas");
-  if (replicas == query.end()) return response;
-  if (replicas->second != "in-sync")
+  const auto replicas = query.find("replicas"), caught_up = query.find("caught-up");
+  if (replicas != query.end() && replicas->second != "in-sync")
     return {.status = 400, .body = "the only value of replicas is in-sync\n"};
-  if (response.status != 200) return response;
+  if (caught_up != query.end() && caught_up->second != "true")
+    return {.status = 400, .body = "the only value of caught-up is true\n"};
+  if (response.status != 200) {
+    probes.caught_up.Reset();
+    return response;
+  }
   Broker* broker = view.broker.load(std::memory_order_acquire);
-  const std::string problem =
-      broker != nullptr ? probe.FindProblem(broker->partitions()) : "draining";
+  if (broker == nullptr) return Unavailable("draining");
+  std::string problem;
+  if (caught_up != query.end()) problem = probes.caught_up.FindProblem(*broker);
+  if (replicas != query.end() && problem.empty()) problem = probes.in_sync.FindProblem(*broker);
   return problem.empty() ? response : Unavailable(problem);
 }
 
@@ -182,8 +194,8 @@ std::map<std::string, HttpHandler> AdminPages(AdminView& view) {
       {"/metrics", [source = std::make_shared<MetricsSource>(view)](
                        const HttpQuery&) { return Metrics(*source); }},
       {"/healthz", [&view](const HttpQuery&) { return Health(view); }},
-      {"/readyz", [&view, probe = std::make_shared<ReplicaSyncProbe>()](
-                      const HttpQuery& query) { return ReadyPage(view, *probe, query); }},
+      {"/readyz", [&view, probes = std::make_shared<ReadyProbes>()](
+                      const HttpQuery& query) { return ReadyPage(view, *probes, query); }},
       {"/admin/fold", [&view](const HttpQuery& query) { return Fold(view, query); }},
       {"/admin/peers", [&view](const HttpQuery&) { return Peers(view); }},
   };

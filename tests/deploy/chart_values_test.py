@@ -84,6 +84,12 @@ def test_the_manifests_do_not_depend_on_the_version_of_kubernetes():
     assert render(*OPEN, options=["--kube-version=1.28.0"]) == render(*OPEN, options=["--kube-version=1.36.0"])
 
 
+def test_a_cluster_that_is_known_to_label_its_pods_needs_no_cluster_role():
+    discovered = ["--api-versions=apps/v1/StatefulSet"]
+    assert "ClusterRole" not in {kind for kind, _ in render(*OPEN, options=discovered)}
+    assert "ClusterRole" in {kind for kind, _ in render(*OPEN, options=[*discovered, "--kube-version=1.34.0"])}
+
+
 def test_the_zone_label_of_the_pod_becomes_the_rack(tmp_path):
     assert PodFiles(tmp_path, render(*OPEN)).start()["rack"] == "3"
     items = render(*OPEN, "zones.rackFrom=podLabel")
@@ -205,7 +211,7 @@ def test_an_affinity_replaces_only_the_default_of_its_kind():
 
 def test_no_template_asks_the_cluster():
     assert not [file.name for file in (CHART / "templates").iterdir()
-                if re.search(r"\blookup\b|\.Capabilities|\.Release\.(Is|Revision)", file.read_text())]
+                if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())]
 
 
 def test_the_check_needs_nothing_that_the_change_creates():

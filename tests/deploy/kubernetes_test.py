@@ -79,6 +79,7 @@ def expect_racks(release):
 
 class TestInstallation:
     def test_the_manual_installs_a_secure_cluster(self, release):
+        release.values += ("--set=settings.recovery_rate=256KiB",)
         for label in "secrets", "install", "verify":
             follow(release, label)
         expect_racks(release)
@@ -150,15 +151,19 @@ class TestInstallation:
             release.await_rollout()
 
     def test_brokers_that_lose_their_volumes_in_turn_keep_every_record(self, release):
+        # Each broker needs 20 s to copy this, which is longer than its start and its first probe.
+        release.varve("topic", "create", "large")
+        release.varve("perf", "produce", "--topic=large", "--records=5000", "--warmup=0s")
         with release.counted_records():
             for node in 3, 2, 1:
                 before, claim = release.uids(), f"pvc/data-varve-{node}"
                 volume = release.get(claim)["spec"]["volumeName"]
-                release.await_varve("broker", "can-stop", node)
                 release.kubectl("delete", claim, "--wait=false")
                 wait_for(lambda node=node: release.evict(node), "the eviction", seconds=300)
                 release.await_new_pods(before, 1)
                 assert release.get(claim)["spec"]["volumeName"] != volume
+        assert len(release.varve("consume", "large", "-e", "-f", r"%o\n").split()) == 5000
+        release.varve("topic", "delete", "large", "--yes")
 
     def test_the_cluster_returns_after_all_pods_are_deleted(self, release):
         before = release.uids()

@@ -10,6 +10,7 @@ import pytest
 from varve_harness import SOURCE, wait_for
 
 IN_SYNC = "/readyz?replicas=in-sync"
+CAUGHT_UP = "/readyz?caught-up=true"
 
 
 def served_certificate(broker):
@@ -49,6 +50,7 @@ def test_sighup_reloads_certificates_even_before_the_cluster_has_formed(make_clu
 
 def await_in_sync(cluster):
     wait_for(lambda: all(each.http_get(IN_SYNC)[0] == 200 for each in cluster), "replicas in sync", pause=0.3)
+    wait_for(lambda: all(each.http_get(CAUGHT_UP)[0] == 200 for each in cluster), "brokers to catch up", pause=0.3)
 
 
 def await_problem(cluster, problem):
@@ -70,6 +72,7 @@ def test_replicas_are_not_in_sync_while_one_is_down_or_being_copied(make_cluster
     cluster[3].wipe()
     cluster[3].start()
     await_problem(cluster, "a replica is being copied")
+    assert cluster[3].http_get(CAUGHT_UP)[0] == 503
     await_in_sync(cluster)
 
 

@@ -125,7 +125,8 @@ zones:
   # How a broker learns its zone:
   #   podLabel  Kubernetes 1.35 and later copy the standard zone label from the node to the pod.
   #   node      An init container reads the node. This needs a ClusterRole, which the chart creates.
-  #   auto      The pod's label if it has one, and otherwise the node's. The chart creates the ClusterRole.
+  #   auto      The pod's label if it has one, and otherwise the node's. The chart creates the ClusterRole,
+  #             unless the cluster itself has told Helm that it runs 1.35 or later.
   #   none      Brokers have no rack.
   rackFrom: auto
 

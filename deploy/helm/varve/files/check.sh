@@ -26,10 +26,10 @@ get() {
   refuse "the API server did not provide $1 (status $status). Let this pod reach it, or set upgrade.skipChecks=true."
 }
 
-# Fills the arrays `ready` and `tls_modes`, whose indexes are node ids, and sets `highest`.
+# Fills the arrays `ready`, `hosts` and `tls_modes`, whose indexes are node ids, and sets `highest`.
 read_pods() {
   local name names id
-  ready=() tls_modes=() highest=0
+  ready=() hosts=() tls_modes=() highest=0
   get "$pods?labelSelector=app.kubernetes.io/name=varve,app.kubernetes.io/instance=$RELEASE"
   names=$(sed -n 's|^      statefulset.kubernetes.io/pod-name: ||p' <<<"$object")
   for name in $names; do
@@ -40,6 +40,7 @@ read_pods() {
     id=${name##*-}
     ((id < highest)) || highest=$id
     ! ready_since >/dev/null || ready[id]=yes
+    hosts[id]=$(pod_host)
     tls_modes[id]=$(field metadata.annotations.varve/tls-mode)
   done
 }
@@ -66,14 +67,21 @@ check_volumes() {
       "To give new claims the other class, $recreate."
 }
 
+serves_clients() {
+  [ -n "${hosts[$1]}" ] && { ask_broker "$1" http || ask_broker "$1" https; } >/dev/null
+}
+
 check_dropped_brokers() {
   local id members why="are still members of the cluster" dropped=()
   ((highest > REPLICAS)) || return 0
   if members=$(VARVE_SERVER=$SERVERS varve broker list --output jsonl); then
     members=$(node_ids <<<"$members")
   else
-    # A decommissioned broker is not ready, and the cluster loses no service with a pod that is not ready.
+    # A decommissioned broker serves no clients. One that is catching up does, although its pod is not ready.
     members=${!ready[*]} why="still serve clients"
+    for id in "${!hosts[@]}"; do
+      if ((id > REPLICAS)) && [ -z "${ready[id]:-}" ] && serves_clients "$id"; then members+=" $id"; fi
+    done
   fi
   for id in $members; do
     ((id <= REPLICAS || id > highest)) || dropped+=("$id")

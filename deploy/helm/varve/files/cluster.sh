@@ -4,6 +4,7 @@
 : "${API_SERVER:?}" "${ACCOUNT:?}" "${NAMESPACE:?}" "${STATEFUL_SET:?}" "${REPLICAS:?}" "${INTERVAL:?}"
 stateful_set=apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$STATEFUL_SET
 pods=api/v1/namespaces/$NAMESPACE/pods
+hosts=()
 
 # Sends a request to the API server and sets `status` and `object` to its answer. Usage: api PATH [CURL_OPTION...]
 api() {
@@ -35,6 +36,18 @@ ready_since() {
     inside && NF { gsub(/"/, ""); value[$(NF - 1)] = $NF }
     inside && $0 == "    type: Ready" && value["status:"] == "True" { print value["lastTransitionTime:"] }' <<<"$object")
   [ -n "$since" ] && date --date="$since" +%s
+}
+
+# Prints the address of the pod in `object`, as a URL needs it. The callers keep these in `hosts`, by node id.
+pod_host() { field status.podIP | sed '/:/s/.*/[&]/'; }
+
+# Like the kubelet's probes, this request carries no secret, and the certificate does not name the pod's address.
+# A sidecar routes plain HTTP by the pod's name. Usage: ask_broker ID SCHEME [QUERY]
+ask_broker() {
+  curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
+    --write-out '(status %{http_code})' \
+    --header "Host: $STATEFUL_SET-$1.${service:-$STATEFUL_SET-brokers}.$NAMESPACE.svc:9644" \
+    "$2://${hosts[$1]}:9644/readyz${3:+?$3}" 2>&1
 }
 
 # Reads the lines of 'varve broker list --output jsonl'.

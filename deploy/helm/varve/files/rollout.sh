@@ -26,7 +26,7 @@ read_stateful_set() {
 
 # Fills the arrays `outdated`, `unready`, `unavailable` and `hosts`, whose indexes are node ids.
 read_pods() {
-  local id since host
+  local id since
   outdated=() unready=() unavailable=() hosts=()
   for ((id = 1; id <= replicas; ++id)); do
     api "$pods/$STATEFUL_SET-$id" || return
@@ -40,29 +40,18 @@ read_pods() {
     elif ((EPOCHSECONDS < since + min_ready)); then
       unavailable[id]="has not been ready for minReadySeconds"
     fi
-    host=$(field status.podIP)
-    [[ $host != *:* ]] || host="[$host]"
-    hosts[id]=$host
+    hosts[id]=$(pod_host)
   done
-}
-
-# Like the kubelet's probes, this request carries no secret, and the certificate does not name the pod's address.
-# A sidecar routes plain HTTP by the pod's name. Usage: ask_broker ID SCHEME
-ask_broker() {
-  curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
-    --write-out '(status %{http_code})' \
-    --header "Host: $STATEFUL_SET-$1.${service:-$STATEFUL_SET-brokers}.$NAMESPACE.svc:9644" \
-    "$2://${hosts[$1]}:9644/readyz?replicas=in-sync" 2>&1
 }
 
 replicas_are_in_sync() {
   local id answer again first=http second=https
   [ "$scheme" != HTTPS ] || first=https second=http
   for id in "${!hosts[@]}"; do
-    answer=$(ask_broker "$id" "$first") && continue
+    answer=$(ask_broker "$id" "$first" replicas=in-sync) && continue
     # While TLS is being turned on or off, an outdated pod has the other scheme.
     if [ -n "${outdated[id]:-}" ] && [[ $answer != *"(status 503)"* ]]; then
-      again=$(ask_broker "$id" "$second") && continue
+      again=$(ask_broker "$id" "$second" replicas=in-sync) && continue
       [[ $again != *"(status 503)"* ]] || answer=$again
     fi
     echo "waiting: $STATEFUL_SET-$id does not report its replicas in sync: $answer"

@@ -41,7 +41,7 @@ securityContext:
 
 {{- define "varve.environment" -}}
 {{ include "varve.nodeId" . }}
-{{- if eq .Values.zones.rackFrom "podLabel" }}
+{{- if eq (include "varve.rackFrom" .) "podLabel" }}
 - name: VARVE_RACK
   valueFrom:
     fieldRef:

@@ -86,7 +86,20 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
+{{/*
+zones.rackFrom. "auto" needs no ClusterRole in a cluster that is known to label its pods.
+Helm knows single kinds only from a real cluster; without one, the version is a guess.
+*/}}
+{{- define "varve.rackFrom" -}}
+{{- $labelsPods := and (.Capabilities.APIVersions.Has "apps/v1/StatefulSet") (semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version) -}}
+{{- if and $labelsPods (eq .Values.zones.rackFrom "auto") (eq .Values.zones.label "topology.kubernetes.io/zone") -}}
+podLabel
+{{- else -}}
+{{ .Values.zones.rackFrom }}
+{{- end -}}
+{{- end -}}
+
 {{/* Not empty if the init container may have to read its node to learn the zone. */}}
 {{- define "varve.readsNode" -}}
-{{ if has .Values.zones.rackFrom (list "auto" "node") }}true{{ end }}
+{{ if has (include "varve.rackFrom" .) (list "auto" "node") }}true{{ end }}
 {{- end -}}

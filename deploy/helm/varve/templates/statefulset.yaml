@@ -77,7 +77,7 @@ spec:
           env:
             {{- include "varve.nodeId" . | nindent 12 }}
             - {name: CHECKSUM, value: {{ include "varve.settingsChecksum" . | quote }}}
-            {{- if eq .Values.zones.rackFrom "auto" }}
+            {{- if eq (include "varve.rackFrom" .) "auto" }}
             - name: POD_ZONE
               valueFrom:
                 fieldRef:
@@ -130,8 +130,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget counts ready pods, so a broker must have its replicas first.
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: "/readyz?caught-up=true", port: http, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
