@@ -218,7 +218,7 @@ Disks ClusterLoad::LookAtDisks(std::optional<uint32_t> max_disk_use) const {
   for (const auto& [node, broker] : fold_.brokers()) {
     const auto report = reports_.find(node);
     if (IsAwaited(broker)) {
-      disks.Put(node, {}, /*in_mean=*/false);
+      disks.Put(node, {.awaited = true}, /*in_mean=*/false);
     } else if (report != reports_.end()) {
       disks.Put(node, DiskOf(node, report->second, max_disk_use),
                 broker.duty == BrokerDuty::kActive && !broker.maintenance);

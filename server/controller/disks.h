@@ -26,11 +26,12 @@ enum class CopyPurpose : uint8_t { kMove, kRepair };
 
 // All in bytes.
 struct Disk {
-  int64_t capacity = 0;  // of replicas and free space together; 0: the broker has not reported yet
+  int64_t capacity = 0;  // of replicas and free space together
   int64_t limit = 0;     // the most that moves may bring the replicas to
   int64_t assigned = 0;  // of the replicas in the target assignments
   int64_t peak = 0;  // on the disk now or still to be copied; a move frees nothing until it ends
   int64_t repair_limit = 0;  // replaces `limit` for repairs, if it is positive and higher
+  bool awaited = false;      // The broker has not reported yet, and all sizes are 0.
 };
 
 // Returns Disk::limit. By default, a move never causes the condition `disk_filling`.

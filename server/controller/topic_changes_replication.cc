@@ -29,7 +29,7 @@ bool HaveReplicas(const TopicEntry& topic, size_t replicas) {
 absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, const Brokers& brokers,
                         const std::set<NodeId>& candidates, std::string_view where) {
   for (const NodeId node : candidates)
-    if (const Disk* disk = brokers.disks.Find(node); disk != nullptr && disk->capacity == 0)
+    if (const Disk* disk = brokers.disks.Find(node); disk != nullptr && disk->awaited)
       return MakeError(Reason::OVERLOADED, "node ", node,
                        " has not reported its free disk space yet");
   const int64_t bytes = brokers.size_of(topic.partitions[partition].group);

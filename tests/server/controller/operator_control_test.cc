@@ -174,6 +174,20 @@ TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   EXPECT_NE(Assignment()[0][0], holder);
 }
 
+TEST_F(OperatorControlTest, AFullDiskWithoutReplicasIsNotTakenForAMissingReport) {
+  Start(3);
+  Fill(1, 1);
+  size_t index = 0;
+  while (cluster_->node(index).id() == Assignment()[0][0] || index == cluster_->Controller())
+    ++index;
+  SimNode& full = cluster_->node(index);
+  full.disk().SetCapacity(full.disk().used_bytes() / 2);
+  Run(5);
+  const MovePartitionRequest move{"t", PartitionId(0), {full.id()}, {}};
+  const absl::Status status = Ask(&BrokerService::MovePartition, move).status();
+  EXPECT_EQ(ReasonOf(status), Reason::INVALID_REPLICATION) << status;
+}
+
 TEST_F(OperatorControlTest, AMissingDiskReportIsNotTakenForAFullDisk) {
   Start(3);
   Fill(1, 1);
