@@ -7,6 +7,7 @@
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/hidden_names.h"
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/position.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/group_output.h"
@@ -50,7 +51,9 @@ CommandEnd Lag(const GlobalOptions& global, const GroupOptions& options) {
   if (!client.ok()) return client.status();
   if (options.watch) CatchInterrupts();
   while (true) {
-    const Result<GroupDescription> group = Admin(*client).DescribeGroup(options.name);
+    const Result<GroupDescription> group =
+        Interruptibly([&] { return Admin(*client).DescribeGroup(options.name); });
+    if (Interrupted()) return Status();
     if (!group.ok()) return group.status();
     const Status written =
         WriteOut(RenderGroupLag(*group, global.output, UseColour(STDOUT_FILENO)));

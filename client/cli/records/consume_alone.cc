@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/records/consume.h"
@@ -229,8 +230,9 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
                               : follower.Start(*topics, from, TimeoutOf(global));
   if (!status.ok()) return status;
   CatchInterrupts();
-  if (options.exit_at_end && options.to.empty()) status = reader->StopAtEnd(TimeoutOf(global));
-  if (!status.ok()) return status;
+  if (options.exit_at_end && options.to.empty())
+    status = Interruptibly([&] { return reader->StopAtEnd(TimeoutOf(global)); });
+  if (!status.ok() && !Interrupted()) return status;
   const bool follows =
       !options.bounded() && (options.regex || (!whole_topic && !only->has_value()));
   const auto poll = [&] {

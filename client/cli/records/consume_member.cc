@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <map>
 
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/records/consume.h"
 #include "client/cli/records/consume_printer.h"
@@ -24,7 +25,8 @@ bool AtEnds(Admin& admin, const Consumer& consumer, ReadIsolation isolation,
     if (!ends->contains(position.partition))
       unknown.push_back({position.partition, StartPosition::End()});
   if (!unknown.empty()) {
-    const Result<std::vector<OffsetAnswer>> answers = admin.ListOffsets(unknown, isolation);
+    const Result<std::vector<OffsetAnswer>> answers =
+        Interruptibly([&] { return admin.ListOffsets(unknown, isolation); });
     for (size_t i = 0; answers.ok() && i < answers->size(); ++i)
       if ((*answers)[i].status.ok()) (*ends)[(*answers)[i].partition] = (*answers)[i].offset;
   }
@@ -43,7 +45,9 @@ bool ConsumerRecovers(Admin& admin, const Consumer& consumer, const TopicPartiti
   if (status.reason() != "OFFSET_OUT_OF_RANGE") return false;
   for (const PartitionOffset& position : consumer.assignment()) {
     if (position.partition != partition) continue;
-    const auto start = admin.ListOffsets({{partition, StartPosition::Start()}});
+    const auto start = Interruptibly([&] {
+      return admin.ListOffsets({{partition, StartPosition::Start()}});
+    });
     return start.ok() && start->front().status.ok() && position.offset <= start->front().offset;
   }
   return true;  // another member has it now

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/strings.h"
@@ -40,7 +41,7 @@ CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
     }
     if (!records->empty()) silent_since_ = {};
     if (Status status = LookUpStops(*records, source); !status.ok()) {
-      failure_ = std::move(status);
+      if (!Interrupted()) failure_ = std::move(status);
       break;
     }
     reached_end_ = records->empty() && AtEnd(source);
@@ -88,7 +89,9 @@ Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& 
   // A member may have records of a partition that it has lost since.
   for (const ReadRecord& record : records)
     partitions.insert({std::string(record.topic), record.partition});
-  return stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+  return Interruptibly([&] {
+    return stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+  });
 }
 
 bool ConsumePrinter::AtEnd(const ConsumeSource& source) const {
