@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "client/admin/record_deletion.h"
 #include "client/consumer/offset_lookup.h"
 #include "client/core/admin_call.h"
 #include "client/core/blocking.h"
@@ -21,10 +22,6 @@ using client::Await;
 using client::CallKind;
 using client::ClientCore;
 namespace wire = client::wire;
-
-constexpr char kDeleteRecords[] = "/varve.v1.LogService/DeleteRecords";
-// Hints about who leads that one call follows.
-constexpr int kMostRedirects = 5;
 
 TopicDescription FromWire(const wire::Topic& topic) {
   TopicDescription out;
@@ -80,37 +77,6 @@ void AskForPage(const std::shared_ptr<Listing>& listing, const std::string& page
                          return listing->tell(std::move(listing->found));
                        AskForPage(listing, reply->next_page_token());
                      });
-}
-
-// Whoever does not lead has deleted nothing and says who leads.
-struct Deletion {
-  ClientCore& core;
-  const std::shared_ptr<const wire::DeleteRecordsRequest> request;
-  const MonoTime deadline;
-  const std::function<void(Result<int64_t>)> tell;
-  const std::shared_ptr<wire::DeleteRecordsReply> reply =
-      std::make_shared<wire::DeleteRecordsReply>();
-  int redirects = 0;
-};
-
-void OnReply(const std::shared_ptr<Deletion>& deletion, const Status& status) {
-  if (!status.ok()) return deletion->tell(status);
-  if (deletion->reply->results_size() != 1) {
-    return deletion->tell(
-        client::Error(Reason::INTERNAL, "the broker's reply is missing a result"));
-  }
-  const wire::DeleteRecordsResult& result = deletion->reply->results(0);
-  const Status outcome = client::FromWire(result.error());
-  if (outcome.ok()) return deletion->tell(result.log_start());
-  const std::string leader(outcome.Detail("leader_address"));
-  if (outcome.reason() != "NOT_LEADER" || leader.empty() ||
-      deletion->redirects++ == kMostRedirects) {
-    return deletion->tell(outcome);
-  }
-  ClientCore& core = deletion->core;
-  core.CallAt(leader, kDeleteRecords, *deletion->request, deletion->reply,
-              std::max<Nanos>(deletion->deadline - core.Now(), kMillisecond),
-              [deletion](const Status& next, const std::string&) { OnReply(deletion, next); });
 }
 
 }  // namespace
@@ -241,12 +207,7 @@ void Admin::DeleteRecordsAsync(const TopicPartition& partition, int64_t before,
   }
   if (Status status = client::CheckNames(*request); !status.ok())
     return client::FailCall(*core_, status, std::move(done));
-  const auto deletion =
-      std::make_shared<Deletion>(Deletion{*core_, std::move(request), client::CallDeadline(*core_),
-                                          client::TellOnce(*core_, std::move(done))});
-  core_->Call(CallKind::kWrite, kDeleteRecords, deletion->request, deletion->reply,
-              deletion->deadline,
-              [deletion](const Status& status, const std::string&) { OnReply(deletion, status); });
+  client::DeleteRecordsAtLeader(*core_, std::move(request), std::move(done));
 }
 
 void Admin::CountClockJumpsAsAgeAsync(Callback<std::string> done) {

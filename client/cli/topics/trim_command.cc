@@ -1,5 +1,7 @@
 // varve topic trim
 #include <algorithm>
+#include <deque>
+#include <future>
 #include <memory>
 #include <numeric>
 
@@ -83,6 +85,20 @@ Status ConfirmTrim(const TrimOptions& options) {
                          "deleting records cannot be undone");
 }
 
+std::future<Result<int64_t>> BeginTrim(const GlobalOptions& global, Admin& admin,
+                                       const TrimOptions& options, uint32_t partition) {
+  const auto start = std::make_shared<std::promise<Result<int64_t>>>();
+  std::future<Result<int64_t>> future = start->get_future();
+  if (options.dry_run) {
+    start->set_value(PreviewTrim(global, admin, options, partition));
+  } else {
+    admin.DeleteRecordsAsync(
+        {options.name, partition}, options.all ? -1 : options.before,
+        [start](Result<int64_t> result) { start->set_value(std::move(result)); });
+  }
+  return future;
+}
+
 CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
   if (options.all == (options.before > 0))
     return UsageError("it is not clear which records to delete",
@@ -97,11 +113,15 @@ CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
   std::iota(partitions.begin(), partitions.end(), options.partition);
   std::vector<Trimmed> trimmed;
   Status failure;
+  // A partition without a leader takes the whole timeout, so several wait at once.
+  constexpr size_t kMaxPending = 32;
+  std::deque<std::future<Result<int64_t>>> pending;
+  auto next = partitions.begin();
   for (const uint32_t partition : partitions) {
-    const Result<int64_t> start =
-        options.dry_run
-            ? PreviewTrim(global, admin, options, partition)
-            : admin.DeleteRecords({options.name, partition}, options.all ? -1 : options.before);
+    while (next != partitions.end() && pending.size() < kMaxPending)
+      pending.push_back(BeginTrim(global, admin, options, *next++));
+    const Result<int64_t> start = pending.front().get();
+    pending.pop_front();
     if (start.ok()) {
       trimmed.push_back({partition, *start});
     } else if (failure.ok()) {
