@@ -232,7 +232,8 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
         });
   }
   void OnAnswer(size_t i, const Status& status, const Reply& reply) {
-    known_.brokers[i].status = status.ok() ? CheckIdentity(known_.brokers[i], reply) : status;
+    known_.brokers[i].status =
+        status.ok() ? CheckIdentity(known_.brokers[i], reply) : client::WithReadAdvice(status);
     if (!known_.brokers[i].status.ok()) return EndOne();
     take_(reply, &known_.brokers[i]);
     if constexpr (kPaged) {

@@ -24,7 +24,8 @@ class OffsetLookup : public std::enable_shared_from_this<OffsetLookup> {
   OffsetLookup(ClientCore& core, const std::vector<OffsetQuery>& queries, ReadIsolation isolation,
                MonoTime deadline)
       : core_(core), queries_(queries), isolation_(isolation), deadline_(deadline) {
-    const Status nothing_yet = Error(Reason::DEADLINE_EXCEEDED, "no answer in time");
+    const Status nothing_yet =
+        WithReadAdvice(Error(Reason::DEADLINE_EXCEEDED, "no answer in time"));
     for (size_t i = 0; i < queries_.size(); ++i) {
       answers_.push_back({.partition = queries_[i].partition, .status = nothing_yet});
       open_.push_back(i);
@@ -143,7 +144,7 @@ void OffsetLookup::TakeAnswers(const std::vector<size_t>& queries, const Status&
       continue;
     }
     const wire::ListOffsetsResult& result = reply.results(static_cast<int>(k));
-    answer.status = FromWire(result.error());
+    answer.status = WithReadAdvice(FromWire(result.error()));
     answer.offset = result.offset();
     answer.append_time_ms = result.append_time_ms();
   }

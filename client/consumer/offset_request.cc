@@ -37,7 +37,7 @@ class OffsetRequest : public std::enable_shared_from_this<OffsetRequest> {
     core_.CallAt(leader_, "/varve.v1.LogService/ListOffsets", request, reply, timeout,
                  [self = shared_from_this(), reply](const Status& status, const std::string&) {
                    if (!status.ok()) reply->Clear();
-                   self->Finish(status, *reply);
+                   self->Finish(WithReadAdvice(status), *reply);
                  });
   }
 

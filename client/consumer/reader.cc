@@ -85,8 +85,9 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
   });
   const auto found = answer->Wait(client::ToNanos(client::RestoreMax(timeout)));
   if (!found) {
-    return client::OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no answer about topic \"", topic,
-                                       "\" within ", timeout.count(), " ms"));
+    return client::OrInterrupted(
+        client::WithReadAdvice(Error(Reason::DEADLINE_EXCEEDED, "no answer about topic \"", topic,
+                                     "\" within ", timeout.count(), " ms")));
   }
   if (!found->first.ok()) return found->first;
   core_->AssignTopic(*found->second, from);

@@ -173,10 +173,10 @@ void ClientCore::Call(CallKind kind, const std::string& method,
              !credentials_->CheckPasswordRoute(address).ok();
     });
   }
-  const auto timed = [this, began = Now(), done = std::move(done)](const Status& status,
-                                                                   const std::string& address) {
+  const auto timed = [this, kind, began = Now(), done = std::move(done)](
+                         const Status& status, const std::string& address) {
     if (status.ok()) latencies_.Record(LatencyOf::kRequest, Now() - began);
-    done(status, address);
+    done(kind == CallKind::kRead ? WithReadAdvice(status) : status, address);
   };
   auto call = std::make_shared<CallState>(CallState{
       kind, method, std::move(request), std::move(reply), deadline, timed, std::move(brokers)});

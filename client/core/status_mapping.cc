@@ -101,6 +101,11 @@ Status WithAdvice(const Status& status, std::string advice) {
   return Status(std::move(parts));
 }
 
+Status WithReadAdvice(const Status& status) {
+  if (status.reason() != "DEADLINE_EXCEEDED") return status;
+  return WithAdvice(status, "Allow more time, or check the cluster with 'varve doctor'.");
+}
+
 Status NotRetryable(const Status& status) {
   StatusParts parts = status.parts();
   parts.retryable = false;
