@@ -98,6 +98,20 @@ bool MatchesEvent(const EventQuery& query, const StoredEvent& event) {
   return query.may_describe(event.occurrence.subject);
 }
 
+// Keeps the first `limit` occurrences, but lets those of internal topics give way to the others.
+void ListOccurrence(const EventOccurrence& occurrence, size_t limit,
+                    std::vector<EventOccurrence>& listed) {
+  const auto is_users = [](const EventOccurrence& one) {
+    return one.subject.kind != EventSubject::Kind::kTopic || !one.subject.name.starts_with('@');
+  };
+  const auto place = is_users(occurrence)
+                         ? std::partition_point(listed.begin(), listed.end(), is_users)
+                         : listed.end();
+  if (place == listed.end() && listed.size() == limit) return;
+  listed.insert(place, occurrence);
+  if (listed.size() > limit) listed.pop_back();
+}
+
 // Merging follows filtering, so hidden events leave no trace in the result. A subject that occurs
 // again after another cause begins a new event: otherwise "silent, back, silent" would read as
 // "silent twice, back".
@@ -126,7 +140,8 @@ std::vector<MergedEvent> MergeEvents(const std::vector<StoredEventRef>& events, 
     }
     run.open_until = occurrence.sequence + kEventMergeGap / kMicrosecond;
     MergedEvent& into = merged[run.index];
-    if (into.count++ < std::max<size_t>(listed, 1)) into.occurrences.push_back(occurrence);
+    if (into.count++ == 0) into.first_time = occurrence.time;
+    ListOccurrence(occurrence, std::max<size_t>(listed, 1), into.occurrences);
     into.last_time = occurrence.time;
   }
   return merged;

@@ -34,9 +34,10 @@ struct MergedEvent {
   std::string reason;
   std::vector<NodeId> brokers;
   std::vector<EventField> fields;
-  std::vector<EventOccurrence> occurrences;  // the first ones, and at least one
+  std::vector<EventOccurrence> occurrences;  // at least one; those of internal topics come last
   uint64_t count = 0;                        // of all, listed or not
   WallTime last_time;
+  WallTime first_time = {};
 };
 
 // All given filters must match.

@@ -64,9 +64,10 @@ Json StopFindingsJson(const std::vector<StopFinding>& findings) {
   return json;
 }
 
-std::string StopFindingTable(const char* title, const std::vector<StopFinding>& findings,
-                             size_t shown) {
+std::string StopFindingTable(const char* title, std::vector<StopFinding> findings, size_t shown) {
   if (findings.empty()) return "";
+  std::stable_partition(findings.begin(), findings.end(),
+                        [](const StopFinding& one) { return !one.subject.starts_with('@'); });
   Table table({{title}, {"WHAT"}, {"CAUSE"}});
   for (size_t i = 0; i < std::min(shown, findings.size()); ++i)
     table.AddRow({findings[i].code, findings[i].subject, findings[i].cause});

@@ -39,6 +39,20 @@ TEST_F(EventHistoryTest, MergesOneCauseAndStillFindsEachTopic) {
   EXPECT_EQ(one.events[0].occurrences.at(0).details.at(0).value, "4321");
 }
 
+TEST_F(EventHistoryTest, ListsTheUsersTopicsFirstAndKeepsTheFirstTime) {
+  const WallTime first = scheduler.clock().Wall();
+  for (uint32_t i = 0; i < 30; ++i)
+    history.Emit(Event(kCommon, "one cause").Topic("@groups", PartitionId{i}));
+  scheduler.RunFor(kSecond);
+  EmitForTopics(2);
+  const MergedEvent event = history.Read({}).events.at(0);
+  EXPECT_EQ(event.first_time, first);
+  ASSERT_EQ(event.occurrences.size(), 20u);
+  EXPECT_EQ(event.occurrences[0].subject.name, "t0");
+  EXPECT_EQ(event.occurrences[1].subject.name, "t1");
+  EXPECT_EQ(event.occurrences[2].subject.partition, PartitionId{0});
+}
+
 TEST_F(EventHistoryTest, CountsAndNamesOnlyWhatTheUserMayDescribe) {
   EmitForTopics(100);
   history.Emit(Event(kRare, "about the cluster"));

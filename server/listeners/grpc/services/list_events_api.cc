@@ -159,7 +159,7 @@ void WriteOccurrence(const EventOccurrence& in, v1::EventOccurrence* out) {
 v1::ClusterEvent WireEvent(const MergedEvent& in, NodeId node) {
   v1::ClusterEvent out;
   out.set_node(node.value());
-  out.set_time_ms(in.occurrences.front().time.value());
+  out.set_time_ms(in.first_time.value());
   out.set_last_time_ms(in.last_time.value());
   out.set_name(std::string(in.kind->name));
   out.set_level(std::string(EventLevelName(in.kind->level)));
