@@ -515,6 +515,7 @@ void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
   gate_.Open();
   backup_->Start();
   if (archive_ != nullptr) archive_->Start();
+  if (peers_ != nullptr) peers_->AnnouncePhase(ProcessPhase::kRunning);
   ready_.store(true, std::memory_order_release);
   ready(absl::OkStatus());
 }
@@ -558,6 +559,7 @@ void Broker::HandOver(Task done) {
     return;
   }
   if (peers_ == nullptr || !ready()) return done();
+  peers_->AnnouncePhase(ProcessPhase::kStopping);
   Drain(/*step=*/0, /*led=*/0, std::move(done));
 }
 

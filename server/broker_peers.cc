@@ -26,7 +26,9 @@ constexpr EventKind kBrokerReturned{"broker_returned", EventLevel::kInfo, "a bro
 // Call it before the view learns of the change.
 void ReportLiveness(const BrokerPeersParts& parts, NodeId node, bool live) {
   const MonoTime now = parts.clock.Now();
-  if (!live) {
+  if (!live && parts.view.RestartStageOf(node, now) == RestartStage::kAway) {
+    parts.view.events().Emit(Event(kBrokerSilent, "it announced a clean stop").Broker(node));
+  } else if (!live) {
     const std::optional<MonoTime> refused = parts.transport.LastRefusal(node);
     const bool refuses = refused && now - *refused < kSecond;
     parts.view.events().Emit(Event(kBrokerSilent, refuses ? "its host refuses connections"
@@ -85,6 +87,11 @@ void BrokerPeers::Start() {
   lag_survey_ =
       std::make_unique<LagSurvey>(parts_.self.node, parts_.host, parts_.clock, replica_lag_);
   lag_survey_->Start();
+}
+
+void BrokerPeers::AnnouncePhase(ProcessPhase phase) {
+  // The process may end before its next regular heartbeat.
+  if (phase_.exchange(phase) != phase && phase == ProcessPhase::kStopping) hub_.SendHeartbeatsNow();
 }
 
 void BrokerPeers::Stop(Task done) {
@@ -177,6 +184,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   JudgeClock();
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level, note->holds_upgrade);
+  parts_.view.NotePhase(from, note->phase, parts_.clock.Now());
   hub_.SetExpectsStretch(from, note->max_feature_level >= kFeatureLevel10);
   parts_.transport.SetSupported(
       from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
@@ -250,6 +258,7 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   MarkNote note;
   note.max_feature_level = parts_.self.max_feature_level;
   note.holds_upgrade = parts_.holds_upgrade;
+  note.phase = phase_.load();
   note.peer_address = parts_.self.peer_address;
   note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;

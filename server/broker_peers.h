@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_BROKER_PEERS_H_
 #define VARVE_SERVER_BROKER_PEERS_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -85,6 +86,8 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   using ClientCallHandler = std::function<void(ClientCall, Reply<ClientCallReply>)>;
   void SetClientCallHandler(ClientCallHandler handler) { client_calls_ = std::move(handler); }
   void Start();
+  // Tells the other brokers that this one is ready, or has begun a clean stop.
+  void AnnouncePhase(ProcessPhase phase);
   // Once. No traffic and no callbacks when `done` runs, on `home`.
   void Stop(Task done);
   [[nodiscard]] raft::PeerHub& hub() { return hub_; }
@@ -154,6 +157,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`
   MonoTime next_hand_over_;                    // while the clock is off; on `home`
   DiskComparison disks_;                       // on `home`
+  std::atomic<ProcessPhase> phase_{ProcessPhase::kStarting};
   bool suspect_ = false;
   PeerAddressBook addresses_;  // on the metadata partition's shard
   bool retired_ = false;       // likewise

@@ -26,6 +26,7 @@ enum class ConditionCode : uint8_t {
   kCatchingUp,
   kLeaderUnknown,
   kPlannedCopy,
+  kPlannedRestart,
   kNotJoined,
   kClockOff,
   kDeletionPaused,

@@ -27,6 +27,21 @@ class FindingMerger {
     merged_.try_emplace(KeyOf(finding), finding);
   }
 
+  // Makes the absence of the note's broker a warning, unless a partition has stopped without it.
+  void ExcuseAbsence(const HealthFinding& note) {
+    using enum ConditionCode;
+    for (const auto& [key, finding] : merged_)
+      if (HasCode(finding, kLeaderless) && std::ranges::count(finding.awaited_nodes, note.node) > 0)
+        return;
+    for (auto& [key, finding] : merged_) {
+      const bool absent = HasCode(finding, kBrokerUnreachable) || HasCode(finding, kNotReady);
+      if (!absent || finding.node != note.node) continue;
+      finding.severity = NameOf(Severity::kWarning);
+      finding.advice = note.advice;
+      if (HasCode(finding, kBrokerUnreachable)) finding.cause = note.cause;
+    }
+  }
+
   std::vector<HealthFinding> Take() {
     std::vector<HealthFinding> out;
     out.reserve(merged_.size());
@@ -141,9 +156,11 @@ HealthVerdict JudgeHealth(const BrokerStatements& brokers) {
   const CounterEvidence evidence = GatherCounterEvidence(brokers);
   FindingMerger conditions;
   FindingMerger notes;
+  FindingMerger restarts;
   for (const auto& [node, broker] : brokers) {
     WeighStatement(node, broker, evidence, conditions);
-    for (const HealthFinding& note : broker.notes) notes.Add(node, note);
+    for (const HealthFinding& note : broker.notes)
+      (HasCode(note, ConditionCode::kPlannedRestart) ? restarts : notes).Add(node, note);
   }
   for (const auto& [node, broker] : brokers) {
     if (!broker.failure) continue;
@@ -152,6 +169,7 @@ HealthVerdict JudgeHealth(const BrokerStatements& brokers) {
     unreachable.node = node;
     conditions.AddUnlessStated(unreachable);
   }
+  for (const HealthFinding& note : restarts.Take()) conditions.ExcuseAbsence(note);
   HealthVerdict verdict{conditions.Take(), {}, notes.Take()};
   verdict.causes = LinkToCauses(verdict.conditions);
   return verdict;

@@ -27,12 +27,13 @@ groups:
         annotations:
           summary: "varve doctor reports {{ $labels.code }}"
           runbook: "docs/operations/alerts.md#varvecondition"
-      # The other brokers know that this one is in maintenance, and its earlier scrapes give its node id.
+      # The other brokers know that this one is in maintenance or restarting, and its earlier scrapes give its node id.
       - alert: VarveBrokerDown  # doctor: broker_unreachable
         expr: >-
           up{job="varve"} == 0
           unless on (instance) (max_over_time(varve_node_info[24h]) and on (cluster, node)
-          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
+          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1 or last_over_time(varve_peer_restarting[45s]) == 1,
+          "node", "$1", "peer", "(.*)"))
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -42,7 +43,8 @@ groups:
         expr: >-
           last_over_time(varve_ready[45s]) == 0
           unless on (instance) (max_over_time(varve_node_info[24h]) and on (cluster, node)
-          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1, "node", "$1", "peer", "(.*)"))
+          label_replace(last_over_time(varve_peer_in_maintenance[45s]) == 1 or last_over_time(varve_peer_restarting[45s]) == 1,
+          "node", "$1", "peer", "(.*)"))
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -246,6 +248,14 @@ groups:
         annotations:
           summary: "varved on {{ $labels.instance }} restarted within the last 5 minutes"
           runbook: "docs/operations/alerts.md#varverestarted"
+      - alert: VarveCrashesOften  # doctor: past event
+        expr: >-
+          increase(varve_unclean_stops_total[1h]) > 0
+          and last_over_time(varve_unclean_stops_total[1h]) - min_over_time(varve_unclean_stops_total[24h]) > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "varved on {{ $labels.instance }} has crashed or been killed more than once in 24 hours"
+          runbook: "docs/operations/alerts.md#varvecrashesoften"
       - alert: VarveRestartsOften  # doctor: past event
         expr: changes(varve_start_timestamp_seconds[30m]) > 3
         labels: {severity: warning}

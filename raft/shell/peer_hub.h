@@ -100,6 +100,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
   void SetPeers(std::map<NodeId, std::string> addresses);
   // Whether the node's release expects stretched heartbeats. Call it on `home`.
   void SetExpectsStretch(NodeId node, bool expects);
+  // Sends an extra heartbeat to every node, for a note that cannot wait for the next one.
+  void SendHeartbeatsNow();
   void Send(std::vector<Message> messages) override;
   void SendPiece(PieceMessage piece) override;
   void SetLeadership(GroupId group, std::optional<Leadership> leadership) override;

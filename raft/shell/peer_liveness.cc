@@ -27,6 +27,12 @@ void PeerHub::Beat() {
   ArmHeartbeat();
 }
 
+void PeerHub::SendHeartbeatsNow() {
+  Post([this] {
+    for (const auto& [node, peer] : peers_) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
+  });
+}
+
 void PeerHub::SetExpectsStretch(NodeId node, bool expects) {
   if (const auto at = peers_.find(node); at != peers_.end()) at->second.expects_stretch = expects;
 }

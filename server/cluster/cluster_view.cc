@@ -16,6 +16,7 @@ void ClusterView::RemoveBroker(NodeId node) {
   std::lock_guard lock(mutex_);
   brokers_.erase(node);
   failures_.Forget(node);
+  restarts_.Forget(node);
   in_maintenance_.erase(node);
   leaving_.erase(node);
 }
@@ -126,13 +127,25 @@ void ClusterView::SetLive(NodeId node, bool live, MonoTime now) {
   if (now != MonoTime{}) liveness_changed_ = now;
   if (live) {
     lost_since_.erase(node);
+    if (restarts_.StageOf(node, now) == RestartStage::kAway) failures_.ExcuseOutage(node);
     failures_.NoteUp(node, now);
   } else {
     lost_since_[node] = now;
+    restarts_.NoteDown(node);
     if (brokers_.contains(node) && !in_maintenance_.contains(node)) failures_.NoteDown(node, now);
     // A broker that stalls or is cut off sees all others fail.
     if (2 * live_.size() <= brokers_.size()) failures_.ExcuseOutages();
   }
+}
+
+void ClusterView::NotePhase(NodeId node, ProcessPhase phase, MonoTime now) {
+  std::lock_guard lock(mutex_);
+  restarts_.NotePhase(node, phase, now);
+}
+
+RestartStage ClusterView::RestartStageOf(NodeId node, MonoTime now) const {
+  std::shared_lock lock(mutex_);
+  return restarts_.StageOf(node, now);
 }
 
 std::map<NodeId, LeadershipHold> ClusterView::LeadershipHolds(MonoTime now) const {

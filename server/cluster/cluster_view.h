@@ -15,6 +15,7 @@
 #include "common/env/event_sink.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/failure_history.h"
+#include "server/cluster/planned_restarts.h"
 
 namespace varve::server {
 
@@ -61,6 +62,9 @@ class ClusterView {
   [[nodiscard]] bool IsLive(NodeId node) const;
   // When it ceased to live, as far as that was seen here.
   [[nodiscard]] std::optional<MonoTime> LostSince(NodeId node) const;
+  // Takes the phase from each heartbeat of a peer.
+  void NotePhase(NodeId node, ProcessPhase phase, MonoTime now);
+  [[nodiscard]] RestartStage RestartStageOf(NodeId node, MonoTime now) const;
   // The brokers that should not lead now, because they keep failing. They are always a minority.
   [[nodiscard]] std::map<NodeId, LeadershipHold> LeadershipHolds(MonoTime now) const;
   // When another node last began or ceased to live.
@@ -94,6 +98,7 @@ class ClusterView {
   std::set<NodeId> live_;
   std::map<NodeId, MonoTime> lost_since_;
   FailureHistory failures_;
+  PlannedRestarts restarts_;
   std::map<NodeId, uint32_t> running_levels_;
   std::map<NodeId, bool> holds_upgrade_;
   uint64_t changes_ = 0;

@@ -21,7 +21,7 @@ class ConditionEvents {
   ConditionEvents(const ClusterView& view, const Clock& clock) : view_(view), clock_(clock) {}
 
   // Takes all conditions that the broker reports now. A changed cause makes no event, unless
-  // maintenance no longer explains the condition, or the cause is a list of adjusted settings.
+  // planned work no longer explains the condition, or the cause is a list of adjusted settings.
   void Update(const std::vector<Condition>& conditions);
 
  private:
@@ -31,12 +31,14 @@ class ConditionEvents {
     bool planned = false;
     std::string settings = {};  // The cause of `setting_adjusted`.
   };
-  static Event Describe(const EventKind& kind, std::string_view reason, const Key& key);
+  static Event Describe(const EventKind& kind, std::string_view reason, const Key& key,
+                        bool planned);
 
   const ClusterView& view_;
   const Clock& clock_;
   std::mutex mutex_;
   std::map<Key, Known> known_;
+  bool first_update_ = true;
 };
 
 }  // namespace varve::server

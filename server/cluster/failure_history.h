@@ -32,6 +32,8 @@ class FailureHistory {
   void NoteUp(NodeId node, MonoTime now);
   // The outages in progress do not count, because the observer itself may be at fault.
   void ExcuseOutages();
+  // This outage does not count, but the earlier failures of the node still do.
+  void ExcuseOutage(NodeId node) { brokers_[node].down_since.reset(); }
   void Forget(NodeId node) { brokers_.erase(node); }
 
   // The brokers that wait now; if they are more than `most`, those with the most failures.

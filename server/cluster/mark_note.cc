@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr size_t kMaxNoteAddressBytes = 300;
-constexpr size_t kBytesAfterClockHistory = 2 * sizeof(uint8_t) + 4 * sizeof(uint64_t);
+constexpr size_t kBytesAfterClockHistory = 3 * sizeof(uint8_t) + 4 * sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(mark.directory.view());
@@ -55,6 +55,8 @@ void GetReports(ByteReader in, MarkNote* note) {
   for (WallTime* event : {&clock.restored_at, &clock.confirmed_at, &clock.released_at})
     *event = WallTime{in.Get<int64_t>()};
   note->holds_upgrade = in.ok() && in.remaining() > 0 && in.Get<uint8_t>() != 0;
+  const auto phase = static_cast<ProcessPhase>(in.Get<uint8_t>());
+  if (in.ok() && phase <= ProcessPhase::kStopping) note->phase = phase;
 }
 
 }  // namespace
@@ -90,6 +92,7 @@ std::string EncodeMarkNote(const MarkNote& note) {
     for (const WallTime event : {clock.restored_at, clock.confirmed_at, clock.released_at})
       out.Put<int64_t>(event.value());
     out.Put(static_cast<uint8_t>(note.holds_upgrade));
+    out.Put(static_cast<uint8_t>(note.phase));
   }
   return bytes;
 }

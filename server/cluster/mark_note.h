@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/feature_level.h"
 #include "server/cluster/clock_history.h"
+#include "server/cluster/planned_restarts.h"
 #include "server/cluster/replica_lag.h"
 #include "storage/restored_image.h"
 
@@ -33,6 +34,7 @@ struct MarkNote {
   std::optional<ClockReport> clock = {};           // older releases send none
   ReadinessReport readiness = {};                  // sent only with `clock`
   bool holds_upgrade = false;                      // likewise; the sender has upgrade.hold
+  ProcessPhase phase = ProcessPhase::kRunning;     // likewise
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

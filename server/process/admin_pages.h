@@ -31,6 +31,7 @@ struct AdminView {
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
   const MirrorService* mirrors = nullptr;           // set before `broker`
+  uint64_t unclean_stops = 0;                       // likewise
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
   std::atomic<const AmqpMetrics*> amqp{nullptr};    // the same, if AMQP is served
   // 0 for a protocol that is not served, or not yet.

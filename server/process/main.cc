@@ -96,7 +96,10 @@ int RunProcess(Config config, const std::string& ready_file) {
   const auto stop = [](int signal) {
     BrokerProcess* process = running.load();
     // Before it serves, nothing was acknowledged and recovery begins anew next time.
-    if (process == nullptr || !process->RequestStop()) ::_exit(128 + signal);
+    if (process == nullptr || !process->RequestStop()) {
+      if (process != nullptr) process->AbandonStart();
+      ::_exit(128 + signal);
+    }
     Log(LogLevel::kInfo, "varved", "asked to stop", {{"signal", signal}});
   };
   WatchSignals(stop, [] {

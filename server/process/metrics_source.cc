@@ -153,6 +153,7 @@ void MetricsSource::AskThreads(Broker& broker, MetricsInput::BrokerPart* part) c
                               std::nullopt, peer.clock_ahead_ms, peer.waiting_bytes};
     if (peer.last_heard) row.silence = now - *peer.last_heard;
     row.in_maintenance = view.InMaintenance(peer.node);
+    row.restarting = view.RestartStageOf(peer.node, now) == RestartStage::kAway;
     part->peers.push_back(row);
   }
 }
@@ -176,6 +177,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
       .partitions = broker.catalogue().partition_count(),
       .disk_failed = !broker.health().ok(),
       .retention_paused = !broker.partitions().clock_watch().Check().empty(),
+      .unclean_stops = view_.unclean_stops,
       .conditions = broker.CountConditions(),
   };
   if (const std::optional<BackupHealth> backup = broker.backup().health()) {

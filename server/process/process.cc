@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "common/base/error.h"
 #include "common/env/posix_direct_io.h"
 #include "common/env/posix_extents.h"
@@ -372,6 +373,7 @@ absl::Status BrokerProcess::OpenBroker() {
     opened = OpenDirectory(&formed, nullptr);
   }
   VARVE_RETURN_IF_ERROR(opened);
+  RecordStart();
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
   VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, formed_,
                                        formation_.get(), *executors_.background));
@@ -387,6 +389,19 @@ absl::Status BrokerProcess::OpenBroker() {
       [this](const storage::DiskEvent& event) { stall_log_.OnDisk(event); });
   broker_->directory().AddScrubListener(LogDamage);
   return absl::OkStatus();
+}
+
+void BrokerProcess::RecordStart() {
+  const storage::DataDirectory& directory = broker_->directory();
+  const RunStart start{view_.data_dir, directory.identity().node,
+                       directory.recovered_mark().process_epoch, directory.process_epoch(),
+                       ReadBootId()};
+  if (const absl::Status status = run_record_.Begin(*files_, start, broker_->events());
+      !status.ok())
+    Log(LogLevel::kWarn, kModule,
+        "the next start will not be able to report a crash of this process",
+        {{"because", MessageOf(status)}});
+  view_.unclean_stops = run_record_.unclean_stops();
 }
 
 void BrokerProcess::LogRecovery() const {
@@ -501,16 +516,22 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
 }
 
 absl::Status BrokerProcess::Run() {
+  absl::Cleanup failed_start = [this] { AbandonStart(); };
   VARVE_RETURN_IF_ERROR(StartDoorsAndBroker());
   const bool serving = broker_->serving();
   SetServing(serving);
   broker_->NoteConditions();
   VARVE_RETURN_IF_ERROR(Announce());
+  std::move(failed_start).Cancel();
   if (on_ready_) on_ready_();
   WatchUntilStop(serving);
   RemoveReadyFile(RealFileSystem(), ready_file_);
-  if (const std::lock_guard lock(mutex_); !started_->ok()) return *started_;
-  return Drain();
+  std::unique_lock lock(mutex_);
+  absl::Status status = *started_;
+  lock.unlock();
+  if (status.ok()) status = Drain();
+  if (!abruptly_) run_record_.End(/*clean=*/status.ok());
+  return status;
 }
 
 void BrokerProcess::WatchUntilStop(bool was_ready) {

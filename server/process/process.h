@@ -33,6 +33,7 @@
 #include "server/process/external_grpc_port.h"
 #include "server/process/kafka_port.h"
 #include "server/process/memory_setup.h"
+#include "server/process/run_record.h"
 #include "server/process/stall_log.h"
 
 namespace varve::server {
@@ -62,6 +63,8 @@ class BrokerProcess {
   // False, and nothing happens, before Run is ready: then there is nothing to drain. `abruptly`: to
   // clients and other brokers it is as if the process were killed.
   bool RequestStop(bool abruptly = false);
+  // Call it before ending a process that is not ready, or that counts as a crash. Thread-safe.
+  void AbandonStart() { run_record_.AbandonStart(); }
   // Has the TLS files read again in the background. Thread-safe.
   void RequestReload() { tls_.RequestReload(config_); }
   // Logs the events that wait to be merged. Thread-safe.
@@ -83,6 +86,7 @@ class BrokerProcess {
   absl::Status OpenDirectory(bool* formed, storage::RecoveryTrace* trace);
   absl::Status OpenPeerDoor();
   void LogRecovery() const;
+  void RecordStart();
   // What the operating system says about the path of the data directory, as the operator's to
   // correct.
   static absl::Status AsOperatorsError(const absl::Status& status);
@@ -138,6 +142,7 @@ class BrokerProcess {
   std::optional<absl::Status> started_;
   std::optional<absl::Status> stopped_;
 
+  RunRecord run_record_;
   BrokerTls tls_;
   StallLog stall_log_;                         // threads write to it until they end
   const std::unique_ptr<EventLog> event_log_;  // likewise

@@ -18,12 +18,22 @@ namespace {
 // A start waits no longer for brokers that do not answer.
 constexpr Nanos kSeedPatience = kSecond;
 
-void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status, bool direct) {
+// Whether a clean stop of this broker or of the peer explains a lost connection.
+bool IsPlannedDisconnect(const AdminView& view, NodeId peer) {
+  if (view.draining.load()) return true;
+  Broker* broker = view.broker.load(std::memory_order_acquire);
+  return broker != nullptr &&
+         broker->cluster_view().RestartStageOf(peer, RealClock().Now()) == RestartStage::kAway;
+}
+
+void LogPeer(const AdminView& view, NodeId to, raft::Lane lane, const absl::Status& status,
+             bool direct) {
   const LogField node{"node", to.value()};
   const LogField which{"lane", lane == raft::Lane::kControl ? "control" : "bulk"};
   const LogField protocol{"protocol", direct ? "direct" : "grpc"};
   if (status.ok()) return Log(LogLevel::kInfo, "peers", "connected", {node, which, protocol});
-  Log(LogLevel::kWarn, "peers", MessageOf(status), {node, which});
+  Log(IsPlannedDisconnect(view, to) ? LogLevel::kInfo : LogLevel::kWarn, "peers", MessageOf(status),
+      {node, which});
 }
 
 }  // namespace
@@ -62,7 +72,7 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.process_epoch = directory.process_epoch();
   options.tls = tls_.get();
   options.threads = peer_door_->threads();
-  options.report = LogPeer;
+  options.report = std::bind_front(LogPeer, std::cref(view_));
   options.directory = self.directory;
   options.is_retired = is_retired;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);

@@ -151,6 +151,15 @@ void AddRecentDamage(const LocalServiceParts& parts, std::vector<Condition>* out
                   StrCat(what, " times since the start)"), parts.self, GroupId{}});
 }
 
+void AddPlannedRestarts(const LocalServiceParts& parts, std::vector<Condition>* out) {
+  for (const BrokerInfo& broker : parts.view.brokers()) {
+    if (parts.view.RestartStageOf(broker.node, parts.clock.Now()) != RestartStage::kAway) continue;
+    out->push_back({ConditionCode::kPlannedRestart, 0,
+                    StrCat("node ", broker.node, " announced a clean stop, and is not back yet"),
+                    broker.node, GroupId{}});
+  }
+}
+
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
   std::multimap<GroupId, Condition*> unnamed;
   for (Condition& condition : *conditions)
@@ -170,14 +179,16 @@ void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditio
 }
 
 // The most severe first, of those the oldest. The limit drops the conditions of partitions before
-// those of brokers, which are their likely causes.
+// those of brokers, which are their likely causes, and those of internal topics before the user's.
 void SortAndLimit(uint32_t most, std::vector<Condition>& all) {
   const auto rank = [](const Condition& c) {
     return std::tuple(InfoOf(c.code).severity, -c.age, c.code, c.group, c.node);
   };
   if (all.size() > most) {
-    std::ranges::stable_sort(
-        all, {}, [&](const Condition& c) { return std::pair(c.group != GroupId{}, rank(c)); });
+    std::ranges::stable_sort(all, {}, [&](const Condition& c) {
+      return std::tuple(c.group != GroupId{}, InfoOf(c.code).severity, IsInternalTopic(c.topic),
+                        rank(c));
+    });
     all.erase(all.begin() + most, all.end());
   }
   std::ranges::stable_sort(all, {}, rank);
@@ -270,6 +281,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     out->reply = DescribeSelf(sight);
     out->reply.conditions = parts_.watch.Look(sight);
     AddRecentDamage(parts_, &out->reply.conditions);
+    AddPlannedRestarts(parts_, &out->reply.conditions);
     if (const Controller* controller = parts_.controller()) {
       controller->AddUpgradeConditions(&out->reply.conditions);
       std::ranges::move(controller->DescribeLostReplicas(),

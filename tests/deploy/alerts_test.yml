@@ -348,6 +348,38 @@ tests:
       - expr: *fired
         eval_time: 15m
         exp_samples: []
+  - name: a clean stop excuses a broker only while its peers say so
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b3"}', values: '1 0x20'}
+      - {series: 'varve_node_info{job="varve", instance="b3", cluster="c", node="3"}', values: '1 stale'}
+      - {series: 'varve_peer_in_maintenance{job="varve", instance="b1", cluster="c", peer="3"}', values: '0x20'}
+      - {series: 'varve_peer_restarting{job="varve", instance="b1", cluster="c", peer="3"}', values: '0 1x11 0x8'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 3m
+        exp_samples: []
+      - expr: *fired
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="VarveBrokerDown"}', value: 1}
+  - name: VarveCrashesOften fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_unclean_stops_total{job="varve", instance="b1"}', values: '0 1 1 _ 2'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="VarveCrashesOften"}', value: 1}
+  - name: VarveCrashesOften is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_unclean_stops_total{job="varve", instance="b1"}', values: '7 7 _ 8 8'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples: []
   - name: VarveRestartsOften fires
     interval: 1m
     input_series:

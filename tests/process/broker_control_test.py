@@ -36,14 +36,12 @@ def test_the_manuals_rolling_restart_ends_despite_a_warning(make_cluster):
     await_can_stop(cluster, 1)
     assert ("all_replicas_required", "strict/0") in subjects(verdict(cluster, 1, 0)["notes"])
     for broker in cluster:
-        begin, can_stop, end = re.findall(r"varve ([^;#\n]+)", script.replace("NODE", str(broker.node)))
-        cluster.varve(*begin.split())
+        [can_stop] = re.findall(r"varve ([^;#\n]+)", script.replace("NODE", str(broker.node)))
         cluster.cli.await_success(*can_stop.split())
         broker.stop()
         for partition in range(3):
             cluster.varve("produce", "orders", "--partition", partition, broker.node)
         broker.start()
-        cluster.varve(*end.split())
     assert [value for _, value in cluster.api.read("orders", 2)] == ["1", "2", "3"]
 
 

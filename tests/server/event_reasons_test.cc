@@ -86,6 +86,18 @@ TEST_F(EventReasonsTest, ABrokerStops) {
   EXPECT_EQ(Why("leader_elected"), (Reasons{"the log is new", "the previous leader handed over"}));
 }
 
+TEST_F(EventReasonsTest, ACleanStopCausesNoWarningUntilTheBrokerIsOverdue) {
+  const size_t warnings = events.Named("condition_began").size();
+  cluster.node(leader).Stop();
+  Pass(170);
+  EXPECT_EQ(Why("broker_silent", ""), Reasons{"it announced a clean stop"});
+  EXPECT_FALSE(Why("planned_condition_began").empty());
+  EXPECT_EQ(events.Named("condition_began").size(), warnings);
+  Pass(20);
+  EXPECT_TRUE(Why("condition_began", "").contains("a broker of the cluster does not respond"));
+  EXPECT_FALSE(Why("condition_began").empty());
+}
+
 TEST_F(EventReasonsTest, AnOperatorTransfersALeader) {
   const TransferLeaderRequest request{"t", PartitionId{0}, cluster.node((leader + 1) % 3).id(), {}};
   ASSERT_TRUE(cluster.Ask(leader, &BrokerService::TransferLeader, request).ok());
@@ -102,7 +114,7 @@ TEST_F(EventReasonsTest, ABrokerEntersMaintenance) {
   EXPECT_EQ(Why("leader_resigned"), Reasons{"the broker is in maintenance"});
   const size_t warnings = events.Named("condition_began").size();
   cluster.node(leader).Stop();
-  Pass(30);
+  Pass(200);
   EXPECT_FALSE(Why("planned_condition_began").empty());
   EXPECT_EQ(events.Named("condition_began").size(), warnings);
   request.maintenance = false;

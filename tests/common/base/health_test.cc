@@ -50,6 +50,16 @@ TEST_F(HealthTest, ABrokerThatIsCutOffIsTheCauseOfAllThatItReports) {
                                    "  leader_unknown 1/0", "  under_replicated 0/7"));
 }
 
+TEST_F(HealthTest, AnAnnouncedAbsenceIsAWarningUntilAPartitionStops) {
+  brokers_[1].notes = {MakeFinding<HealthFinding>(kPlannedRestart, "")};
+  brokers_[1].notes[0].node = 3;
+  EXPECT_THAT(Shown(), ElementsAre());
+  brokers_[3] = MissingStatement("host:1", "refused");
+  EXPECT_EQ(JudgeHealth(brokers_).conditions.at(0).severity, "warning");
+  State(1, kLeaderless, 0, 7, {3});
+  EXPECT_THAT(Shown(), ElementsAre("broker_unreachable 3/0", "  leaderless 0/7"));
+}
+
 TEST_F(HealthTest, AContradictedBrokerIsNotHealthy) {
   State(1, kLeaderless, 0, 7);
   brokers_[2].served_groups = {7};

@@ -79,8 +79,20 @@ TEST(MarkNoteTest, ANoteOfRelease040HoldsNoUpgrade) {
   note.holds_upgrade = true;
   std::string bytes = EncodeMarkNote(note);
   EXPECT_TRUE(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->holds_upgrade);
-  bytes.pop_back();
+  bytes.resize(bytes.size() - 2);
   EXPECT_FALSE(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->holds_upgrade);
+}
+
+TEST(MarkNoteTest, AnUnknownOrMissingPhaseCountsAsRunning) {
+  MarkNote note;
+  note.clock.emplace();
+  note.phase = ProcessPhase::kStopping;
+  std::string bytes = EncodeMarkNote(note);
+  EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->phase, ProcessPhase::kStopping);
+  bytes.back() = 3;
+  EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->phase, ProcessPhase::kRunning);
+  bytes.pop_back();
+  EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->phase, ProcessPhase::kRunning);
 }
 
 TEST(MarkNoteTest, TheReadinessReportIsOptional) {
@@ -89,7 +101,7 @@ TEST(MarkNoteTest, TheReadinessReportIsOptional) {
   note.readiness = {false, Index{77}};
   const std::string bytes = EncodeMarkNote(note);
   EXPECT_EQ(DecodeMarkNote(bytes, NodeId{1}, NodeId{2})->readiness, note.readiness);
-  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 34), NodeId{1}, NodeId{2});
+  const auto older = DecodeMarkNote(bytes.substr(0, bytes.size() - 35), NodeId{1}, NodeId{2});
   EXPECT_TRUE(older->clock.has_value());
   EXPECT_EQ(older->readiness, ReadinessReport{});
 }

@@ -251,6 +251,10 @@ void AddProcess(Page& page, const MetricsInput& input) {
              {{"version", input.version}});
   page.Gauge("varve_start_timestamp_seconds", "When the process started, Unix time.",
              static_cast<double>(input.started.value()) / 1e3);
+  if (input.broker)
+    page.Counter("varve_unclean_stops_total",
+                 "Processes on this data directory that ended without a clean stop.",
+                 input.broker->unclean_stops);
   page.Gauge("varve_ready", "1 while requests are served.", input.ready);
   if (input.disk) {
     page.Gauge("varve_disk_free_bytes", "Free space of the data directory's file system.",

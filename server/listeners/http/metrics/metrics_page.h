@@ -56,6 +56,7 @@ struct MetricsInput {
     int64_t clock_ahead_ms = 0;
     size_t waiting_bytes = 0;
     bool in_maintenance = false;
+    bool restarting = false;
   };
   // The cluster as this broker sees it.
   struct ClusterPart {
@@ -101,6 +102,7 @@ struct MetricsInput {
     uint64_t topics = 0, partitions = 0;
     bool disk_failed = false;
     bool retention_paused = false;
+    uint64_t unclean_stops = 0;
     std::map<ConditionCode, uint64_t> conditions = {};
     double backup_age_seconds = 0;
     bool backup_failing = false;

@@ -201,6 +201,12 @@ void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   for (const Row& peer : broker.peers)
     maintenance.Add(peer.in_maintenance,
                     {{"cluster", broker.cluster.cluster.ToString()}, {"peer", StrCat(peer.node)}});
+  const auto restarting =
+      page.Gauges("varve_peer_restarting",
+                  "1 from the peer's clean stop until it is ready again, for at most 3 minutes.");
+  for (const Row& peer : broker.peers)
+    restarting.Add(peer.restarting,
+                   {{"cluster", broker.cluster.cluster.ToString()}, {"peer", StrCat(peer.node)}});
   add("varve_peer_clock_ahead_seconds", "How far the peer's clock is ahead of this broker's.",
       [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
   add("varve_peer_waiting_bytes", "Bytes of entries queued for the peer.",
