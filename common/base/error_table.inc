@@ -129,3 +129,4 @@ VARVE_ERROR(162, MIRROR_REFUSED, ADMISSION, NOT_APPLIED, false, kFailedPrecondit
 VARVE_ERROR(163, SOURCE_FAILED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 1, "Check the source's address and state, and the mirror's credentials file on every broker.")
 VARVE_ERROR(175, SHARE_STATE_FENCED, ADMISSION, NOT_APPLIED, true, kAborted, 124, 6, "Brokers recover by themselves: the offsets of the share group were reset, or the partition has another leader.")
 VARVE_ERROR(176, RECORD_NOT_LOCKED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 121, 1, "The record's lock has timed out or its leader has changed, so it may be delivered again.")
+VARVE_ERROR(190, OFFSET_CONFLICT, ADMISSION, NOT_APPLIED, false, kAborted, -1, 4, "Nothing was stored. Read to the end of the partition, and decide again.")

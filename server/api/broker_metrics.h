@@ -25,6 +25,7 @@ namespace varve::server {
 struct TopicMetrics {
   Counter records_in, bytes_in, batches_in, records_out, bytes_out;
   Counter batches_repeated;  // acknowledged again: an earlier attempt had appended them
+  Counter append_conflicts;
 };
 
 // Topics that have cells of their own at a time; the others share those of "_other".

@@ -73,8 +73,11 @@ class ProduceSession {
   // With a transactional id, each batch of the topic is of a transaction.
   virtual void Open(uint32_t handle, std::string topic, std::string transactional_id, Acks acks,
                     std::vector<std::string> required_features) = 0;
-  virtual void Append(uint64_t request_id, uint32_t handle, PartitionId partition,
-                      FrameBuffer batch) = 0;
+  void Append(uint64_t request_id, uint32_t handle, PartitionId partition, FrameBuffer batch) {
+    AppendIf(std::nullopt, request_id, handle, partition, std::move(batch));
+  }
+  virtual void AppendIf(std::optional<AppendCondition> condition, uint64_t request_id,
+                        uint32_t handle, PartitionId partition, FrameBuffer batch) = 0;
   // The client went away: what was proposed may still be committed; memory it held is freed.
   virtual void Close() = 0;
 };

@@ -43,6 +43,10 @@ enum class Defect : uint8_t {
   kOffsetsFromLogStart,   // of what was appended before are told
   kStateUnsaved,          // when the log before it goes
   kStateNotInstalled,     // with the log
+  // Conditional appends.
+  kConditionIgnoresInFlight,  // The expected offset is compared with the high watermark.
+  kRetryConflicts,            // The condition is checked before the producer's earlier batches.
+  kConflictBeforeCommit,      // Entries that may still be lost cause a conflict.
   // Who belongs to a group.
   kRemovedDataKept,     // and reported as removed
   kAnyDirectoryBegins,  // a wiped broker begins its old replicas anew, and votes

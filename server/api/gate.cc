@@ -35,7 +35,8 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
      "moved_messages",        "permissions",     "cluster_control",   "partition_by_key",
      "maintenance_order",     "held_upgrade",    "consumer_control",  "stream_heartbeats",
      "backup_generations",    "promotion_gap",   "count_as_age",      "policies_together",
-     "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues"});
+     "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues",
+     "conditional_append"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

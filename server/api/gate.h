@@ -129,6 +129,7 @@ enum class Rpc : uint8_t {
   kGetBrokerReport,
   kGetGroupConfig,
   kAlterGroupConfig,
+  kAppend,
   kConsumeGroup,  // the last one
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;

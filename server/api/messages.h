@@ -19,6 +19,7 @@
 #include "common/base/types.h"
 #include "common/log/entry.h"
 #include "common/log/producer_state.h"
+#include "server/api/append_condition.h"
 
 namespace varve::state::v1 {
 class TopicMirror;
@@ -49,6 +50,7 @@ struct ProduceItem {
   // caller must know that no earlier batch of the producer is in flight or has to be sent again.
   bool may_resume = false;
   bool sequence_may_skip = false;  // The producer has one counter for all partitions of the topic.
+  std::optional<AppendCondition> condition = {};  // The item must then be the only one.
 };
 struct ProduceRequest {
   std::string topic;
@@ -68,6 +70,8 @@ struct ProduceResult {
   bool duplicate = false;        // an earlier attempt had appended it
   bool log_append_time = false;  // the records carry `append_time` as their timestamp
   Offset log_start{};
+  Offset next_offset{};
+  TopicId topic_id{};
 };
 struct ProduceReply {
   std::vector<ProduceResult> results;
@@ -165,6 +169,7 @@ struct FetchResult {
   LogBounds bounds;
   Term leader_epoch;  // belongs to next_offset
   bool from_follower = false;
+  std::optional<TopicId> topic_id = {};
 };
 struct FetchReply {
   std::vector<FetchResult> results;

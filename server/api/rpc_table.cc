@@ -192,6 +192,7 @@ constexpr auto kRows = std::to_array<RpcRow>({
      "varve.v1.GroupService/AlterGroupConfig",
      {.group = kAlterConfigs},
      kChange},
+    {Rpc::kAppend, "varve.v1.LogService/Append", {.topic = kWrite}},
     {Rpc::kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", {.topic = kRead, .group = kRead}},
 });
 

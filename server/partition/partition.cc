@@ -65,7 +65,10 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       metrics, context.enlister,
       [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
       [this] { OnStateChanged(); }, [this](ConfirmDone done) { ConfirmLeading(std::move(done)); },
-      context.client_limits ? context.client_limits : std::make_shared<ClientLimits>(), hold_});
+      context.client_limits ? context.client_limits : std::make_shared<ClientLimits>(), hold_,
+      [this](const AppendCondition& at) {
+        return reader_->CheckWriterHistory({at.offset, at.leader_epoch});
+      }});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
   core.start_grace = true;

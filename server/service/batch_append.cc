@@ -30,6 +30,7 @@ struct ValidBatch {
   bool may_resume = false;
   bool dated_by_broker = false;
   bool sequence_may_skip = false;
+  std::optional<AppendCondition> condition;
 };
 
 bool IsLargeRecord(const PlainRecord& record) {
@@ -72,11 +73,40 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
       .partition = partition, .data = std::move(frame), .may_resume = item.may_resume};
 }
 
+absl::Status CheckConditionalItem(const AppendTarget& target, const ProduceItem& item) {
+  bool transactional = !target.transactional_id.empty();
+  if (const auto* frame = std::get_if<FrameBuffer>(&item.data)) {
+    const auto batch = RecordBatchView::Parse(frame->payload_view());
+    if (const auto first = RecordBatchView::ParsePrefix(frame->payload_view());
+        first.ok() && !batch.ok())
+      return MakeError(Reason::INVALID_REQUEST, "a conditional append takes exactly one batch");
+    transactional = transactional || (batch.ok() && batch->is_transactional());
+  }
+  if (transactional)
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a conditional append cannot be part of a transaction");
+  if (item.condition->topic.value_or(target.topic->id) != target.topic->id)
+    return MakeError(Reason::UNKNOWN_TOPIC, "the expected position belongs to another topic: \"",
+                     target.topic->name, "\" may have been created again or restored");
+  return absl::OkStatus();
+}
+
+// A partition recognises a retry by its sequences, which a caller may have used for another append.
+absl::Status CheckStoredAt(Offset expected, const AppendOutcome& outcome) {
+  if (!outcome.duplicate || outcome.base_offset == expected) return absl::OkStatus();
+  return MakeError(Reason::OUT_OF_ORDER_SEQUENCE,
+                   "the sequences were used for the batch at offset ", outcome.base_offset,
+                   ", so they cannot be used at offset ", expected);
+}
+
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
                                         ProduceItem item, uint64_t sticky, WallTime now) {
-  const bool sequence_may_skip = item.sequence_may_skip;
+  const std::optional<AppendCondition> condition = item.condition;
+  if (condition) VARVE_RETURN_IF_ERROR(CheckConditionalItem(target, item));
+  // A conflict leaves its sequences unused.
+  const bool sequence_may_skip = item.sequence_may_skip || condition;
   // An older broker that became the leader could not decide a retry.
-  if (sequence_may_skip)
+  if (item.sequence_may_skip)
     VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(
         kFeatureLevel10, "partitioning the records of an idempotent producer by key"));
   bool dated_by_broker = false;
@@ -103,7 +133,8 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
   return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count),
-                    item.may_resume, dated_by_broker,   sequence_may_skip};
+                    item.may_resume, dated_by_broker,   sequence_may_skip,
+                    condition};
 }
 
 // A producer of a former history may come before this cluster's first transaction. Only a
@@ -142,20 +173,27 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
       .restored = target->topic->partitions[batch.partition.value()].created,
       .dated_by_broker = batch.dated_by_broker,
       .sequence_may_skip = batch.sequence_may_skip,
-      .times = std::make_shared<AppendTimes>()};
-  AppendDone done =
-      [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
-       records = batch.records, bytes = batch.frame.payload_bytes(),
-       done = std::move(append.done)](const absl::StatusOr<AppendOutcome>& outcome) mutable {
-        const MonoTime now = parts.clock.Now();
-        if (outcome.ok()) parts.metrics.produce_latency.Observe(now - began);
-        if (SlowRequests& slow = parts.gate.slow_requests(); slow.IsSlow(now - began))
-          ReportSlowAppend(slow, *target, number, WaitsOfAppend(*options.times, began, now));
-        ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
-        result.log_append_time = options.log_append_time;
-        result.log_start = log_start;
-        done(std::move(result));
-      };
+      .times = std::make_shared<AppendTimes>(),
+      .condition = batch.condition};
+  AppendDone done = [&parts, began, target, options, log_start = partition.log_start(),
+                     number = batch.partition, records = batch.records,
+                     bytes = batch.frame.payload_bytes(),
+                     done = std::move(append.done)](absl::StatusOr<AppendOutcome> outcome) mutable {
+    if (options.condition && outcome.ok()) {
+      if (absl::Status status = CheckStoredAt(options.condition->offset, *outcome); !status.ok())
+        outcome = std::move(status);
+    }
+    const MonoTime now = parts.clock.Now();
+    if (outcome.ok()) parts.metrics.produce_latency.Observe(now - began);
+    if (SlowRequests& slow = parts.gate.slow_requests(); slow.IsSlow(now - began))
+      ReportSlowAppend(slow, *target, number, WaitsOfAppend(*options.times, began, now));
+    ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
+    result.log_append_time = options.log_append_time;
+    result.log_start = log_start;
+    result.next_offset = result.base_offset + int64_t{records};
+    result.topic_id = target->topic->id;
+    done(std::move(result));
+  };
   const int64_t min_insync = target->topic->config.min_insync_replicas.value_or(1);
   if (min_insync > 1 && target->acks == Acks::kAll) {
     // Default replicas that the topic still lacks count as out of sync.

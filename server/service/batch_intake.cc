@@ -192,6 +192,7 @@ absl::Status ApplyTopicCodec(const TopicEntry& topic, const BatchSummary& summar
 
 ProduceResult Acknowledge(const absl::StatusOr<AppendOutcome>& outcome, PartitionId partition,
                           uint32_t records, size_t bytes, TopicMetrics& cells) {
+  if (ReasonOf(outcome.status()) == Reason::OFFSET_CONFLICT) cells.append_conflicts.Add(1);
   if (!outcome.ok()) return {.status = outcome.status(), .partition = partition};
   if (outcome->duplicate) {
     cells.batches_repeated.Add(1);

@@ -113,6 +113,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         Take(item, found);
         continue;
       }
+      results_[item].topic_id = topic->id;
       const GroupId group = topic->partitions[asked.partition.value()].group;
       Executor* const shard = &parts_.host.ShardOf(group);
       auto at = std::ranges::find(shards_, shard, &ShardPlaces::shard);

@@ -61,7 +61,9 @@ void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
 
 void LocalService::Produce(RequestContext context, ProduceRequest request,
                            Reply<ProduceReply> reply) {
-  auto pending = Admit(context, Rpc::kProduce, request, std::move(reply));
+  const bool conditional = request.items.size() == 1 && request.items.front().condition;
+  auto pending =
+      Admit(context, conditional ? Rpc::kAppend : Rpc::kProduce, request, std::move(reply));
   if (!pending) return;
   if (absl::Status status = CheckItemCount(request.items.size()); !status.ok())
     return pending->AnswerLater(std::move(status));

@@ -16,6 +16,10 @@ constexpr size_t kFailedLaneBytes = 256;
 // The memory of a batch in flight, besides its bytes.
 constexpr size_t kQueuedBatchBytes = 512;
 
+bool IsFailedAppend(const absl::Status& status) {
+  return !status.ok() && ReasonOf(status) != Reason::OFFSET_CONFLICT;
+}
+
 SessionCredit InitialCreditAt(uint64_t bytes_per_second) {
   SessionCredit credit = LocalProduceSession::kInitialCredit;
   if (bytes_per_second != 0 && bytes_per_second < static_cast<uint64_t>(credit.bytes))
@@ -76,7 +80,7 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
     withheld.bytes += static_cast<int64_t>(next.bytes);
     withheld.records += 1;
     if (failed) next.result->status = AfterFailedBatch(next.result->status);
-    failed = !next.result->status.ok();
+    failed = IsFailedAppend(next.result->status);
     if (events != nullptr) events->OnAck(next.request_id, *next.result);
     queue.pop_front();
   }
@@ -178,8 +182,8 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
   });
 }
 
-void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, PartitionId partition,
-                                 FrameBuffer batch) {
+void LocalProduceSession::AppendIf(std::optional<AppendCondition> condition, uint64_t request_id,
+                                   uint32_t handle, PartitionId partition, FrameBuffer batch) {
   bool overdrawn = false;
   const Slot slot =
       shared_->Take(request_id, {handle, partition}, batch.payload_bytes(), &overdrawn);
@@ -208,11 +212,11 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
   slot->memory = std::move(*memory);
   AppendBatch(parts_, shared_->client,
               {.target = target,
-               .item = {partition, std::move(batch)},
+               .item = {.partition = partition, .data = std::move(batch), .condition = condition},
                .abandoned = [shared = shared_] { return shared->closed.load(); },
                .done =
                    [shared = shared_, slot, &metrics = parts_.metrics](ProduceResult result) {
-                     if (!result.status.ok())
+                     if (IsFailedAppend(result.status))
                        metrics.CountError(Rpc::kProduceStream, ReasonOf(result.status));
                      shared->Ack(slot, std::move(result));
                    }});

@@ -28,8 +28,8 @@ class LocalProduceSession final : public ProduceSession {
 
   void Open(uint32_t handle, std::string topic, std::string transactional_id, Acks acks,
             std::vector<std::string> required_features) override;
-  void Append(uint64_t request_id, uint32_t handle, PartitionId partition,
-              FrameBuffer batch) override;
+  void AppendIf(std::optional<AppendCondition> condition, uint64_t request_id, uint32_t handle,
+                PartitionId partition, FrameBuffer batch) override;
   void Close() override;
 
   // What a session may have under way. All sessions together stay within the gate's memory: each

@@ -5,6 +5,7 @@
 #include <functional>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "common/base/error_outcome.h"
 #include "common/base/murmur2.h"
 #include "server/cluster/catalogue.h"
@@ -36,7 +37,7 @@ struct WholeRoute {
   bool addressed = false;  // as CallPlan::Addressed
 };
 
-class WholePlan final : public CallPlan {
+class WholePlan : public CallPlan {
  public:
   WholePlan(const google::protobuf::Message& request, const google::protobuf::Message& reply_type,
             WholeRoute route)
@@ -72,6 +73,32 @@ class WholePlan final : public CallPlan {
   const std::string request_;
   const std::unique_ptr<google::protobuf::Message> reply_;
   bool in_doubt_ = false;
+};
+
+class AppendPlan final : public WholePlan {
+ public:
+  AppendPlan(const v1::AppendRequest& request, const ClusterAccess& cluster)
+      : WholePlan(request, v1::AppendReply::default_instance(), RouteOf(request, cluster)),
+        expected_(request.expected().offset()) {}
+
+  // Until the log has passed the expected offset, a delayed attempt can still succeed.
+  [[nodiscard]] absl::Status ConflictOfRetry(const absl::Status& conflict) const override {
+    int64_t end = 0;
+    if (absl::SimpleAtoi(ErrorDetail("log_end", conflict), &end) && end > expected_)
+      return conflict;
+    return MakeError(Reason::OUTCOME_UNKNOWN,
+                     "an attempt got no answer, and the last one failed: ", MessageOf(conflict));
+  }
+
+ private:
+  static WholeRoute RouteOf(const v1::AppendRequest& request, const ClusterAccess& cluster) {
+    const auto leader = [&cluster, topic = request.topic(), partition = request.partition()] {
+      return cluster.LeaderOf(topic, partition);
+    };
+    return {leader, HasProducer(request) ? Repeat::kIdempotent : Repeat::kNever};
+  }
+
+  const int64_t expected_;
 };
 
 void DoubtRefusedCommits(google::protobuf::Message& reply) {
@@ -148,6 +175,8 @@ Planner::Plan Planner::ForLog(Rpc rpc, MonoTime now) {
   switch (rpc) {
     case Rpc::kProduce:
       return PlanProduce(request_, cluster_, now);
+    case Rpc::kAppend:
+      return std::make_unique<AppendPlan>(As<v1::AppendRequest>(), cluster_);
     case Rpc::kFetch:
       return PlanFetch(request_, cluster_, now);
     case Rpc::kListOffsets:

@@ -51,6 +51,10 @@ class CallPlan {
   virtual void NoteUnknownOutcome(size_t /*item*/) {}
   // Whether this error of a repeated attempt shows that the purpose of the call is achieved.
   [[nodiscard]] virtual bool Confirms(const absl::Status& /*error*/) const { return false; }
+  // The error for an OFFSET_CONFLICT that follows an attempt with an unknown outcome.
+  [[nodiscard]] virtual absl::Status ConflictOfRetry(const absl::Status& conflict) const {
+    return conflict;
+  }
   // How long a failing item may delay the reply once another item has succeeded. Absent: until the
   // deadline.
   [[nodiscard]] virtual std::optional<Nanos> Patience() const { return std::nullopt; }

@@ -29,6 +29,7 @@ MonoTime GiveUpTime(MonoTime now, MonoTime deadline) {
 std::string_view TimedCallName(Rpc rpc) {
   switch (rpc) {
     case Rpc::kProduce:
+    case Rpc::kAppend:
       return "produce";
     case Rpc::kFetch:
       return "consume";
@@ -237,7 +238,11 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
 }
 
 void ForwardedCall::FailItem(size_t item, absl::Status error, bool of_call) {
-  if (!plan_->Addressed()) error = items_[item].FinalError(error);
+  if (items_[item].in_doubt() && ReasonOf(error) == Reason::OFFSET_CONFLICT) {
+    error = plan_->ConflictOfRetry(error);
+  } else if (!plan_->Addressed()) {
+    error = items_[item].FinalError(error);
+  }
   if (!plan_->Fail(item, error)) return End(std::move(error));
   // A failover that outlasts the call fails it as a whole, so that a client's retry policy applies.
   if (!of_call && error.code() != absl::StatusCode::kUnavailable) return;

@@ -54,12 +54,6 @@ class ProducePlan : public SplitPlan<varve::v1::ProduceRequest, varve::v1::Produ
                  std::vector<bool>* again) const override;
 
  protected:
-  static bool HasProducer(const Item& one) {
-    if (!one.has_batch())
-      return one.records().has_producer_id() && one.records().producer_id() >= 0;
-    const auto batch = RecordBatchView::Parse(one.batch());
-    return batch.ok() && batch->producer_id() >= 0;
-  }
   // Chooses by the item's first key, or else by `keyless`.
   static void ChooseMissingPartition(Item& one, uint32_t count, uint64_t keyless) {
     if (one.has_partition()) return;

@@ -19,7 +19,7 @@ namespace {
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
 
 bool MayWaitForQuota(const Gate& gate, const RequestContext& context, Rpc rpc) {
-  const bool writes = rpc == Rpc::kProduce || rpc == Rpc::kSendMessages;
+  const bool writes = rpc == Rpc::kProduce || rpc == Rpc::kAppend || rpc == Rpc::kSendMessages;
   const bool reads = rpc == Rpc::kFetch || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
   return (writes || reads) &&
          Throttle(gate, context, writes ? Traffic::kProduce : Traffic::kConsume).rate() != 0;
@@ -165,11 +165,12 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
   if (by_key && reach_ == Reach::kThisBroker && context_.forward)
     return Refuse(MakeError(Reason::UNSUPPORTED_FEATURE,
                             "the broker that took this call does not support partition_by_key"));
+  const bool appends = method_.rpc == Rpc::kAppend && !context_.forward;
   const bool addressed = addressed_ != NodeId();
   if (addressed && (reach_ == Reach::kCluster || by_key))
     return Refuse(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
                             "combined with varve-forward or partition_by_key"));
-  if (reach_ == Reach::kCluster || by_key || addressed) {
+  if (reach_ == Reach::kCluster || by_key || appends || addressed) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
       if (!reply.ok()) return Refuse(reply.status());

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
+#include "server/api/append_condition.h"
 
 namespace varve::server {
 
@@ -36,7 +37,8 @@ struct AppendOptions {
   bool dated_by_broker = false;
   // The producer has one counter for the topic, so the batch may have any later sequence.
   bool sequence_may_skip = false;
-  std::shared_ptr<AppendTimes> times = {};  // The appender fills it in, unless it is null.
+  std::shared_ptr<AppendTimes> times = {};        // The appender fills it in, unless it is null.
+  std::optional<AppendCondition> condition = {};  // The caller checks its topic.
 };
 
 struct AppendOutcome {

@@ -49,6 +49,7 @@ void Appender::Stop() {
   }
   const absl::Status stopping = BrokerStopping();
   gate_.Clear(stopping);
+  for (auto& [offset, done] : std::exchange(contested_, {})) Reply(std::move(done), stopping);
   for (Waiting& next : std::exchange(waiting_, {})) Reply(std::move(next.done), stopping);
   name_timer_.Cancel();
   for (AppendDone& done : std::exchange(nameless_, {})) Reply(std::move(done), stopping);
@@ -77,8 +78,14 @@ void Appender::Admit() {
       continue;
     }
     Waiting& next = waiting_.front();
-    const Admission admission =
-        next.produced.idempotent() ? AdmitProducer(&next) : Admission::kAppend;
+    Admission admission = Admission::kAppend;
+    if (Planted(Defect::kRetryConflicts) && next.options.condition)
+      admission = AdmitConditional(&next);
+    // The producer comes first, because a retry must not conflict with its own first attempt.
+    if (admission == Admission::kAppend && next.produced.idempotent())
+      admission = AdmitProducer(&next);
+    if (admission == Admission::kAppend && next.options.condition)
+      admission = AdmitConditional(&next);
     if (admission == Admission::kWait) return;
     if (admission == Admission::kAppend) {
       if (!ReserveDirty(kEntryHeaderBytes + next.batch.payload_bytes())) return;
@@ -183,6 +190,7 @@ void Appender::NoteDurable() {
 void Appender::OnCommitted(Index index) {
   NoteDurable();
   state_.Advance(index);
+  ReportCommittedConflicts();
 }
 
 void Appender::Propose(Waiting next) {
@@ -197,18 +205,29 @@ void Appender::Propose(Waiting next) {
   asked_for_segment_ = false;
   // What was decided about a producer holds in this term alone.
   if (next.produced.idempotent()) next.expected_term = raft_->core().term();
+  std::optional<Offset> offset = next.options.mirror_offset;
+  std::optional<Term> conditional_in;
+  if (next.options.condition) {
+    next.expected_term = conditional_in = raft_->core().term();
+    if (!Planted(Defect::kConditionIgnoresInFlight)) offset = next.options.condition->offset;
+  }
   if (next.options.log_append_time)
     RequestAppendTimeStamp({next.batch.payload(), next.batch.payload_bytes()});
   const raft::ProposalId id = raft_->Propose(std::move(next.batch), EntryKind::kData, next.records,
-                                             next.expected_term, next.options.mirror_offset);
+                                             next.expected_term, offset);
+  unplaced_ = id;
   if (next.produced.idempotent()) ledger_.Proposed(id, next.produced);
   const MonoTime now = parts_.clock.Now();
   if (AppendTimes* const times = next.options.times.get()) {
     times->proposed = now;
     times->dirty_wait = DirtyWait() - next.earlier_dirty_wait;
   }
-  proposed_.emplace(
-      id, Proposed{frame_bytes, now, std::move(next.done), {}, std::move(next.options.times)});
+  proposed_.emplace(id, Proposed{frame_bytes,
+                                 now,
+                                 std::move(next.done),
+                                 {},
+                                 std::move(next.options.times),
+                                 conditional_in});
 }
 
 // --- Segments
@@ -277,6 +296,8 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
   ledger_.Clear();
   expiry_.reset();
   state_changes_.clear();
+  for (auto& [offset, done] : std::exchange(contested_, {}))
+    Refuse(std::move(done), parts_.view.NotLeader(parts_.group));
   if (!change.leader.empty()) NameLeader();
   segment_wanted_ = segment_overdue_ = asked_for_segment_ = false;
   if (change.role == raft::Role::kLeader) {
@@ -291,6 +312,7 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
 }
 
 void Appender::OnProposal(const raft::ProposalResult& result) {
+  if (unplaced_ == result.id) unplaced_.reset();
   if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result)) {
     ledger_.Accepted(result.id, accepted->index, accepted->base_offset, accepted->append_time);
     NoteWritten(result.id, accepted->index);
@@ -320,7 +342,9 @@ void Appender::Answer(Proposed append, const raft::ProposalResult& result) {
   if (const auto* committed = std::get_if<raft::ProposalCommitted>(&result.result)) {
     if (parts_.metrics != nullptr)
       parts_.metrics->commit_latency.Observe(parts_.clock.Now() - append.begun);
-    AppendOutcome outcome{committed->base_offset, committed->append_time, raft_->core().term()};
+    // A position must name a term of the log, which a later term may never become.
+    AppendOutcome outcome{committed->base_offset, committed->append_time,
+                          append.conditional_in.value_or(raft_->core().term())};
     Reply(std::move(append.done), outcome);
     outcome.duplicate = true;
     for (AppendDone& done : append.repeated) Reply(std::move(done), outcome);
@@ -358,6 +382,14 @@ void Appender::Refuse(AppendDone done, absl::Status why) {
     return Reply(std::move(done), parts_.view.NotLeader(parts_.group));
   nameless_.push_back(std::move(done));
   if (!name_timer_.armed()) name_timer_.Arm(kLongestNameless, [this] { NameLeader(); });
+}
+
+void Appender::RefuseIfLeading(AppendDone done, absl::Status why) {
+  parts_.confirm_leading(
+      [why = std::move(why), done = std::move(done)](const absl::Status& leads) mutable {
+        if (ReasonOf(leads) != Reason::OFFSET_NOT_AVAILABLE) return done(leads.ok() ? why : leads);
+        done(MakeErrorText(Reason::LEADER_UNKNOWN, MessageOf(leads)));  // The other is for readers.
+      });
 }
 
 void Appender::NameLeader() {

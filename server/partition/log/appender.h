@@ -54,6 +54,8 @@ struct AppenderParts {
   std::function<void(absl::AnyInvocable<void(absl::Status)>)> confirm_leading;
   std::shared_ptr<ClientLimits> client_limits;
   ProposalHold* hold = nullptr;  // null: proposals are never held
+  // LOG_DIVERGED if the position belongs to a history that this log does not continue.
+  std::function<absl::Status(const AppendCondition&)> check_history = {};
 };
 
 // Proposes batches in the order of the calls: each takes its room from the dirty budget, a batch of
@@ -132,6 +134,7 @@ class Appender {
     AppendDone done;
     std::vector<AppendDone> repeated;  // later attempts, answered with the first one
     std::shared_ptr<AppendTimes> times;
+    std::optional<Term> conditional_in;  // the term, if the batch has a condition
   };
   enum class Admission : uint8_t { kAppend, kAnswered, kWait };
 
@@ -155,6 +158,13 @@ class Appender {
   absl::Status WhyNotAppended(const raft::ProposalResult& result) const;
   void Reply(AppendDone done, absl::StatusOr<AppendOutcome> outcome);
   void NameLeader();
+  // Reports `why` once a majority has confirmed this leader, and otherwise a retriable error.
+  void RefuseIfLeading(AppendDone done, absl::Status why);
+
+  // appender_conditions.cc
+  Admission AdmitConditional(Waiting* next);
+  void ReportConflict(Offset expected, AppendDone done);
+  void ReportCommittedConflicts();
 
   // appender_producers.cc
   Admission AdmitProducer(Waiting* next);
@@ -184,6 +194,9 @@ class Appender {
   bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;
   std::multimap<int64_t, ProducerDone> questions_;  // about producers
+  std::optional<raft::ProposalId> unplaced_;        // the last batch, until Raft gives it an offset
+  // Conditional appends whose expected offset is taken by an entry that is not committed yet.
+  std::multimap<Offset, AppendDone> contested_;
 
   Offset first_client_offset_ = {};
   std::optional<Term> gap_term_;  // in which empty batches are in flight

@@ -77,10 +77,7 @@ Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waitin
     Reply(std::move(next->done), why);
   } else {
     // A leader that was replaced, and does not know it yet, lacks the producer's latest batches.
-    parts_.confirm_leading([why, done = std::move(next->done)](const absl::Status& leads) mutable {
-      if (ReasonOf(leads) != Reason::OFFSET_NOT_AVAILABLE) return done(leads.ok() ? why : leads);
-      done(MakeErrorText(Reason::LEADER_UNKNOWN, MessageOf(leads)));  // The other is for readers.
-    });
+    RefuseIfLeading(std::move(next->done), why);
   }
   return Admission::kAnswered;
 }

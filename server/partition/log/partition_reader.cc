@@ -10,6 +10,7 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/cluster/new_history.h"
 #include "server/partition/log/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
@@ -144,6 +145,24 @@ absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
   const auto later = FirstEpochAfter(epochs, point.leader_epoch);
   if (later == epochs.end() || later->offset >= point.offset) return absl::OkStatus();
   return DivergedAt(std::max(later->offset, replica_.log_start()), point);
+}
+
+// A position's epoch has a committed entry. If a recovery has skipped that epoch, the survivor's
+// uncommitted entries may have taken the offsets that the writer saw, so no offset can be trusted.
+absl::Status PartitionReader::CheckWriterHistory(ReadPoint point) const {
+  if (point.leader_epoch == Term{}) return absl::OkStatus();
+  point.leader_epoch = replica_.OwnEpochFor(point.leader_epoch);
+  VARVE_RETURN_IF_ERROR(CheckHistory(point));
+  const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
+  const auto later = FirstEpochAfter(epochs, point.leader_epoch);
+  if (later == epochs.begin()) return absl::OkStatus();  // The epoch was trimmed.
+  const Term known = std::prev(later)->term;
+  if (known == point.leader_epoch ||
+      (later != epochs.end() && later->term - known <= kTermsLeftForLostElections))
+    return absl::OkStatus();
+  return MakeError(
+      Reason::LOG_DIVERGED, "the expected position has leader epoch ", point.leader_epoch,
+      ", which is not in this log: the cluster lost records, or the topic was created again");
 }
 
 void PartitionReader::ConfirmLeading(ConfirmDone done) {

@@ -65,6 +65,9 @@ class PartitionReader {
   void CancelWait(WaiterId waiter);
   // Returns the error that a read at `point` would get now, or OK.
   [[nodiscard]] absl::Status CheckReadable(const ReadPoint& point) const;
+  // LOG_DIVERGED unless this log continues the history that a conditional writer has seen. The
+  // caller must confirm the leadership before it reports that.
+  [[nodiscard]] absl::Status CheckWriterHistory(ReadPoint point) const;
   // Whether this replica serves such a read although it does not lead.
   [[nodiscard]] bool ServesAsFollower(ReadSource source) const;
 

@@ -19,6 +19,7 @@ using RightsTest = SecurityFixture;
 const std::map<std::string, std::string> kExpectedRights = {
     {"Produce", "topic:write transactional_id:write"},
     {"ProduceStream", "topic:write transactional_id:write"},
+    {"Append", "topic:write"},
     {"Fetch", "topic:read"},
     {"Subscribe", "topic:read"},
     {"ListOffsets", "topic:describe"},

@@ -68,6 +68,14 @@ TEST(ClusterSim, ManySeeds) {
     EXPECT_GT(sum.faults[kind], 0u) << kFaultNames[kind];
 }
 
+TEST(ClusterSim, ConditionalAppendsLieAtTheirOffsetOrNowhere) {
+  const uint64_t wanted = Slow() ? 500 : 8;
+  const RunResult sum = RunSeeds(ConditionalOptions, "--conditional ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.acknowledged, wanted * 20);
+  EXPECT_GT(sum.refused, wanted * 20);
+}
+
 // Half of the brokers had clocks that were ahead, and producers were forgotten; the next process on
 // a wiped disk was taken for the former one, and nobody heard whom it led; a move
 // that was taken back brought an epoch back whose data was gone. In the last seed, a new replica

@@ -15,7 +15,8 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --group | --classic-group | --share-group | --queues | --damage | --lasting "
+    "[--transactions | --conditional | --group | --classic-group | --share-group | --queues | "
+    "--damage | --lasting "
     "| --rebalance | --operator | --speed] "
     "[--defect NAME]\n"
     "  --report COUNT  run COUNT seeds from N on and print what they reached\n"
@@ -25,6 +26,7 @@ constexpr const char* kUsage =
     "  --group         a consumer group reads what is written\n"
     "  --classic-group the same with Kafka's classic group protocol\n"
     "  --share-group   the same with a share group\n"
+    "  --conditional   writers compete with conditional appends\n"
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
@@ -44,6 +46,7 @@ const std::map<std::string_view, ClusterOptions (*)(uint64_t)> kKinds = {
     {"--group", GroupOptions},
     {"--classic-group", ClassicGroupOptions},
     {"--share-group", ShareGroupOptions},
+    {"--conditional", ConditionalOptions},
 };
 
 void Tell(uint64_t seed, const RunResult& result) {

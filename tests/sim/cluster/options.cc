@@ -106,6 +106,15 @@ ClusterOptions ClassicGroupOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions ConditionalOptions(uint64_t seed) {
+  ClusterOptions out = DrawOptions(seed);
+  out.topics = out.partitions = 1;
+  out.idempotent_writers = out.topic_change_one_in = 0;
+  out.writers = static_cast<uint32_t>(seed % 2);
+  out.competing_writers = 5;
+  return out;
+}
+
 ClusterOptions ShareGroupOptions(uint64_t seed) {
   ClusterOptions out = GroupOptions(seed);
   out.share_group = true;

@@ -26,6 +26,7 @@ struct ClusterOptions {
   std::array<uint32_t, kFaultKinds> weights{};
   uint32_t writers = 3;
   uint32_t idempotent_writers = 0;
+  uint32_t competing_writers = 0;      // of conditional appends; they require topics that stay
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
   bool classic_group = false;          // its members use Kafka's classic protocol
@@ -56,6 +57,8 @@ ClusterOptions TransactionOptions(uint64_t seed);
 // The same faults, and one broker's files are damaged again and again, and disks fail more often;
 // in every second run a group reads what is written.
 ClusterOptions DamageOptions(uint64_t seed);
+// The same faults; writers compete with conditional appends, in odd seeds beside a plain writer.
+ClusterOptions ConditionalOptions(uint64_t seed);
 // The same faults; a consumer group reads what is written.
 ClusterOptions GroupOptions(uint64_t seed);
 // The same with a classic Kafka group.

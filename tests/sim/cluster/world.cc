@@ -5,6 +5,7 @@
 #include "common/base/error_detail.h"
 #include "tests/sim/cluster/classic_member.h"
 #include "tests/sim/cluster/committed_reader.h"
+#include "tests/sim/cluster/competing_writer.h"
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"
 #include "tests/sim/cluster/queue_worker.h"
@@ -30,6 +31,8 @@ World::World(const ClusterOptions& drawn)
   for (uint32_t i = 0; i < options.readers; ++i) readers_.push_back(std::make_unique<Reader>());
   for (uint32_t i = 0; i < options.idempotent_writers; ++i)
     idempotent_writers_.push_back(std::make_unique<IdempotentWriter>(*this));
+  for (uint32_t i = 0; i < options.competing_writers; ++i)
+    competing_writers_.push_back(std::make_unique<CompetingWriter>(*this, /*idempotent=*/i > 0));
   const auto generations = std::make_shared<GenerationBook>();
   const auto shares = std::make_shared<ShareBook>();
   if (options.share_group)
@@ -155,6 +158,8 @@ void World::Work() {
     Arm(false, [writer = writer.get()] { writer->Write(); });
     Arm(true, [writer = writer.get()] { writer->Repeat(); });
   }
+  for (const auto& writer : competing_writers_)
+    Arm(true, [this, writer = writer.get()] { writer->Act(working_); });
   for (const auto& writer : transactional_writers_)
     Arm(true, [this, writer = writer.get()] { writer->Act(working_); });
   for (const auto& member : group_members_)
@@ -178,6 +183,8 @@ void World::Work() {
 std::string World::Outstanding() const {
   for (const auto& writer : idempotent_writers_)
     if (std::string batch = writer->Outstanding(); !batch.empty()) return batch;
+  for (const auto& writer : competing_writers_)
+    if (!writer->done()) return "a conditional append has no result";
   for (const auto& writer : transactional_writers_)
     if (!writer->done()) return "a transaction has not ended";
   if (dismissed_) return "";

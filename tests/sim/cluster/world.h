@@ -23,6 +23,7 @@ namespace varve::clustersim {
 
 class ClassicMember;
 class CommittedReader;
+class CompetingWriter;
 class GroupMember;
 class IdempotentWriter;
 class QueueWorker;
@@ -178,6 +179,7 @@ class World {
   std::map<std::string, size_t> routes_;
   std::vector<std::unique_ptr<Reader>> readers_;
   std::vector<std::unique_ptr<IdempotentWriter>> idempotent_writers_;
+  std::vector<std::unique_ptr<CompetingWriter>> competing_writers_;
   std::vector<std::unique_ptr<TransactionalWriter>> transactional_writers_;
   std::unique_ptr<CommittedReader> committed_reader_;
   std::vector<std::unique_ptr<GroupMember>> group_members_;

@@ -25,6 +25,29 @@ PlainRecord FromProto(const v1::PlainRecord& in) {
   return out;
 }
 
+// Takes a v1::ProduceItem or a v1::AppendRequest.
+template <class Item>
+absl::Status ReadProduceItem(const Item& item, ProduceItem& to) {
+  if (item.has_partition()) to.partition = PartitionId(item.partition());
+  if (item.has_batch()) {
+    to.data = FrameBuffer::Copy(item.batch());
+    return absl::OkStatus();
+  }
+  if (!item.has_records())
+    return MakeError(Reason::INVALID_REQUEST, "an item holds neither a batch nor records");
+  const v1::PlainRecords& plain = item.records();
+  std::vector<PlainRecord> records;
+  for (const v1::PlainRecord& record : plain.records()) records.push_back(FromProto(record));
+  to.data = std::move(records);
+  if (!plain.has_producer_id()) return absl::OkStatus();
+  if (plain.producer_epoch() > INT16_MAX)
+    return MakeError(Reason::INVALID_REQUEST, "producer_epoch is above ", INT16_MAX);
+  to.producer = {plain.producer_id(), static_cast<int16_t>(plain.producer_epoch())};
+  to.first_sequence = plain.first_sequence();
+  to.sequence_may_skip = plain.sequence_may_skip();
+  return absl::OkStatus();
+}
+
 void ToProto(const PlainRecord& in, v1::PlainRecord* out) {
   if (in.key) out->set_key(*in.key);
   if (in.value) out->set_value(*in.value);
@@ -131,31 +154,31 @@ absl::StatusOr<ProduceRequest> FromProto(const v1::ProduceRequest& in) {
   VARVE_ASSIGN_OR_RETURN(out.acks, FromProto(in.acks()));
   out.required_features = Features(in.required_features());
   for (const v1::ProduceItem& item : in.items()) {
-    ProduceItem& to = out.items.emplace_back();
-    if (item.has_partition()) to.partition = PartitionId(item.partition());
-    switch (item.data_case()) {
-      case v1::ProduceItem::kBatch:
-        to.data = FrameBuffer::Copy(item.batch());
-        break;
-      case v1::ProduceItem::kRecords: {
-        std::vector<PlainRecord> records;
-        for (const v1::PlainRecord& record : item.records().records())
-          records.push_back(FromProto(record));
-        to.data = std::move(records);
-        if (item.records().has_producer_id()) {
-          if (item.records().producer_epoch() > INT16_MAX)
-            return MakeError(Reason::INVALID_REQUEST, "producer_epoch is above ", INT16_MAX);
-          to.producer = {item.records().producer_id(),
-                         static_cast<int16_t>(item.records().producer_epoch())};
-          to.first_sequence = item.records().first_sequence();
-          to.sequence_may_skip = item.records().sequence_may_skip();
-        }
-        break;
-      }
-      case v1::ProduceItem::DATA_NOT_SET:
-        return MakeError(Reason::INVALID_REQUEST, "an item holds neither a batch nor records");
-    }
+    VARVE_RETURN_IF_ERROR(ReadProduceItem(item, out.items.emplace_back()));
   }
+  return out;
+}
+
+absl::StatusOr<AppendCondition> FromProto(const v1::LogPosition& in) {
+  if (!in.has_offset() || in.offset() < 0)
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a conditional append requires an expected offset of 0 or more");
+  AppendCondition out{Offset(in.offset()), Term(in.leader_epoch())};
+  VARVE_RETURN_IF_ERROR(ReadTopicId(in.topic_id(), &out.topic));
+  return out;
+}
+
+absl::StatusOr<ProduceRequest> FromProto(const v1::AppendRequest& in) {
+  if (!in.has_partition())
+    return MakeError(Reason::INVALID_REQUEST, "a conditional append must name its partition");
+  if (in.records().has_producer_id() && in.records().producer_id() >= 0)
+    VARVE_RETURN_IF_ERROR(CheckTopicSequence(in.records()));
+  ProduceRequest out;
+  out.topic = in.topic();
+  out.required_features = Features(in.required_features());
+  ProduceItem& item = out.items.emplace_back();
+  VARVE_RETURN_IF_ERROR(ReadProduceItem(in, item));
+  VARVE_ASSIGN_OR_RETURN(item.condition, FromProto(in.expected()));
   return out;
 }
 
@@ -283,6 +306,14 @@ void ToProto(const ProduceReply& in, v1::ProduceReply* out) {
   }
 }
 
+void ToProto(const ProduceResult& in, v1::AppendReply* out) {
+  out->mutable_next()->set_offset(in.next_offset.value());
+  out->mutable_next()->set_leader_epoch(static_cast<uint32_t>(in.leader_epoch.value()));
+  out->mutable_next()->set_topic_id(IdBytes(in.topic_id));
+  out->set_append_time_ms(in.append_time.value());
+  out->set_duplicate(in.duplicate);
+}
+
 void ToProto(const FetchReply& in, v1::FetchReply* out) {
   for (const FetchResult& result : in.results) {
     v1::FetchResult* to = out->add_results();
@@ -294,6 +325,7 @@ void ToProto(const FetchReply& in, v1::FetchReply* out) {
     to->set_log_start(result.bounds.log_start.value());
     to->set_leader_epoch(static_cast<uint32_t>(result.leader_epoch.value()));
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
+    if (result.topic_id && result.status.ok()) to->set_topic_id(IdBytes(*result.topic_id));
     to->set_batches(JoinBatches(result.entries));
     for (const PlainRecord& record : result.records) ToProto(record, to->add_records());
   }

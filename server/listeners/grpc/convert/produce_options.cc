@@ -7,7 +7,6 @@
 #include "common/base/limits.h"
 
 namespace varve::server {
-namespace {
 
 // After a wrap, a partition that the producer seldom writes could mistake a new batch for an old
 // one.
@@ -19,6 +18,8 @@ absl::Status CheckTopicSequence(const varve::v1::PlainRecords& records) {
                      "between 0 and ", INT32_MAX - 1, "; call InitProducer, and begin at 0 again");
   return absl::OkStatus();
 }
+
+namespace {
 
 absl::Status CheckItemByKey(const varve::v1::ProduceRequest& request,
                             const varve::v1::ProduceItem& item) {

@@ -7,6 +7,8 @@
 
 namespace varve::server {
 
+// Checks the producer id and the range of sequences that may skip.
+absl::Status CheckTopicSequence(const varve::v1::PlainRecords& records);
 // Checks that partition_by_key, partition_count and sequence_may_skip fit the request's items.
 absl::Status CheckProduceOptions(const varve::v1::ProduceRequest& request);
 

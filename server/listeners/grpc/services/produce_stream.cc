@@ -55,6 +55,10 @@ void ProduceStream::OnMessage(const absl::Status& decoded,
   if (request.message_case() == varve::v1::ProduceStreamRequest::MESSAGE_NOT_SET)
     return EndInput(
         ToGrpcStatus(MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch")));
+  if (request.has_conditional()) {
+    const auto condition = FromProto(request.conditional().expected());
+    if (!condition.ok()) return EndInput(ToGrpcStatus(condition.status()));
+  }
   {
     const std::lock_guard lock(input_mutex_);
     if (input_ended_) return;
@@ -113,6 +117,14 @@ void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {
       outgoing_.Expect();
       return session_->Append(batch.request_id(), batch.handle(), PartitionId(batch.partition()),
                               std::move(frame));
+    }
+    case ProduceStreamRequest::kConditional: {
+      const auto& batch = request.conditional().batch();
+      under_way_.fetch_add(1);
+      outgoing_.Expect();
+      return session_->AppendIf(*FromProto(request.conditional().expected()), batch.request_id(),
+                                batch.handle(), PartitionId(batch.partition()),
+                                FrameBuffer::Copy(batch.batch()));
     }
     case ProduceStreamRequest::MESSAGE_NOT_SET:
       return;

@@ -39,6 +39,11 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
     for (const auto& [name, cells] : kafka_rows)
       family.Add(((*cells).*column.cell).value(), {{"topic", name}, {"api", "kafka"}});
   }
+  const auto conflicts =
+      page.Counters("varve_append_conflicts_total",
+                    "Conditional appends that expected another end of the partition.");
+  for (const auto& [name, cells] : rows)
+    conflicts.Add(cells->append_conflicts.value(), {{"topic", name}});
 }
 
 // A Kafka request is counted as the RPC that serves it. Most RPCs serve none and get no series.

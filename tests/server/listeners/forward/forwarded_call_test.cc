@@ -126,6 +126,27 @@ TEST_F(ForwardedCallTest, ARefusedWriteFollowsTheLeader) {
   EXPECT_EQ(ReasonOfItem(0), Reason::OK);
 }
 
+TEST_F(ForwardedCallTest, AnAppendWithoutAProducerIsNotRepeatedAfterAnUnknownOutcome) {
+  Begin<v1::AppendRequest>(Rpc::kAppend, "topic: 't' partition: 0 expected { offset: 5 }");
+  Answer(0, MakeError(Reason::UNAVAILABLE, "reset"));
+  EXPECT_EQ(sent_.size(), 1u);
+  EXPECT_EQ(ReasonOf(status_.value()), Reason::UNAVAILABLE);
+}
+
+TEST_F(ForwardedCallTest, TheConflictOfARetryStandsOnlyIfTheLogHasPassedItsOffset) {
+  const auto after_conflict_at = [this](const char* end) {
+    Begin<v1::AppendRequest>(
+        Rpc::kAppend, "topic: 't' partition: 0 expected { offset: 5 } records { producer_id: 7 }");
+    Answer(sent_.size() - 1, MakeError(Reason::UNAVAILABLE, "reset"));
+    absl::Status conflict = MakeError(Reason::OFFSET_CONFLICT, "why");
+    SetErrorDetail("log_end", end, &conflict);
+    Answer(sent_.size() - 1, conflict);
+    return std::pair(ReasonOf(status_.value()), ErrorDetail("outcome", *status_));
+  };
+  EXPECT_EQ(after_conflict_at("6"), std::pair(Reason::OFFSET_CONFLICT, std::string()));
+  EXPECT_EQ(after_conflict_at("4").first, Reason::OUTCOME_UNKNOWN);
+}
+
 TEST_F(ForwardedCallTest, OnlyAnIdempotentItemIsRepeatedAfterAnUnknownOutcome) {
   Produce(std::string(kPlain) + " items { partition: 0 records { producer_id: 7 } }");
   Answer(0, MakeError(Reason::UNAVAILABLE, "reset"));
