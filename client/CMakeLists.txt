@@ -120,7 +120,7 @@ varve_library(varve_perf COLD FOLDERS perf DEPS varve::client
   PRIVATE_DEPS varve_cli varve_common nlohmann_json::nlohmann_json)
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
-foreach(name produce read admin consume_group process_once queue_worker secure tracing transaction transform)
+foreach(name produce read accounts admin consume_group process_once queue_worker secure tracing transaction transform)
   add_executable(varve_example_${name} examples/${name}.cc)
   target_link_libraries(varve_example_${name} PRIVATE varve::client)
   # As a user would compile them.

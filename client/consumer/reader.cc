@@ -131,8 +131,20 @@ Status Reader::StopAtEnd(std::chrono::milliseconds timeout) {
   for (const OffsetAnswer& end : *ends) {
     if (!end.status.ok()) return end.status;
   }
-  for (const OffsetAnswer& end : *ends) core_->inbox().StopAt(end.partition, end.offset);
+  for (const OffsetAnswer& end : *ends) {
+    const std::optional<StartPosition> dropped = core_->inbox().StopAt(end.partition, end.offset);
+    if (Status status = dropped ? core_->Seek(end.partition, *dropped) : Status(); !status.ok())
+      return status;
+  }
   return {};
+}
+
+Result<LogPosition> Reader::PositionOf(const TopicPartition& partition,
+                                       std::chrono::milliseconds timeout) {
+  if (core_->client()->inherited()) return client::InheritedThroughFork();
+  const bool in_callback = core_->client()->executor().InExecutor();
+  return core_->inbox().PositionOf(
+      partition, in_callback ? std::chrono::milliseconds(0) : client::RestoreMax(timeout));
 }
 
 bool Reader::AtStop() const { return core_->inbox().AtStop(); }

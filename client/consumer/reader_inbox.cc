@@ -107,13 +107,41 @@ std::vector<ReaderPosition> ReaderInbox::positions() const {
   return out;
 }
 
-void ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
-  std::lock_guard lock(mutex_);
+Result<LogPosition> ReaderInbox::PositionOf(const TopicPartition& partition,
+                                            std::chrono::milliseconds timeout) {
+  Lock lock(mutex_);
+  WaitFor(changed_, lock, DeadlineAfter(timeout), [&] {
+    const auto at = Find(partition);
+    return closed_ || at == places_.end() || at->second.opened;
+  });
+  const auto at = Find(partition);
+  if (at == places_.end())
+    return WithPartition(Error(Reason::INVALID_REQUEST, "the partition is not assigned"),
+                         partition);
+  const Place& place = at->second;
+  if (!place.opened && closed_) return Closed("reader");
+  if (!place.opened)
+    return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED,
+                               "no broker has accepted the reader's position; Poll reports why"));
+  LogPosition position = *place.opened;
+  if (place.next_offset >= 0) position.offset = place.next_offset;
+  if (place.leader_epoch != 0) position.leader_epoch = place.leader_epoch;
+  return position;
+}
+
+std::optional<StartPosition> ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
+  const std::lock_guard turn(poll_mutex_);
+  Lock lock(mutex_);
   stopping_ = true;
-  for (auto& [epoch, place] : places_) {
-    if (*place.partition == partition) place.stop_at = offset;
-  }
   Wake();
+  const auto at = Find(partition);
+  if (at == places_.end()) return std::nullopt;
+  Place& place = at->second;
+  place.stop_at = offset;
+  if (!place.passed_stop) return std::nullopt;
+  place.failed = true;  // until the seek
+  Drop(lock, at->first);
+  return StartPosition::Offset(place.next_offset, place.leader_epoch);
 }
 
 bool ReaderInbox::AtStopLocked() const {
@@ -149,10 +177,13 @@ void ReaderInbox::Push(InboxItem item) {
   changed_.notify_all();
 }
 
-void ReaderInbox::NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start) {
+void ReaderInbox::NoteLog(const InboxItem& item, const std::string& topic_id,
+                          int64_t high_watermark, int64_t log_start) {
   std::lock_guard lock(mutex_);
-  const auto at = places_.find(epoch);
+  const auto at = places_.find(item.epoch);
   if (at == places_.end()) return;
+  if (!at->second.opened)
+    at->second.opened = LogPosition{item.next_offset, item.leader_epoch, topic_id};
   at->second.high_watermark = high_watermark;
   if (log_start >= 0) at->second.log_start = log_start;
 }
@@ -239,6 +270,7 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   }
   moved_.insert(item.epoch);
   const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();
+  if (item.next_offset > until) place.passed_stop = true;
   if (item.rest != nullptr) {
     TakeRest(item, place, until, out);
     return {};

@@ -99,13 +99,18 @@ class ReaderInbox {
   using Refetch = std::function<void(ReadEpoch, const StartPosition&)>;
   void OnRefetch(Refetch call) { on_refetch_ = std::move(call); }
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
-  // Records at or above an offset are not returned.
-  void StopAt(const TopicPartition& partition, int64_t offset);
+  // As Reader::PositionOf.
+  Result<LogPosition> PositionOf(const TopicPartition& partition,
+                                 std::chrono::milliseconds timeout);
+  // Records at or above an offset are not returned. If an earlier stop has dropped some, the caller
+  // must seek to the result.
+  std::optional<StartPosition> StopAt(const TopicPartition& partition, int64_t offset);
   [[nodiscard]] bool AtStop() const;
 
   void Push(InboxItem item);
   // News that needs no order: what the broker last said of its log.
-  void NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start);
+  void NoteLog(const InboxItem& item, const std::string& topic_id, int64_t high_watermark,
+               int64_t log_start);
   // Why nothing comes at present; an OK status when that is over.
   void SetTrouble(Status trouble);
   void Close();
@@ -133,6 +138,8 @@ class ReaderInbox {
     int64_t high_watermark = -1;
     int64_t log_start = -1;
     bool paused = false;
+    bool passed_stop = false;           // items beyond stop_at were dropped
+    std::optional<LogPosition> opened;  // from the broker's first answer in this stay
     bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
     bool answered = false;                   // the broker has accepted or refused the position
     std::map<std::string, ReadCredit> held;  // by its items, for each broker
@@ -141,6 +148,8 @@ class ReaderInbox {
     void MoveTo(const StartPosition& from) {
       const bool known = from.kind == StartPosition::Kind::kOffset;
       answered = false;
+      passed_stop = false;
+      opened.reset();
       next_offset = known ? from.value : -1;
       leader_epoch = known ? from.leader_epoch : 0;
     }

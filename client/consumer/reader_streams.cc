@@ -188,7 +188,7 @@ void ReaderCore::OnReceived(SubscribeLink& link, Subscription& subscription, Inb
     route.held_records += item.records;
   }
   inbox_->SetTrouble(Status());
-  inbox_->NoteLog(subscription.epoch, high_watermark, log_start);
+  inbox_->NoteLog(item, subscription.topic_id, high_watermark, log_start);
   const bool takes_credit = item.batches != nullptr;
   inbox_->Push(std::move(item));
   if (subscription.paused && takes_credit) SuspendPaused();

@@ -122,7 +122,11 @@ class UnaryProduceStream final
   void Advance() override {
     if (queue_.empty()) return;
     if (queue_.front().has_batch()) return SendBatches(queue_.front().batch().handle());
-    Open(queue_.front().open());
+    if (queue_.front().has_conditional()) {
+      SendConditional(queue_.front().conditional());
+    } else {
+      Open(queue_.front().open());
+    }
     queue_.pop_front();
   }
 
@@ -156,6 +160,25 @@ class UnaryProduceStream final
                                   Acknowledge(sent[i].first, result);
                                   Grant(sent[i].second, 1);
                                 });
+  }
+  void SendConditional(const wire::ConditionalBatch& conditional) {
+    const wire::ProduceBatch& batch = conditional.batch();
+    wire::AppendRequest request;
+    request.set_topic(topics_[batch.handle()].topic());
+    request.set_partition(batch.partition());
+    request.set_batch(batch.batch());
+    *request.mutable_expected() = conditional.expected();
+    const auto done = [this, id = batch.request_id(), bytes = std::ssize(batch.batch()),
+                       offset = conditional.expected().offset()](const wire::AppendReply& answer,
+                                                                 const wire::Status& refusal) {
+      wire::ProduceResult result;
+      result.set_base_offset(offset);
+      result.set_leader_epoch(answer.next().leader_epoch());
+      if (refusal.code() != 0) *result.mutable_error() = refusal;
+      Acknowledge(id, result);
+      Grant(bytes, 1);
+    };
+    Ask<wire::AppendReply>("/varve.v1.LogService/Append", request, done);
   }
   void Acknowledge(uint64_t request_id, const wire::ProduceResult& result) {
     wire::ProduceStreamReply reply;
@@ -312,6 +335,7 @@ class UnarySubscribeStream final
     return nullptr;
   }
   void Report(Cursor& cursor, wire::FetchResult& result) {
+    cursor.asked.mutable_from()->set_leader_epoch(result.leader_epoch());
     if (!std::exchange(cursor.opened, true)) {
       wire::SubscribeReply reply;
       Describe(cursor, reply.mutable_opened())->set_topic_id(cursor.topic_id);
@@ -320,7 +344,6 @@ class UnarySubscribeStream final
       Deliver(std::move(reply));
     }
     cursor.asked.mutable_from()->set_offset(result.next_offset());
-    cursor.asked.mutable_from()->set_leader_epoch(result.leader_epoch());
     if (!result.batches().empty()) {
       last_turn_ = cursor.asked.handle();
       credit_bytes_ -= static_cast<int64_t>(result.batches().size());

@@ -328,3 +328,25 @@ def test_partitioning_by_key_works_or_is_refused_beside_older_brokers(make_clust
     assert produce(1, producer_id=cluster.api.init_producer()[0]) == {"UNSUPPORTED_FEATURE"}
     assert produce(1) == {""}
     assert [cluster.api.read("keys", partition) for partition in (0, 1)] == [[(0, "a")], [(0, "d")]]
+
+
+def test_an_older_broker_never_ignores_a_condition(make_cluster):
+    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
+    old = str(build_of([each for each in RELEASES if each.version <= "0.5.0"][-1]) / "server/varved")
+    for broker in cluster:
+        broker.program = old
+    cluster.start()
+    cluster.create_topic("t", partitions=3, replicas=1)
+    led_by = {cluster.api.leader("t", number).node: number for number in range(3)}
+    cluster[1].stop()
+    cluster[1].program = program("VARVED")
+    cluster[1].start()
+    request = {"topic": "t", "expected": {"offset": 0}, "records": {"records": [{"value": b"x"}]}}
+    for node, leader in (1, 2), (2, 2), (2, 1):
+        with pytest.raises(Refused, match="UNSUPPORTED_FEATURE|UNIMPLEMENTED"):
+            rpc.call(cluster[node].channel, "Append", request | {"partition": led_by[leader]},
+                     {"varve-forward": "true"}, 30)
+    produce = ("produce", "t", "a", "--expected-offset", 0, "--partition")
+    assert "conditional_append" in cluster.cli.attempt(*produce, led_by[2]).stderr
+    cluster.command_line(node=2).run(*produce, led_by[1])
+    assert [cluster.api.read("t", led_by[node]) for node in (1, 2)] == [[(0, "a")], []]

@@ -38,6 +38,12 @@ void DeliveryLedger::AddRefused(const Status& status, uint64_t line) {
   if (first_error_.ok()) first_error_ = AtLine(line, status);
 }
 
+void DeliveryLedger::SetNextPosition(int64_t offset, std::string text) {
+  std::lock_guard lock(mutex_);
+  next_offset_ = offset;
+  next_position_ = std::move(text);
+}
+
 ProgressSample DeliveryLedger::Delivered() const {
   std::lock_guard lock(mutex_);
   return {.records = records_, .bytes = bytes_};
@@ -74,6 +80,7 @@ std::string DeliveryLedger::Text() const {
                                                 : " offsets " + std::to_string(row.first_offset) +
                                                       ".." + std::to_string(row.last_offset);
   }
+  if (next_offset_ >= 0) text += "; next position " + next_position_;
   if (failed_ > 0) text += "; failed: " + CountText(failed_, "record");
   return text;
 }
@@ -91,6 +98,10 @@ std::string DeliveryLedger::Json() const {
                                   {"records", row.records},
                                   {"first_offset", row.first_offset},
                                   {"last_offset", row.last_offset}});
+  }
+  if (next_offset_ >= 0) {
+    json["next_offset"] = next_offset_;
+    json["next_position"] = next_position_;
   }
   return EscapeJson(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
 }

@@ -12,6 +12,7 @@
 #include "client/cli/core/record_format.h"
 #include "client/cli/core/record_source.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/records/conditional_input.h"
 #include "client/cli/records/delivery_ledger.h"
 #include "client/cli/records/json_record.h"
 #include "client/cli/records/value_decoder.h"
@@ -41,6 +42,7 @@ struct ProduceOptions {
   bool delivery_timeout_given = false;
   std::string transactional_id;
   bool abort = false;
+  std::optional<std::string> expected_offset;
 
   [[nodiscard]] std::chrono::milliseconds patience() const {
     return std::chrono::duration_cast<std::chrono::milliseconds>(delivery_timeout);
@@ -242,6 +244,22 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
   return Status();
 }
 
+// Sends nothing unless the whole input is valid.
+Status SendConditionally(const Client& client, const ProduceOptions& options,
+                         DeliveryLedger& ledger, const Input& input) {
+  ConditionalInput records;
+  if (Status read = input(std::bind_front(&ConditionalInput::Add, &records));
+      !read.ok() || ledger.failed() > 0)
+    return read;
+  if (Interrupted())
+    return LocalError("interrupted: nothing was sent", 0, "Send the whole input again.");
+  const Result<LogPosition> next = records.Append(
+      client, {options.topic, static_cast<uint32_t>(options.partition)},
+      {options.patience(), options.compression}, *ParseLogPosition(*options.expected_offset));
+  if (next.ok()) ledger.SetNextPosition(next->offset, LogPositionText(*next));
+  return next.status();
+}
+
 Status CheckProduceOptions(const ProduceOptions& options) {
   if (const Result<RecordCut> cut = ParseRecordCut(options.records); !cut.ok()) return cut.status();
   const bool json = options.records == "jsonl";
@@ -257,7 +275,10 @@ Status CheckProduceOptions(const ProduceOptions& options) {
     return UsageError("values and --file cannot be combined", "Give one of them.");
   if (options.abort && options.transactional_id.empty())
     return UsageError("--abort needs a transaction", "Give --transactional-id as well.");
-  return Status();
+  if (!options.expected_offset) return Status();
+  if (options.partition < 0)
+    return UsageError("--expected-offset needs a partition", "Give --partition as well.");
+  return ParseLogPosition(*options.expected_offset).status();
 }
 
 // Fails if no broker answers within --timeout, before any input is consumed. A delivery timeout
@@ -302,7 +323,8 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
     Sender sender(options, *separator, *headers, format, std::move(send), ledger);
     return SendInput(options, global.quiet, ledger, sender);
   };
-  const Status sent = options.transactional_id.empty()
+  const Status sent = options.expected_offset ? SendConditionally(*client, options, ledger, input)
+                      : options.transactional_id.empty()
                           ? SendPlainly(*client, options, ledger, input)
                           : SendInTransaction(*client, options, global.quiet, ledger, input);
   if (!sent.ok() && ledger.empty()) return sent;
@@ -352,6 +374,10 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
            "Send all records in one transaction under this id");
   command.add_flag("--abort", options.abort,
                    "With --transactional-id: abort the transaction at the end, to test readers");
+  AddOptional(
+      command, "--expected-offset", "POSITION", options.expected_offset,
+      "Store all records as one batch at this offset, or none if the partition ends elsewhere")
+      ->excludes("--transactional-id", "--batch-bytes", "--linger");
 }
 
 }  // namespace

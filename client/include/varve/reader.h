@@ -60,6 +60,15 @@ struct ReaderPosition {
   uint32_t leader_epoch = 0;  // belongs to next_offset; 0: not known
 };
 
+// An offset in one history of a partition, for ConditionalWriter. With the offset alone, an append
+// can match by chance after a disaster recovery, or in a topic that was created again.
+struct LogPosition {
+  int64_t offset = 0;
+  uint32_t leader_epoch = 0;  // 0: not checked
+  std::string topic_id = {};  // 16 bytes; empty: not checked
+  bool operator==(const LogPosition&) const = default;
+};
+
 // Whether records of open and aborted transactions are left out.
 enum class ReadIsolation { kCommitted, kUncommitted };
 
@@ -138,13 +147,18 @@ class VARVE_API Reader {
   Status SetMaxPollRecords(size_t records);
 
   // Reads each partition up to the end it has now and no further: the high watermark, or with
-  // kCommitted the first record of its oldest open transaction.
+  // kCommitted the first record of its oldest open transaction. A later call reads on to the new
+  // end.
   Status StopAtEnd(std::chrono::milliseconds timeout);
   // Whether every partition has reached the end that StopAtEnd found. False without StopAtEnd, and
   // while a partition is paused before its end: Poll then returns nothing when its time is over.
   [[nodiscard]] bool AtStop() const;
 
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
+  // The position after everything that Poll has returned or passed, such as transaction markers.
+  // After Assign or Seek, it waits for the broker's first answer.
+  Result<LogPosition> PositionOf(const TopicPartition& partition,
+                                 std::chrono::milliseconds timeout);
   [[nodiscard]] ReaderStats stats() const;
   // Ends the streams. Poll returns SHUTTING_DOWN afterwards. Waits only for a callback that is
   // running.

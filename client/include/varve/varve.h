@@ -2,14 +2,15 @@
 #ifndef VARVE_VARVE_H_
 #define VARVE_VARVE_H_
 
-#include "varve/admin.h"           // IWYU pragma: export
-#include "varve/backup_admin.h"    // IWYU pragma: export
-#include "varve/client.h"          // IWYU pragma: export
-#include "varve/cluster_status.h"  // IWYU pragma: export
-#include "varve/consumer.h"        // IWYU pragma: export
-#include "varve/exchanges.h"       // IWYU pragma: export
-#include "varve/group.h"           // IWYU pragma: export
-#include "varve/owned_record.h"
+#include "varve/admin.h"               // IWYU pragma: export
+#include "varve/backup_admin.h"        // IWYU pragma: export
+#include "varve/client.h"              // IWYU pragma: export
+#include "varve/cluster_status.h"      // IWYU pragma: export
+#include "varve/conditional_writer.h"  // IWYU pragma: export
+#include "varve/consumer.h"            // IWYU pragma: export
+#include "varve/exchanges.h"           // IWYU pragma: export
+#include "varve/group.h"               // IWYU pragma: export
+#include "varve/owned_record.h"        // IWYU pragma: export
 #include "varve/placement_admin.h"     // IWYU pragma: export
 #include "varve/policies.h"            // IWYU pragma: export
 #include "varve/producer.h"            // IWYU pragma: export

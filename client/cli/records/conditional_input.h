@@ -1,0 +1,40 @@
+// ConditionalInput: collects the records of `varve produce --expected-offset` for one append.
+#ifndef VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
+#define VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
+
+#include <deque>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "varve/conditional_writer.h"
+#include "varve/producer.h"
+
+namespace varve::cli {
+
+// The text is OFFSET, or OFFSET:LEADER_EPOCH:TOPIC_ID with the id in hexadecimal.
+Result<LogPosition> ParseLogPosition(const std::string& text);
+std::string LogPositionText(const LogPosition& position);
+
+class ConditionalInput {
+ public:
+  // Copies the record. Fails once the records exceed the largest batch.
+  Status Add(const ProducerRecord& record, DeliveryCallback on_delivery);
+  // Runs the callbacks only if the records were stored.
+  Result<LogPosition> Append(const Client& client, const TopicPartition& partition,
+                             const ConditionalWriterOptions& options, const LogPosition& expected);
+
+ private:
+  std::optional<std::string_view> Keep(std::optional<std::string_view> text);
+
+  std::vector<ConditionalRecord> records_;  // Their views point into the two deques.
+  std::deque<std::string> texts_;
+  std::deque<std::vector<HeaderView>> headers_;
+  std::vector<DeliveryCallback> callbacks_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
