@@ -11,14 +11,17 @@ import pkgutil
 
 from . import aio
 from ._admin import PartitionLag, PartitionOffsets, QueueInfo, TopicInfo
+from ._appends import NewRecord
 from ._blocking import Client, Consumer, Message, Producer, Reader, Worker
 from ._formats import BYTES, TEXT, Format
 from ._futures import SendFuture, Stored
+from ._offsets import LogPosition
 from ._records import Record, TopicPartition
 from ._security import Tls
 from .errors import (
     AccessError,
     AlreadyExistsError,
+    ConflictError,
     DecodeError,
     DeliveryError,
     FencedError,
@@ -26,6 +29,7 @@ from .errors import (
     NotFoundError,
     TransactionAbortedError,
     UnavailableError,
+    UnknownOutcomeError,
     UnreadableError,
     VarveError,
 )
@@ -36,6 +40,7 @@ __all__ = [
     "GapError", "Message", "NotFoundError", "PartitionLag", "PartitionOffsets", "Producer", "QueueInfo", "Reader",
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
+    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

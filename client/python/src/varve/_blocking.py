@@ -129,6 +129,7 @@ class Reader(_Wrapper[aio.Reader[K, V]]):
         return block(self._inner.poll(timeout, max_records=max_records))
 
     skip = _direct(aio.Reader[Any, Any].skip)
+    position = _direct(aio.Reader[Any, Any].position)
     positions = _direct(aio.Reader[Any, Any].positions)
     stop = _direct(aio.Reader[Any, Any].stop)
     close = _blocking(aio.Reader[Any, Any].close)
@@ -207,6 +208,7 @@ class Client(_Wrapper[aio.Client]):
     reader = _typing.blocking_reader(_factory(aio.Client.reader, Reader))
     worker = _typing.blocking_worker(_factory(aio.Client.worker, Worker))
     set_password = _direct(aio.Client.set_password)
+    append = _blocking(aio.Client.append)
     enqueue = _blocking(aio.Client.enqueue)
     create_topic = _blocking(aio.Client.create_topic)
     list_topics = _blocking(aio.Client.list_topics)

@@ -9,6 +9,7 @@ from typing import Any, Self, TypeVar
 
 from . import _arguments, _typing
 from ._admin import Admin
+from ._appends import Appender, encode_records
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
@@ -17,7 +18,7 @@ from ._formats import Format, FormatChoice, FormatName, V, resolve
 from ._leases import Leases
 from ._logging import backlog, log
 from ._member import Member
-from ._offsets import isolation
+from ._offsets import LogPosition, isolation
 from ._producer import Producer
 from ._queue_values import encode_table
 from ._reader import Reader
@@ -49,6 +50,7 @@ class Client(Admin, Closable):
         # The client keeps only the working part of a consumer or worker, which ends when the program drops the rest.
         self._children: dict[Closable, weakref.ref[Closable]] = {}
         self._results = Results(self._drain_producers, self._connection.lock)
+        self._appender = Appender(self._connection)
         atexit.register(self._close_at_exit)
 
     async def __aenter__(self) -> Self:
@@ -136,11 +138,11 @@ class Client(Admin, Closable):
         numbers = None if partitions is None else sorted({_arguments.integer("partition", each) for each in partitions})
         starts = {}
         if isinstance(start, Mapping):
-            starts = {_arguments.integer("partition", number): encode_position(each) for number, each in start.items()}
+            starts = {_arguments.integer("partition", number): each for number, each in start.items()}
             start = "start"
         if numbers is not None and (not numbers or starts.keys() - numbers):
             raise ValueError("partitions must not be empty, and must include those that start names")
-        fetcher = Fetcher(self._connection, _arguments.name("topic", topic), encode_position(start), starts, numbers,
+        fetcher = Fetcher(self._connection, _arguments.name("topic", topic), start, starts, numbers,
                           stop_at_end, read_uncommitted, self._forget)
         return self._adopt(Reader(fetcher, resolve(key_format), resolve(value_format), on_unreadable), fetcher)
 
@@ -153,6 +155,19 @@ class Client(Admin, Closable):
             "lease_ms": round(1000 * _arguments.seconds("lease", lease, 1, 43_200)), **self._queue(queue)})
         leases = Leases(self._connection, request.open, self._forget)
         return self._adopt(Worker(leases, resolve(value_format), self._results), leases)
+
+    async def append(self, topic: str, records: Iterable[Any], *, partition: int, expected_offset: int,
+                     value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes") -> LogPosition:
+        """Stores values or NewRecords together at `expected_offset`, and returns the position after them.
+
+        Raises ConflictError, and stores nothing, if the partition ends elsewhere. Take `expected_offset` from
+        `Reader.position` or from the previous append. An append is never part of a transaction.
+        """
+        self._connection.check_open()
+        return await self._appender.append(
+            _arguments.name("topic", topic), _arguments.integer("partition", partition),
+            _arguments.integer("expected_offset", expected_offset, 0, _arguments.INT64_MAX),
+            encode_records(records, resolve(key_format), resolve(value_format)))
 
     async def enqueue(self, queue: str, value: V, *, value_format: FormatName | Format[V] = "bytes",
                       headers: Mapping[str, Any] | None = None, message_id: str | None = None, priority: int = 0,

@@ -4,14 +4,14 @@ import collections
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._arguments import INT64_MAX
 from ._closing import Closable
 from ._connection import Connection, backoff
 from ._logging import log
-from ._offsets import isolation, look_up
-from ._records import AnyRecord, TopicPartition, gap_error, records_of
+from ._offsets import LogPosition, isolation, look_up_with_epochs
+from ._records import AnyRecord, Start, TopicPartition, encode_position, gap_error, records_of
 from ._threads import forbid_eventlet, start_background
 from ._waiting import Deadline, Signal, block
 from ._wire import pb, status_error
@@ -31,22 +31,36 @@ class _Cursor:
     leader_epoch: int = 0
 
 
+class Fetched(NamedTuple):
+    items: list[AnyRecord | GapError]
+    reached: dict[int, LogPosition]  # Where the partitions continue after the items, which may be beyond the last one.
+
+
+def _encode_start(start: int | Start) -> Any:
+    position = encode_position(start)
+    if isinstance(start, LogPosition):
+        position.leader_epoch = start.leader_epoch
+    return position
+
+
 class Fetcher(Closable):
     """The thread appends each reply's records and gaps to `replies`, and sets `finished` after the last."""
 
-    def __init__(self, connection: Connection, topic: str, default_start: Any, starts: Mapping[int, Any],
-                 partitions: list[int] | None, stop_at_end: bool, read_uncommitted: bool,
-                 on_close: Callable[[Closable], None]) -> None:
+    def __init__(self, connection: Connection, topic: str, default_start: int | Start,
+                 starts: Mapping[int, int | Start], partitions: list[int] | None, stop_at_end: bool,
+                 read_uncommitted: bool, on_close: Callable[[Closable], None]) -> None:
         self.connection = connection
         self.changed = Signal(connection.lock)
-        self.replies: collections.deque[list[AnyRecord | GapError]] = collections.deque()
-        self.first_offsets: dict[int, int] = {}
+        self.replies: collections.deque[Fetched] = collections.deque()
+        self.first_offsets: dict[int, LogPosition] = {}
         self.failure: VarveError | None = None
         self.finished = False
         self.stopped = False
         self._topic = topic
-        self._default_start = default_start
-        self._starts = starts
+        self._default_start = _encode_start(default_start)
+        self._starts = {number: _encode_start(start) for number, start in starts.items()}
+        self._start_topic_ids = {start.topic_id for start in (default_start, *starts.values())
+                                 if isinstance(start, LogPosition) and start.topic_id}
         self._partitions = partitions
         self._stop_at_end = stop_at_end
         self._read_uncommitted = read_uncommitted
@@ -62,17 +76,25 @@ class Fetcher(Closable):
             return
         forbid_eventlet()
         topic = (await self.connection.call("GetTopic", name=self._topic)).topic
+        if self._start_topic_ids - {topic.id}:
+            raise self._replaced()
         numbers = self._partitions or range(topic.partition_count)
         if (last := max([*numbers, *self._starts])) >= topic.partition_count:
             raise NotFoundError("UNKNOWN_PARTITION", f"topic {self._topic!r} has no partition {last}")
         starts = await self._look_up({number: self._starts.get(number, self._default_start) for number in numbers})
         ends = await self._look_up(dict.fromkeys(numbers, pb.Position(end=True))) if self._stop_at_end else {}
-        self._cursors = {number: _Cursor(starts[number], ends.get(number, INT64_MAX)) for number in numbers}
-        self.first_offsets, self._topic_id = starts, topic.id
+        self._cursors = {number: _Cursor(start, ends.get(number, INT64_MAX), start.leader_epoch)
+                         for number, start in starts.items()}
+        self.first_offsets = {number: LogPosition(at, at.leader_epoch, topic.id) for number, at in starts.items()}
+        self._topic_id = topic.id
         start_background(f"reader of topic {self._topic!r}", self._run)
 
-    async def _look_up(self, positions: Mapping[int, Any]) -> dict[int, int]:
-        return await look_up(self.connection, self._topic, positions, self._read_uncommitted)
+    async def _look_up(self, positions: Mapping[int, Any]) -> dict[int, LogPosition]:
+        return await look_up_with_epochs(self.connection, self._topic, positions, self._read_uncommitted)
+
+    def _replaced(self) -> NotFoundError:
+        return NotFoundError("UNKNOWN_TOPIC", f"topic {self._topic!r} was deleted and created again",
+                             details={"advice": "Create a new reader for the new topic."})
 
     def _run(self) -> None:
         try:
@@ -104,12 +126,18 @@ class Fetcher(Closable):
         results = await self._call(numbers)
         await self._check_topic()
         items: list[AnyRecord | GapError] = []
+        reached: dict[int, LogPosition] = {}
         try:
             for result in sorted(results, key=lambda each: each.HasField("error")):
-                items += await self._accept(result)
+                cursor = self._cursors[result.partition]
+                before = cursor.offset, cursor.leader_epoch
+                items += (accepted := await self._accept(result))
+                if accepted or before != (cursor.offset, cursor.leader_epoch):
+                    reached[result.partition] = LogPosition(min(cursor.offset, cursor.end), cursor.leader_epoch,
+                                                            self._topic_id)
         finally:
-            if items:
-                self.replies.append(items)
+            if reached:
+                self.replies.append(Fetched(items, reached))
                 self.changed.notify()
 
     async def _call(self, numbers: list[int], max_bytes: int = 1 << 20) -> Any:
@@ -139,11 +167,10 @@ class Fetcher(Closable):
             return
         topic = (await self.connection.call("GetTopic", name=self._topic)).topic
         if topic.id != self._topic_id:
-            raise NotFoundError("UNKNOWN_TOPIC", f"topic {self._topic!r} was deleted and created again",
-                                details={"advice": "Create a new reader for the new topic."})
+            raise self._replaced()
         if not self._partitions and not self._stop_at_end:
             for number in range(len(self._cursors), topic.partition_count):
-                self._cursors[number], self.first_offsets[number] = _Cursor(0), 0
+                self._cursors[number], self.first_offsets[number] = _Cursor(0), LogPosition(0, 0, topic.id)
         self._topic_valid = Deadline(_TOPIC_CHECK_SECONDS)
 
     async def _accept(self, result: Any, alone: bool = False) -> list[AnyRecord | GapError]:
@@ -162,7 +189,7 @@ class Fetcher(Closable):
                 cursor.end = min(cursor.end, (await self._look_up({number: pb.Position(end=True)}))[number])
             divergent = error.details.get("divergent_offset")
             position = pb.Position(offset=int(divergent)) if divergent else pb.Position(start=True)
-            cursor.offset, cursor.leader_epoch = (await self._look_up({number: position}))[number], 0
+            cursor.offset, cursor.leader_epoch = int((await self._look_up({number: position}))[number]), 0
         else:
             raise error
         return [gap_error(TopicPartition(self._topic, number), cursor.offset, error)]

@@ -9,6 +9,7 @@ from . import _arguments
 from ._closing import Closable, when_unreferenced
 from ._fetcher import Fetcher
 from ._formats import Format, K, V
+from ._offsets import LogPosition
 from ._records import Record, decoder
 from ._waiting import Deadline, Turns, call_program
 from .errors import GapError, UnreadableError
@@ -23,7 +24,9 @@ class Reader(Closable, Generic[K, V]):
         self._decode = decoder(key_format, value_format)
         self._on_unreadable = on_unreadable
         self._items: collections.deque[Record[K, V] | GapError] = collections.deque()
-        self._positions: dict[int, int] = {}
+        self._positions: dict[int, LogPosition] = {}  # before the current reply
+        self._reached: dict[int, LogPosition] = {}  # after it
+        self._offsets: dict[int, int] = {}  # within it
         self._unreadable = False
         self._reading = False
         self._turns = Turns()
@@ -70,16 +73,25 @@ class Reader(Closable, Generic[K, V]):
     async def _refill(self, deadline: Deadline) -> bool:
         fetcher = self._fetcher
         await fetcher.open()
-        in_time = await fetcher.changed.until(lambda: fetcher.replies or fetcher.finished or fetcher.stopped,
-                                              deadline.left())
-        if not in_time or fetcher.stopped:
-            return False
-        if fetcher.replies:
-            self._items.extend(fetcher.replies.popleft())
+        while not self._items:
+            in_time = await fetcher.changed.until(lambda: fetcher.replies or fetcher.finished or fetcher.stopped,
+                                                  deadline.left())
+            if not in_time or fetcher.stopped:
+                return False
+            if not fetcher.replies:
+                if fetcher.failure:
+                    raise copy.copy(fetcher.failure)
+                return False
+            items, self._reached = fetcher.replies.popleft()
+            self._items.extend(items)
             fetcher.changed.notify()
-        elif fetcher.failure:
-            raise copy.copy(fetcher.failure)
-        return bool(self._items)
+            if not items:
+                self._finish_reply()
+        return True
+
+    def _finish_reply(self) -> None:
+        self._positions |= self._reached
+        self._offsets = {}
 
     def _take(self, limit: int) -> list[Record[K, V]]:
         """Returns the next records up to an unreadable one. It raises only if there are none before that."""
@@ -100,7 +112,9 @@ class Reader(Closable, Generic[K, V]):
 
     def _advance(self) -> None:
         item, self._unreadable = self._items.popleft(), False
-        self._positions[item.partition] = item.offset if isinstance(item, GapError) else item.offset + 1
+        self._offsets[item.partition] = item.offset if isinstance(item, GapError) else item.offset + 1
+        if not self._items:
+            self._finish_reply()
 
     def skip(self) -> None:
         """Passes the record or the gap for which the last read has raised an UnreadableError."""
@@ -110,6 +124,17 @@ class Reader(Closable, Generic[K, V]):
 
     def positions(self) -> dict[int, int]:
         """Returns the next offset of each partition. A new reader with this `start` continues there."""
+        return {number: int(offset) for number, offset in self._settled().items()} | self._offsets
+
+    def position(self, partition: int) -> LogPosition:
+        """Returns the `expected_offset` for an append that follows what this reader has returned."""
+        if (offset := self._offsets.get(partition)) is not None:
+            return LogPosition(offset, self._reached[partition].leader_epoch, self._reached[partition].topic_id)
+        if (position := self._settled().get(partition)) is None:
+            raise ValueError(f"the reader does not read partition {partition!r}")
+        return position
+
+    def _settled(self) -> dict[int, LogPosition]:
         if not self._fetcher.first_offsets:
             raise RuntimeError("the reader has no positions before its block is entered or its first read")
         return self._fetcher.first_offsets | self._positions

@@ -11,7 +11,15 @@ from typing import Any, NamedTuple
 import grpc
 from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, message_factory  # type: ignore[import]
 
-from .errors import AccessError, AlreadyExistsError, FencedError, NotFoundError, UnavailableError, VarveError
+from .errors import (
+    AccessError,
+    AlreadyExistsError,
+    ConflictError,
+    FencedError,
+    NotFoundError,
+    UnavailableError,
+    VarveError,
+)
 
 FILES = descriptor_pb2.FileDescriptorSet.FromString(
     (importlib.resources.files(__package__) / "v1" / "descriptors.binpb").read_bytes()).file
@@ -68,6 +76,8 @@ def status_error(status: Any) -> VarveError:
     kind = _CLASS_OF_CODE.get(code, VarveError)
     if info.reason in ("PRODUCER_FENCED", "MEMBER_FENCED"):
         kind = FencedError
+    elif info.reason == "OFFSET_CONFLICT":
+        kind = ConflictError
     outcome, retryable = details.pop("outcome", "UNKNOWN"), details.pop("retryable", "") == "true"
     return kind(info.reason or code, status.message, outcome=outcome, retryable=retryable, details=details)
 

@@ -44,6 +44,18 @@ class FencedError(VarveError):
     """A newer instance uses this transactional id or member name, so this one must stop."""
 
 
+class ConflictError(VarveError):
+    """The partition does not end at the expected offset, so the append has stored nothing."""
+
+    @property
+    def end_offset(self) -> int:
+        return int(self.details["log_end"])
+
+
+class UnknownOutcomeError(VarveError):
+    """The records of an append may be at the expected offset, and nowhere else."""
+
+
 class DeliveryError(VarveError):
     """`count` records have failed. The reason and `__cause__` are those of one of them.
 

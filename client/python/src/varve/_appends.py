@@ -1,0 +1,104 @@
+"""Conditional appends."""
+
+from collections.abc import Iterable
+from dataclasses import KW_ONLY, dataclass
+from typing import Any
+
+from . import _arguments
+from ._connection import Attempts, Connection
+from ._formats import Format
+from ._offsets import LogPosition
+from ._records import Headers, encode_headers
+from ._waiting import Deadline
+from ._wire import pb
+from .errors import ConflictError, UnknownOutcomeError, VarveError
+
+_MAX_BATCH_BYTES = 32 << 20
+# A crowded partition forgets a producer after 15 minutes, and then misses its own write.
+_LONGEST_RETRY_SECONDS = 600
+
+
+@dataclass(frozen=True)
+class NewRecord:
+    """A record for `Client.append` that has more than a value."""
+
+    value: Any
+    _: KW_ONLY
+    key: Any = None
+    headers: Headers | None = None
+    timestamp_ms: int | None = None
+
+
+def encode_records(records: Iterable[Any], key_format: Format[Any], value_format: Format[Any]) -> Any:
+    if isinstance(records, str | bytes | bytearray | dict):
+        raise TypeError(f"records must be a list of values, not {type(records).__name__}")
+    message = pb.PlainRecords()
+    for each in records:
+        record = each if isinstance(each, NewRecord) else NewRecord(each)
+        if record.timestamp_ms is not None:
+            _arguments.integer("timestamp_ms", record.timestamp_ms, -1, _arguments.INT64_MAX)
+        message.records.add(key=None if record.key is None else key_format.encode(record.key),
+                            value=None if record.value is None else value_format.encode(record.value),
+                            headers=encode_headers(record.headers or ()), timestamp_ms=record.timestamp_ms)
+    if not message.records:
+        raise ValueError("records must not be empty")
+    if message.ByteSize() > _MAX_BATCH_BYTES:
+        raise ValueError("the records must fit into one batch, which has at most 32 MiB")
+    return message
+
+
+class Appender:
+    """Lends each append a producer id, by which a retry finds its own write. It is thread-safe."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._idle: list[tuple[int, int, int]] = []  # Each has a producer id, its epoch and its next sequence.
+
+    async def append(self, topic: str, partition: int, expected: int, records: Any) -> LogPosition:
+        request = pb.AppendRequest(topic=topic, partition=partition, expected={"offset": expected}, records=records)
+        if isinstance(expected, LogPosition):
+            request.expected.leader_epoch, request.expected.topic_id = expected.leader_epoch, expected.topic_id
+        deadline = Deadline(min(self._connection.timeout, _LONGEST_RETRY_SECONDS))
+        batch, count = request.records, len(records.records)
+        batch.producer_id, batch.producer_epoch, batch.first_sequence = await self._take_producer(count)
+        producer = batch.producer_id, batch.producer_epoch, batch.first_sequence + count
+        try:
+            end = (await self._send(request, deadline)).next
+        except ConflictError:
+            self._idle.append(producer)
+            raise
+        self._idle.append(producer)
+        return LogPosition(end.offset, end.leader_epoch, end.topic_id)
+
+    async def _take_producer(self, count: int) -> tuple[int, int, int]:
+        try:
+            if (producer := self._idle.pop())[2] + count <= _arguments.INT32_MAX:
+                return producer
+        except IndexError:
+            pass
+        try:
+            reply = await self._connection.call("InitProducer")
+        except VarveError as error:
+            error.outcome = "NOT_APPLIED"
+            raise
+        return reply.producer_id, reply.producer_epoch, 0
+
+    async def _send(self, request: Any, deadline: Deadline) -> Any:
+        attempts, offset = Attempts(self._connection, deadline), request.expected.offset
+        while True:
+            try:
+                return await attempts.call("Append", request)
+            except VarveError as error:
+                # The leader has found no earlier attempt, and none can succeed once the log has passed its offset.
+                if isinstance(error, ConflictError) and error.end_offset > offset:
+                    raise
+                failure = error if error.reason != "UNIMPLEMENTED" else VarveError(
+                    "UNSUPPORTED_FEATURE", "conditional appends require brokers of release 0.6.0 or later")
+            if await attempts.should_repeat([failure]):
+                continue
+            if failure.outcome == "NOT_APPLIED":
+                raise failure
+            raise UnknownOutcomeError(
+                "OUTCOME_UNKNOWN", f"an attempt to append at offset {offset} may have succeeded: {failure.message}",
+                outcome="UNKNOWN",
+                details={"advice": "Read the partition at that offset to see whose records are there."}) from failure

@@ -1,0 +1,162 @@
+"""Conditional appends, the reader's position, and the examples of their guide."""
+import asyncio
+import itertools
+import pickle
+import re
+import subprocess
+import sys
+import textwrap
+
+import pytest
+import varve
+from client_steps import fill, intercepted, lost_replies, package_environment, values
+from varve_harness import SOURCE, wait_for
+from varve_harness.programs import program
+
+EXAMPLES = {"python": SOURCE / "client/python/examples/accounts.py", "cpp": SOURCE / "client/examples/accounts.cc"}
+
+
+def append(client, topic, expected, *records):
+    return client.append(topic, records, partition=0, expected_offset=expected)
+
+
+def read(client, topic, **options):
+    with client.reader(topic, stop_at_end=True, **options) as reader:
+        return values(reader), reader.position(0)
+
+
+def test_records_are_stored_together_or_not_at_all(client, topic):
+    end = append(client, topic, 0, b"a", varve.NewRecord(None, key=b"k", headers={"h": "v"}, timestamp_ms=5))
+    for wrong in (0, 1, 3):
+        with pytest.raises(varve.ConflictError) as conflict:
+            append(client, topic, wrong, b"x", b"y")
+        assert (conflict.value.end_offset, conflict.value.outcome) == (2, "NOT_APPLIED")
+    assert append(client, topic, end, b"c") == 3
+    assert read(client, topic) == ([b"a", None, b"c"], 3)
+    assert next(client.reader(topic, start=1))[3:] == (b"k", None, 5, (("h", b"v"),))
+
+
+@pytest.mark.parametrize(("changes", "error"), [
+    ({"records": []}, ValueError), ({"records": "text"}, TypeError), ({"partition": None}, TypeError),
+    ({"expected_offset": -1}, ValueError), ({"expected_offset": None}, TypeError),
+    ({"partition": 1}, varve.NotFoundError), ({"records": ["x" * 700_000] * 2}, varve.VarveError)])
+def test_bad_input_stores_nothing(client, topic, changes, error):
+    with pytest.raises(error):
+        client.append(topic, value_format="text", **{"records": ["a"], "partition": 0, "expected_offset": 0} | changes)
+    assert read(client, topic) == ([], 0)
+
+
+def test_one_of_many_tasks_wins(shared_cluster, client, topic):
+    async def compete():
+        async with varve.aio.Client(shared_cluster.servers) as shared:
+            return await asyncio.gather(*(append(shared, topic, 0, b"%d" % number) for number in range(20)),
+                                        return_exceptions=True)
+
+    results = asyncio.run(compete())
+    assert sum(isinstance(each, varve.ConflictError) for each in results) == 19
+    assert read(client, topic) == ([b"%d" % results.index(1)], 1)
+
+
+def test_a_retry_finds_its_own_write_behind_later_records(shared_cluster, client, topic):
+    with intercepted("Append", after=lambda: shared_cluster.api.produce(topic, ["other"])), lost_replies("Append"):
+        assert append(client, topic, 0, b"own") == 1
+    assert read(client, topic)[0] == [b"own", b"other", b"other"]
+    with lost_replies("Append", retryable=False), pytest.raises(varve.UnknownOutcomeError):
+        append(client, topic, 3, b"unanswered")
+
+
+@pytest.mark.parametrize(("expected", "error"), [(0, varve.ConflictError), (2, varve.UnknownOutcomeError)])
+def test_a_retry_reports_a_conflict_only_if_no_attempt_can_still_succeed(client, topic, expected, error):
+    fill(client, topic, [b"a"])
+    attempts = itertools.count()
+
+    def lose_first():
+        if next(attempts) == 0:
+            raise varve.UnavailableError("UNAVAILABLE", "delayed", outcome="UNKNOWN", retryable=True)
+
+    with intercepted("Append", before=lose_first), pytest.raises(error):
+        append(client, topic, expected, b"x")
+
+
+def test_the_readers_position_passes_markers_but_no_unread_record(client, topic):
+    with client.producer(transactional_id=topic) as producer, client.reader(topic) as reader:
+        with producer.transaction():
+            producer.send(topic, b"a")
+            producer.send(topic, b"b")
+        assert reader.position(0) == 0
+        assert (next(reader).value, reader.position(0)) == (b"a", 1)
+        assert next(reader).value == b"b"
+        with pytest.raises(KeyError), producer.transaction():
+            producer.send(topic, b"aborted").result()
+            raise KeyError
+        wait_for(lambda: not reader.poll(0.1) and reader.position(0) == 5, "the position after both markers")
+        assert reader.positions() == {0: 5}
+        assert read(client, topic) == ([b"a", b"b"], 5)
+        assert vars(reader.position(0)) == vars(read(client, topic, start="end")[1])
+        assert reader.position(0).leader_epoch and reader.position(0).topic_id
+
+
+def test_the_readers_position_passes_a_compacted_end(shared_cluster, client, name):
+    shared_cluster.create_topic(name, settings={"cleanup.policy": "compact", "delete.retention.ms": 0,
+                                                "segment.ms": 1000})
+    fill(client, name, [b"a", None], key=b"k")
+
+    def compacted():
+        shared_cluster.api.call("CompactTopic", name=name)
+        return not read(client, name)[0]
+
+    wait_for(compacted, "compaction to remove both records", pause=0.3)
+    assert read(client, name) == ([], 2)
+
+
+def test_a_position_of_a_deleted_topic_does_not_match(client, topic):
+    fill(client, topic, [b"old"])
+    old = pickle.loads(pickle.dumps(read(client, topic)[1]))
+    client.delete_topic(topic)
+    client.create_topic(topic)
+    assert append(client, topic, 0, b"new") == old
+    with pytest.raises(varve.NotFoundError, match="another topic"):
+        append(client, topic, old, b"x")
+    with pytest.raises(varve.NotFoundError, match="created again"):
+        read(client, topic, start=old)
+
+
+@pytest.mark.parametrize("gap", [0, 100])
+def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tmp_path, gap):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    cluster.create_topic("t")
+    with varve.Client(cluster.servers) as client:
+        append(client, "t", 0, varve.NewRecord(b"5", key=b"anna"))
+        cluster.cli.await_success("backup", "now")
+        lost = append(client, "t", 1, *[b"lost"] * (gap + 1))
+    cluster.close()
+    cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": str(gap)})
+    with varve.Client(cluster.servers) as client:
+        assert read(client, "t") == ([b"5"], 1 + gap)
+        subprocess.run([program("EXAMPLE_ACCOUNTS"), cluster.servers, "t", "anna", "-5"], check=True, timeout=60)
+        end = read(client, "t")[1]
+        assert end == lost
+        with pytest.raises(varve.VarveError, match="LOG_DIVERGED|UNKNOWN_TOPIC"):
+            append(client, "t", lost, b"x")
+        with pytest.raises(varve.VarveError, match="LOG_DIVERGED"):
+            append(client, "t", varve.LogPosition(lost, lost.leader_epoch), b"x")
+        assert append(client, "t", end, b"y") == end + 1
+
+
+def test_no_process_of_the_examples_can_overdraw(shared_cluster, client, topic, cleanup):
+    append(client, topic, 0, varve.NewRecord(b"100", key=b"anna"))
+    processes = []
+    for command in [[sys.executable, "-B", EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]] * 2:
+        processes.append(subprocess.Popen([*command, shared_cluster.servers, topic, "anna", *["-1"] * 40],
+                                          env=package_environment(), stdout=subprocess.PIPE, text=True))
+        cleanup.callback(processes[-1].kill)
+    answers = [word for process in processes for word in process.communicate(timeout=120)[0].split()]
+    assert sorted(answers) == ["accepted"] * 100 + ["refused"] * 60
+    assert sum(map(int, read(client, topic)[0])) == 0
+
+
+@pytest.mark.parametrize(("language", "indent"), [("python", "    "), ("cpp", "  ")])
+def test_the_guide_quotes_the_examples(language, indent):
+    guide = (SOURCE / "docs/guides/conditional-appends.md").read_text()
+    code = re.search(f"```{language}\n(.*?)```", guide, re.DOTALL)[1]
+    assert textwrap.indent(code, indent) in EXAMPLES[language].read_text()
