@@ -14,11 +14,11 @@ import pytest
 import yaml
 from support.cases import CACHE, attempt, conda_environment, require, run, wait_for
 from support.image import DIES_WITH_TEST, DOCKERFILE, build_image
-from support.network import pin_bridge_addresses, with_hosts
+from support.network import change_bridge_addresses, with_hosts
 from support.podman import docker_api, podman, private_engine
 from varve_harness import BUILD, SOURCE, Skip, isolate_network
 
-COMPOSE = SOURCE / "deploy/docker/compose.yaml"
+COMPOSE_FILES = [f"--file={SOURCE}/deploy/docker/{name}" for name in ("compose.yaml", "compose.podman.yaml")]
 ANONYMOUS = "--env=VARVE_SECURITY_ALLOW_ANONYMOUS=true"
 BROKERS = ("varve-1", "varve-2", "varve-3")
 VARVE = BUILD / "client/cli/varve"
@@ -45,7 +45,7 @@ def built_image(work):
         with docker_api(state) as variables:
             yield types.SimpleNamespace(
                 work=work, image=image, hadolint=hadolint,
-                compose=lambda *arguments: run(compose, "--file", COMPOSE, *arguments, env=variables))
+                compose=lambda *arguments: run(compose, *COMPOSE_FILES, *arguments, env=variables))
 
 
 @contextlib.contextmanager
@@ -160,7 +160,6 @@ def brokers_that_prometheus_sees():
 @pytest.fixture(scope="module", name="brokers")
 def brokers_of_the_compose_file(test):
     test.compose("up", "--detach", "--no-build", *BROKERS)
-    pin_bridge_addresses()
     containers = [test.compose("ps", "--quiet", name).strip() for name in BROKERS]
     for container in containers:
         wait_until_healthy(container)
@@ -175,6 +174,13 @@ def test_prometheus_scrapes_the_compose_files_brokers(test, brokers):
     with prometheus_of(test, compose_services(test)["prometheus"], hosts):
         wait_for(lambda: brokers_that_prometheus_sees() == 3, "three targets")
     assert "varve_build_info" in run("curl", "--fail", "http://127.0.0.1:9654/metrics")
+
+
+def test_names_resolve_after_the_bridge_has_changed_its_address(brokers):
+    listing = ("exec", brokers[0], "varve", "topic", "list")
+    topics = podman(*listing)
+    change_bridge_addresses()
+    assert podman(*listing) == topics
 
 
 def test_the_compose_files_cluster_survives_a_kill(brokers):

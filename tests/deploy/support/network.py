@@ -14,14 +14,10 @@ def make_bridge():
     run("ip", "link", "set", BRIDGE, "up")
 
 
-def pin_bridge_addresses():
-    """Fixes the MAC address of each bridge in the test's network namespace.
-
-    netavark 1.4 sets none, so its bridge takes the lowest address of its ports. When that container stops, the others
-    cannot reach the name server on the bridge until their ARP entries expire.
-    """
+def change_bridge_addresses():
+    """Gives each bridge of the test's namespace another MAC address, as a container's stop can with netavark 1.4."""
     for bridge in json.loads(run("ip", "-json", "link", "show", "type", "bridge")):
-        run("ip", "link", "set", bridge["ifname"], "address", bridge["address"])
+        run("ip", "link", "set", bridge["ifname"], "address", f"02:00:00:00:01:{bridge['ifindex']:02x}")
 
 
 def with_hosts(hosts, *command):
