@@ -25,9 +25,9 @@ inline namespace v0 {
 
 // The bytes are copied before Append or AppendAsync returns.
 struct ConditionalRecord {
-  std::optional<std::string_view> key = {};
-  std::optional<std::string_view> value = {};  // absent: a tombstone
-  std::span<const HeaderView> headers = {};
+  Borrowed<std::optional<std::string_view>> key = {};
+  Borrowed<std::optional<std::string_view>> value = {};  // absent: a tombstone
+  Borrowed<std::span<const HeaderView>> headers = {};
   int64_t timestamp_ms = kTimestampNow;
 };
 
