@@ -1,6 +1,7 @@
-"""The row python of scripts/benchmark: the Python package beside two Kafka clients, on the same three brokers."""
+"""The Python rows of scripts/benchmark: the package beside two Kafka clients, and how `Consumer.run` scales."""
 
 import json
+from typing import Any
 
 from benchmark_broker import Bench, Figures, Row
 from benchmark_kafka import rounds
@@ -11,17 +12,21 @@ TARGETS = {"kafka-python": 1.5, "confluent-kafka": 0.5}
 ACTIONS = ("write", "read")
 
 
+def run_load(program: str, *arguments: object) -> Any:
+    command = [python(SOURCE / "tests/python_client/requirements.txt"), "-B", SOURCE / "tests/bench" / program]
+    environment = clean_environment() | {"PYTHONPATH": str(SOURCE / "client/python/src")}
+    return json.loads(run([*command, *arguments], environment=environment))
+
+
 def measure(cluster: Cluster, client: str, topic: str, count: int) -> Figures:
     """The client writes a topic of eight partitions with three replicas, and reads it back."""
-    command = [python(SOURCE / "tests/python_client/requirements.txt"), "-B", SOURCE / "tests/bench/python_load.py"]
-    environment = clean_environment() | {"PYTHONPATH": str(SOURCE / "client/python/src")}
     address = cluster[1].grpc if client == "varve" else cluster.bootstrap
     cluster.create_topic(topic, partitions=8, replicas=3)
     cluster.await_healthy()
     figures: Figures = {}
     for action in ACTIONS:
         before = sum(broker.cpu_seconds() for broker in cluster)
-        seconds, cpu = json.loads(run([*command, client, action, address, topic, count], environment=environment))
+        seconds, cpu = run_load("python_load.py", client, action, address, topic, count)
         brokers = sum(broker.cpu_seconds() for broker in cluster) - before
         figures |= {f"{action}: {client} k records/s": count / seconds / 1000,
                     f"{action}: {client} client CPU us/record": 1e6 * cpu / count,
@@ -43,7 +48,18 @@ def one_round(bench: Bench) -> Figures:
     return dict(sorted(figures.items()))
 
 
+def concurrent_handlers(bench: Bench) -> Figures:
+    with bench.cluster(1) as cluster:
+        rates = run_load("python_run_load.py", cluster[1].grpc, bench.size("RECORDS_PER_HANDLER", 250, 3))
+    figures: Figures = {}
+    for kind, (one, many) in rates.items():
+        figures |= {f"{kind}: records/s of 1": one, f"{kind}: records/s of 32": many, f"{kind}: 32 / 1": many / one}
+    return figures
+
+
 ROWS = [Row("python", "the Python package writes and reads at 1.5 x the rate of kafka-python and 0.5 x confluent-kafka",
             lambda bench: [one_round(bench) for _ in rounds(bench)],
             lambda figures: all(figures[f"{action}: varve / {other}"] >= target
-                                for action in ACTIONS for other, target in TARGETS.items()))]
+                                for action in ACTIONS for other, target in TARGETS.items())),
+        Row("python-run", "32 handlers of Consumer.run that wait 20 ms reach 25 x the rate of one", concurrent_handlers,
+            lambda figures: min(figures["threads: 32 / 1"], figures["tasks: 32 / 1"]) >= 25)]

@@ -1,17 +1,17 @@
 """Measures how Consumer.run scales, with a handler that waits 20 ms, 1,000 keys and one partition.
 
-It starts the broker that VARVED names, and exits with 1 unless 32 handlers reach 25 times the rate of one.
+Usage: python_run_load.py ADDRESS RECORDS_PER_HANDLER. It prints the rates of 1 and of 32 handlers as JSON.
 """
 import asyncio
+import json
 import random
 import sys
 import time
 
 import varve
-from varve.testing import Broker
 
-WAIT_SECONDS, KEYS, CONCURRENCY, TARGET = 0.02, 1000, 32, 25
-RECORDS_PER_HANDLER = 250
+WAIT_SECONDS, KEYS, CONCURRENCY = 0.02, 1000, 32
+RECORDS_PER_HANDLER = int(sys.argv[2])
 
 
 class Meter:
@@ -58,18 +58,15 @@ async def with_tasks(address: str, concurrency: int) -> float:
     return meter.rate()
 
 
-def main() -> bool:
-    with Broker() as broker, varve.Client(broker.address) as client:
+def main(address: str) -> None:
+    with varve.Client(address) as client:
         client.create_topic("work")
         with client.producer() as producer:
             for key in random.Random(1).choices(range(KEYS), k=CONCURRENCY * RECORDS_PER_HANDLER):
                 producer.send("work", bytes(300), key=b"%d" % key)
-        rates = {"threads": [with_threads(broker.address, each) for each in (1, CONCURRENCY)],
-                 "tasks": [asyncio.run(with_tasks(broker.address, each)) for each in (1, CONCURRENCY)]}
-    for kind, (one, many) in rates.items():
-        print(f"{kind}: {one:.1f} records/s with 1, {many:.0f} with {CONCURRENCY}: {many / one:.1f} times")
-    return all(many / one >= TARGET for one, many in rates.values())
+    print(json.dumps({"threads": [with_threads(address, each) for each in (1, CONCURRENCY)],
+                      "tasks": [asyncio.run(with_tasks(address, each)) for each in (1, CONCURRENCY)]}))
 
 
 if __name__ == "__main__":
-    sys.exit(not main())
+    main(sys.argv[1])
