@@ -147,3 +147,11 @@ def test_a_job_that_holds_the_gil_has_the_time_of_its_lease(client, name):
     message = client.worker(name, lease=600).receive(60)
     ctypes.PyDLL(None).sleep(70)
     assert message.ack()
+
+
+def test_strict_mypy_accepts_the_classes_without_type_parameters(installed, tmp_path):
+    run([installed, "-m", "pip", "install", "mypy==2.5.0"])
+    names = "Record", "Format", "Producer", "Consumer", "Worker", "Message", "aio.Consumer", "aio.Message"
+    (tmp_path / "bare.py").write_text("import varve\nvalue: " + " | ".join(f"varve.{name}" for name in names))
+    assert "Success" in run([installed, "-m", "mypy", "--strict", "--python-version=3.11", f"--cache-dir={tmp_path}",
+                             tmp_path / "bare.py", SOURCE / "tests/python_client/typed_program.py"])

@@ -3,18 +3,20 @@
 import functools
 import json
 import sys
+import typing
 from collections.abc import Callable
-from typing import Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 from . import _arguments
 
-# The types of keys and values.
-if sys.version_info >= (3, 13):
-    K = TypeVar("K", default=Any)
-    V = TypeVar("V", default=Any)
-else:
+# The types of keys and values. Their defaults let a program write a bare `Record`. Current type checkers know defaults
+# for every Python, and skip the first branch. An older mypy cannot decide the condition, and keeps the first pair.
+if sys.version_info < (3, 13) and not hasattr(typing, "NoDefault") and not TYPE_CHECKING:
     K = TypeVar("K")
     V = TypeVar("V")
+else:
+    K = TypeVar("K", default=Any)  # type: ignore
+    V = TypeVar("V", default=Any)  # type: ignore
 
 
 class Format(NamedTuple, Generic[V]):
