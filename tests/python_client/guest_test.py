@@ -1,4 +1,5 @@
 """The package neither deadlocks its program nor keeps it or its objects alive."""
+import asyncio
 import contextlib
 import gc
 import inspect
@@ -172,3 +173,45 @@ def test_a_dropped_worker_stays_only_for_a_message_that_can_be_settled(client, n
         del message
     assert client.worker(name).receive(60).ack()
     wait_for(lambda: not client._inner._children, "the workers to end")
+
+
+@pytest.mark.parametrize("wait", ["producer.flush()", "producer.send(topic, b'').result()"])
+def test_waiting_under_a_lock_that_a_callback_needs_raises(shared_cluster, topic, start_program, wait):
+    program = start_program(f"""
+        import threading
+        varve._threads._BLOCKED_CALL_SECONDS = 0.1
+        topic, lock = sys.argv[2], threading.RLock()
+        with varve.Client(sys.argv[1]) as client, client.producer() as producer, lock:
+            with client._inner._connection.lock:  # It keeps the record pending.
+                (first := producer.send(topic, b"")).add_done_callback(lambda _: lock.acquire())
+            first.result()
+            try:
+                {wait}
+            except RuntimeError as error:
+                print(error)
+            varve._threads._BLOCKED_CALL_SECONDS = 60
+        """, shared_cluster.servers, topic)
+    assert program.wait(30) == 0
+    assert "lock" in program.stdout.read()
+
+
+def test_no_exception_of_a_callback_ends_the_sending(client, topic):
+    def cancelled(future):
+        later.append(producer.send(topic, b""))
+        raise asyncio.CancelledError
+
+    producer, later = client.producer(), []
+    with held_back("Produce"):
+        producer.send(topic, b"").add_done_callback(cancelled)
+    producer.flush()
+    producer.close(20)
+    assert later[0].result().offset == 1
+
+
+def test_the_client_keeps_a_dropped_producer_only_for_its_records_and_failures(client, topic, without_collector):
+    client.producer().send("nowhere", b"")
+    for _ in range(10):
+        client.producer().send(topic, b"").result()
+    wait_for(lambda: client.producer() and len(client._inner._children) == 2, "the producers to be forgotten")
+    with pytest.raises(varve.DeliveryError):
+        client.close()

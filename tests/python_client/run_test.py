@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, numbers, take, values
+from client_steps import committed, fill, held_back, numbers, take, values
 from varve_harness import wait_for
 
 
@@ -279,3 +279,113 @@ def test_ctrl_c_ends_a_program_whose_handler_hangs(shared_cluster, client, topic
     assert program.stdout.readline() == "hanging\n"
     program.send_signal(signal.SIGINT)
     assert program.wait(60) == -signal.SIGINT and sum(committed(client, topic)) == 0
+
+
+@pytest.mark.parametrize("by_future", [False, True])
+def test_a_later_handler_that_waits_does_not_hide_a_lost_result(client, topic, consumer, by_future):
+    def handle(record):
+        if record.offset == 0:
+            futures.append(producer.send("nowhere", b""))
+        else:
+            consumer.stop()
+            delay.close()
+            (futures[0].result if by_future else producer.flush)()
+
+    producer, futures = client.producer(), []
+    with contextlib.ExitStack() as delay, pytest.raises(varve.DeliveryError):
+        delay.enter_context(held_back("GetTopic"))
+        consumer.run(handle, backoff=0)
+    assert futures[0].exception() and sum(committed(client, topic)) == 0
+
+
+@pytest.mark.parametrize("by_future", [False, True])
+def test_waiting_in_on_revoked_does_not_hide_a_lost_result(client, name, by_future):
+    def flush(partitions):
+        delay.close()
+        if by_future and not errors:
+            errors.extend(future.exception() for future in futures)
+            raise errors[0]
+        producer.flush()
+
+    def handle(record):
+        futures.append(producer.send("nowhere", b""))
+        if len(futures) == 2:
+            other.poll(0)
+
+    client.create_topic(name, partitions=2)
+    for partition in range(2):
+        fill(client, name, [b""], partition=partition)
+    producer, other, futures, errors = client.producer(), client.consumer(name, group=name), [], []
+    with contextlib.ExitStack() as delay, pytest.raises(varve.DeliveryError):
+        delay.enter_context(held_back("GetTopic"))
+        client.consumer(name, group=name, on_revoked=flush).run(handle)
+    assert sum(committed(client, name)) == 0
+
+
+def test_a_generator_has_not_handled_its_record(client, topic, consumer):
+    def handle(record):
+        yield record
+
+    with pytest.raises(TypeError, match="generator"):
+        consumer.run(lambda record: consumer.stop() or handle(record))
+    assert sum(committed(client, topic)) == 0
+
+
+@pytest.mark.parametrize("first_attempt", ["returns a coroutine", "awaits a cancelled future"])
+def test_an_async_handler_is_run_to_its_end(shared_cluster, topic, consumer, first_attempt):
+    async def main():
+        async def fail():
+            raise KeyError
+
+        async def handle(record):
+            attempts.append(record.offset)
+            if len(attempts) > 1:
+                return reading.stop()
+            if first_attempt == "returns a coroutine":
+                return fail()
+            (future := asyncio.Future()).cancel()
+            return await future
+
+        async with varve.aio.Client(shared_cluster.servers) as client, asyncio.TaskGroup() as tasks:
+            reading = client.consumer(topic, group=topic)
+            tasks.create_task(reading.run(handle, backoff=0))
+
+    attempts = []
+    asyncio.run(main())
+    assert attempts == [0, 0]
+
+
+def test_closing_the_client_lets_the_running_handlers_finish(shared_cluster, client, topic, consumer):
+    async def main():
+        async def handle(record):
+            started.set()
+            for _ in range(10):
+                await (await producer.send(topic, b""))
+
+        async with varve.aio.Client(shared_cluster.servers) as closing:
+            started, producer = asyncio.Event(), closing.producer()
+            reading = closing.consumer(topic, group=topic, on_revoked=revoked.extend, on_lost=print)
+            task = asyncio.create_task(reading.run(handle))
+            await started.wait()
+        await task
+
+    revoked = []
+    asyncio.run(main())
+    assert (committed(client, topic), revoked) == ([1], [(topic, 0)])
+
+
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_a_handler_that_closes_the_consumer_does_not_wait_for_itself(client, topic, consumer, concurrency):
+    consumer.run(lambda record: consumer.close(86_400), concurrency=concurrency)
+    assert sum(committed(client, topic)) == 0
+
+
+def test_a_dead_letter_outlasts_an_outage(client, topic, consumer, monkeypatch):
+    async def expire(writer, batch):
+        monkeypatch.undo()
+        batch.errors[0] = varve.UnavailableError("UNAVAILABLE", "no broker answers", retryable=True)
+
+    client.create_topic(dead := f"{topic}-dead")
+    monkeypatch.setattr("varve._topic_writer.TopicWriter.write", expire)
+    consumer.run(lambda record: 1 / record.offset and consumer.stop(), retries=0, dead_letter_topic=dead)
+    assert values(client.reader(dead, stop_at_end=True)) == [b"0"]

@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import inspect
-import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
@@ -14,7 +13,7 @@ from ._futures import SendFuture
 from ._records import Headers, Record
 from ._security import Tls
 from ._transactions import Transaction
-from ._waiting import block, call_program
+from ._waiting import block, blocking_caller, call_program
 from ._worker import MessageContent
 
 P = ParamSpec("P")
@@ -144,7 +143,7 @@ class Producer(_Wrapper[aio.Producer[K, V]]):
         buffer = self._inner._buffer
         if buffer.free <= 0:
             block(buffer.wait_for_space())
-        return buffer.append(topic, value, key, headers, partition, timestamp_ms, threading.current_thread())
+        return buffer.append(topic, value, key, headers, partition, timestamp_ms, blocking_caller())
 
     @contextlib.contextmanager
     def transaction(self, consumer: Consumer[Any, Any] | None = None) -> Iterator[None]:

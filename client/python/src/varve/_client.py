@@ -47,7 +47,7 @@ class Client(Admin, Closable):
                  password: str | None = None, token: str | Callable[[], str] | None = None, timeout: float = 60,
                  client_id: str = "varve-python", virtual_host: str = "/") -> None:
         super().__init__(Connection(address, Security(tls, user, password, token), client_id, timeout), virtual_host)
-        # The client keeps only the working part of a consumer or worker, which ends when the program drops the rest.
+        # The client keeps only the working part of each child, which ends when the program drops the rest.
         self._children: dict[Closable, weakref.ref[Closable]] = {}
         self._results = Results(self._drain_producers, self._connection.lock)
         self._appender = Appender(self._connection)
@@ -95,7 +95,11 @@ class Client(Admin, Closable):
             session = TransactionSession(self._connection, buffer, name, timeout_ms)
         elif transaction_timeout is not None:
             raise ValueError("transaction_timeout needs a transactional_id")
-        return self._adopt(Producer(self._connection, buffer, session, self._forget))
+        for child, whole in self._children.copy().items():
+            if isinstance(child, Producer) and not whole() and child._buffer.is_settled():
+                self._forget(child)
+        kept: Producer[Any, Any] = Producer(self._connection, buffer, session, self._forget)
+        return self._adopt(Producer(self._connection, buffer, session, lambda _: self._forget(kept)), kept)
 
     @_typing.aio_consumer
     def consumer(self, *topics: str, group: str, pattern: str | None = None, start: Start = "start",

@@ -14,7 +14,7 @@ from ._member import Member
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import Runner
-from ._waiting import Deadline, Turns, blocking, call_program, caller
+from ._waiting import Deadline, Turns, as_separate_caller, blocking, call_program, caller, separate_caller
 from .errors import UnreadableError
 
 
@@ -62,9 +62,11 @@ class Consumer(Closable, Generic[K, V]):
             self._take_locked(0)
             self._running, member.looping = True, None
         try:
-            await Runner(handling, self._rebalances, concurrency).run()
+            with as_separate_caller():
+                await Runner(handling, self._rebalances, concurrency).run()
         finally:
             self._running = False
+            member.changed.notify()
 
     def _forbid_during_run(self, what: str) -> None:
         if self._running:
@@ -273,13 +275,16 @@ class Consumer(Closable, Generic[K, V]):
         self._member.stop()
 
     async def close(self, timeout: float | None = None) -> None:
-        """With auto_commit, commits the finished records. Then it leaves the group."""
+        """Waits for `run` to end, commits the finished records with auto_commit, and leaves the group."""
         member = self._member
         if member.connection.forked or member.closed:
             return
         deadline = Deadline(member.connection.timeout if timeout is None else timeout)
         self.stop()
         try:
+            if self._running and not separate_caller.get():  # Code inside `run` would wait for itself.
+                member.connection.check_may_await_records()
+                await member.changed.until(lambda: not self._running, deadline.left() / 2)
             if self._rebalances.listeners and not self._running:
                 with member.lock:  # A commit in on_revoked must not pass the records in progress.
                     member.inbox.put_back()

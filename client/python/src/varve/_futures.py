@@ -4,6 +4,8 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
+import math
+import threading
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -11,11 +13,12 @@ from . import _arguments
 from ._connection import Connection
 from ._failures import Failures, record_error
 from ._logging import log
-from ._threads import calling_program, sending
-from ._waiting import Signal, block, blocking, refuse_coroutine
+from ._threads import background, calling_program, sending
+from ._waiting import Signal, block, blocking, refuse_coroutine, separate_caller
 from .errors import DeliveryError, VarveError
 
 _BASE_ATTRIBUTES = frozenset(vars(concurrent.futures.Future()))
+_CHECK_SECONDS = 0.5
 
 
 class Stored(NamedTuple):
@@ -29,7 +32,8 @@ class Stored(NamedTuple):
 class Outcome:
     """What became of the records of one batch, by their index."""
 
-    def __init__(self, topic: str, connection: Connection) -> None:
+    def __init__(self, topic: str, connection: Connection, thread: Callable[[], threading.Thread | None]) -> None:
+        self._thread = thread
         self.topic = topic
         self.connection = connection
         self.lock = connection.lock
@@ -55,7 +59,7 @@ class Outcome:
             future = self.watched.pop()
             self.complete(future, future._index)
         try:
-            with sending.set_to(True), calling_program.set_to(True), blocking.set_to(False):
+            with sending.set_to(True), blocking.set_to(False):
                 for future, callbacks in self.callbacks.items():
                     for callback in callbacks:
                         self._run(callback, future)
@@ -70,8 +74,11 @@ class Outcome:
 
     def _run(self, callback: "Callable[[SendFuture], object]", future: "SendFuture") -> None:
         try:
-            refuse_coroutine("the callback", callback(future))
-        except (Exception, SystemExit):
+            with calling_program.set_to(True):
+                refuse_coroutine("the callback", callback(future))
+        except BaseException as error:
+            if isinstance(error, KeyboardInterrupt) and not background:
+                raise
             log.exception("the callback of a record for topic %r has failed", self.topic)
             self.set_seen(future._index, False)  # The callback has not dealt with the record's error.
 
@@ -88,13 +95,24 @@ class Outcome:
         for index, error in self.errors.items():
             failures.add(self.topic, error, 0 if index in self.seen else 1)
 
-    async def wait(self, index: int, timeout: float | None) -> None:
+    async def await_sending(self, signal: Signal, condition: Callable[[], bool], timeout: float | None) -> bool:
+        """Waits for the topic's thread. Without a timeout, it raises if the program blocks that thread."""
+        if timeout not in (None, math.inf):
+            return await signal.until(condition, timeout)
+        while not await signal.until(condition, _CHECK_SECONDS):
+            calling_program.forbid_blocked(self._thread())
+        return True
+
+    async def wait(self, timeout: float | None) -> None:
+        if not await self.await_sending(self.finished, lambda: self.done, timeout):
+            raise TimeoutError(f"the record is still pending after {timeout} s")
+
+    async def wait_to_see(self, index: int, timeout: float | None) -> None:
         """An awaited error counts as seen at once, or a consumer might raise it before the waiter wakes up."""
         with self.lock:
             self.awaited.append(index)
         try:
-            if not await self.finished.until(lambda: self.done, timeout):
-                raise TimeoutError(f"the record is still pending after {timeout} s")
+            await self.wait(timeout)
         except BaseException:
             with self.lock:
                 self.awaited.remove(index)
@@ -120,11 +138,12 @@ class SendFuture(concurrent.futures.Future[Stored]):
     Once the program has got a record's error from its future, `flush` and `close` no longer raise for that record.
     """
 
-    __slots__ = ("_outcome", "_index")
+    __slots__ = ("_outcome", "_index", "_sender")
 
     def __init__(self, outcome: Outcome, index: int) -> None:
         self._outcome = outcome
         self._index = index
+        self._sender = separate_caller.get()
 
     if not TYPE_CHECKING:
         def __getattr__(self, name):
@@ -201,12 +220,15 @@ class SendFuture(concurrent.futures.Future[Stored]):
     async def _await_exception(self, timeout: float | None) -> DeliveryError | None:
         outcome = self._outcome
         outcome.connection.check_process()
+        # In `run`, an error in another handler or in a callback would not bring back the sender's input.
+        sees = not self._sender or separate_caller.get() in (None, self._sender)
         if not outcome.done:
             outcome.connection.check_may_await_records()
-            await outcome.wait(self._index, timeout)
+            await (outcome.wait_to_see(self._index, timeout) if sees else outcome.wait(timeout))
         if self._index not in outcome.errors:
             return None
-        outcome.set_seen(self._index, True)
+        if sees:
+            outcome.set_seen(self._index, True)
         return record_error(outcome.errors[self._index])
 
     async def _await_result(self, timeout: float | None) -> Stored:

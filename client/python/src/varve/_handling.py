@@ -14,7 +14,7 @@ from ._results import Results
 from ._schedule import Job
 from ._send_buffer import SendBuffer
 from ._waiting import UnawaitedError, call_program, caller
-from .errors import DecodeError, UnreadableError
+from .errors import DecodeError, DeliveryError, UnreadableError
 
 LONGEST_BACKOFF = 60
 _ERROR_CHARACTERS = 1000
@@ -98,5 +98,13 @@ class Handling:
         if not self.dead_letters:
             error.add_note(f"It concerns {describe(job.record)}, which the group will get again.")
             raise error
-        await self.dead_letters.store(job.record, error)
-        return True
+        while True:
+            try:
+                await self.dead_letters.store(job.record, error)
+                return True
+            except DeliveryError as failure:
+                if not failure.retryable:
+                    failure.add_note(f"It concerns the dead letter of {describe(job.record)}.")
+                    raise
+            if self._is_withdrawn(job):
+                return False

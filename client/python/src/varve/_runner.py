@@ -12,7 +12,7 @@ from ._pool import Pool
 from ._rebalances import Rebalances
 from ._records import describe
 from ._schedule import Job, Schedule
-from ._waiting import Deadline, Turns, call_program
+from ._waiting import Deadline, Turns, as_separate_caller, call_program
 
 _WINDOW_RECORDS = 10_000
 _CHECK_SECONDS = 0.25
@@ -67,7 +67,8 @@ class Runner:
 
     async def _work(self, job: Job) -> None:
         try:
-            job.finished = await self._handling.handle(job)
+            with as_separate_caller():
+                job.finished = await self._handling.handle(job)
         except BaseException as error:
             job.error, self._handling.ending = error, True
         self._ended.append(job)
@@ -94,7 +95,7 @@ class Runner:
     def _check_results(self) -> None:
         """Raises if a sent record has failed unnoticed. Any finished record may have been its input."""
         member = self._member
-        with member.lock, member.connection.lock:
+        with member.lock, member.connection.lock, as_separate_caller():  # A flush in a callback excuses nothing.
             if not (self._running and member.results.has_unseen()):
                 self._lost_results = True
                 member.accept_failures()

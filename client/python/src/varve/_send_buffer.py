@@ -39,6 +39,9 @@ class _TopicQueue:
         self.added = Signal()
         self.thread: threading.Thread | None = None
 
+    def current_thread(self) -> threading.Thread | None:
+        return self.thread
+
 
 class SendBuffer:
     """A batch grows while the previous one is in flight, so there is no delay to tune. It is thread-safe.
@@ -125,7 +128,8 @@ class SendBuffer:
             last = queue.batches[-1]
             if last.size + size <= _BATCH_BYTES and len(last.entries) < _BATCH_RECORDS:
                 return last
-        batch = Batch(Outcome(topic, self._connection), self._transaction, Deadline(self._delivery_timeout))
+        outcome = Outcome(topic, self._connection, queue.current_thread)
+        batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
         batch.daemon = threading.current_thread().daemon and has_program_ended()
         if not queue.thread or not queue.thread.is_alive():
             self._start_thread(queue, batch)
@@ -199,13 +203,16 @@ class SendBuffer:
         self._connection.check_may_await_records()
         with self._lock:
             awaited = list(self._pending)
+        deadline = Deadline(timeout)
+        while awaited and await awaited[-1].outcome.await_sending(
+                self._finished, lambda: awaited[-1] not in self._pending, deadline.left()):
+            awaited.pop()
+        return not awaited
 
-        def drained() -> bool:
-            while awaited and awaited[-1] not in self._pending:
-                awaited.pop()
-            return not awaited
-
-        return await self._finished.until(drained, timeout)
+    def is_settled(self) -> bool:
+        """Returns whether closing would have nothing to wait for and nothing to raise."""
+        with self._lock:
+            return not (self._pending or self._untold or self._failures.has_unseen())
 
     def abandon(self, reason: str, message: str) -> None:
         """Fails all pending records."""

@@ -5,7 +5,10 @@ import functools
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
+
+_BLOCKED_CALL_SECONDS = 30
 
 
 class ThreadFlag:
@@ -35,9 +38,32 @@ class ThreadFlag:
             self.assign(before)
 
 
+class ProgramCalls(ThreadFlag):
+    """Marks the sending threads that run a function of the program, which may wait for any lock."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._began: dict[int | None, float] = {}
+
+    def assign(self, value: bool) -> None:
+        super().assign(value)
+        if value:
+            self._began[threading.get_ident()] = time.monotonic()
+        else:
+            self._began.pop(threading.get_ident(), None)
+
+    def forbid_blocked(self, thread: threading.Thread | None) -> None:
+        """Python does not tell who holds a lock, so only time distinguishes a deadlock from a slow function."""
+        now = time.monotonic()
+        if thread and now - self._began.get(thread.ident, now) > _BLOCKED_CALL_SECONDS:
+            raise RuntimeError(f"a future's callback or the token function has held up the {thread.name} for "
+                               f"{_BLOCKED_CALL_SECONDS} s; do not wait for records under a lock that it needs, or "
+                               "pass a timeout if it is only slow")
+
+
 background = ThreadFlag()  # The program may be waiting for this thread.
 sending = ThreadFlag()  # Pending records are waiting for this thread.
-calling_program = ThreadFlag()  # A sending thread runs a function of the program, which may wait for any lock.
+calling_program = ProgramCalls()
 
 
 def start_background(name: str, work: Callable[[], object], daemon: bool = True) -> threading.Thread:

@@ -7,11 +7,12 @@ holds a lock.
 
 import asyncio
 import contextlib
+import contextvars
 import inspect
 import queue
 import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
 from ._threads import ThreadFlag, forbid_holding
@@ -40,6 +41,8 @@ class UnawaitedError(TypeError):
 
 
 def refuse_coroutine(what: str, result: object) -> None:
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise UnawaitedError(f"{what} has returned a generator, whose code has not run; it must not use yield")
     if inspect.iscoroutine(result):
         result.close()
         raise UnawaitedError(f"{what} has returned a coroutine, but runs without an event loop that could await it")
@@ -51,12 +54,45 @@ async def call_program(what: str, function: Callable[[T], object], argument: T) 
         with blocking.set_to(False):  # The function may run an event loop of its own.
             refuse_coroutine(what, function(argument))
     elif inspect.isawaitable(result := function(argument)):
-        await result
+        await await_program(what, result)
+    else:
+        refuse_coroutine(what, result)
+
+
+async def await_program(what: str, work: Awaitable[object]) -> None:
+    """A cancellation of something that the program awaits is its failure, and must not end the caller in silence."""
+    try:
+        while inspect.iscoroutine(result := await work):
+            work = result
+    except asyncio.CancelledError as error:
+        if not blocking and (task := asyncio.current_task()) and not task.cancelling():
+            raise RuntimeError(f"{what} has awaited something that was cancelled") from error
+        raise
+
+
+class SeparateCaller:
+    """Stands for one piece of a thread's work, which cannot answer for the records that the other pieces have sent."""
+
+
+separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.ContextVar("caller", default=None)
+
+
+@contextlib.contextmanager
+def as_separate_caller() -> Iterator[None]:
+    token = separate_caller.set(SeparateCaller())
+    try:
+        yield
+    finally:
+        separate_caller.reset(token)
+
+
+def blocking_caller() -> object:
+    return separate_caller.get() or threading.current_thread()
 
 
 def caller() -> object:
-    """Returns the thread or task that runs the current coroutine."""
-    return threading.current_thread() if blocking else asyncio.current_task()
+    """Returns the thread, task or `SeparateCaller` that runs the current coroutine."""
+    return blocking_caller() if blocking else separate_caller.get() or asyncio.current_task()
 
 
 class Deadline:
