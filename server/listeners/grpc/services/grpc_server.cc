@@ -13,6 +13,7 @@
 #include "server/api/broker_memory.h"
 #include "server/api/token_login.h"
 #include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/call_memory.h"
 #include "server/listeners/grpc/connection_drain.h"
 #include "server/listeners/grpc/grpc_port.h"
 #include "server/listeners/grpc/http2_meter.h"
