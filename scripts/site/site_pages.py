@@ -17,7 +17,7 @@ from site_markdown import Document
 
 FRONT_PAGE = "docs/README.md"
 PICTURES = (".svg", ".png")
-LANGUAGES = {"cc": "cpp", "h": "cpp", "conf": "nginx", "yml": "yaml", "mjs": "js"}
+LANGUAGES = {"cc": "cpp", "h": "cpp", "conf": "nginx", "cfg": "text", "yml": "yaml", "mjs": "js"}
 Navigation = list[dict[str, "str | Navigation"]]
 
 

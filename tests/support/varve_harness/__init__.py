@@ -24,7 +24,7 @@ A benchmark writes `with Cluster(3, varved=..., varve=..., small=False) as clust
     api.py           cluster.api and broker.call: any gRPC method by name, and short forms for records
     certificates.py  Authority and Pair
     identity_provider.py  IdentityProvider: tokens, and the keys that verify them
-    load_balancer.py start_nginx: one address for a cluster's gRPC ports
+    load_balancer.py start_nginx, start_haproxy: one address for a cluster's gRPC ports
     stubs.py         the commands of the Python and Go examples, with generated stubs
     manual.py        run_page: the examples of a page of the manual
     waiting.py       wait_for
