@@ -69,6 +69,13 @@ def grpc_full_table():
                                         for number in range(GRPC_HEADERS - 6))))
 
 
+def grpc_after_large_calls():
+    """Refused calls leave a full HPACK table and grown buffers behind."""
+    table = b"".join(header(f"{number:02x}", "", indexed=True) for number in range(120))
+    return http2(frame(HEADERS, 1, call_headers("/a/b") + table + header("a", "b" * 15_000), END_HEADERS),
+                 frame(DATA, 1, bytes(16_000)), check_call(3))
+
+
 def http_head():
     return b"GET /metrics HTTP/1.1\r\n".ljust(8 * KIB - 1, b"x")
 
@@ -87,6 +94,7 @@ CASES = {
     "grpc, most headers": ("grpc", "plaintext", grpc_many_headers(GRPC_HEADERS)),
     "grpc, full table": ("grpc", "plaintext", grpc_full_table()),
     "grpc, too many headers": ("grpc", "plaintext", grpc_many_headers(440)),
+    "grpc, after large calls": ("grpc", "plaintext", grpc_after_large_calls()),
     "grpc, TLS": ("grpc", "tls", grpc_many_headers(GRPC_HEADERS)),
     "external kafka, TLS": ("kafka", "tls", kafka_scram(), "external"),
     "external grpc, TLS": ("grpc", "tls", grpc_many_headers(GRPC_HEADERS), "external"),

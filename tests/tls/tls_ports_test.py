@@ -304,14 +304,16 @@ def test_interleaved_health_checks_are_all_answered(client):
         received += more
 
 
-def test_a_first_call_with_too_much_metadata_ends_the_connection(client):
-    for metadata in ([("padding", "x" * 12_000)], [(f"key{number}", "v") for number in range(60)]):
-        channel, metadata = client.channel(), [("authorization", ADMIN), *metadata]
-        with pytest.raises(grpc.RpcError, match="GOAWAY"):
-            channel.unary_unary(WHO_AM_I)(b"", metadata=metadata, timeout=20)
-        call(channel := client.channel(), authorization=ADMIN)
-        assert b"admin" in channel.unary_unary(WHO_AM_I)(b"", metadata=metadata, timeout=20)
-    client.broker.await_log("before its login a connection may send 4096 bytes, and 32 headers in a call")
+def test_a_first_call_may_have_as_much_metadata_as_any_other(client):
+    def first_call(metadata):
+        method = client.channel().unary_unary(WHO_AM_I)
+        return method.future(b"", metadata=[("authorization", ADMIN), *metadata], timeout=20)
+
+    for metadata in ([("padding", "x" * 12_000)], [(f"key{number}", "v") for number in range(300)]):
+        assert b"admin" in first_call(metadata).result()
+    refused = first_call([("padding", "x" * 30_000)])
+    assert refused.code() == Code.RESOURCE_EXHAUSTED and "20480 bytes of headers" in refused.details()
+    client.broker.await_log(refused.details())
 
 
 def test_health_is_open_and_reflection_is_not(client):

@@ -1,6 +1,7 @@
 #include "server/listeners/grpc/call_logins.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/base/error.h"
@@ -64,12 +65,17 @@ RequestContext CallLogins::ClientOf(const GrpcConnection& connection) const {
 
 void CallLogins::Begin(grpc::ServerContextBase& call, LoginRule rule,
                        std::function<void(absl::Status)> done) {
-  const std::shared_ptr<GrpcConnection> connection = port_.Find(call);
+  const std::shared_ptr<GrpcConnection> connection = port_.Find(call.peer());
   if (connection == nullptr) return done(ConnectionGone());
+  connection->NoteCallBegun();
   {
     const std::lock_guard lock(mutex_);
-    calls_[&call] = {&call, connection, {}};
+    calls_[&call] = {&call, connection, {}, rule};
+    if (rule == LoginRule::kNone && !connection->admitted()) yielding_[connection.get()] = &call;
   }
+  if (connection->counts().over_budget > 0)
+    return done(
+        MakeError(Reason::OVERLOADED, "there is no memory for another call; see memory.limit"));
   if (security_ == nullptr || rule == LoginRule::kNone) return done(absl::OkStatus());
   if (rule == LoginRule::kOptional) return LogInIfPossible(call, connection, std::move(done));
   LogIn(call, *connection, std::move(done));
@@ -93,10 +99,11 @@ void CallLogins::LogInIfPossible(grpc::ServerContextBase& call,
   LogIn(call, *connection, std::move(proceed));
 }
 
-void CallLogins::OnCallWaits(const GrpcConnection& connection) {
+void CallLogins::OnCallWaits(const GrpcConnection& connection, bool overdue) {
   const std::lock_guard lock(mutex_);
-  if (const auto found = yielding_.find(&connection); found != yielding_.end())
-    found->second->TryCancel();
+  const auto found = yielding_.find(&connection);
+  if (found == yielding_.end()) return;
+  if (overdue || calls_.at(found->second).rule == LoginRule::kOptional) found->second->TryCancel();
 }
 
 void CallLogins::LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
@@ -181,13 +188,8 @@ absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
 
 absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
                                 const absl::StatusOr<Identity>& identity) {
+  if (!identity.ok()) return identity.status();
   const std::lock_guard lock(mutex_);
-  if (const Reason reason = ReasonOf(identity.status()); !identity.ok()) {
-    const GrpcConnection& connection = *calls_.at(&call).connection;
-    if ((reason == Reason::STARTING || reason == Reason::OVERLOADED) && !connection.closed())
-      put_off_.insert(&connection);
-    return identity.status();
-  }
   // Under the lock, so that a removal is seen either here or by EndRevoked.
   VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
   Call& entry = calls_.at(&call);
@@ -256,14 +258,10 @@ std::string CallLogins::TenantOfPeer(const RelayClient& client) const {
 }
 
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
-  std::unique_lock lock(mutex_);
-  const bool put_off = put_off_.erase(&connection) > 0;
-  lock.unlock();
-  // Not every client shows the text of a GOAWAY frame.
-  if (security_ != nullptr && !put_off && !connection.admitted() && connection.Spent())
+  if (security_ != nullptr && !connection.admitted() && connection.Spent())
     security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
                      connection.DescribeLimits());
-  lock.lock();
+  const std::lock_guard lock(mutex_);
   connections_.erase(&connection);
   const std::lock_guard users_lock(first_users_mutex_);
   first_users_.erase(connection.client().socket_name);
@@ -275,9 +273,14 @@ void CallLogins::EndRevoked() {
     return !security_->CheckIdentity(identity).ok();
   };
   const std::lock_guard lock(mutex_);
+  std::set<const GrpcConnection*> used_anonymously;
+  if (!security_->RequiresLogin({.external = external_}))
+    for (const auto& [key, call] : calls_)
+      if (call.identity.method == LoginMethod::kAnonymous)
+        used_anonymously.insert(call.connection.get());
   for (auto& [key, logins] : connections_) {
     if (std::erase_if(logins.identities, revoked) == 0) continue;
-    if (logins.identities.empty()) logins.connection->Close();
+    if (logins.identities.empty() && !used_anonymously.contains(key)) logins.connection->Close();
     const auto has_left = [&identities = logins.identities](const auto& entry) {
       return std::ranges::find(identities, entry.first, &Identity::user) == identities.end();
     };

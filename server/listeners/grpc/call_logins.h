@@ -11,7 +11,6 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -26,7 +25,7 @@ class OpenStreams;
 
 enum class LoginRule : uint8_t {
   kRequired,
-  kNone,  // The call stays anonymous.
+  kNone,  // The call stays anonymous. It is cancelled if it keeps a login waiting for long.
   // The call needs no login, and has no end. Before its login a connection has one call at a time,
   // so this one logs in if it can, and is otherwise cancelled when another waits.
   kOptional,
@@ -35,8 +34,8 @@ enum class LoginRule : uint8_t {
 // Each call logs in by its `authorization` header or by its connection's certificate, so a proxy
 // may carry several users on one connection. The first login admits the connection, which then
 // counts against that user's quota. When a user or credential is removed, its calls are cancelled,
-// and a connection without a valid login is closed. When a right is removed, the streams that
-// have used it end.
+// and a connection without a valid login is closed unless anonymous clients use it. When a right is
+// removed, the streams that have used it end.
 //
 // A token's expiry counts as such a removal. A call with a later token for the same user and groups
 // renews the streams of its connection.
@@ -60,13 +59,14 @@ class CallLogins {
   // The user who first logged in on the connection of `client`, or else its address, as TenantOf.
   [[nodiscard]] std::string TenantOfPeer(const RelayClient& client) const;
   void OnConnectionEnd(const GrpcConnection& connection);
-  void OnCallWaits(const GrpcConnection& connection);
+  void OnCallWaits(const GrpcConnection& connection, bool overdue);
 
  private:
   struct Call {
     grpc::ServerContextBase* context = nullptr;
     std::shared_ptr<GrpcConnection> connection;
     Identity identity;
+    LoginRule rule = LoginRule::kRequired;
   };
   struct ConnectionLogins {
     std::shared_ptr<GrpcConnection> connection;
@@ -113,10 +113,8 @@ class CallLogins {
   mutable std::mutex mutex_;  // guards the maps
   std::unordered_map<const grpc::ServerContextBase*, Call> calls_;
   std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;
-  // The calls with LoginRule::kOptional that have not logged in.
+  // The calls that go on without a login, on connections that are not admitted.
   std::unordered_map<const GrpcConnection*, grpc::ServerContextBase*> yielding_;
-  // Their credentials could not be checked, because the broker was starting or busy.
-  std::set<const GrpcConnection*> put_off_;
   // The InputPool asks under its own lock, so no other lock is taken under this one.
   mutable std::mutex first_users_mutex_;
   std::unordered_map<std::string, std::string> first_users_;  // by RelayClient::socket_name

@@ -55,7 +55,7 @@ std::set<std::string> ConnectionDrain::BusyClientPorts(bool with_streams) const 
   std::set<std::string> ports;
   calls_.ForEach([&](const OpenStreams::Call& call, bool unary) {
     if (!unary && !with_streams) return;
-    const std::shared_ptr<GrpcConnection> relayed = port_.Find(call);
+    const std::shared_ptr<GrpcConnection> relayed = port_.Find(call.peer());
     ports.insert(relayed != nullptr ? std::to_string(relayed->client().address.port)
                                     : ClientPortIn(call.peer()));
   });

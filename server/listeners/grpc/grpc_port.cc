@@ -40,18 +40,23 @@ class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
   std::unique_ptr<grpc::Server> server_;
 };
 
+GrpcConnection::GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake)
+    : RelayedConnection(std::move(client), std::move(wake)),
+      port_(port),
+      allowance_(port.large_calls_, port.options_.token_bytes) {}
+
 void GrpcConnection::NoteCallEnded() {
-  if (admitted()) return;
-  allowance_.NoteCallEnded();
-  Wake();
+  ++counts_.handlers_ended;
+  if (!admitted()) Wake();
 }
 
-std::string GrpcConnection::Pass(std::string_view bytes) {
-  std::string passed = allowance_.Pass(bytes);
-  const bool waits = allowance_.call_waits();
-  if (!call_waits_.exchange(waits) && waits && port_.options_.on_call_waits)
-    port_.options_.on_call_waits(*this);
-  return passed;
+RelayStep GrpcConnection::Pass(std::string_view bytes) {
+  const size_t ended = counts_.handlers_ended;
+  RelayStep step = allowance_.Pass(bytes, RealClock().Now(), counts_.handlers_begun > ended);
+  const bool waits = allowance_.call_waits(), overdue = allowance_.call_overdue();
+  if ((!call_waits_.exchange(waits) || overdue) && waits && port_.options_.on_call_waits)
+    port_.options_.on_call_waits(*this, overdue);
+  return step;
 }
 
 void GrpcConnection::Serve(UniqueFd socket) {
@@ -116,8 +121,7 @@ bool GrpcPort::Refuses(const RelayClient& client) const {
 
 std::shared_ptr<RelayedConnection> GrpcPort::Connect(RelayClient client,
                                                      std::function<void()> wake) {
-  auto connection = std::make_shared<GrpcConnection>(*this, std::move(client), std::move(wake),
-                                                     options_.token_bytes);
+  auto connection = std::make_shared<GrpcConnection>(*this, std::move(client), std::move(wake));
   const RelayClient& from = connection->client();
   if (Refuses(from))
     options_.tls->NoteRefusal(options_.acceptor.name,
@@ -143,15 +147,16 @@ void GrpcPort::Forget(const GrpcConnection& connection) {
   if (options_.on_end) options_.on_end(connection);
 }
 
-std::shared_ptr<GrpcConnection> GrpcPort::Find(const grpc::ServerContextBase& call) const {
-  const std::string peer = call.peer();
+std::shared_ptr<GrpcConnection> GrpcPort::Find(const std::string& peer) const {
   const std::lock_guard lock(connections_mutex_);
   const auto found = connections_.find(peer);
   return found != connections_.end() ? found->second : nullptr;
 }
 
 RefusedStream* GrpcPort::Refuse(const grpc::ServerContextBase& call, grpc::Status status) const {
-  return new RefusedStream(std::move(status), [connection = Find(call)] {
+  const auto connection = Find(call.peer());
+  if (connection != nullptr) connection->NoteCallBegun();
+  return new RefusedStream(std::move(status), [connection] {
     if (connection != nullptr) connection->NoteCallEnded();
   });
 }

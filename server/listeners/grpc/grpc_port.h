@@ -13,6 +13,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "server/listeners/grpc/call_counts.h"
 #include "server/listeners/grpc/grpc_inlet.h"
 #include "server/listeners/grpc/login_allowance.h"
 #include "server/listeners/grpc/raw_service.h"
@@ -29,21 +30,21 @@ std::string GrpcPeerOf(const RelayClient& client);
 // A connection that reaches gRPC through the relay.
 class GrpcConnection final : public RelayedConnection {
  public:
-  GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake, size_t token_bytes)
-      : RelayedConnection(std::move(client), std::move(wake)),
-        port_(port),
-        allowance_(token_bytes) {}
+  GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake);
 
-  // Call it for every call, from any thread. Before the login it makes room for another one.
+  CallCounts& counts() { return counts_; }
+  // Call both for every handler, from any thread. Before the login, the next call waits for them.
+  void NoteCallBegun() { ++counts_.handlers_begun; }
   void NoteCallEnded();
   // Whether a call that might log in waits for the open one to end. Thread-safe.
   [[nodiscard]] bool call_waits() const { return call_waits_.load() && !admitted(); }
   [[nodiscard]] std::string DescribeLimits() const { return allowance_.DescribeLimits(); }
 
   [[nodiscard]] size_t Allowance() const override { return allowance_.Next(); }
-  std::string Pass(std::string_view bytes) override;
+  RelayStep Pass(std::string_view bytes) override;
+  void OnReply(std::string_view bytes) override { allowance_.OnReply(bytes); }
   std::string PassAll() override { return allowance_.PassAll(); }
-  [[nodiscard]] std::string Farewell() const override { return allowance_.GoAway(); }
+  [[nodiscard]] std::string Farewell() const override { return allowance_.Farewell(); }
   [[nodiscard]] bool Spent() const override { return allowance_.Spent(); }
   void Serve(UniqueFd socket) override;
   void OnEnd() override;
@@ -51,6 +52,7 @@ class GrpcConnection final : public RelayedConnection {
  private:
   GrpcPort& port_;
   LoginAllowance allowance_;
+  CallCounts counts_;
   std::atomic<bool> call_waits_{false};
 };
 
@@ -68,8 +70,9 @@ struct GrpcPortOptions {
   std::function<bool(int socket)> divert = {};
   // Called on a thread of the relay, after Find has forgotten the connection.
   std::function<void(const GrpcConnection&)> on_end = {};
-  // Called on a thread of the relay when GrpcConnection::call_waits becomes true.
-  std::function<void(const GrpcConnection&)> on_call_waits = {};
+  // Called on a thread of the relay when GrpcConnection::call_waits becomes true, and again while
+  // the open call is overdue.
+  std::function<void(const GrpcConnection&, bool overdue)> on_call_waits = {};
   RelayMeterFactory meter = {};
 };
 
@@ -92,8 +95,8 @@ class GrpcPort {
   void Close(std::chrono::nanoseconds patience);
   [[nodiscard]] int number() const { return acceptor_->port(); }
 
-  // The relayed connection of a call; null if it has ended or is not relayed. Thread-safe.
-  [[nodiscard]] std::shared_ptr<GrpcConnection> Find(const grpc::ServerContextBase& call) const;
+  // The relayed connection of a peer; null if it has ended or is not relayed. Thread-safe.
+  [[nodiscard]] std::shared_ptr<GrpcConnection> Find(const std::string& peer) const;
   // For a generic service: ends the call with `status`. Thread-safe.
   [[nodiscard]] RefusedStream* Refuse(const grpc::ServerContextBase& call,
                                       grpc::Status status) const;
@@ -108,6 +111,7 @@ class GrpcPort {
   void Forget(const GrpcConnection& connection);
 
   GrpcPortOptions options_;
+  std::atomic<size_t> large_calls_{0};  // see LoginAllowance
   std::unique_ptr<GrpcInlet> inlet_;
   std::mutex inlet_mutex_;  // held while a socket is handed over
   bool stopped_ = false;    // guarded by inlet_mutex_

@@ -37,19 +37,6 @@ inline size_t WholeFrameSize(std::string_view bytes) {
   return 0;
 }
 
-// A GOAWAY frame with the error ENHANCE_YOUR_CALM. The client may repeat the calls after
-// `last_stream`.
-inline std::string GoAwayFrame(uint32_t last_stream, std::string_view why) {
-  constexpr uint32_t kGoAway = 7, kEnhanceYourCalm = 11;
-  std::string frame(kFrameHeaderBytes + 8, '\0');
-  frame += why;
-  const auto length = static_cast<uint32_t>(frame.size() - kFrameHeaderBytes);
-  StoreBig(frame.data(), length << 8 | kGoAway);
-  StoreBig(frame.data() + kFrameHeaderBytes, last_stream);
-  StoreBig(frame.data() + kFrameHeaderBytes + 4, kEnhanceYourCalm);
-  return frame;
-}
-
 struct FieldCount {
   size_t fields = 0;
   size_t inserted = 0;  // into the table that the connection keeps

@@ -24,10 +24,14 @@ class HeaderLimit {
   // Takes the header of a HEADERS or CONTINUATION frame.
   void OnFrame(std::string_view header) {
     constexpr char kEndHeaders = 0x4;
-    if (frames_++ == 0) flags_ = header[4];
+    if (exceeded_) return;
+    if (frames_++ == 0) {
+      stream_ = http2::StreamOf(header);
+      flags_ = header[4];
+    }
     last_frame_ = (header[4] & kEndHeaders) != 0;
     announced_ += http2::FrameSize(header) - http2::kFrameHeaderBytes;
-    exceeded_ = exceeded_ || announced_ > kBytes || frames_ > kFrames;
+    exceeded_ = announced_ > kBytes || frames_ > kFrames;
     OnPayload({});  // The frame may be empty.
   }
 
@@ -48,6 +52,8 @@ class HeaderLimit {
 
   // Once it is true, it stays so.
   [[nodiscard]] bool exceeded() const { return exceeded_; }
+  // Whether the headers of this call have exceeded the limit.
+  [[nodiscard]] bool ExceededBy(uint32_t stream) const { return exceeded_ && stream == stream_; }
   static std::string Describe() {
     return StrCat("the headers of a call may have at most ", kBytes, " bytes, ", kFrames,
                   " frames and ", kFields, " fields");
@@ -55,6 +61,7 @@ class HeaderLimit {
 
  private:
   std::string block_;
+  uint32_t stream_ = 0;
   size_t frames_ = 0;
   size_t announced_ = 0;  // The size of `block_` at the end of the current frame.
   size_t counted_ = 0;    // Its size at the last count.

@@ -28,7 +28,15 @@ struct SplitHeader {
 
 class Http2Cursor {
  public:
-  enum Type : char { kData = 0, kHeaders = 1, kReset = 3, kContinuation = 9 };
+  enum Type : char {
+    kData = 0,
+    kHeaders = 1,
+    kReset = 3,
+    kSettings = 4,
+    kGoAway = 7,
+    kWindowUpdate = 8,
+    kContinuation = 9
+  };
   explicit Http2Cursor(size_t preface_bytes) : left_(preface_bytes) {}
 
   // The preface appears as data of stream 0.
@@ -40,6 +48,7 @@ class Http2Cursor {
         left_ -= size;
       } else if (header_.Fill(&bytes)) {
         left_ = http2::FrameSize(header()) - http2::kFrameHeaderBytes;
+        started_ = true;
         on_frame();
       }
     }
@@ -52,6 +61,11 @@ class Http2Cursor {
   [[nodiscard]] uint32_t stream() const { return http2::StreamOf(header()); }
   [[nodiscard]] size_t left() const { return left_; }  // of the payload
   [[nodiscard]] bool between_frames() const { return left_ == 0 && header_.filled == 0; }
+  [[nodiscard]] bool started() const { return started_; }
+  // Whether another frame may follow the bytes so far. None may interrupt a header block.
+  [[nodiscard]] bool may_insert() const {
+    return between_frames() && (!has_fields() || (header()[4] & 4) != 0);
+  }
   [[nodiscard]] std::string_view header() const {
     return {header_.bytes.data(), header_.bytes.size()};
   }
@@ -59,6 +73,7 @@ class Http2Cursor {
  private:
   SplitHeader<http2::kFrameHeaderBytes> header_;
   size_t left_;
+  bool started_ = false;
 };
 
 }  // namespace varve::server

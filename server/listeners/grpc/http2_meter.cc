@@ -1,11 +1,15 @@
 #include "server/listeners/grpc/http2_meter.h"
 
+#include <algorithm>
+#include <map>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
+#include "server/listeners/grpc/call_backlog.h"
 #include "server/listeners/grpc/call_memory.h"
-#include "server/listeners/grpc/cancellation_limit.h"
 #include "server/listeners/grpc/header_limit.h"
+#include "server/listeners/grpc/http2_frames.h"
 #include "server/listeners/grpc/packet_delay.h"
 
 namespace varve::server {
@@ -13,21 +17,26 @@ namespace {
 
 class Http2Meter final : public RelayMeter {
  public:
-  Http2Meter(Gate& gate, const Clock& clock, ClientRef client, std::function<std::string()> tenant,
-             std::function<void()> wake, std::function<void(std::string_view why)> report)
+  Http2Meter(Gate& gate, const Clock& clock, ClientRef client, CallCounts& counts,
+             std::function<std::string()> tenant, std::function<void()> wake,
+             std::function<void(std::string_view why)> report)
       : clock_(clock),
+        counts_(counts),
         report_(std::move(report)),
-        memory_(gate, std::move(client), std::move(tenant), std::move(wake)) {}
+        memory_(gate, std::move(client), counts, std::move(tenant), std::move(wake)) {}
 
-  size_t Allowance() override { return memory_.Allowance(); }
+  size_t Allowance() override {
+    if (paused()) CountBacklog();
+    return std::min(memory_.Allowance(), backlog_.Allowance());
+  }
+  [[nodiscard]] bool paused() const override { return backlog_.Allowance() == 0; }
   bool OnInput(std::string_view bytes) override {
     const bool may_wait = delay_.Advance(
         PacketDelay::From::kClient, input_, bytes,
         [this] {
           if (input_.has_fields()) headers_.OnFrame(input_.header());
           if (input_.is(Http2Cursor::kHeaders)) BeginCall(input_.stream());
-          if (input_.is(Http2Cursor::kReset) && EndCall(input_.stream()))
-            FailOn(cancellations_.OnCancel(clock_.Now()));
+          if (input_.is(Http2Cursor::kReset)) EndCall(input_.stream());
         },
         [this](std::string_view payload) {
           if (input_.has_fields()) headers_.OnPayload(payload);
@@ -35,6 +44,10 @@ class Http2Meter final : public RelayMeter {
         });
     if (headers_.exceeded())
       FailOn(MakeErrorText(Reason::REQUEST_TOO_LARGE, HeaderLimit::Describe()));
+    CountBacklog();
+    if (backlog_.exceeded())
+      FailOn(MakeError(Reason::OVERLOADED, "a connection may cancel at most ", CallBacklog::kMost,
+                       " calls at once"));
     memory_.OnRead(bytes.size());
     return may_wait;
   }
@@ -43,20 +56,55 @@ class Http2Meter final : public RelayMeter {
         PacketDelay::From::kLibrary, output_, bytes,
         [this] {
           if (output_.is(Http2Cursor::kReset) || output_.ends_stream()) EndCall(output_.stream());
+          if (output_.has_fields() && replied_.contains(output_.stream()))
+            replied_[output_.stream()] = true;
         },
         [this](std::string_view payload) {
-          if (output_.is(Http2Cursor::kData)) memory_.OnReplyData(payload);
+          if (output_.is(Http2Cursor::kData)) memory_.OnReplyData(output_.stream(), payload);
         });
   }
-  [[nodiscard]] bool busy() const override { return memory_.busy(); }
-  void OnTick(bool library_reads) override { FailOn(memory_.Check(clock_.Now(), library_reads)); }
+  [[nodiscard]] bool busy() const override { return memory_.busy() || paused(); }
+  RelayStep OnTick(bool library_reads) override {
+    CountBacklog();
+    const absl::Status status = memory_.Check(clock_.Now(), library_reads);
+    failed_checks_ = status.ok() ? 0 : failed_checks_ + 1;
+    if (status.ok()) return {};
+    const std::vector<uint32_t> stalled = memory_.StalledCalls();
+    // One round each for requests and replies. After those, the connection itself is at fault.
+    if (!stalled.empty() && failed_checks_ <= 2 && input_.may_insert() && output_.may_insert())
+      return Cancel(stalled, MessageOf(status));
+    FailOn(status);
+    return {};
+  }
   [[nodiscard]] bool failed() const override { return !failure_.ok(); }
   [[nodiscard]] std::string Farewell() const override {
-    if (!output_.between_frames()) return {};
-    return http2::GoAwayFrame(last_stream_, MessageOf(failure_));
+    const std::string why(failed() ? MessageOf(failure_)
+                                   : "the connection's login is no longer valid");
+    std::string statuses;
+    for (const auto& [stream, replied] : replied_) {
+      const auto code = headers_.ExceededBy(stream) ? absl::StatusCode::kResourceExhausted
+                                                    : absl::StatusCode::kUnavailable;
+      statuses += http2::StatusFrame(stream, replied, code, why);
+    }
+    return http2::LastFrames(output_, statuses, last_stream_, why);
   }
 
  private:
+  void CountBacklog() { backlog_.Update(clock_.Now(), replied_.size(), counts_.handlers_ended); }
+
+  RelayStep Cancel(const std::vector<uint32_t>& streams, std::string_view why) {
+    constexpr uint32_t kNoError = 0, kCancel = 8;
+    RelayStep step{.retry = true};  // The connection may be read again.
+    for (const uint32_t stream : streams) {
+      step.to_client +=
+          http2::StatusFrame(stream, replied_.at(stream), absl::StatusCode::kUnavailable, why);
+      step.to_client += http2::ResetFrame(stream, kNoError);
+      step.to_library += http2::ResetFrame(stream, kCancel);
+      EndCall(stream);
+    }
+    return step;
+  }
+
   void FailOn(absl::Status status) {
     if (status.ok() || failed()) return;
     failure_ = std::move(status);
@@ -66,24 +114,28 @@ class Http2Meter final : public RelayMeter {
   void BeginCall(uint32_t stream) {
     if (stream <= last_stream_ || stream % 2 == 0 || failed()) return;
     FailOn(memory_.Begin(stream));
-    if (failed()) return;
+    backlog_.OnCall();
+    replied_[stream] = false;
     last_stream_ = stream;
     delay_.OpenStream(stream);
   }
 
-  bool EndCall(uint32_t stream) {
-    if (!memory_.End(stream)) return false;
+  void EndCall(uint32_t stream) {
+    if (replied_.erase(stream) == 0) return;
+    memory_.End(stream);
     delay_.CloseStream(stream);
-    return true;
   }
 
   const Clock& clock_;
+  const CallCounts& counts_;
   const std::function<void(std::string_view why)> report_;
   Http2Cursor input_{http2::kPrefaceBytes}, output_{0};
   CallMemory memory_;
   HeaderLimit headers_;
-  CancellationLimit cancellations_;
+  CallBacklog backlog_;
   PacketDelay delay_;
+  std::map<uint32_t, bool> replied_;  // For each open call, whether it has had response headers.
+  int failed_checks_ = 0;             // in a row
   uint32_t last_stream_ = 0;
   absl::Status failure_;
 };
@@ -91,10 +143,10 @@ class Http2Meter final : public RelayMeter {
 }  // namespace
 
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
-                                          std::function<std::string()> tenant,
+                                          CallCounts& counts, std::function<std::string()> tenant,
                                           std::function<void()> wake,
                                           std::function<void(std::string_view why)> report) {
-  return std::make_unique<Http2Meter>(gate, clock, std::move(client), std::move(tenant),
+  return std::make_unique<Http2Meter>(gate, clock, std::move(client), counts, std::move(tenant),
                                       std::move(wake), std::move(report));
 }
 

@@ -8,16 +8,17 @@
 #include <string_view>
 
 #include "server/api/gate.h"
+#include "server/listeners/grpc/call_counts.h"
 #include "server/net/tls/relay_meter.h"
 
 namespace varve::server {
 
 // gRPC shows a message only when it is complete, and cancels arbitrary calls when its own quota is
 // used up. The meter therefore follows the frames in both directions, and applies CallMemory,
-// HeaderLimit, CancellationLimit and PacketDelay. It leaves malformed frames to the library. `gate`
-// and `clock` must outlive it. `report` runs once, if the meter closes the connection.
+// HeaderLimit, CallBacklog and PacketDelay. It leaves malformed frames to the library. `gate`,
+// `counts` and `clock` must outlive it. `report` runs once, if the meter closes the connection.
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
-                                          std::function<std::string()> tenant,
+                                          CallCounts& counts, std::function<std::string()> tenant,
                                           std::function<void()> wake,
                                           std::function<void(std::string_view why)> report);
 

@@ -2,110 +2,92 @@
 #ifndef VARVE_SERVER_LISTENERS_GRPC_LOGIN_ALLOWANCE_H_
 #define VARVE_SERVER_LISTENERS_GRPC_LOGIN_ALLOWANCE_H_
 
-#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <utility>
 
-#include "common/base/strings.h"
-#include "server/listeners/grpc/header_block.h"
+#include "common/env/clock.h"
+#include "server/listeners/grpc/header_limit.h"
+#include "server/listeners/grpc/http2_cursor.h"
+#include "server/net/tls/relay_meter.h"
 
 namespace varve::server {
 
 // Bytes alone are no bound. gRPC takes about 26 KiB for a connection, 19 KiB for a call of 20
 // bytes, and 200 bytes for a header of one byte. So gRPC gets one call at a time, and the frames of
 // later calls wait here, where they cost only their bytes. The frames of the open call and of the
-// connection overtake them. Nothing is lost: after the login, gRPC gets all that has waited.
+// connection overtake them. After the login, gRPC gets all that has waited.
 //
-// NoteCallEnded is thread-safe, and the rest is for one thread.
+// The next call on a proxy's connection may be another client's, so each call has an allowance of
+// its own, and a connection that makes many is only slowed down. Not thread-safe.
 class LoginAllowance {
  public:
   static constexpr size_t kBytes = 4 << 10;
   // The headers of a call, plus the entries that earlier calls have added to the HPACK table.
   static constexpr size_t kHeaders = 32;
+  // A call beyond those two limits waits until it is one of this many on its port.
+  static constexpr size_t kLargeCalls = 32;
 
-  // `extra_bytes` make room for a token.
-  explicit LoginAllowance(size_t extra_bytes = 0) : limit_(kBytes + extra_bytes) {}
+  // `large_calls` counts those, and must outlive this object. `extra_bytes` make room for a token.
+  explicit LoginAllowance(std::atomic<size_t>& large_calls, size_t extra_bytes = 0)
+      : large_calls_(large_calls), small_limit_(kBytes + extra_bytes) {}
+  ~LoginAllowance() { EndLargeCall(); }
+  LoginAllowance(const LoginAllowance&) = delete;
+  LoginAllowance& operator=(const LoginAllowance&) = delete;
 
   // The most that the next read may take.
-  [[nodiscard]] size_t Next() const { return left_; }
-
-  // Takes the bytes that were read, and returns those that gRPC may have now. Call it after
-  // NoteCallEnded too, without bytes.
-  std::string Pass(std::string_view bytes) {
-    left_ -= bytes.size();
-    const size_t preface = std::min(preface_left_, bytes.size());
-    preface_left_ -= preface;
-    std::string passed(bytes.substr(0, preface));
-    waiting_.append(bytes.substr(preface));
-    call_open_ = begun_ > ended_.load();
-    std::string kept;
-    std::string_view rest = waiting_;
-    while (const size_t size = http2::WholeFrameSize(rest)) {
-      const std::string_view frame = rest.substr(0, size);
-      rest.remove_prefix(size);
-      // Header blocks keep their order, because each may change the HPACK table.
-      const bool waits = http2::IsHeaders(frame)
-                             ? !kept.empty() || !BeginCall(frame)
-                             : !kept.empty() && http2::StreamOf(frame) > last_stream_;
-      (waits ? kept : passed).append(frame);
-      if (!waits) passed_bytes_ += frame.size();
-    }
-    call_waits_ = !kept.empty();
-    waiting_.swap(kept.append(rest));  // An assignment would keep the larger buffer.
-    return passed;
-  }
+  [[nodiscard]] size_t Next() const { return paused() || headers_.exceeded() ? 0 : room(); }
+  // Takes the bytes that were read. `handler_runs` says that gRPC still holds a call. Call it
+  // without bytes after OnReply, and when a handler has ended.
+  RelayStep Pass(std::string_view bytes, MonoTime now, bool handler_runs);
+  // Takes all that gRPC writes.
+  void OnReply(std::string_view bytes);
   // After the login: all that waits, in order.
-  std::string PassAll() { return std::exchange(waiting_, {}); }
+  std::string PassAll();
 
-  void NoteCallEnded() { ended_.fetch_add(1); }
-  // These two describe the last Pass. Whether a call waits for the open one to end:
+  // These describe the last Pass. Whether a call waits for the open one to end:
   [[nodiscard]] bool call_waits() const { return call_waits_; }
-  // Whether a limit is reached and no call is left that could log in.
-  [[nodiscard]] bool Spent() const { return (left_ == 0 || call_refused_) && !call_open_; }
+  // Whether the open call has had ample time for its request.
+  [[nodiscard]] bool call_overdue() const { return now_ - began_ >= 2 * kSecond; }
+  // Whether no further call can reach gRPC.
+  [[nodiscard]] bool Spent() const { return spent_; }
 
-  [[nodiscard]] std::string DescribeLimits() const {
-    return StrCat("before its login a connection may send ", limit_, " bytes, and ", kHeaders,
-                  " headers in a call");
-  }
-  // The GOAWAY frame for a spent connection. It tells the client which calls it may send again.
-  [[nodiscard]] std::string GoAway() const {
-    return http2::GoAwayFrame(last_stream_, DescribeLimits());
-  }
+  [[nodiscard]] std::string DescribeLimits() const;
+  // The last frames of a connection that is spent, or whose time is up.
+  [[nodiscard]] std::string Farewell() const;
 
  private:
-  static constexpr size_t kMessageRoom = 256;
+  [[nodiscard]] size_t room() const;
+  [[nodiscard]] bool paused() const { return busy_until_ - now_ > 100 * kMillisecond; }
+  // The stream of the first call that waits, or 0.
+  [[nodiscard]] uint32_t next_stream() const;
+  void SpendTime(Nanos cost);
+  void PassFrames(RelayStep& step);
+  // Removes the first frame. If it is incomplete, returns a frame header for its rest.
+  std::string Discard(std::string_view* frames, RelayStep& step);
+  bool BeginCall(std::string_view frames, RelayStep& step);
+  bool BeginLargeCall(RelayStep& step);
+  void EndLargeCall();
 
-  bool BeginCall(std::string_view frames) {
-    if (call_open_ || call_refused_) return false;
-    const http2::FieldCount count = http2::CountFields(frames);
-    // A health check would hang if the allowance ended before its message. It is sent again
-    // instead.
-    const bool too_late = begun_ > 0 && passed_bytes_ + frames.size() + kMessageRoom > limit_;
-    call_refused_ = too_late || table_entries_ + count.fields > kHeaders;
-    if (call_refused_) return false;
-    table_entries_ += count.inserted;
-    last_stream_ = std::max(last_stream_, http2::StreamOf(frames));
-    ++begun_;
-    call_open_ = true;
-    return true;
-  }
-
-  const size_t limit_;
-  size_t left_ = limit_;
-  size_t preface_left_ = http2::kPrefaceBytes;
-  size_t passed_bytes_ = 0;
+  std::atomic<size_t>& large_calls_;
+  const size_t small_limit_;
+  Http2Cursor input_{http2::kPrefaceBytes}, output_{0};
+  HeaderLimit headers_;
   std::string waiting_;
-  uint32_t last_stream_ = 0;  // of the calls that gRPC has got
+  size_t preface_left_ = http2::kPrefaceBytes;
+  size_t passed_bytes_ = 0;  // since the end of the last call
   size_t table_entries_ = 0;
-  size_t begun_ = 0;
-  std::atomic<size_t> ended_{0};
-  bool call_open_ = false;
+  size_t cancellations_ = 0;  // in a row
+  uint32_t last_stream_ = 0;  // of the calls that gRPC has got
+  uint32_t open_stream_ = 0;  // 0 once the call has ended on the wire
+  MonoTime now_, began_, busy_until_;
+  bool call_open_ = false;  // on the wire or in its handler
+  bool replied_ = false;
+  bool large_ = false;
   bool call_waits_ = false;
-  bool call_refused_ = false;
+  bool spent_ = false;
 };
 
 }  // namespace varve::server

@@ -34,9 +34,9 @@ class HttpsConnection final : public RelayedConnection,
       : RelayedConnection(std::move(client), std::move(wake)), serve_(std::move(serve)) {}
 
   [[nodiscard]] size_t Allowance() const override { return kMaxHeadBytes - head_.size(); }
-  std::string Pass(std::string_view bytes) override {
+  RelayStep Pass(std::string_view bytes) override {
     head_.append(bytes);
-    return std::string(bytes);
+    return {.to_library = std::string(bytes)};
   }
   [[nodiscard]] bool ReadyToServe() const override {
     return Allowance() == 0 || IsWholeHead(head_);

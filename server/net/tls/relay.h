@@ -58,12 +58,15 @@ class RelayedConnection {
 
   // How many more bytes the relay may read from a client that is not admitted.
   [[nodiscard]] virtual size_t Allowance() const = 0;
-  // Takes those bytes, and returns what the library may have now. It is also called after Wake.
-  virtual std::string Pass(std::string_view bytes) = 0;
+  // Takes those bytes, and returns what the library may have now. It is also called after Wake
+  // and after OnReply.
+  virtual RelayStep Pass(std::string_view bytes) = 0;
+  // Sees what the library writes to a client that is not admitted.
+  virtual void OnReply(std::string_view /*bytes*/) {}
   // Called once after Admit. Returns what Pass has kept.
   virtual std::string PassAll() { return {}; }
   // Whether a client that is not admitted can achieve nothing more. The relay then sends it the
-  // library's last bytes and the Farewell, and closes its connection.
+  // Farewell and closes its connection, as it does after the timeout.
   [[nodiscard]] virtual bool Spent() const { return false; }
   [[nodiscard]] virtual std::string Farewell() const { return {}; }
   // Whether the bytes so far are enough to call Serve.

@@ -23,6 +23,7 @@ namespace {
 constexpr std::chrono::milliseconds kAlertTime{1000};
 // For a client to take what the library wrote before it closed its socket.
 constexpr std::chrono::milliseconds kFinalWriteTime{10'000};
+constexpr std::chrono::milliseconds kRelayRetryTime{100};
 // The most that the relay holds for a client that has not logged in and does not read.
 constexpr size_t kReplyBytesBeforeLogin = 16 << 10;
 
@@ -82,9 +83,9 @@ void RelayPipe::Side::Send(std::string_view bytes, bool may_wait) {
 RelayPipe::~RelayPipe() { EndConnection(); }
 
 void RelayPipe::EndConnection() {
+  meter_.reset();  // It may refer to the connection.
   if (connection_ != nullptr) std::exchange(connection_, nullptr)->OnEnd();
   library_.reset();
-  meter_.reset();
   next_tick_ = Time::max();
 }
 
@@ -96,7 +97,9 @@ void RelayPipe::NoteEvent(uint64_t key, uint32_t events) {
   if (hung_up) CloseWithin(kFinalWriteTime);
 }
 
-RelayPipe::Time RelayPipe::deadline() const { return std::min(end_time(), next_tick_); }
+RelayPipe::Time RelayPipe::deadline() const {
+  return std::min({end_time(), next_tick_, retry_at_});
+}
 
 void RelayPipe::TickMeter() {
   // Traffic in the other direction can make the waiting bytes urgent.
@@ -104,11 +107,13 @@ void RelayPipe::TickMeter() {
   if (!client_.waiting.empty()) client_.Send({}, meter_->OnOutput({}));
   const Time now = std::chrono::steady_clock::now();
   if (now >= next_tick_) {
-    meter_->OnTick(!library_->socket.has_unsent());
-    client_.Send({}, /*may_wait=*/false);
-    library_->Send({}, /*may_wait=*/false);
+    const RelayStep step = meter_->OnTick(!library_->socket.has_unsent());
+    client_.Send(step.to_client, /*may_wait=*/false);
+    library_->Send(step.to_library, /*may_wait=*/false);
+    if (step.retry) retry_at_ = now + kRelayRetryTime;
     next_tick_ = Time::max();
   }
+  if (meter_->paused()) retry_at_ = now + kRelayRetryTime;
   const bool needs_tick = meter_->busy() || !client_.waiting.empty() || !library_->waiting.empty();
   if (next_tick_ == Time::max() && needs_tick) next_tick_ = now + std::chrono::seconds(1);
 }
@@ -138,12 +143,13 @@ bool RelayPipe::Watch(Side& side, uint64_t key) const {
 }
 
 RelayPipe::Next RelayPipe::Pump(std::span<char> buffer) {
+  retry_at_ = Time::max();
   if (const Time end = end_time(); end != Time::max() && std::chrono::steady_clock::now() >= end) {
     if (connection_ == nullptr && !closing_ && context_ != nullptr)
       NoteRefusal("the client did not complete the TLS handshake in time");
-    return Next::kDestroy;
+    return Dismiss();
   }
-  if (connection_ != nullptr && connection_->closed()) return Next::kDestroy;
+  if (connection_ != nullptr && connection_->closed()) return Dismiss();
   client_.socket.Flush();
   const Next next = Step(buffer);
   if (client_.socket.broken() || !Watch(client_, key_)) return Next::kDestroy;
@@ -161,16 +167,10 @@ RelayPipe::Next RelayPipe::Step(std::span<char> buffer) {
   }
   const bool more_to_client = MoveToClient(buffer);
   if (meter_ != nullptr) TickMeter();
-  if (meter_ != nullptr && meter_->failed()) {
-    if (const std::string last = meter_->Farewell(); !last.empty()) client_.socket.Write(last);
-    return BeginClosing();
-  }
+  if (meter_ != nullptr && meter_->failed()) return BeginClosing(meter_->Farewell());
   if (library_->socket.ended() && !client_.socket.has_unsent()) return BeginClosing();
-  if (!connection_->admitted() && connection_->Spent()) {
-    // The library answers the end of its input by closing its socket, after what it has written.
-    if (!std::exchange(told_library_of_end_, true))
-      ::shutdown(library_->socket.descriptor(), SHUT_WR);
-  }
+  if (!connection_->admitted() && connection_->Spent())
+    return BeginClosing(connection_->Farewell());
   return more_from_client || more_to_client ? Next::kAgain : Next::kWait;
 }
 
@@ -216,9 +216,19 @@ void RelayPipe::Forward(std::string_view bytes) {
 
 bool RelayPipe::MoveBeforeLogin(std::span<char> buffer) {
   buffer = buffer.first(std::min(buffer.size(), connection_->Allowance()));
-  const bool reads = !buffer.empty() && client_.socket.readable();
-  Forward(connection_->Pass({buffer.data(), reads ? client_.socket.Read(buffer) : 0}));
-  return !buffer.empty() && client_.socket.readable();
+  // A client that does not read its answers must not pile them up.
+  const auto may_read = [this] {
+    return connection_->Allowance() > 0 && client_.socket.readable() &&
+           !client_.socket.has_unsent();
+  };
+  const RelayStep step =
+      connection_->Pass({buffer.data(), may_read() ? client_.socket.Read(buffer) : 0});
+  Forward(step.to_library);
+  client_.Send(step.to_client, /*may_wait=*/false);
+  const Time now = std::chrono::steady_clock::now();
+  if (step.retry) retry_at_ = now + kRelayRetryTime;
+  if (step.restarts_timeout) login_deadline_ = now + options_.timeout;
+  return may_read();
 }
 
 bool RelayPipe::MoveFromClient(std::span<char> buffer) {
@@ -249,15 +259,26 @@ bool RelayPipe::MoveToClient(std::span<char> buffer) {
   if (const size_t size = library_->socket.Read(buffer); size > 0) {
     const std::string_view bytes(buffer.data(), size);
     client_.Send(bytes, meter_ != nullptr && meter_->OnOutput(bytes) && admitted_);
+    if (!admitted_) {
+      connection_->OnReply(bytes);
+      return true;
+    }
   }
   return !client_.socket.has_unsent() && library_->socket.readable();
 }
 
-RelayPipe::Next RelayPipe::BeginClosing() {
+RelayPipe::Next RelayPipe::Dismiss() {
+  if (connection_ == nullptr) return Next::kDestroy;
+  std::string farewell;
+  if (!admitted_) farewell = connection_->Farewell();
+  if (admitted_ && meter_ != nullptr) farewell = meter_->Farewell();
+  return farewell.empty() ? Next::kDestroy : BeginClosing(farewell);
+}
+
+RelayPipe::Next RelayPipe::BeginClosing(std::string_view farewell) {
   closing_ = true;
   CloseWithin(connection_ != nullptr ? options_.linger : kAlertTime);
-  if (connection_ != nullptr && !connection_->admitted() && connection_->Spent())
-    client_.socket.Write(connection_->Farewell());
+  if (!farewell.empty()) client_.socket.Write(farewell);
   EndConnection();
   client_.socket.WriteCloseNotify();
   return Next::kAgain;

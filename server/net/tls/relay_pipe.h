@@ -54,7 +54,9 @@ class RelayPipe {
   bool MoveBeforeLogin(std::span<char> buffer);
   bool MoveFromClient(std::span<char> buffer);
   bool MoveToClient(std::span<char> buffer);
-  Next BeginClosing();
+  Next BeginClosing(std::string_view farewell = {});
+  // Ends a connection that the listener has closed, or whose time is up.
+  Next Dismiss();
   Next ContinueClosing(std::span<char> buffer);
   void EndConnection();
   void CloseWithin(std::chrono::milliseconds time);
@@ -73,7 +75,8 @@ class RelayPipe {
   std::string opening_;                            // what was read before there was a library_
   std::unique_ptr<RelayMeter> meter_;              // may be null
   Time next_tick_ = Time::max();
-  const Time login_deadline_;
+  Time retry_at_ = Time::max();
+  Time login_deadline_;
   Time close_deadline_ = Time::max();
   bool admitted_ = false;  // and the library has got all that waited
   bool closing_ = false;

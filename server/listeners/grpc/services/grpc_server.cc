@@ -115,6 +115,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
   const auto meter = [this, closed](const RelayClient& client, std::function<void()> wake) {
     return NewHttp2Meter(
         parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
+        port_.Find(GrpcPeerOf(client))->counts(),
         [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake),
         [closed, from = client.address](std::string_view why) {
           closed->Report(FormatHostPort(from.host, from.port), why);
@@ -136,7 +137,8 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
        .token_bytes =
            security != nullptr && security->authenticator().accepts_tokens() ? kMaxTokenBytes : 0,
        .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
-       .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); },
+       .on_call_waits = [this](const GrpcConnection& busy,
+                               bool overdue) { logins_->OnCallWaits(busy, overdue); },
        .meter = meter},
       builder);
 }

@@ -306,7 +306,8 @@ void AddMemory(Page& page, const MetricsInput::BrokerPart& broker) {
   const auto sizes =
       page.Gauges("varve_memory_share_bytes", "The size of each share of the memory limit.");
   for (const auto& share : broker.memory_shares) sizes.Add(share.size, {{"share", share.name}});
-  page.Counter("varve_memory_evictions_total", "Connections that the broker closed to free memory.",
+  page.Counter("varve_memory_evictions_total",
+               "Times that the broker ended a connection or its stalled calls to free memory.",
                broker.memory_evictions);
 }
 
