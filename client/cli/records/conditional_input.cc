@@ -33,17 +33,16 @@ std::string LogPositionText(const LogPosition& position) {
                 absl::BytesToHexString(position.topic_id));
 }
 
-std::optional<std::string_view> ConditionalInput::Keep(std::optional<std::string_view> text) {
-  if (!text) return std::nullopt;
-  bytes_ += text->size() + 1;  // A batch stores the length too.
-  return texts_.emplace_back(*text);
-}
-
 Status ConditionalInput::Add(const ProducerRecord& record, DeliveryCallback on_delivery) {
-  std::vector<HeaderView>& headers = headers_.emplace_back();
-  for (const HeaderView& header : record.headers)
-    headers.push_back({*Keep(header.key), Keep(header.value)});
-  records_.push_back({Keep(record.key), Keep(record.value), headers, record.timestamp_ms});
+  // A batch stores the length too.
+  const auto size = [](std::optional<std::string_view> text) {
+    return text ? text->size() + 1 : 0;
+  };
+  bytes_ += size(record.key) + size(record.value);
+  for (const HeaderView& header : record.headers) bytes_ += size(header.key) + size(header.value);
+  records_.push_back({std::optional<std::string>(record.key),
+                      std::optional<std::string>(record.value), OwnedHeaders(record.headers),
+                      record.timestamp_ms});
   callbacks_.push_back(std::move(on_delivery));
   if (bytes_ <= limits::kMaxBatchBytes && records_.size() <= limits::kMaxBatchRecords) return {};
   return RefusalError("BATCH_TOO_LARGE",

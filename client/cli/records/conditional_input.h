@@ -2,10 +2,7 @@
 #ifndef VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 #define VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 
-#include <deque>
-#include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "varve/conditional_writer.h"
@@ -26,11 +23,7 @@ class ConditionalInput {
                              const ConditionalWriterOptions& options, const LogPosition& expected);
 
  private:
-  std::optional<std::string_view> Keep(std::optional<std::string_view> text);
-
-  std::vector<ConditionalRecord> records_;  // Their views point into the two deques.
-  std::deque<std::string> texts_;
-  std::deque<std::vector<HeaderView>> headers_;
+  std::vector<ConditionalRecord> records_;
   std::vector<DeliveryCallback> callbacks_;
   size_t bytes_ = 0;
 };

@@ -7,12 +7,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <span>
-#include <string_view>
+#include <string>
 #include <vector>
 
 #include "varve/api.h"
 #include "varve/client.h"
+#include "varve/owned_record.h"
 #include "varve/reader.h"
 #include "varve/record.h"
 #include "varve/status.h"
@@ -23,11 +23,11 @@ class ConditionalWriterCore;
 }
 inline namespace v0 {
 
-// The bytes are copied before Append or AppendAsync returns.
+// It owns its bytes, so a list of records may be filled from temporaries.
 struct ConditionalRecord {
-  Borrowed<std::optional<std::string_view>> key = {};
-  Borrowed<std::optional<std::string_view>> value = {};  // absent: a tombstone
-  Borrowed<std::span<const HeaderView>> headers = {};
+  std::optional<std::string> key = {};
+  std::optional<std::string> value = {};  // absent: a tombstone
+  OwnedHeaders headers = {};
   int64_t timestamp_ms = kTimestampNow;
 };
 
