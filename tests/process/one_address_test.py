@@ -32,6 +32,9 @@ def test_records_groups_queues_and_administration_work(hidden):
     assert sorted(cli.run("consume", "orders", "-e", "-g", "billing").splitlines()) == sorted(lines * 3)
     assert not cli.run("consume", "orders", "-e", "-g", "billing")
     assert cli.run("group", "list").count("billing") == 1
+    for code in 0, 4:
+        for partition in range(3):
+            cli.run("produce", "orders", "-p", partition, "--expected-offset", len(lines), "last", code=code)
 
     cli.run("queue", "create", "jobs")
     cli.run("queue", "send", "jobs", "one")

@@ -96,17 +96,18 @@ def test_the_readers_position_passes_markers_but_no_unread_record(client, topic)
         assert reader.position(0).leader_epoch and reader.position(0).topic_id
 
 
-def test_the_readers_position_passes_a_compacted_end(shared_cluster, client, name):
-    shared_cluster.create_topic(name, settings={"cleanup.policy": "compact", "delete.retention.ms": 0,
-                                                "segment.ms": 1000})
-    fill(client, name, [b"a", None], key=b"k")
-
+def test_the_readers_position_passes_a_compacted_end(cluster):
     def compacted():
-        shared_cluster.api.call("CompactTopic", name=name)
-        return not read(client, name)[0]
+        cluster[1].restart()  # A tombstone expires only after a later entry, such as that of a new term.
+        cluster.api.leader("t")
+        cluster.varve("topic", "compact", "t")
+        return not cluster.api.read("t")
 
-    wait_for(compacted, "compaction to remove both records", pause=0.3)
-    assert read(client, name) == ([], 2)
+    cluster.create_topic("t", settings={"cleanup.policy": "compact", "delete.retention.ms": 0})
+    cluster.api.produce("t", ["a", None], key=b"k")
+    wait_for(compacted, "compaction to remove both records", pause=1)
+    with varve.Client(cluster.servers) as client:
+        assert append(client, "t", read(client, "t")[1], varve.NewRecord(b"b", key=b"k")) == 3
 
 
 def test_a_position_of_a_deleted_topic_does_not_match(client, topic):
