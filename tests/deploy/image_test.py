@@ -179,8 +179,9 @@ def test_prometheus_scrapes_the_compose_files_brokers(test, brokers):
 def test_names_resolve_after_the_bridge_has_changed_its_address(brokers):
     listing = ("exec", brokers[0], "varve", "topic", "list")
     topics = podman(*listing)
-    change_bridge_addresses()
-    assert podman(*listing) == topics
+    for number in range(3):  # A single change may heal by chance.
+        change_bridge_addresses(number)
+        assert podman(*listing) == topics
 
 
 def test_the_compose_files_cluster_survives_a_kill(brokers):

@@ -14,10 +14,10 @@ def make_bridge():
     run("ip", "link", "set", BRIDGE, "up")
 
 
-def change_bridge_addresses():
+def change_bridge_addresses(number):
     """Gives each bridge of the test's namespace another MAC address, as a container's stop can with netavark 1.4."""
     for bridge in json.loads(run("ip", "-json", "link", "show", "type", "bridge")):
-        run("ip", "link", "set", bridge["ifname"], "address", f"02:00:00:00:01:{bridge['ifindex']:02x}")
+        run("ip", "link", "set", bridge["ifname"], "address", f"02:00:00:01:{number:02x}:{bridge['ifindex']:02x}")
 
 
 def with_hosts(hosts, *command):
