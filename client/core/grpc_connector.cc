@@ -5,6 +5,7 @@
 #include <grpcpp/impl/codegen/proto_utils.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
@@ -129,6 +130,19 @@ class CountedContext {
   std::unique_ptr<grpc::ClientContext> context_;
 };
 
+// What one call needs of its destination.
+struct CallRoute {
+  std::shared_ptr<grpc::GenericStub> stub;
+  GrpcCompletions* completions;
+  std::shared_ptr<std::atomic<bool>> failed;  // as in Destination
+  bool reconnects;                            // An earlier channel has failed to connect.
+};
+
+RpcStatus NoteFailedConnect(RpcStatus status, std::atomic<bool>& failed) {
+  if (status.unsent && status.code == grpc::StatusCode::UNAVAILABLE) failed = true;
+  return status;
+}
+
 struct Destination {
   GrpcUse use;
   std::shared_ptr<GrpcCompletions> completions = GrpcCompletions::Shared();
@@ -137,14 +151,24 @@ struct Destination {
   std::shared_ptr<const ClientTls> renewed;  // the channel's TLS files, unless they are the first
   MonoTime opened;
   Nanos connect_timeout = kFirstConnectTimeout;
+  // Whether a call has seen the channel fail to connect. gRPC 1.51 shows that in the channel's
+  // state only until its next attempt.
+  std::shared_ptr<std::atomic<bool>> failed;
+
+  [[nodiscard]] CallRoute route(bool reconnects) const {
+    return {stub, completions.get(), failed, reconnects};
+  }
 };
 using Destinations = std::map<std::string, Destination>;
 
 class GrpcStream : public RpcStream {
  public:
   GrpcStream(std::shared_ptr<CallsUnderWay> calls, std::shared_ptr<RpcStreamListener> listener,
-             GrpcCompletions& completions)
-      : context_(std::move(calls)), listener_(std::move(listener)), completions_(completions) {}
+             const CallRoute& route)
+      : context_(std::move(calls)),
+        listener_(std::move(listener)),
+        completions_(*route.completions),
+        failed_(route.failed) {}
 
   grpc::ClientContext& context() { return *context_; }
 
@@ -203,7 +227,8 @@ class GrpcStream : public RpcStream {
     if (!finished_ || writing_) return;
     lock.unlock();
     const std::shared_ptr<GrpcStream> last = std::move(self_);
-    std::exchange(listener_, nullptr)->OnClosed(FromGrpc(status_, *context_));
+    std::exchange(listener_, nullptr)
+        ->OnClosed(NoteFailedConnect(FromGrpc(status_, *context_), *failed_));
   }
 
   // These two need the mutex.
@@ -234,6 +259,7 @@ class GrpcStream : public RpcStream {
   CountedContext context_;  // owns the memory of call_
   std::shared_ptr<RpcStreamListener> listener_;
   GrpcCompletions& completions_;
+  const std::shared_ptr<std::atomic<bool>> failed_;
   std::shared_ptr<GrpcStream> self_;
   std::unique_ptr<grpc::GenericClientAsyncReaderWriter> call_;
   Completion on_read_ = [this](bool ok) { OnRead(ok); };
@@ -260,11 +286,12 @@ struct UnaryCall {
   ByteBuffer reply_bytes;
   std::shared_ptr<MessageLite> reply;
   std::function<void(RpcStatus)> done;
-  bool reconnects = false;  // An earlier attempt to connect has failed.
+  std::shared_ptr<std::atomic<bool>> failed;
+  bool reconnects = false;
 
   void Finish() {
     on_finished = nullptr;
-    RpcStatus out = FromGrpc(status, *context);
+    RpcStatus out = NoteFailedConnect(FromGrpc(status, *context), *failed);
     if (reconnects && out.unsent) out.code = static_cast<int>(grpc::StatusCode::UNAVAILABLE);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
       out.code = static_cast<int>(grpc::StatusCode::INTERNAL);
@@ -340,10 +367,12 @@ class Connector : public RpcConnector {
     call->reply = std::move(reply);
     call->done = std::move(done);
     call->on_finished = [call](bool /*ok*/) { call->Finish(); };
-    const auto [stub, completions] = StubOf(target.address, &call->reconnects);
-    call->reader = stub->PrepareUnaryCall(&*call->context, method,
-                                          ToBuffer({request.SerializeAsString(), nullptr}),
-                                          completions->queue());
+    const CallRoute route = RouteTo(target.address);
+    call->failed = route.failed;
+    call->reconnects = route.reconnects;
+    call->reader = route.stub->PrepareUnaryCall(&*call->context, method,
+                                                ToBuffer({request.SerializeAsString(), nullptr}),
+                                                route.completions->queue());
     call->reader->StartCall();
     call->reader->Finish(&call->reply_bytes, &call->status, &call->on_finished);
   }
@@ -351,10 +380,10 @@ class Connector : public RpcConnector {
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
                                         std::shared_ptr<RpcStreamListener> listener) override {
     const BlockedSignals blocked;
-    const auto [stub, completions] = StubOf(address);
-    auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener), *completions);
+    const CallRoute route = RouteTo(address);
+    auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener), route);
     Identify(stream->context());
-    stream->Start(*stub, method, stream);
+    stream->Start(*route.stub, method, stream);
     return stream;
   }
 
@@ -384,31 +413,30 @@ class Connector : public RpcConnector {
 
   // The client paces its attempts itself, and knows from others when a broker is back: gRPC's own
   // pause, which grows while one is away, must not come on top.
-  std::pair<std::shared_ptr<grpc::GenericStub>, GrpcCompletions*> StubOf(
-      const std::string& address, bool* failed_before = nullptr) {
+  CallRoute RouteTo(const std::string& address) {
     std::lock_guard lock(mutex_);
     Destination& to = destinations_[address];
     const grpc_connectivity_state state = to.stub ? to.channel->GetState(false) : GRPC_CHANNEL_IDLE;
-    if (state == GRPC_CHANNEL_READY) return {to.stub, to.completions.get()};
+    if (state == GRPC_CHANNEL_READY) return to.route(/*reconnects=*/false);
     const Nanos age = RealClock().Now() - to.opened;
     // A channel whose connection has ended would first dial the address that the name had before.
     const bool ended = state == GRPC_CHANNEL_IDLE && age >= kFirstConnectTimeout;
-    const bool failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE && age >= to.connect_timeout;
+    const bool failed = state != GRPC_CHANNEL_IDLE && *to.failed && age >= to.connect_timeout;
     if (ended) to.connect_timeout = kFirstConnectTimeout;
     if (failed) to.connect_timeout = std::min(2 * to.connect_timeout, kLongestConnectTimeout);
-    if (failed_before != nullptr) *failed_before = to.connect_timeout > kFirstConnectTimeout;
     // The call needs a new connection, and a channel keeps the certificate that it was made with.
     const ClientTls* tls = credentials_->tls();
     const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
     if (to.stub == nullptr || to.renewed != renewed || ended || failed) {
       to.renewed = renewed;
+      to.failed = std::make_shared<std::atomic<bool>>(false);
       to.opened = RealClock().Now();
       to.channel = NewChannel(address, renewed ? renewed.get() : tls, to.connect_timeout);
       to.stub = std::make_shared<grpc::GenericStub>(to.channel);
     } else if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());
     }
-    return {to.stub, to.completions.get()};
+    return to.route(to.connect_timeout > kFirstConnectTimeout);
   }
 
   const std::string client_id_;
