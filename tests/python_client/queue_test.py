@@ -111,3 +111,24 @@ def test_a_job_that_the_program_has_dropped_uses_up_one_attempt(client, name):
     with client.worker(name, prefetch=10) as worker:
         messages = [worker.receive(60), worker.receive(60)]
     assert {message.body: message.attempt for message in messages} == {b"dropped": 2, b"unseen": 1}
+
+
+def test_a_handler_that_awaits_something_cancelled_fails_only_its_attempt(client, cluster, name):
+    async def work():
+        async def handle(message):
+            attempts.append(message.attempt)
+            if message.attempt == 1:
+                future = asyncio.Future()
+                future.cancel()
+                await future
+            worker.stop()
+
+        async with varve.aio.Client(cluster.servers) as own:
+            worker = own.worker(name)
+            await worker.run(handle)
+
+    attempts = []
+    client.create_queue(name)
+    client.enqueue(name, b"job")
+    asyncio.run(work())
+    assert attempts == [1, 2]

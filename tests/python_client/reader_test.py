@@ -119,3 +119,8 @@ def test_every_kind_of_client_goes_on_or_is_told_after_a_restore(make_cluster, t
         for each in readers:
             wait_for(lambda each=each: b"fresh" in values(each.poll(1)), "the new record")
         assert worker.receive(60).ack() and [gap.reason for gap in gaps] == ["LOG_DIVERGED"]
+
+
+def test_a_start_beyond_the_end_is_a_gap_also_for_a_reader_that_stops_there(client, topic):
+    with pytest.raises(varve.GapError):
+        list(client.reader(topic, start=99_999, stop_at_end=True))

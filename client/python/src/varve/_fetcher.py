@@ -29,6 +29,11 @@ class _Cursor:
     offset: int
     end: int = INT64_MAX
     leader_epoch: int = 0
+    answered: bool = False
+
+    def is_open(self) -> bool:
+        """Only the leader can tell whether a start beyond `end` is outside the log."""
+        return self.offset < self.end or (self.offset > self.end and not self.answered)
 
 
 class Fetched(NamedTuple):
@@ -106,7 +111,7 @@ class Fetcher(Closable):
 
     async def _fetch_all(self) -> None:
         failures = 0
-        while numbers := [number for number, cursor in self._cursors.items() if cursor.offset < cursor.end]:
+        while numbers := [number for number, cursor in self._cursors.items() if cursor.is_open()]:
             await self.changed.until(lambda: not self.replies or self.stopped)
             if self.stopped:
                 return
@@ -132,7 +137,8 @@ class Fetcher(Closable):
                 cursor = self._cursors[result.partition]
                 before = cursor.offset, cursor.leader_epoch
                 items += (accepted := await self._accept(result))
-                if accepted or before != (cursor.offset, cursor.leader_epoch):
+                cursor.answered = True
+                if accepted or (before[0] < cursor.end and before != (cursor.offset, cursor.leader_epoch)):
                     reached[result.partition] = LogPosition(min(cursor.offset, cursor.end), cursor.leader_epoch,
                                                             self._topic_id)
         finally:

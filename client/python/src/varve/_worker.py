@@ -12,7 +12,7 @@ from ._logging import log
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
 from ._threads import sending
-from ._waiting import Deadline
+from ._waiting import Deadline, await_program
 from ._wire import pb
 from .errors import VarveError
 
@@ -140,7 +140,7 @@ class Worker(Closable, Generic[V]):
         async for message in self:
             try:
                 async with message:
-                    await handler(message)
+                    await await_program("the handler", handler(message))
             except Exception:
                 log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
 
