@@ -113,7 +113,7 @@ def test_a_job_that_the_program_has_dropped_uses_up_one_attempt(client, name):
     assert {message.body: message.attempt for message in messages} == {b"dropped": 2, b"unseen": 1}
 
 
-def test_a_handler_that_awaits_something_cancelled_fails_only_its_attempt(client, cluster, name):
+def test_a_handler_that_awaits_something_cancelled_fails_only_its_attempt(client, shared_cluster, name):
     async def work():
         async def handle(message):
             attempts.append(message.attempt)
@@ -123,7 +123,7 @@ def test_a_handler_that_awaits_something_cancelled_fails_only_its_attempt(client
                 await future
             worker.stop()
 
-        async with varve.aio.Client(cluster.servers) as own:
+        async with varve.aio.Client(shared_cluster.servers) as own:
             worker = own.worker(name)
             await worker.run(handle)
 
