@@ -46,6 +46,7 @@ RelayStep LoginAllowance::Pass(std::string_view bytes, MonoTime now, bool handle
   if (call_open_ && open_stream_ == 0 && !handler_runs) {
     call_open_ = false;
     passed_bytes_ = 0;
+    grown_ = grown_ || large_ || call_overdue();
   }
   PassFrames(step);
   const bool too_large = headers_.ExceededBy(next_stream());
@@ -107,7 +108,7 @@ bool LoginAllowance::BeginCall(std::string_view frames, RelayStep& step) {
   const uint32_t stream = http2::StreamOf(frames);
   if (call_open_ || paused() || headers_.ExceededBy(stream)) return false;
   const http2::FieldCount count = http2::CountFields(frames);
-  const bool large = table_entries_ + count.fields > kHeaders ||
+  const bool large = grown_ || table_entries_ + count.fields > kHeaders ||
                      passed_bytes_ + frames.size() + kHealthRequestRoom > small_limit_;
   if (large && !BeginLargeCall(step)) return false;
   table_entries_ += count.inserted;

@@ -86,6 +86,9 @@ class LoginAllowance {
   bool call_open_ = false;  // on the wire or in its handler
   bool replied_ = false;
   bool large_ = false;
+  // A large or long call has left memory in gRPC's buffers or in the allocator, so all later calls
+  // count as large.
+  bool grown_ = false;
   bool call_waits_ = false;
   bool spent_ = false;
 };
