@@ -47,7 +47,7 @@ class Proxy:
 
     def check_innocent(self, metadata=ADMIN):
         assert begin(self.innocent, metadata).result()
-        assert "while reading response header" not in self.log.read_text()  # This is how nginx logs a failed server.
+        assert "temporarily disabled" not in self.log.read_text()
 
     @contextlib.contextmanager
     def innocent_stream(self, metadata=ADMIN):
@@ -167,10 +167,13 @@ def test_many_cancelled_calls(proxy):
 
 
 def test_calls_whose_deadline_passes_at_the_broker(proxy):
-    with proxy.innocent_stream():
-        for _ in range(20):
-            await_end_of_call(proxy.send_frames([fetch_frames(1, header("grpc-timeout", "20m"))]))
-            proxy.check_innocent()
+    def time_out(_):
+        with proxy.send_frames([fetch_frames(1, header("grpc-timeout", "5m"))]) as connection:
+            await_end_of_call(connection)
+        proxy.check_innocent()
+
+    with proxy.innocent_stream(), ThreadPoolExecutor(6) as threads:
+        list(threads.map(time_out, range(600)))
 
 
 def test_a_connection_outlives_a_burst_of_cancelled_calls(cluster, cleanup):

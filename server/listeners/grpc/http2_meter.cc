@@ -10,6 +10,7 @@
 #include "server/listeners/grpc/call_memory.h"
 #include "server/listeners/grpc/header_limit.h"
 #include "server/listeners/grpc/http2_frames.h"
+#include "server/listeners/grpc/late_trailers.h"
 #include "server/listeners/grpc/packet_delay.h"
 
 namespace varve::server {
@@ -51,17 +52,21 @@ class Http2Meter final : public RelayMeter {
     memory_.OnRead(bytes.size());
     return may_wait;
   }
-  bool OnOutput(std::string_view bytes) override {
-    return delay_.Advance(
-        PacketDelay::From::kLibrary, output_, bytes,
+  bool OnOutput(std::span<char>* bytes) override {
+    const bool may_wait = delay_.Advance(
+        PacketDelay::From::kLibrary, output_, {bytes->data(), bytes->size()},
         [this] {
+          late_trailers_.OnFrame(output_, replied_.contains(output_.stream()));
           if (output_.is(Http2Cursor::kReset) || output_.ends_stream()) EndCall(output_.stream());
           if (output_.has_fields() && replied_.contains(output_.stream()))
             replied_[output_.stream()] = true;
         },
-        [this](std::string_view payload) {
+        [this, bytes](std::string_view payload) {
+          late_trailers_.OnPayload(output_, *bytes, payload);
           if (output_.is(Http2Cursor::kData)) memory_.OnReplyData(output_.stream(), payload);
         });
+    *bytes = late_trailers_.Remove(*bytes);
+    return may_wait;
   }
   [[nodiscard]] bool busy() const override { return memory_.busy() || paused(); }
   RelayStep OnTick(bool library_reads) override {
@@ -133,6 +138,7 @@ class Http2Meter final : public RelayMeter {
   CallMemory memory_;
   HeaderLimit headers_;
   CallBacklog backlog_;
+  LateTrailers late_trailers_;
   PacketDelay delay_;
   std::map<uint32_t, bool> replied_;  // For each open call, whether it has had response headers.
   int failed_checks_ = 0;             // in a row

@@ -15,8 +15,9 @@ namespace varve::server {
 
 // gRPC shows a message only when it is complete, and cancels arbitrary calls when its own quota is
 // used up. The meter therefore follows the frames in both directions, and applies CallMemory,
-// HeaderLimit, CallBacklog and PacketDelay. It leaves malformed frames to the library. `gate`,
-// `counts` and `clock` must outlive it. `report` runs once, if the meter closes the connection.
+// HeaderLimit, CallBacklog, LateTrailers and PacketDelay. It leaves malformed frames to the
+// library. `gate`, `counts` and `clock` must outlive it. `report` runs once, if the meter closes
+// the connection.
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
                                           CallCounts& counts, std::function<std::string()> tenant,
                                           std::function<void()> wake,

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_NET_TLS_RELAY_METER_H_
 
 #include <cstddef>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -26,7 +27,7 @@ class RelayMeter {
   [[nodiscard]] virtual bool paused() const = 0;
   // Both return whether the bytes may wait for the next ones in their direction, or the next tick.
   virtual bool OnInput(std::string_view bytes) = 0;
-  virtual bool OnOutput(std::string_view bytes) = 0;
+  virtual bool OnOutput(std::span<char>* bytes) = 0;  // It may remove some.
   // The relay calls OnTick every second while the meter is busy.
   [[nodiscard]] virtual bool busy() const = 0;
   virtual RelayStep OnTick(bool library_reads) = 0;

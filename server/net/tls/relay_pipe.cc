@@ -104,7 +104,7 @@ RelayPipe::Time RelayPipe::deadline() const {
 void RelayPipe::TickMeter() {
   // Traffic in the other direction can make the waiting bytes urgent.
   if (!library_->waiting.empty()) Forward({});
-  if (!client_.waiting.empty()) client_.Send({}, meter_->OnOutput({}));
+  if (std::span<char> none; !client_.waiting.empty()) client_.Send({}, meter_->OnOutput(&none));
   const Time now = std::chrono::steady_clock::now();
   if (now >= next_tick_) {
     const RelayStep step = meter_->OnTick(!library_->socket.has_unsent());
@@ -257,8 +257,10 @@ bool RelayPipe::MoveToClient(std::span<char> buffer) {
   if (client_.socket.has_unsent() || !library_->socket.readable()) return false;
   if (!admitted_) buffer = buffer.first(std::min(buffer.size(), kReplyBytesBeforeLogin));
   if (const size_t size = library_->socket.Read(buffer); size > 0) {
-    const std::string_view bytes(buffer.data(), size);
-    client_.Send(bytes, meter_ != nullptr && meter_->OnOutput(bytes) && admitted_);
+    buffer = buffer.first(size);
+    const bool may_wait = meter_ != nullptr && meter_->OnOutput(&buffer) && admitted_;
+    const std::string_view bytes(buffer.data(), buffer.size());
+    client_.Send(bytes, may_wait);
     if (!admitted_) {
       connection_->OnReply(bytes);
       return true;

@@ -34,6 +34,7 @@ def start_nginx(cluster: Cluster, upstreams: Sequence[str] = (), http: bool = Fa
     paths = "".join(f"{name}_temp_path {directory};\n" for name in TEMPORARY_PATHS)
     # nginx runs as a single process, so that killing it leaves no worker behind.
     (directory / "nginx.conf").write_text(
+        f"error_log {directory}/log warn;"
         f"daemon off; master_process off; pid {directory}/pid; events {{}}\nhttp {{ access_log off;\n{paths}{site}}}\n")
     process = cluster.spawn([nginx, "-e", directory / "log", "-p", directory, "-c", directory / "nginx.conf"])
     return _await_listener(process, address, directory)
