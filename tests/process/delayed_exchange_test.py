@@ -209,7 +209,8 @@ def test_a_clean_restart_duplicates_no_due_message(cluster):
     for _ in range(4):
         cluster.api.call("Send", exchange="later",
                          messages=[{"routing_key": "key", "delay_ms": 1 + number // 4} for number in range(4000)])
-        cluster[1].restart()
+        cluster[1].stop()
+        cluster[1].start()
     wait_for(lambda: not (held := statistics(cluster)).delayed + held.ready + held.dead_letters, "the last message")
     assert statistics(cluster, "jobs").ready == 16000
 

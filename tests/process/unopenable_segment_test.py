@@ -14,7 +14,8 @@ def block_a_segment(cluster: Cluster) -> pathlib.Path:
     for number in range(RECORDS):
         cluster.api.produce("orders", [f"record {number} ".ljust(66000)])
     cluster.api.move_leader("orders", 1)
-    cluster[1].restart()
+    cluster[1].stop()
+    cluster[1].start()
     segment = next(path for path in cluster[1].data_dir.glob("groups/*/*.log") if b"record 5 " in path.read_bytes())
     segment.rename(cluster[1].data_dir.parent / "saved")
     segment.symlink_to(segment)
