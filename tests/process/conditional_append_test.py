@@ -95,7 +95,7 @@ def test_the_command_stores_its_whole_input_or_nothing(three, topic):
     report = three.cli.json(*produce, 0, "-k", "key", "a", "b")
     assert (report["records"], report["next_offset"]) == (2, 2)
     for arguments, stdin, cause in [((2, "--records", "jsonl"), '{"value": "x"}\nbad\n', "line 2"),
-                                    ((2,), ("x" * 700_000 + "\n") * 2, "max.message.bytes"),
+                                    ((2,), ("x" * 700_000 + "\n") * 2, "at most 1048588"),
                                     ((2,), "", "at least one record"), (("2:1",), "x", "not a position"),
                                     ((2, "--transactional-id", "t"), "x", "--transactional-id"),
                                     (("2:1:" + "0" * 32,), "x", "another topic"), ((1,), "x", "ends at offset 2")]:
