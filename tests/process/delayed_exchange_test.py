@@ -204,11 +204,15 @@ def test_messages_with_individual_delays_are_read_about_once(make_cluster, excha
     assert factor < 20
 
 
-def test_a_clean_restart_duplicates_no_due_message(cluster):
-    bind_queue(prepare(cluster.amqp().channel()))
-    for _ in range(4):
+def test_a_clean_restart_duplicates_no_due_message(make_cluster):
+    # Waiting for the idle gRPC connection of this test would give the broker time to forward everything.
+    cluster = make_cluster(1, settings={"drain_timeout": "0s"})
+    with cluster.amqp() as connection:
+        bind_queue(prepare(connection.channel()))
+    for sent in range(0, 16000, 4000):
         cluster.api.call("Send", exchange="later",
-                         messages=[{"routing_key": "key", "delay_ms": 1 + number // 4} for number in range(4000)])
+                         messages=[{"routing_key": "key", "delay_ms": 1 + number // 8} for number in range(4000)])
+        wait_for(lambda sent=sent: statistics(cluster, "jobs").ready > sent, "the forwarding to begin")
         cluster[1].stop()
         cluster[1].start()
     wait_for(lambda: not (held := statistics(cluster)).delayed + held.ready + held.dead_letters, "the last message")
