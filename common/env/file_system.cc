@@ -27,6 +27,11 @@ absl::Status FileError(std::string_view call, std::string_view path, int error) 
     case EBADMSG:
     case EUCLEAN:
       return MakeError(Reason::DISK_FAILED, text);
+    // Abseil maps these to NotFound, but the files of a device that is gone are not missing.
+    case ENXIO:
+    case ENODEV:
+    case ENOMEDIUM:
+      return absl::UnavailableError(text);
     default:
       const absl::Status status(absl::ErrnoToStatusCode(error), text);
       return error == EROFS ? WithFact(status, Fact::kReadOnlyFileSystem) : status;
