@@ -55,8 +55,11 @@ RpcStatus FailedLocally(Status cause) {
 
 FailureExplainer::Done FailureExplainer::Wrap(const std::string& address, Done done) {
   return [self = shared_from_this(), address, done = std::move(done),
+          began = std::chrono::steady_clock::now(),
           generation = credentials_->generation()](RpcStatus status) mutable {
-    if (MayBeTlsFailure(status, address))
+    // A diagnosis would only time out after an attempt that took this long.
+    if (MayBeTlsFailure(status, address) &&
+        std::chrono::steady_clock::now() < began + kDiagnosisTimeout)
       return self->Explain(address, std::move(status), std::move(done));
     if (status.code == static_cast<int>(absl::StatusCode::kUnauthenticated) &&
         self->credentials_->RefusesReplacedPassword(FromRpc(status, address), generation))

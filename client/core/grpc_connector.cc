@@ -20,6 +20,7 @@
 #include "client/core/fork_guard.h"
 #include "client/core/grpc_completions.h"
 #include "client/core/rpc.h"
+#include "client/net/blocking_connection.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
 #include "common/env/posix_signals.h"
@@ -34,7 +35,8 @@ using grpc::ByteBuffer;
 constexpr int kKeepaliveMs = 20'000;
 constexpr int kKeepaliveTimeoutMs = 10'000;
 // The time for a connection attempt doubles after each failure, so that a loaded broker can finish
-// its handshakes.
+// its handshakes. It stays short if the host accepts no connection, because the name may soon have
+// another address.
 constexpr Nanos kFirstConnectTimeout = 2 * kSecond;
 constexpr Nanos kLongestConnectTimeout = 32 * kSecond;
 // gRPC resolves a name again after a connection fails, by default at most every 30 s.
@@ -143,6 +145,20 @@ RpcStatus NoteFailedConnect(RpcStatus status, std::atomic<bool>& failed) {
   return status;
 }
 
+// The result turns true when the host accepts a TCP connection. gRPC does not tell a host that is
+// gone from a slow handshake. The caller must have blocked its signals.
+std::shared_ptr<std::atomic<bool>> BeginHostCheck(const std::string& address) {
+  const absl::StatusOr<HostPort> port = ParseHostPort(WithoutResolver(address));
+  if (!port.ok()) return nullptr;
+  auto accepts = std::make_shared<std::atomic<bool>>(false);
+  std::thread([accepts, port = *port] {
+    BlockingConnection connection(std::chrono::steady_clock::now() +
+                                  std::chrono::nanoseconds(kFirstConnectTimeout));
+    *accepts = connection.Connect(port).ok();
+  }).detach();
+  return accepts;
+}
+
 struct Destination {
   GrpcUse use;
   std::shared_ptr<GrpcCompletions> completions = GrpcCompletions::Shared();
@@ -154,6 +170,7 @@ struct Destination {
   // Whether a call has seen the channel fail to connect. gRPC 1.51 shows that in the channel's
   // state only until its next attempt.
   std::shared_ptr<std::atomic<bool>> failed;
+  std::shared_ptr<std::atomic<bool>> host_accepts;  // null unless it was checked
 
   [[nodiscard]] CallRoute route(bool reconnects) const {
     return {stub, completions.get(), failed, reconnects};
@@ -422,8 +439,12 @@ class Connector : public RpcConnector {
     // A channel whose connection has ended would first dial the address that the name had before.
     const bool ended = state == GRPC_CHANNEL_IDLE && age >= kFirstConnectTimeout;
     const bool failed = state != GRPC_CHANNEL_IDLE && *to.failed && age >= to.connect_timeout;
-    if (ended) to.connect_timeout = kFirstConnectTimeout;
-    if (failed) to.connect_timeout = std::min(2 * to.connect_timeout, kLongestConnectTimeout);
+    if (ended || failed) {
+      const bool slow = failed && (to.host_accepts == nullptr || *to.host_accepts);
+      to.connect_timeout =
+          slow ? std::min(2 * to.connect_timeout, kLongestConnectTimeout) : kFirstConnectTimeout;
+      to.host_accepts = failed ? BeginHostCheck(address) : nullptr;
+    }
     // The call needs a new connection, and a channel keeps the certificate that it was made with.
     const ClientTls* tls = credentials_->tls();
     const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
@@ -436,7 +457,7 @@ class Connector : public RpcConnector {
     } else if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());
     }
-    return to.route(to.connect_timeout > kFirstConnectTimeout);
+    return to.route(to.connect_timeout > kFirstConnectTimeout || to.host_accepts != nullptr);
   }
 
   const std::string client_id_;

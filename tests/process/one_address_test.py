@@ -1,4 +1,5 @@
 """The command line through one address, while the addresses that the brokers advertise are out of reach."""
+import contextlib
 import socket
 import subprocess
 import threading
@@ -15,6 +16,14 @@ def cluster_behind_a_tunnel(make_cluster):
         broker.settings["advertise"] = reserved_address()
     cluster.start()
     return cluster
+
+
+@contextlib.contextmanager
+def dropping_packets(address):
+    """The kernel ignores attempts to connect while a listener's queue is full."""
+    host, port = address.split(":")
+    with socket.create_server((host, int(port)), backlog=0), socket.create_connection((host, int(port))):
+        yield
 
 
 def test_records_groups_queues_and_administration_work(hidden):
@@ -55,6 +64,21 @@ def test_a_reader_follows_a_failover(hidden):
         assert [reader.stdout.readline() for _ in range(3)] == [value + "\n"] * 3
         hidden[3].kill()
     wait_for(lambda: [each["answered"] for each in cli.json("broker", "list")] == [True, True, False], "the listing")
+
+
+def test_events_are_listed_if_a_firewall_hides_the_brokers(hidden):
+    with contextlib.ExitStack() as firewall:
+        for broker in hidden:
+            firewall.enter_context(dropping_packets(broker.settings["advertise"]))
+        hidden.command_line(node=1).await_success("cluster", "events", seconds=30)
+
+
+def test_attempts_to_reach_a_host_that_is_gone_stay_short(make_cluster):
+    cli, address = make_cluster(1, start=False).cli, reserved_address()
+    with dropping_packets(address):
+        # The command gives up after five attempts, whose timeouts add up to 12 s.
+        result = cli.attempt("topic", "list", "--timeout=10m", "-s", address, seconds=30)
+    assert "cannot connect" in result.stderr
 
 
 def test_a_wrong_node_and_a_missing_login_are_refused(hidden):
