@@ -22,13 +22,13 @@ bool IsCommittedVoter(const Partition& replica) {
          members.outgoing.empty() && std::ranges::count(members.voters, replica.self()) > 0;
 }
 
-// The metadata partition has permanent learners. Its number of voters is odd unless one is being
-// replaced.
+// The metadata partition has permanent learners. Three other voters survive the next stop, and a
+// learner in maintenance gets no vote while there are so many.
 bool AwaitsMetadataVote(const Partition& metadata, size_t brokers) {
   if (IsCommittedVoter(metadata)) return false;
   const std::vector<ReplicaId>& voters = metadata.core().log().configuration().voters;
   return std::ranges::count(voters, metadata.self().node, &ReplicaId::node) > 0 ||
-         voters.size() % 2 == 0 || (voters.size() == 1 && brokers >= 3);
+         (voters.size() == 1 ? brokers >= 3 : voters.size() < 3);
 }
 
 // A replica that has lost its data stays among the leaving ones until its successor votes.

@@ -76,6 +76,16 @@ def test_replicas_are_not_in_sync_while_one_is_down_or_being_copied(make_cluster
     await_in_sync(cluster)
 
 
+def test_one_of_five_brokers_catches_up_on_a_new_disk_during_its_maintenance(make_cluster):
+    cluster = make_cluster(5)
+    cluster.create_topic("orders", replicas=5)
+    await_in_sync(cluster)
+    cluster.varve("broker", "maintenance", 2, "on", "--wait")
+    cluster[2].wipe()
+    cluster[2].start()
+    wait_for(lambda: cluster[2].http_get(CAUGHT_UP)[0] == 200, "the broker to catch up", pause=0.3)
+
+
 @pytest.mark.parametrize("size", [1, 2, 4])
 def test_the_probe_needs_no_login_and_accepts_learners_of_the_metadata(make_cluster, size):
     cluster = make_cluster(size, tls=True, login=True)
