@@ -65,9 +65,10 @@ can_stop() {
   local answer
   if answer=$(varve broker list --output jsonl 2>&1) && [[ $answer != *'"answered":false'* ]]; then
     answer=$(varve broker can-stop "$1" --limit 1 2>&1)
-    case $? in
-      0) return ;;
-      9) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 1 ;;
+    case $?:$answer in
+      0:*) return ;;
+      9:*$'\n'hidden_replicas\ *) ;; # The ACLs of ANONYMOUS hide some topics from this pod.
+      9:*) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 1 ;;
     esac
   fi
   echo "'varve broker can-stop' cannot ask every broker, so all replicas must be in sync;"
