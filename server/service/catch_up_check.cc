@@ -46,10 +46,17 @@ bool HasLostItsCopy(const PartitionPlacement& placement, NodeId node, ReplicaEpo
          std::ranges::any_of(placement.leaving, lost);
 }
 
-bool HasCopyElsewhere(const PartitionPlacement& placement, NodeId self) {
-  return std::ranges::any_of(placement.nodes(), [&](NodeId node) {
-    return node != self && !IsBeingRebuilt(placement, node);
-  });
+// A placement without a leader goes on naming the replicas of former data directories.
+bool HasCopyElsewhere(const PartitionPlacement& placement, NodeId self,
+                      const std::map<NodeId, ReplicaEpoch>& directories) {
+  const auto intact = [&](const PlacedReplica& placed) {
+    const NodeId node = placed.replica.node;
+    return node != self &&
+           !HasLostItsCopy(placement, node,
+                           directories.contains(node) ? directories.at(node) : ReplicaEpoch{});
+  };
+  return std::ranges::any_of(placement.replicas, intact) ||
+         std::ranges::any_of(placement.leaving, intact);
 }
 
 // The replicas that a move replaces keep their votes until it ends.
@@ -60,12 +67,16 @@ bool IsTargetOfMove(const PartitionPlacement& placement, NodeId node) {
 }  // namespace
 
 void CatchUpCheck::Run(Done done) {
-  if (directory_ != ReplicaEpoch{}) return AskLeaders(std::move(done));
+  if (directory_ != ReplicaEpoch{} && awaited_.empty()) return done("");
   host_.With(kMetadataGroup, [self = shared_from_this(), done = std::move(done)](Partition* log) {
-    if (log == nullptr || AwaitsMetadataVote(*log, self->host_.view().brokers().size()))
+    const bool first = self->directory_ == ReplicaEpoch{};
+    if (log == nullptr || (first && AwaitsMetadataVote(*log, self->host_.view().brokers().size())))
       return done("the replica of the metadata does not vote yet");
     self->directory_ = log->self().epoch;
-    self->ListReplicas();
+    const Configuration& members = log->core().log().configuration();
+    for (const auto* ids : {&members.voters, &members.learners})
+      for (const ReplicaId& id : *ids) self->directories_[id.node] = id.epoch;
+    if (first) self->ListReplicas();
     self->AskLeaders(done);
   });
 }
@@ -120,7 +131,7 @@ std::string_view CatchUpCheck::ProblemOf(GroupId group, const Partition* replica
   const bool lost = HasLostItsCopy(found->placement(), self_, directory_);
   const MonoTime now = clock_.Now();
   if (!leader.status.ok() && !host_.view().HasLiveLeader(group)) {
-    if (lost && HasCopyElsewhere(found->placement(), self_))
+    if (lost && HasCopyElsewhere(found->placement(), self_, directories_))
       return "a replica cannot be copied, because its partition has no leader; run 'varve doctor'";
     const MonoTime since = awaited.leaderless_since.value_or(now);
     awaited.leaderless_since = since;

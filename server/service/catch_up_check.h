@@ -56,6 +56,7 @@ class CatchUpCheck : public std::enable_shared_from_this<CatchUpCheck> {
   const OffsetLookup leaders_;
   // The epoch of this broker's data directory. It is 0 until the metadata replica has caught up.
   ReplicaEpoch directory_{};
+  std::map<NodeId, ReplicaEpoch> directories_;  // of all brokers, at the start of the run
   std::map<GroupId, Awaited> awaited_;  // During a run, each shard changes only its own entries.
   std::mutex mutex_;                    // guards closed_
   bool closed_ = false;
