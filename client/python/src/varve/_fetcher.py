@@ -32,8 +32,8 @@ class _Cursor:
     answered: bool = False
 
     def is_open(self) -> bool:
-        """Only the leader can tell whether a start beyond `end` is outside the log."""
-        return self.offset < self.end or (self.offset > self.end and not self.answered)
+        """Only the leader can tell whether a start beyond `end` is outside the log, or an epoch has diverged."""
+        return self.offset < self.end or (not self.answered and (self.offset > self.end or self.leader_epoch != 0))
 
 
 class Fetched(NamedTuple):
@@ -129,7 +129,7 @@ class Fetcher(Closable):
     async def _fetch_once(self, numbers: list[int]) -> None:
         random.shuffle(numbers)  # The first partitions can fill a reply.
         results = await self._call(numbers)
-        await self._check_topic()
+        await self._check_topic(results)
         items: list[AnyRecord | GapError] = []
         reached: dict[int, LogPosition] = {}
         try:
@@ -147,7 +147,8 @@ class Fetcher(Closable):
                 self.changed.notify()
 
     async def _call(self, numbers: list[int], max_bytes: int = 1 << 20) -> Any:
-        request = pb.FetchRequest(min_bytes=1, max_bytes=max_bytes, max_wait_ms=_WAIT_MS, plain_records=True,
+        wait_ms = _WAIT_MS if any(cursor.offset < cursor.end for cursor in self._cursors.values()) else 0
+        request = pb.FetchRequest(min_bytes=1, max_bytes=max_bytes, max_wait_ms=wait_ms, plain_records=True,
                                   isolation=isolation(self._read_uncommitted))
         for number in numbers:
             cursor = self._cursors[number]
@@ -167,13 +168,18 @@ class Fetcher(Closable):
             self.connection.avoid(broker)  # It may be cut off from the leaders.
         return reply.results
 
-    async def _check_topic(self) -> None:
+    async def _check_topic(self, results: Any) -> None:
         """Finds new partitions. It follows a fetch, whose records could be those of a new topic of the same name."""
-        if self._topic_valid.left():
+        foreign = any(each.topic_id not in (b"", self._topic_id) for each in results)
+        failed = any(each.HasField("error") and not status_error(each.error).retryable for each in results)
+        if self._topic_valid.left() and not foreign and not failed:
             return
         topic = (await self.connection.call("GetTopic", name=self._topic)).topic
         if topic.id != self._topic_id:
             raise self._replaced()
+        if foreign:
+            raise UnavailableError("UNAVAILABLE", f"the brokers disagree on the id of topic {self._topic!r}",
+                                   retryable=True)
         if not self._partitions and not self._stop_at_end:
             for number in range(len(self._cursors), topic.partition_count):
                 self._cursors[number], self.first_offsets[number] = _Cursor(0), LogPosition(0, 0, topic.id)
