@@ -52,7 +52,7 @@ int main(int argc, char** argv) {
     return 2;
   }
   Accounts accounts{Checked(varve::Client::Create({.bootstrap = {argv[1]}})), {argv[2], 0}};
-  Check(accounts.reader.Assign({{accounts.partition, varve::StartPosition::Start()}}));
+  Check(accounts.reader.Assign({{accounts.partition, varve::StartPosition::Offset(0)}}));
   for (int i = 4; i < argc; ++i)
     std::cout << (accounts.Change(argv[3], std::stoll(argv[i])) ? "accepted\n" : "refused\n");
   return 0;

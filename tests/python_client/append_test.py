@@ -122,6 +122,24 @@ def test_a_position_of_a_deleted_topic_does_not_match(client, topic):
         read(client, topic, start=old)
 
 
+@pytest.mark.parametrize("count", [0, 3])
+def test_a_running_reader_does_not_continue_in_a_new_topic(client, topic, monkeypatch, count):
+    monkeypatch.setattr("varve._fetcher._TOPIC_CHECK_SECONDS", 3600)
+    fill(client, topic, [b"old"])
+    fetches = itertools.count()
+
+    def replace_before_second():
+        if next(fetches) == 1:
+            client.delete_topic(topic)
+            client.create_topic(topic)
+            fill(client, topic, [b"new"] * count)
+
+    with intercepted("Fetch", before=replace_before_second), client.reader(topic) as reader:
+        assert next(reader).value == b"old"
+        with pytest.raises(varve.NotFoundError, match="created again"):
+            next(reader)
+
+
 @pytest.mark.parametrize("gap", [0, 100])
 def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tmp_path, gap):
     cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
@@ -141,6 +159,9 @@ def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tm
             append(client, "t", lost, b"x")
         with pytest.raises(varve.VarveError, match="LOG_DIVERGED"):
             append(client, "t", varve.LogPosition(lost, lost.leader_epoch), b"x")
+        with pytest.raises(varve.GapError, match="LOG_DIVERGED"):
+            read(client, "t", start=varve.LogPosition(lost, lost.leader_epoch))
+        assert read(client, "t", start=end) == ([], end)
         assert append(client, "t", end, b"y") == end + 1
 
 
@@ -154,6 +175,15 @@ def test_no_process_of_the_examples_can_overdraw(shared_cluster, client, topic, 
     answers = [word for process in processes for word in process.communicate(timeout=120)[0].split()]
     assert sorted(answers) == ["accepted"] * 100 + ["refused"] * 60
     assert sum(map(int, read(client, topic)[0])) == 0
+
+
+def test_the_examples_refuse_a_trimmed_history(shared_cluster, client, topic):
+    append(client, topic, 0, *(varve.NewRecord(amount, key=b"anna") for amount in (b"5", b"1")))
+    shared_cluster.varve("topic", "trim", topic, "--before", 1, "--yes")
+    for command in [sys.executable, "-B", EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]:
+        result = subprocess.run([*command, shared_cluster.servers, topic, "anna", "-6"], env=package_environment(),
+                                capture_output=True, text=True, timeout=60, check=False)
+        assert result.returncode and "OFFSET_OUT_OF_RANGE" in result.stderr
 
 
 @pytest.mark.parametrize(("language", "indent"), [("python", "    "), ("cpp", "  ")])
