@@ -331,6 +331,33 @@ def test_a_generator_has_not_handled_its_record(client, topic, consumer):
     assert sum(committed(client, topic)) == 0
 
 
+def test_work_that_was_passed_to_a_pool_is_not_finished(client, topic, consumer):
+    with ThreadPoolExecutor() as pool, pytest.raises(TypeError, match="concurrency"):
+        consumer.run(lambda record: consumer.stop() or pool.submit(int, "no number"))
+    assert sum(committed(client, topic)) == 0
+
+
+def test_work_that_was_passed_to_a_task_is_not_finished(shared_cluster, client, topic, consumer):
+    async def main():
+        async def handle(record):
+            reading.stop()
+            return asyncio.create_task(asyncio.Event().wait())
+
+        async with varve.aio.Client(shared_cluster.servers) as own:
+            reading = own.consumer(topic, group=topic)
+            await reading.run(handle)
+
+    with pytest.raises(TypeError, match="concurrency"):
+        asyncio.run(main())
+    assert sum(committed(client, topic)) == 0
+
+
+def test_a_handler_may_return_the_future_of_a_send(client, topic, consumer):
+    producer = client.producer()
+    consumer.run(lambda record: consumer.stop() or producer.send(topic, record.value))
+    assert committed(client, topic) == [1]
+
+
 @pytest.mark.parametrize("first_attempt", ["returns a coroutine", "awaits a cancelled future"])
 def test_an_async_handler_is_run_to_its_end(shared_cluster, topic, consumer, first_attempt):
     async def main():

@@ -1,5 +1,7 @@
 """What `run` does with one record: attempts, back-off and the dead-letter topic."""
 
+import asyncio
+import concurrent.futures
 import random
 import time
 from collections.abc import Callable
@@ -7,6 +9,7 @@ from dataclasses import dataclass
 
 from . import _arguments
 from ._formats import BYTES
+from ._futures import SendFuture
 from ._logging import log
 from ._member import Member
 from ._records import AnyRecord, describe
@@ -18,6 +21,13 @@ from .errors import DecodeError, DeliveryError, UnreadableError
 
 LONGEST_BACKOFF = 60
 _ERROR_CHARACTERS = 1000
+
+
+def _refuse_future(result: object) -> None:
+    """A commit waits for sent records, but for no other work that the handler has passed on."""
+    if isinstance(result, asyncio.Future | concurrent.futures.Future) and not isinstance(result, SendFuture):
+        raise UnawaitedError("the handler has returned a future, whose work may be unfinished; "
+                             "return its result, and use `concurrency` to handle several records at once")
 
 
 @dataclass
@@ -77,7 +87,7 @@ class Handling:
                 return True
             try:
                 job.began = time.monotonic()
-                await call_program("the handler", self.handler, record)
+                _refuse_future(await call_program("the handler", self.handler, record))
                 return True
             except UnawaitedError:
                 raise

@@ -48,18 +48,19 @@ def refuse_coroutine(what: str, result: object) -> None:
         raise UnawaitedError(f"{what} has returned a coroutine, but runs without an event loop that could await it")
 
 
-async def call_program(what: str, function: Callable[[T], object], argument: T) -> None:
-    """Returns only when a handler or callback has done its work."""
+async def call_program(what: str, function: Callable[[T], object], argument: T) -> object:
+    """Returns the result of a handler or callback, and only when that has done its work."""
     if blocking:
         with blocking.set_to(False):  # The function may run an event loop of its own.
-            refuse_coroutine(what, function(argument))
+            refuse_coroutine(what, result := function(argument))
     elif inspect.isawaitable(result := function(argument)):
-        await await_program(what, result)
+        return await await_program(what, result)
     else:
         refuse_coroutine(what, result)
+    return result
 
 
-async def await_program(what: str, work: Awaitable[object]) -> None:
+async def await_program(what: str, work: Awaitable[object]) -> object:
     """A cancellation of something that the program awaits is its failure, and must not end the caller in silence."""
     try:
         while inspect.iscoroutine(result := await work):
@@ -68,6 +69,7 @@ async def await_program(what: str, work: Awaitable[object]) -> None:
         if not blocking and (task := asyncio.current_task()) and not task.cancelling():
             raise RuntimeError(f"{what} has awaited something that was cancelled") from error
         raise
+    return result
 
 
 class SeparateCaller:
