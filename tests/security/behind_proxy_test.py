@@ -36,12 +36,12 @@ def begin(channel, metadata, request=b"", method=WHO_AM_I):
 class Proxy:
     """A new proxy before one broker, with a channel for an offender and one for an innocent client."""
 
-    def __init__(self, kind, cluster, cleanup, port="grpc"):
+    def __init__(self, kind, cluster, cleanup, port="grpc", more="http-reuse always"):
         self.kind, self.cluster, self.broker, self.cleanup = kind, cluster, cluster[1], cleanup
         earlier = set(cluster.directory.glob("tmp*/log"))
         # nginx counts failures only if it has several servers. HAProxy is told to share even busy connections.
         self.address = (start_nginx(cluster, [getattr(self.broker, port)] * 2, http=port == "http") if kind == "nginx"
-                        else start_haproxy(cluster, http=port == "http", more="http-reuse always"))
+                        else start_haproxy(cluster, http=port == "http", more=more))
         (self.log,) = set(cluster.directory.glob("tmp*/log")) - earlier
         self.offender, self.innocent = (cleanup.enter_context(open_channel(self.address)) for _ in range(2))
 
@@ -145,6 +145,14 @@ def test_too_much_metadata(proxy, metadata):
     with proxy.innocent_stream():
         proxy.check_innocent()
         offend()
+
+
+def test_invalid_base64_ends_no_other_clients_call_with_the_examples_settings(kind, cluster, cleanup):
+    """gRPC closes the connection, so the proxy must not give it to two clients at once."""
+    proxy = Proxy(kind, cluster, cleanup, more="")
+    proxy.check_innocent()
+    with proxy.innocent_stream(), proxy.send_frames([fetch_frames(1, header("x-bin", "!!!!"))]) as offender:
+        await_end_of_call(offender)
 
 
 def test_a_health_check_that_never_sends_its_request(proxy, cleanup):
