@@ -14,9 +14,6 @@
 #include <utility>
 #include <vector>
 #include <version>
-#if __has_include(<format>)
-#include <format>
-#endif
 
 // With 0, Borrowed<View> is View itself. Use one value for all source files of a program.
 #ifndef VARVE_VIEW_CHECKS
@@ -55,7 +52,7 @@ inline constexpr bool kOwner<std::optional<T>> = kOwner<T>;
 template <class T>
 concept Temporary = kOwner<std::remove_const_t<T>>;
 
-// It has the layout and the operations of View: a string_view, an optional one, or a span.
+// It has the layout and the operations of View: an optional string_view or a span.
 template <class View>
 struct Borrowed : View {
   using View::View;
@@ -144,10 +141,6 @@ inline constexpr bool std::ranges::enable_view<varve::Borrowed<View>> =
     (_GLIBCXX_RELEASE >= 12 || (_GLIBCXX_RELEASE == 11 && __GLIBCXX__ >= 20230528))
 template <class T>
 inline constexpr bool std::__is_optional_v<varve::Borrowed<std::optional<T>>> = true;
-#endif
-#if defined(__cpp_lib_format) || (defined(_LIBCPP_VERSION) && _LIBCPP_VERSION >= 170000)
-template <>
-struct std::formatter<varve::Borrowed<std::string_view>> : std::formatter<std::string_view> {};
 #endif
 #endif
 

@@ -17,10 +17,10 @@
 namespace varve {
 inline namespace v0 {
 
-// A header of a record, seen in place.
+// A header of a record, seen in place. Readers depend on the exact types, so they are not Borrowed.
 struct HeaderView {
-  std::string_view key;  // not Borrowed, because readers pass it to templates that need this type
-  Borrowed<std::optional<std::string_view>> value;
+  std::string_view key;
+  std::optional<std::string_view> value;
 };
 
 // Compression of record batches. Every reader understands all of them.
@@ -33,7 +33,7 @@ inline constexpr int64_t kTimestampNow = -1;
 // To fill a record step by step, use OwnedRecord.
 //   producer.Send({.topic = "orders", .key = "7", .value = "paid"}, on_delivery);
 struct ProducerRecord {
-  Borrowed<std::string_view> topic;
+  std::string_view topic;
   // Absent: by the key (murmur2, as Kafka's clients do), or without a key one partition after
   // another, a batch each.
   std::optional<uint32_t> partition = {};
