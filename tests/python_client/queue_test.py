@@ -1,5 +1,6 @@
 """A message leaves its queue only when a worker has acknowledged or rejected it."""
 import asyncio
+import concurrent.futures
 from datetime import UTC, datetime
 
 import pytest
@@ -132,3 +133,19 @@ def test_a_handler_that_awaits_something_cancelled_fails_only_its_attempt(client
     client.enqueue(name, b"job")
     asyncio.run(work())
     assert attempts == [1, 2]
+
+
+def test_a_job_that_the_handler_passes_to_a_pool_is_retried_if_it_fails(client, name):
+    def work(message):
+        if message.attempt == 1:
+            raise OSError("the first attempt fails")
+
+    def handle(message):
+        worker.stop()
+        return pool.submit(work, message)
+
+    client.create_queue(name)
+    client.enqueue(name, b"job")
+    with concurrent.futures.ThreadPoolExecutor() as pool, client.worker(name) as worker:
+        worker.run(handle)
+    assert client.worker(name).receive(20).attempt == 2

@@ -183,8 +183,8 @@ class Worker(_Wrapper[aio.Worker[V]]):
 
     def run(self, handler: Callable[[Message[V]], object]) -> None:
         """Handles each message and acknowledges it, until `stop`. An exception is logged, and its message retried."""
-        async def handle(message: aio.Message[V]) -> None:
-            await call_program("the handler", handler, Message(message))
+        async def handle(message: aio.Message[V]) -> object:
+            return await call_program("the handler", handler, Message(message))
 
         _arguments.function("handler", handler)
         block(self._inner.run(handle))

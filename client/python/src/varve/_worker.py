@@ -1,5 +1,7 @@
 """The worker of a queue, and its messages."""
 
+import asyncio
+import concurrent.futures
 import functools
 from collections.abc import Awaitable, Callable
 from typing import Any, Generic, Self
@@ -7,14 +9,25 @@ from typing import Any, Generic, Self
 from . import _arguments
 from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._formats import Format, V
+from ._futures import SendFuture
 from ._leases import Leases
 from ._logging import log
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
 from ._threads import sending
-from ._waiting import Deadline, await_program
+from ._waiting import Deadline, await_program, blocking
 from ._wire import pb
 from .errors import VarveError
+
+
+async def _finish_future(result: object) -> None:
+    """Waits for work that a handler has passed on. The acknowledgement itself waits for sent records."""
+    if isinstance(result, SendFuture) or not isinstance(result, asyncio.Future | concurrent.futures.Future):
+        return
+    if blocking:
+        result.result()
+    else:
+        await await_program("the handler", asyncio.wrap_future(result))
 
 
 class MessageContent(Generic[V]):
@@ -140,7 +153,7 @@ class Worker(Closable, Generic[V]):
         async for message in self:
             try:
                 async with message:
-                    await await_program("the handler", handler(message))
+                    await _finish_future(await await_program("the handler", handler(message)))
             except Exception:
                 log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
 
