@@ -84,7 +84,7 @@ def each_compiler(request):
 
 @pytest.mark.parametrize("checks", [0, 1])
 def test_correct_uses_of_record_fields(each_compiler, checks, tmp_path):
-    """Without the checks, the fields have the types of release 0.5.0."""
+    """With and without the checks, the fields have the types of release 0.5.0."""
     built = attempt(*each_compiler, *STRICT, "-Wpedantic", "-Wshadow", "-Wconversion", f"-DVARVE_VIEW_CHECKS={checks}",
                     SOURCE / "tests/client/record_fields/correct.cc.in", "-o", tmp_path / "correct")
     assert (built.returncode, built.stderr) == (0, ""), built.stderr

@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "varve/api.h"
-#include "varve/borrowed.h"
+#include "varve/view_checks.h"
 
 namespace varve {
 inline namespace v0 {
 
-// A header of a record, seen in place. Readers depend on the exact types, so they are not Borrowed.
+// A header of a record, seen in place.
 struct HeaderView {
   std::string_view key;
   std::optional<std::string_view> value;
@@ -37,9 +37,9 @@ struct ProducerRecord {
   // Absent: by the key (murmur2, as Kafka's clients do), or without a key one partition after
   // another, a batch each.
   std::optional<uint32_t> partition = {};
-  Borrowed<std::optional<std::string_view>> key = {};
-  Borrowed<std::optional<std::string_view>> value = {};  // absent: a tombstone
-  Borrowed<std::span<const HeaderView>> headers = {};
+  std::optional<std::string_view> key = {};
+  std::optional<std::string_view> value = {};  // absent: a tombstone
+  std::span<const HeaderView> headers = {};
   int64_t timestamp_ms = kTimestampNow;  // since the Unix epoch
 };
 
