@@ -11,6 +11,7 @@
 #include "server/cluster/topic_settings.h"
 #include "server/controller/broker_registration.h"
 #include "server/controller/placement.h"
+#include "server/controller/rebalancer.h"
 
 namespace varve::server {
 namespace {

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/broker_membership.h"
+#include "server/controller/replica_mover.h"
 
 namespace varve::server {
 namespace {

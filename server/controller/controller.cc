@@ -11,6 +11,10 @@
 #include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/cluster_load.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/rebalancer.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 #include "storage/lost_entries.h"
@@ -85,20 +89,22 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       fold_(store, catalogue, view, security, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
       security_writer_(log_, security, catalogue),
-      load_(fold_, catalogue, view, clock),
+      load_(std::make_unique<ClusterLoad>(fold_, catalogue, view, clock)),
       mover_(std::make_unique<ReplicaMover>(
-          fold_, catalogue, view, load_, host.throttle().settings(), clock,
+          fold_, catalogue, view, *load_, host.throttle().settings(), clock,
           [this](const std::vector<EntityChange>& changes, Done done) {
             writer_->ProposeAndFold(changes, std::move(done));
           })),
-      rebalancer_(options_.rebalance, *mover_, catalogue, view, load_, clock, *options_.metrics),
-      balancer_(catalogue, view, clock,
-                [this](GroupId group, NodeId to) {
-                  if (options_.transfer) options_.transfer(group, to);
-                }),
+      rebalancer_(std::make_unique<Rebalancer>(options_.rebalance, *mover_, catalogue, view, *load_,
+                                               clock, *options_.metrics)),
+      balancer_(std::make_unique<LeaderBalancer>(catalogue, view, clock,
+                                                 [this](GroupId group, NodeId to) {
+                                                   if (options_.transfer)
+                                                     options_.transfer(group, to);
+                                                 })),
       self_(std::make_shared<Controller*>(this)) {
-  const ControllerParts parts{options_, host,  metadata, catalogue, view, fold_,
-                              log_,     load_, *mover_,  random,    clock};
+  const ControllerParts parts{options_, host,   metadata, catalogue, view, fold_,
+                              log_,     *load_, *mover_,  random,    clock};
   writer_ = std::make_unique<MetadataWriter>(parts);
   RecoveryHooks recovery{
       .is_missing = [this](NodeId node) { return IsMissing(node); },
@@ -140,7 +146,7 @@ absl::Status Controller::Apply(const Entry& entry) {
   VARVE_ASSIGN_OR_RETURN(const MetadataChanges changes,
                          fold_.Apply(entry, metadata_.log().consistent_from()));
   if (changes.brokers && brokers_listener_) brokers_listener_();
-  load_.Notice(changes);
+  load_->Notice(changes);
   mover_->Notice(changes);
   topics_->Notice(changes);
   if (caught_up_) Act(changes);
@@ -211,9 +217,9 @@ void Controller::OnDeciding() {
   membership_->Begin();
   topics_->Begin();
   upgrades_->Review();
-  load_.Begin();
+  load_->Begin();
   mover_->Begin();
-  rebalancer_.Begin();
+  rebalancer_->Begin();
   membership_->RegisterSelf();
   ArmMembership();
 }

@@ -13,13 +13,10 @@
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
 #include "common/env/random.h"
+#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
-#include "server/controller/cluster_load.h"
 #include "server/controller/controller_parts.h"
-#include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
-#include "server/controller/rebalancer.h"
-#include "server/controller/replica_mover.h"
 #include "server/controller/security_writer.h"
 #include "server/controller/survivor_wait.h"
 #include "server/controller/unclean_election.h"
@@ -32,6 +29,7 @@ namespace varve::server {
 LogPolicy MetadataLogPolicy();
 
 class BrokerMembership;
+class LeaderBalancer;
 class MetadataWriter;
 class TopicChanges;
 class UpgradeControl;
@@ -206,6 +204,8 @@ class Controller final : private KeyedState {
   void ArmMembership();
   void ReviewMembership();
   void ReviewLeaders();
+  // Cancels the work that runs in slices, and drops what only the controller needs.
+  void EndReviews();
   void Act(const MetadataChanges& changes);
   void PlaceTopic(const TopicRef& topic, Done done);
   void RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& groups);
@@ -218,6 +218,8 @@ class Controller final : private KeyedState {
   // Topics and their defaults are checked against each other, so they never change at once.
   [[nodiscard]] bool WaitsForTopicDefaults(const ForwardRequest& request) const;
   // controller_rebalance.cc
+  // Answers with the plan, for a request that arrived when `plans_before` plans had been started.
+  void DescribePlan(uint64_t plans_before, Reply<RebalanceReply> reply);
   void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
   [[nodiscard]] absl::Status CheckRebalance(const RebalanceRequest& request) const;
   // Whether the request copies replicas, and the first report of some disk is still expected.
@@ -253,10 +255,10 @@ class Controller final : private KeyedState {
   bool stopped_ = false;
   bool found_damage_ = false;  // in the metadata log, while starting
   Task brokers_listener_;
-  ClusterLoad load_;
+  std::unique_ptr<ClusterLoad> load_;
   std::unique_ptr<ReplicaMover> mover_;
-  Rebalancer rebalancer_;
-  LeaderBalancer balancer_;
+  std::unique_ptr<Rebalancer> rebalancer_;
+  std::unique_ptr<LeaderBalancer> balancer_;
   std::unique_ptr<MetadataWriter> writer_;
   std::unique_ptr<BrokerMembership> membership_;
   std::unique_ptr<TopicChanges> topics_;

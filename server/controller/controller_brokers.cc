@@ -3,7 +3,11 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/controller.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/rebalancer.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 
@@ -36,32 +40,32 @@ void Controller::ArmMembership() {
 // Looks again while something is to be done; else when a broker joins.
 void Controller::ReviewMembership() {
   if (!CheckDeciding().ok()) {
-    load_.End();
-    return rebalancer_.End();
+    load_->End();
+    return rebalancer_->End();
   }
   ArmMembership();
-  load_.Review();
+  load_->Review();
   if (RestartLostPartitions()) return;
   ElectUncleanLeaders();
   const auto busy = [this](TopicId topic) { return IsBusy(topic); };
   mover_->Review(busy);
-  rebalancer_.Review(busy);
+  rebalancer_->Review(busy);
   ReviewLeaders();
   upgrades_->Review();
   // The rack can be stored only once the feature level has risen.
   if (!writer_->delays_serving()) membership_->RegisterSelf();
   topics_->ReviewReplication();
-  membership_->ReviewMetadataVoters(rebalancer_);
+  membership_->ReviewMetadataVoters(*rebalancer_);
 }
 
 void Controller::ReviewLeaders() {
-  balancer_.Review(/*across_topics=*/rebalancer_.steady());
+  balancer_->Review(/*across_topics=*/rebalancer_->steady());
   const MonoTime now = clock_.Now();
   if (now < next_traffic_review_) return;
   const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
   next_traffic_review_ =
       now + std::max(kTrafficInterval, partitions * kTrafficIntervalPerPartition);
-  balancer_.SetTraffic(load_.Rates(), load_.measured_for() >= kLeastTrafficMeasurement);
+  balancer_->SetTraffic(load_->Rates(), load_->measured_for() >= kLeastTrafficMeasurement);
   if (!view_.InMaintenance(options_.self.node) || !options_.transfer) return;
   // The metadata is in no topic, so the balancer does not see its leader.
   std::vector<ReplicaId> takers = metadata_.core().log().configuration().voters;
@@ -75,7 +79,7 @@ bool Controller::IsBusy(TopicId topic) const { return topics_->IsBusy(topic); }
 
 void Controller::TakeReports(const ReportRequest& request, Reply<ReportReply> reply) {
   if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
-  if (request.load) return reply(load_.Take(*request.load));
+  if (request.load) return reply(load_->Take(*request.load));
   mover_->TakeReports(
       request.reports, [this](TopicId topic) { return IsBusy(topic); },
       [reply = std::move(reply)](absl::Status status) mutable {

@@ -2,31 +2,37 @@
 #ifndef VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
 #define VARVE_SERVER_CONTROLLER_CONTROLLER_PARTS_H_
 
+#include <functional>
 #include <utility>
 #include <vector>
 
 #include "common/base/error.h"
 #include "common/env/lifetime.h"
 #include "common/env/random.h"
-#include "server/controller/cluster_load.h"
-#include "server/controller/leader_balance.h"
+#include "server/api/peer_service.h"
+#include "server/cluster/broker_settings.h"
 #include "server/controller/metadata_fold.h"
-#include "server/controller/rebalancer.h"
-#include "server/controller/replica_mover.h"
+#include "server/controller/placement.h"
+#include "server/controller/rebalance_settings.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_machine/keyed_log.h"
 
 namespace varve::server {
 
+class ClusterLoad;
+class Rebalancer;
+class ReplicaMover;
+struct RebalanceMetrics;
+
 struct ControllerOptions {
   ReplicaId self;  // this broker's replica of the metadata log
   ClusterId cluster;
   DirectoryId directory;
-  BrokerInfo addresses;                // and feature level; node and directory are not looked at
-  std::vector<NodeId> seeds;           // the nodes of bootstrap.nodes
-  ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
-  LeaderBalancer::Transfer transfer;   // to another broker
-  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
+  BrokerInfo addresses;               // and feature level; node and directory are not looked at
+  std::vector<NodeId> seeds;          // the nodes of bootstrap.nodes
+  ReplicaReports* reports = nullptr;  // takes what this broker tells the controller
+  std::function<void(GroupId, NodeId)> transfer;  // of a leadership
+  Nanos flush_interval = 5 * kSecond;             // of the fold, when it changed
   RebalanceSettings rebalance;
   RebalanceMetrics* metrics = nullptr;  // required
   bool hold_upgrade = false;

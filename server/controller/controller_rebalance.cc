@@ -2,7 +2,11 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/controller.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/rebalancer.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 
 namespace varve::server {
@@ -23,23 +27,23 @@ absl::Status Controller::CheckRebalance(const RebalanceRequest& request) const {
 void Controller::Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply) {
   if (absl::Status status = CheckRebalance(request); !status.ok()) return reply(std::move(status));
   // Without the sizes, the plan would be empty, and a client would take that for the end.
-  if (request.controls() ? rebalancer_.MustWait(request, [this](TopicId id) { return IsBusy(id); })
-                         : !load_.settled())
+  if (request.controls() ? rebalancer_->MustWait(request, [this](TopicId id) { return IsBusy(id); })
+                         : !load_->settled())
     return RetrySoon(&Controller::Rebalance, std::move(request), std::move(reply));
   if (!request.controls()) {
-    if (!request.dry_run) rebalancer_.Start();
-    return reply(rebalancer_.Describe());
+    if (!request.dry_run) rebalancer_->Start();
+    return reply(rebalancer_->Describe());
   }
-  rebalancer_.Control(request, [this, reply = std::move(reply)](absl::Status status) mutable {
+  rebalancer_->Control(request, [this, reply = std::move(reply)](absl::Status status) mutable {
     if (!status.ok()) return reply(std::move(status));
-    reply(rebalancer_.Describe());
+    reply(rebalancer_->Describe());
   });
 }
 
 void Controller::AddRepairConditions(std::vector<Condition>* out) const {
   if (!CheckDeciding().ok()) return;
-  rebalancer_.AddConditions(out);
-  balancer_.AddConditions(out);
+  rebalancer_->AddConditions(out);
+  balancer_->AddConditions(out);
 }
 
 bool Controller::WaitsForLoads(const ForwardRequest& request) const {
@@ -47,7 +51,7 @@ bool Controller::WaitsForLoads(const ForwardRequest& request) const {
   const auto* move = std::get_if<MovePartitionRequest>(&request);
   const bool copies = (alter != nullptr && alter->replication_factor != 0) ||
                       (move != nullptr && !move->nodes.empty());
-  return copies && CheckDeciding().ok() && !load_.settled();
+  return copies && CheckDeciding().ok() && !load_->settled();
 }
 
 void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply) {
@@ -86,7 +90,7 @@ void Controller::ProposeOperatorsChoice(TopicId topic, const std::vector<EntityC
                                         Done done) {
   topics_->ProposeChanges({topic}, changes,
                           [self = self_, done = std::move(done)](absl::Status applied) mutable {
-                            if (*self != nullptr) (*self)->rebalancer_.Invalidate();
+                            if (*self != nullptr) (*self)->rebalancer_->Invalidate();
                             done(std::move(applied));
                           });
 }

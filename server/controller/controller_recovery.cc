@@ -4,9 +4,11 @@
 
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/controller.h"
 #include "server/controller/loss_forecast.h"
 #include "server/controller/lost_replicas.h"
+#include "server/controller/replica_mover.h"
 #include "storage/recovery_number.h"
 
 namespace varve::server {
@@ -158,7 +160,7 @@ std::vector<Condition> Controller::DescribeLostReplicas() const {
   if (!MayHaveLostReplicas(brokers.records)) return out;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (const PartitionPlacement& placement : topic->partitions) {
-      LostReplicas lost = ExamineReplicas(placement, brokers, view_, load_);
+      LostReplicas lost = ExamineReplicas(placement, brokers, view_, *load_);
       const bool led = IsLedByLiveBroker(view_, placement.group);
       const bool stopped = !led && 2 * lost.nodes.size() >= placement.replicas.size();
       const auto absent = stopped ? AbsentSurvivor(placement, brokers) : std::nullopt;
@@ -184,7 +186,7 @@ absl::StatusOr<Controller::Recovery> Controller::RecoveryOf(const TopicEntry& to
                                                             const Brokers& brokers,
                                                             std::string_view cause) const {
   const PartitionPlacement& placement = topic.partitions[partition.value()];
-  const LostReplicas lost = ExamineReplicas(placement, brokers, view_, load_);
+  const LostReplicas lost = ExamineReplicas(placement, brokers, view_, *load_);
   const auto refuse = [&](std::string_view why, Reason reason = Reason::INVALID_REQUEST) {
     return MakeError(reason, "partition ", partition, " of topic \"", topic.name,
                      "\" is not recovered: ", why);
@@ -279,7 +281,7 @@ bool Controller::RestartLostPartitions() {
       if (busy || changes.size() == kMostRestartsAtOnce) break;
       const auto next = RecoveredPlacement(*topic, PartitionId(i), self, brokers, clock_.Wall());
       changes.push_back(PartitionChange(topic->id, PartitionId(i), next));
-      events.push_back(RecoveryEvent(next, ExamineReplicas(placement, brokers, view_, load_),
+      events.push_back(RecoveryEvent(next, ExamineReplicas(placement, brokers, view_, *load_),
                                      "an operator declared this broker the only survivor"));
     }
   }

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/controller/controller.h"
 #include "server/controller/move_events.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/cluster/new_history.h"
+#include "server/controller/cluster_load.h"
 #include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
 

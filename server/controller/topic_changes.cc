@@ -9,6 +9,7 @@
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/replica_mover.h"
 
 namespace varve::server {
 namespace {

@@ -7,6 +7,8 @@
 #include "common/base/limits.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/cluster_load.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 
 namespace varve::server {

@@ -6,7 +6,9 @@
 #include "common/base/error.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/topic_settings.h"
+#include "server/controller/cluster_load.h"
 #include "server/controller/replica_growth.h"
+#include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 
 namespace varve::server {

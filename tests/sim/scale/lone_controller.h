@@ -8,6 +8,7 @@
 
 #include "server/api/broker_metrics.h"
 #include "server/controller/controller.h"
+#include "server/controller/leader_balance.h"
 #include "server/security/security_store.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"
