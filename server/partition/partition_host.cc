@@ -8,6 +8,7 @@
 #include "common/env/wake_batch.h"
 #include "server/api/defect.h"
 #include "server/partition/forced_voter.h"
+#include "server/partition/log/log_end_cache.h"
 #include "server/partition/missing_voters.h"
 
 namespace varve::server {
@@ -28,6 +29,7 @@ PartitionHost::PartitionHost(storage::DataDirectory& directory, std::vector<Exec
   for (Executor* executor : shards) {
     shards_.push_back(std::make_shared<Shard>());
     shards_.back()->executor = executor;
+    shards_.back()->log_ends = std::make_shared<LogEndCache>(*executor);
   }
 }
 
@@ -46,8 +48,8 @@ Executor& PartitionHost::ShardOf(GroupId group) const { return *ShardFor(group).
 Partition* PartitionHost::Find(GroupId group) const {
   const Shard& shard = ShardFor(group);
   VARVE_CHECK(shard.executor->InExecutor());
-  const auto at = shard.partitions.find(group);
-  return at == shard.partitions.end() ? nullptr : at->second.get();
+  const auto at = shard.index.find(group);
+  return at == shard.index.end() ? nullptr : at->second;
 }
 
 Coordinator* PartitionHost::FindCoordinator(GroupId group) const {
@@ -95,6 +97,7 @@ void PartitionHost::EndChange(Shard& shard, GroupId group) {
 
 bool PartitionHost::ClosePartition(Shard& shard, GroupId group) {
   shard.coordinators.erase(group);
+  shard.index.erase(group);
   if (shard.partitions.erase(group) == 0) return false;
   size_.fetch_sub(1, std::memory_order_relaxed);
   return true;
@@ -225,6 +228,7 @@ void PartitionHost::Adopt(Shard& shard, const PartitionOptions& options,
       PartitionContext{directory_, clock_, clock_watch_, view_, peers_, &shard.metrics, reports_,
                        &recovery_pace_, enlister_, client_limits_, &throttle_, &hold_, archive_});
   Partition* raw = partition.get();
+  shard.index.emplace(options.group, partition.get());
   shard.partitions.emplace(options.group, std::move(partition));
   size_.fetch_add(1, std::memory_order_relaxed);
   raw->Start();
@@ -352,8 +356,7 @@ void PartitionHost::Deliver(std::vector<raft::Message> messages) {
           const WakeBatch one_commit;
           for (auto& [group, mine] : groups) {
             BeginSuccessorIfCalled(shard, group, mine);
-            const auto at = shard.partitions.find(group);
-            if (at != shard.partitions.end()) at->second->Receive(std::move(mine));
+            if (Partition* partition = Find(group)) partition->Receive(std::move(mine));
           }
         });
   }
@@ -381,8 +384,8 @@ void PartitionHost::Tell(std::vector<raft::PeerNews> news) {
     if (by_shard[i].empty()) continue;
     shards_[i]->executor->Post([&shard = *shards_[i], mine = std::move(by_shard[i])] {
       for (const raft::PeerNews& item : mine) {
-        const auto at = shard.partitions.find(item.group);
-        if (at != shard.partitions.end()) at->second->Hear(item);
+        const auto at = shard.index.find(item.group);
+        if (at != shard.index.end()) at->second->Hear(item);
       }
     });
   }
@@ -403,6 +406,7 @@ void PartitionHost::StopAll(Task done) {
       shard.executor->Post([this, &shard, left, finish] {
         size_.fetch_sub(shard.partitions.size(), std::memory_order_relaxed);
         shard.coordinators.clear();
+        shard.index.clear();
         shard.partitions.clear();
         if (left->fetch_sub(1) == 1) (*finish)();
       });

@@ -10,6 +10,7 @@
 #include <set>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
 #include "common/env/executor.h"
 #include "server/cluster/catalogue.h"
@@ -26,6 +27,8 @@
 #include "storage/data_directory.h"
 
 namespace varve::server {
+
+class LogEndCache;
 
 // What to open or create on this broker.
 struct Placement {
@@ -106,6 +109,8 @@ class PartitionHost final : public raft::GroupRouter {
   [[nodiscard]] Executor& requests() const { return requests_; }
   // Only on the group's shard.
   [[nodiscard]] Partition* Find(GroupId group) const;
+  // On the group's shard: the cache that all partitions of that shard share.
+  [[nodiscard]] LogEndCache& LogEndsOf(GroupId group) const { return *ShardFor(group).log_ends; }
 
   // Stops and closes every partition; `done` runs (on some shard) when all logs are destroyed.
   void StopAll(Task done);
@@ -133,7 +138,9 @@ class PartitionHost final : public raft::GroupRouter {
   struct Shard {
     Executor* executor = nullptr;
     PartitionMetrics metrics;
+    std::shared_ptr<LogEndCache> log_ends;
     std::map<GroupId, std::unique_ptr<Partition>> partitions;
+    absl::flat_hash_map<GroupId, Partition*> index;  // of `partitions`; never iterated
     std::map<GroupId, std::unique_ptr<Coordinator>> coordinators;  // go first
     std::map<GroupId, Placement> successors;  // that wait for a message (see Place)
     // Groups that are being created or removed, and what waits until that is done.

@@ -12,6 +12,7 @@
 #include "common/base/limits.h"
 #include "server/api/security.h"
 #include "server/api/throttle.h"
+#include "server/partition/log/log_end_cache.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/download_patience.h"
@@ -92,7 +93,8 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   void Round() {
     round_began_ = parts_.clock.Now();
     if (const absl::Status held = HoldAtLeast(needed_); !held.ok()) return WaitForMemory(held);
-    results_.assign(request_.partitions.size(), {});
+    results_.clear();
+    results_.resize(request_.partitions.size());
     bytes_ = 0;
     full_ = false;
     to_read_.clear();
@@ -127,8 +129,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     for (; next < shards_.size(); ++next) {
       if (!shards_[next].shard->InExecutor())
         return shards_[next].shard->Post([self = shared_from_this(), next] { self->Survey(next); });
+      LogEndCache& log_ends = parts_.host.LogEndsOf(shards_[next].places.front().group);
       for (Place& place : shards_[next].places)
-        if (MustRead(place)) to_read_.push_back(place);
+        if (!TakeCached(place, log_ends) && MustRead(place, log_ends)) to_read_.push_back(place);
     }
     if (std::ranges::any_of(to_read_, &Place::skippable)) WatchLocalPartitions();
     // Clients rotate their partitions, and rely on the first with records being read.
@@ -141,14 +144,25 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   // On the partition's shard.
-  bool MustRead(Place& place) {
+  bool TakeCached(const Place& place, const LogEndCache& log_ends) {
+    const FetchPartition& asked = request_.partitions[place.item];
+    if (asked.source == ReadSource::kRedirect) return false;
+    const LogEndCache::Answer* const end = log_ends.Find(
+        place.group, {{asked.offset, asked.leader_epoch}, request_.isolation}, round_began_);
+    if (end == nullptr) return false;
+    Take(place.item, ReadOutcome{{}, asked.offset, end->bounds, end->leader_epoch});
+    return true;
+  }
+
+  // On the partition's shard.
+  bool MustRead(Place& place, LogEndCache& log_ends) {
     Partition* const partition = parts_.host.Find(place.group);
     if (partition == nullptr) return true;
     PartitionReader& reader = partition->reader();
     const FetchPartition& asked = request_.partitions[place.item];
     const ReadPoint from{asked.offset, asked.leader_epoch};
     results_[place.item].from_follower = reader.ServesAsFollower(asked.source);
-    if (auto nothing = reader.ReadAtEnd(from, request_.isolation, asked.source)) {
+    if (auto nothing = reader.ReadAtEnd(from, request_.isolation, asked.source, log_ends)) {
       Take(place.item, *std::move(nothing));
       return false;
     }

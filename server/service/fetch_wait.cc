@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/partition/log/log_end_cache.h"
 #include "server/partition/log/partition_reader.h"
 
 namespace varve::server {
@@ -12,6 +13,9 @@ void FetchWait::Begin(std::vector<std::vector<Position>> shards, MonoTime until,
   const uint64_t wait = wait_;
   const auto owned = std::make_shared<Task>(std::move(wake));
   wake_ = owned;
+  signal_ = std::make_shared<const std::function<void()>>([weak = weak_from_this(), wait] {
+    if (const auto self = weak.lock()) self->Wake(wait);
+  });
   timer_home_ = shards.empty() ? &host_.requests() : &host_.ShardOf(shards.front().front().group);
   timer_ =
       timer_home_->RunAt(until, [self = shared_from_this(), wait, owned] { self->Wake(wait); });
@@ -28,8 +32,10 @@ void FetchWait::Register(uint64_t wait, const std::vector<Position>& positions) 
   std::unique_lock lock(mutex_);
   if (wait != wait_) return;
   std::vector<Waiter>& waiters = waiters_.emplace_back();
-  waiters.reserve(positions.size());
+  LogEndCache& log_ends = host_.LogEndsOf(positions.front().group);
+  const LogEndCache::Wake signal = signal_;
   for (const Position& position : positions) {
+    if (log_ends.AwaitAbove(position.group, position.beyond, isolation_, signal)) continue;
     Partition* const partition = host_.Find(position.group);
     if (partition == nullptr) {
       lock.unlock();
@@ -55,6 +61,7 @@ void FetchWait::Close() {
 
 std::shared_ptr<Task> FetchWait::End(std::unique_lock<std::mutex> lock) {
   ++wait_;
+  signal_ = nullptr;
   auto wake = std::exchange(wake_, {}).lock();
   auto shards = std::exchange(waiters_, {});
   Executor& timer_home = *timer_home_;

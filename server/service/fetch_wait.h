@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_SERVICE_FETCH_WAIT_H_
 #define VARVE_SERVER_SERVICE_FETCH_WAIT_H_
 
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <vector>
@@ -13,7 +14,7 @@
 
 namespace varve::server {
 
-// One wait costs two tasks on each shard, whatever the number of partitions. Thread-safe.
+// One wait costs at most two tasks on each shard, whatever the number of partitions. Thread-safe.
 class FetchWait : public std::enable_shared_from_this<FetchWait> {
  public:
   struct Position {
@@ -50,6 +51,8 @@ class FetchWait : public std::enable_shared_from_this<FetchWait> {
   Executor* timer_home_ = nullptr;  // the first shard of the wait
   TimerId timer_;
   std::vector<std::vector<Waiter>> waiters_;  // by shard
+  // What the LogEndCaches call during the current wait.
+  std::shared_ptr<const std::function<void()>> signal_;
 };
 
 }  // namespace varve::server

@@ -32,7 +32,9 @@ struct FetchRotation {
 struct FetchPace {
   static constexpr size_t kLeastPartitions = 100;
   static constexpr size_t kKeepingUpBytes = 256 * limits::kKiB;
-  static constexpr Nanos kPerPartition = 60 * kMicrosecond;
+  static constexpr Nanos kPerPartition = 15 * kMicrosecond;
+  // The LogEndCache does not answer for a follower.
+  static constexpr Nanos kPerFollowerPartition = 60 * kMicrosecond;
   static constexpr Nanos kLongest = 20 * kMillisecond;
   MonoTime next_read;
 };
@@ -62,6 +64,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
         (replica_id_ < 0 && call_->version() >= kFollowerFetchVersion))
       source_ = ReadSource::kAnyReplica;
     response_.responses.resize(request.topics.size());
+    size_t partitions = 0;
+    for (const auto& topic : request.topics) partitions += topic.partitions.size();
+    slots_.reserve(partitions);
     for (size_t i = 0; i < request.topics.size(); ++i)
       AddTopic(request.topics[i], &response_.responses[i]);
     FetchRequest fetch;
@@ -182,6 +187,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   }
 
   void Take(const Slot& slot, const FetchResult& result) {
+    pause_ += result.from_follower ? FetchPace::kPerFollowerPartition : FetchPace::kPerPartition;
     if (result.from_follower && NeedsLeader(slot, result)) {
       SetError(slot, ErrorCode::NOT_LEADER_OR_FOLLOWER);
       return;
@@ -260,9 +266,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     const bool keeps_up = !has_backlog_ && bytes_ < FetchPace::kKeepingUpBytes;
     if (keeps_up && slots_.size() >= FetchPace::kLeastPartitions)
       call_->ConnectionState<FetchPace>()->next_read =
-          call_->clock().Now() +
-          std::min(static_cast<Nanos>(slots_.size()) * FetchPace::kPerPartition,
-                   FetchPace::kLongest);
+          call_->clock().Now() + std::min(pause_, FetchPace::kLongest);
     call_->ConnectionState<FetchSession>()->Reduce(&response_);
     hints_.AddEndpoints(&response_);
     call_->Respond(std::move(response_));
@@ -278,6 +282,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   bool failed_ = false;
   bool reads_committed_ = false;
   bool has_backlog_ = false;  // A partition has more records than the response carries.
+  Nanos pause_ = 0;           // before the connection's next read
   size_t bytes_ = 0;          // of the records in the response
 };
 

@@ -11,6 +11,7 @@
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
 #include "server/cluster/new_history.h"
+#include "server/partition/log/log_end_cache.h"
 #include "server/partition/log/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
@@ -356,9 +357,15 @@ bool PartitionReader::IsConfirmed(const ReadPoint& point, Isolation isolation, R
 }
 
 std::optional<ReadOutcome> PartitionReader::ReadAtEnd(ReadPoint from, Isolation isolation,
-                                                      ReadSource source) {
+                                                      ReadSource source, LogEndCache& cache) {
   if (!IsConfirmed(from, isolation, source) || from.offset < EndFor(isolation)) return std::nullopt;
-  return NothingAt({from.offset, replica_.leader_epoch()});
+  ReadOutcome nothing = NothingAt({from.offset, replica_.leader_epoch()});
+  if (replica_.serving()) {
+    cached_in_ = &cache;
+    cache.Store(replica_.group(), {from, isolation}, {nothing.bounds, nothing.leader_epoch},
+                replica_.clock().Now());
+  }
+  return nothing;
 }
 
 ReadOutcome PartitionReader::NothingAt(const ReadPoint& point) const {
@@ -430,6 +437,8 @@ void PartitionReader::CancelWait(WaiterId waiter) {
 }
 
 void PartitionReader::WakeReaders() {
+  if (cached_in_ != nullptr && !cached_in_->Update(replica_.group(), replica_.bounds()))
+    cached_in_ = nullptr;
   for (auto& [isolation, readers] : readers_) {
     const Offset end = readers.empty() ? Offset{} : EndFor(isolation);
     while (!readers.empty() && readers.begin()->first.first < end) {
@@ -456,6 +465,7 @@ void PartitionReader::RedirectStalledReads() {
 
 void PartitionReader::WakeAllReaders() {
   RedirectStalledReads();
+  if (cached_in_ != nullptr) std::exchange(cached_in_, nullptr)->Remove(replica_.group());
   waiters_.clear();
   for (auto& [isolation, readers] : std::exchange(readers_, {}))
     for (auto& [key, wake] : readers) replica_.shard().Post(std::move(wake));

@@ -21,6 +21,8 @@
 
 namespace varve::server {
 
+class LogEndCache;
+
 // Reads batches, hides aborted transactions, looks up offsets, and keeps the readers that wait for
 // new records. It writes nothing. Confined to the shard; callbacks run there, never from within the
 // call. A method that Partition also has is documented there.
@@ -41,8 +43,10 @@ class PartitionReader {
   // ends with an abort marker that is made up for their last offset.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done,
             ReadSource source = ReadSource::kLeader);
-  // Returns what Read would, if that is certain to be no entries and no error.
-  std::optional<ReadOutcome> ReadAtEnd(ReadPoint from, Isolation isolation, ReadSource source);
+  // Returns what Read would, if that is certain to be no entries and no error. A leader also
+  // stores the answer in its shard's `cache`, and keeps that row up to date.
+  std::optional<ReadOutcome> ReadAtEnd(ReadPoint from, Isolation isolation, ReadSource source,
+                                       LogEndCache& cache);
   // Whether a read at this offset goes to the object store.
   [[nodiscard]] bool IsArchived(Offset offset) const;
   // Begins the download for an archived offset, so that those of several partitions overlap.
@@ -154,6 +158,7 @@ class PartitionReader {
   std::map<Isolation, std::map<std::pair<Offset, WaiterId>, Task>> readers_;
   std::map<WaiterId, std::pair<Isolation, Offset>> waiters_;
   WaiterId next_waiter_ = 1;
+  LogEndCache* cached_in_ = nullptr;  // while the cache has a row for this partition
 };
 
 }  // namespace varve::server

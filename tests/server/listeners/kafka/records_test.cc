@@ -294,7 +294,7 @@ TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
 }
 
 TEST_F(KafkaRecordsTest, FetchesOfManyPartitionsAreSpacedWithinTheirWaitAndNotInABacklog) {
-  constexpr int32_t kPartitions = 340;  // enough for the longest pause, 20 ms
+  constexpr int32_t kPartitions = 1340;  // enough for the longest pause, 20 ms
   CreateTopicRequest create;
   create.name = "t";
   create.partitions = static_cast<uint32_t>(kPartitions);
