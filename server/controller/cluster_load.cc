@@ -28,12 +28,17 @@ void ClusterLoad::Begin() {
   End();
   active_ = true;
   began_ = faded_at_ = clock_.Now();
-  AssignAll();
+  for (const auto& [node, broker] : fold_.brokers()) directories_[node] = broker.metadata_epoch;
+  slicer_.Run([this] { return AssignAll(); });
 }
 
 void ClusterLoad::End() {
   active_ = false;
+  slicer_.Cancel();
   partitions_.clear();
+  sized_.clear();
+  reserved_.clear();
+  directories_.clear();
   reports_.clear();
   sums_.clear();
   awaited_since_.clear();
@@ -54,8 +59,11 @@ bool ClusterLoad::IsAwaited(const BrokerRecord& broker) const {
 
 void ClusterLoad::Review() {
   const MonoTime now = clock_.Now();
+  // The sizes that a whole rack has reported take several reviews to forget.
+  size_t work = kWorkPerSlice;
   for (const auto& [node, broker] : fold_.brokers()) {
-    if (!view_.IsLive(node)) Forget(node);
+    if (!view_.IsLive(node)) reports_.erase(node);
+    if (!reports_.contains(node)) work -= ForgetSizes(node, work);
     if (IsAwaited(broker)) {
       awaited_since_.try_emplace(node, now);
     } else {
@@ -67,10 +75,11 @@ void ClusterLoad::Review() {
   traffic_seconds_ *= kTrafficKept;
   faded_at_ = now;
   for (auto& [group, bytes] : traffic_) bytes *= kTrafficKept;
-  std::erase_if(traffic_, [this](const auto& each) { return each.second < traffic_seconds_; });
+  absl::erase_if(traffic_, [this](const auto& each) { return each.second < traffic_seconds_; });
 }
 
 bool ClusterLoad::settled() const {
+  if (slicer_.running()) return false;
   return std::ranges::none_of(fold_.brokers(), [this](const auto& each) {
     const auto since = awaited_since_.find(each.first);
     return IsAwaited(each.second) &&
@@ -103,12 +112,16 @@ absl::StatusOr<ReportReply> ClusterLoad::Take(const LoadReport& report) {
   return ReportReply{};
 }
 
+size_t ClusterLoad::ForgetSizes(NodeId node, size_t most) {
+  const absl::btree_set<GroupId>& groups = sized_[node];
+  const size_t count = std::min<size_t>(most, groups.size());
+  for (size_t i = 0; i < count; ++i) SetBytes(*groups.rbegin(), node, 0);
+  return count;
+}
+
 void ClusterLoad::Forget(NodeId node) {
-  if (reports_.erase(node) == 0) return;
-  std::vector<GroupId> held;
-  for (const auto& [group, copies] : partitions_)
-    if (std::ranges::count(copies, node, &Copy::node) > 0) held.push_back(group);
-  for (const GroupId group : held) SetBytes(group, node, 0);
+  reports_.erase(node);
+  ForgetSizes(node, SIZE_MAX);
 }
 
 void ClusterLoad::Reserve(const std::vector<EntityChange>& changes) {
@@ -126,6 +139,7 @@ void ClusterLoad::ReservePartition(const PartitionPlacement& placement) {
   for (const Copy& copy : partitions_.at(placement.group))
     if (copy.assigned) std::erase(added, copy.node);
   Assign(placement.group, placement.replicas);
+  reserved_.insert(placement.group);
   for (const NodeId node : added) {
     const auto report = reports_.find(node);
     if (report == reports_.end()) continue;
@@ -146,20 +160,34 @@ void ClusterLoad::Notice(const MetadataChanges& changes) {
     traffic_.erase(group);
   }
   if (!changes.brokers) return;
-  for (const auto& [node, broker] : fold_.brokers())
+  bool replaced = false;
+  for (const auto& [node, broker] : fold_.brokers()) {
     if (reports_.contains(node) && reports_[node].directory != broker.info.directory) Forget(node);
-  AssignAll();
+    if (std::exchange(directories_[node], broker.metadata_epoch) != broker.metadata_epoch)
+      replaced |= catalogue_.CountReplicas(node) > 0;
+  }
+  if (replaced) slicer_.Run([this] { return AssignAll(); });
 }
 
-void ClusterLoad::AssignAll() {
-  if (!active_) return;
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
+void ClusterLoad::DropReservations() {
+  for (const GroupId group : std::exchange(reserved_, {}))
+    if (const auto at = catalogue_.FindPlacement(group)) Assign(group, at->placement().replicas);
+}
+
+// Notice has seen a topic that changed after it was listed.
+Async<void> ClusterLoad::AssignAll() {
+  const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
+  for (const TopicRef& topic : topics) {
+    co_await slicer_.Spend(topic->partitions.size());
+    if (catalogue_.FindById(topic->id) != topic) continue;
     for (const PartitionPlacement& placement : topic->partitions)
-      Assign(placement.group, placement.replicas);
+      if (!reserved_.contains(placement.group)) Assign(placement.group, placement.replicas);
+  }
 }
 
 // A replica of a former data directory takes space only once the controller has renewed it.
 void ClusterLoad::Assign(GroupId group, const std::vector<PlacedReplica>& replicas) {
+  reserved_.erase(group);
   Edit(group, [&](Copies& copies) {
     for (Copy& copy : copies) copy.assigned = false;
     for (const PlacedReplica& placed : replicas) {
@@ -171,7 +199,14 @@ void ClusterLoad::Assign(GroupId group, const std::vector<PlacedReplica>& replic
 }
 
 void ClusterLoad::SetBytes(GroupId group, NodeId node, int64_t bytes) {
-  Edit(group, [&](Copies& copies) { CopyOn(node, copies).bytes = bytes; });
+  Edit(group, [&](Copies& copies) {
+    const int64_t before = std::exchange(CopyOn(node, copies).bytes, bytes);
+    if (bytes == 0) {
+      sized_[node].erase(group);
+    } else if (before == 0) {
+      sized_[node].insert(group);
+    }
+  });
 }
 
 ClusterLoad::Copy& ClusterLoad::CopyOn(NodeId node, Copies& copies) {

@@ -5,19 +5,23 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "common/env/clock.h"
 #include "server/api/peer_service.h"
 #include "server/controller/disks.h"
 #include "server/controller/metadata_fold.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
 // Bytes per second that clients write and read, for the partitions that have any traffic.
-using TrafficRates = std::map<GroupId, double>;
+using TrafficRates = absl::btree_map<GroupId, double>;
 
 // Combines the brokers' load reports with the target assignments. The work for a report or a change
 // is proportional to its size. Nothing is stored: a new controller asks the brokers again.
@@ -27,8 +31,8 @@ class ClusterLoad {
  public:
   // The references must outlive this object.
   ClusterLoad(const MetadataFold& fold, const Catalogue& catalogue, const ClusterView& view,
-              const Clock& clock)
-      : fold_(fold), catalogue_(catalogue), view_(view), clock_(clock) {}
+              const Clock& clock, Executor& shard)
+      : fold_(fold), catalogue_(catalogue), view_(view), clock_(clock), slicer_(shard, clock) {}
 
   // This broker has become the controller, or is no longer.
   void Begin();
@@ -43,9 +47,10 @@ class ClusterLoad {
   // Follows the applied metadata.
   void Notice(const MetadataChanges& changes);
   // Drops the reservations, after a proposal has failed.
-  void AssignAll();
+  void DropReservations();
 
-  // False for a few seconds while the first report of a live broker is expected.
+  // False for a few seconds while the first report of a live broker is expected, and while the
+  // assignments are being read.
   [[nodiscard]] bool settled() const;
   // A live broker that could report, and has not, has no room.
   [[nodiscard]] Disks LookAtDisks(std::optional<uint32_t> max_disk_use) const;
@@ -93,8 +98,11 @@ class ClusterLoad {
                             std::optional<uint32_t> max_disk_use) const;
   void ReservePartition(const PartitionPlacement& placement);
   [[nodiscard]] bool IsAwaited(const BrokerRecord& broker) const;
+  Async<void> AssignAll();
   void Assign(GroupId group, const std::vector<PlacedReplica>& replicas);
   void SetBytes(GroupId group, NodeId node, int64_t bytes);
+  // Forgets the sizes of at most `most` replicas of the broker, and returns their number.
+  size_t ForgetSizes(NodeId node, size_t most);
   void Forget(NodeId node);
   // Takes the partition out of the sums, applies `edit`, and adds it again.
   void Edit(GroupId group, absl::FunctionRef<void(Copies&)> edit);
@@ -109,13 +117,17 @@ class ClusterLoad {
   bool active_ = false;
   MonoTime began_;
   std::map<GroupId, Copies> partitions_;
+  std::map<NodeId, absl::btree_set<GroupId>> sized_;  // the copies that have bytes
+  std::set<GroupId> reserved_;                  // assigned by a proposal that is not applied yet
+  std::map<NodeId, ReplicaEpoch> directories_;  // the metadata epochs that the assignments reflect
   std::map<NodeId, Report> reports_;
   std::map<NodeId, Sums> sums_;
   std::map<NodeId, MonoTime> awaited_since_;
   // Bytes, and the seconds up to `faded_at_` in which they were counted. Both fade alike.
-  std::map<GroupId, double> traffic_;
+  absl::btree_map<GroupId, double> traffic_;
   double traffic_seconds_ = 0;
   MonoTime faded_at_;
+  Slicer slicer_;
 };
 
 }  // namespace varve::server

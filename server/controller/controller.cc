@@ -89,15 +89,15 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       fold_(store, catalogue, view, security, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
       security_writer_(log_, security, catalogue),
-      load_(std::make_unique<ClusterLoad>(fold_, catalogue, view, clock)),
+      load_(std::make_unique<ClusterLoad>(fold_, catalogue, view, clock, metadata.shard())),
       mover_(std::make_unique<ReplicaMover>(
-          fold_, catalogue, view, *load_, host.throttle().settings(), clock,
+          fold_, catalogue, view, *load_, host.throttle().settings(), clock, metadata.shard(),
           [this](const std::vector<EntityChange>& changes, Done done) {
             writer_->ProposeAndFold(changes, std::move(done));
           })),
       rebalancer_(std::make_unique<Rebalancer>(options_.rebalance, *mover_, catalogue, view, *load_,
-                                               clock, *options_.metrics)),
-      balancer_(std::make_unique<LeaderBalancer>(catalogue, view, clock,
+                                               clock, metadata.shard(), *options_.metrics)),
+      balancer_(std::make_unique<LeaderBalancer>(catalogue, view, clock, metadata.shard(),
                                                  [this](GroupId group, NodeId to) {
                                                    if (options_.transfer)
                                                      options_.transfer(group, to);
@@ -332,6 +332,7 @@ void Controller::Stop() {
   membership_->Stop(unknown);
   upgrades_->Stop();
   writer_->Stop();
+  EndReviews();
   if (ready_) std::exchange(ready_, {})(BrokerStopping());
   store_.Flush().IgnoreError();
   // The metadata partition is destroyed before the controller, so no timer or callback may enter.

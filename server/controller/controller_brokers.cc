@@ -39,10 +39,7 @@ void Controller::ArmMembership() {
 
 // Looks again while something is to be done; else when a broker joins.
 void Controller::ReviewMembership() {
-  if (!CheckDeciding().ok()) {
-    load_->End();
-    return rebalancer_->End();
-  }
+  if (!CheckDeciding().ok()) return EndReviews();
   ArmMembership();
   load_->Review();
   if (RestartLostPartitions()) return;
@@ -58,10 +55,17 @@ void Controller::ReviewMembership() {
   membership_->ReviewMetadataVoters(*rebalancer_);
 }
 
+void Controller::EndReviews() {
+  load_->End();
+  mover_->End();
+  rebalancer_->End();
+  balancer_->DropRound();
+}
+
 void Controller::ReviewLeaders() {
   balancer_->Review(/*across_topics=*/rebalancer_->steady());
   const MonoTime now = clock_.Now();
-  if (now < next_traffic_review_) return;
+  if (now < next_traffic_review_ || balancer_->computing()) return;
   const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
   next_traffic_review_ =
       now + std::max(kTrafficInterval, partitions * kTrafficIntervalPerPartition);

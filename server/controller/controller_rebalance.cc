@@ -32,12 +32,18 @@ void Controller::Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply
     return RetrySoon(&Controller::Rebalance, std::move(request), std::move(reply));
   if (!request.controls()) {
     if (!request.dry_run) rebalancer_->Start();
-    return reply(rebalancer_->Describe());
+    return DescribePlan(rebalancer_->plans_started(), std::move(reply));
   }
   rebalancer_->Control(request, [this, reply = std::move(reply)](absl::Status status) mutable {
     if (!status.ok()) return reply(std::move(status));
-    reply(rebalancer_->Describe());
+    DescribePlan(rebalancer_->plans_started(), std::move(reply));
   });
+}
+
+void Controller::DescribePlan(uint64_t plans_before, Reply<RebalanceReply> reply) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
+  if (auto described = rebalancer_->Describe(plans_before)) return reply(*std::move(described));
+  RetrySoon(&Controller::DescribePlan, plans_before, std::move(reply));
 }
 
 void Controller::AddRepairConditions(std::vector<Condition>* out) const {

@@ -75,11 +75,12 @@ bool SweepLeaders(std::vector<LedPartition>& topic, int64_t givers_above, int64_
 }
 
 // The first pass goes straight from above the mean to below it, which wastes no hand-over.
-void SweepTopics(std::vector<std::vector<LedPartition>>* topics, const LivePositions& positions,
-                 int sweeps) {
+Async<void> SweepTopics(Slicer& slicer, std::vector<std::vector<LedPartition>>* topics,
+                        const LivePositions& positions, int sweeps) {
   std::vector<int64_t> totals(positions.nodes().size());
   int64_t sum = 0;
   for (const std::vector<LedPartition>& topic : *topics) {
+    co_await slicer.Spend(1 + topic.size() / 8);
     for (const LedPartition& partition : topic) {
       const uint32_t leader = positions.Of(partition.leader);
       if (leader == kNoPosition) continue;
@@ -92,9 +93,11 @@ void SweepTopics(std::vector<std::vector<LedPartition>>* topics, const LivePosit
     const int64_t givers_above = sweep == 0 ? sum / brokers : 0;
     const int64_t takers_below = sweep == 0 ? (sum + brokers - 1) / brokers : INT64_MAX;
     bool changed = sweep == 0;
-    for (std::vector<LedPartition>& topic : *topics)
+    for (std::vector<LedPartition>& topic : *topics) {
+      co_await slicer.Spend(1 + topic.size() / 4);
       changed |= SweepLeaders(topic, givers_above, takers_below, positions, totals);
-    if (!changed) return;
+    }
+    if (!changed) co_return;
   }
 }
 
@@ -114,7 +117,7 @@ std::vector<NodeId> CountableLeaders(const TopicEntry& topic, const ClusterView&
 // A moving or busy partition counts for its leader, and cannot get another.
 std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic,
                                           const std::vector<NodeId>& leaders,
-                                          const std::set<GroupId>& busy) {
+                                          const absl::btree_set<GroupId>& busy) {
   std::vector<LedPartition> partitions;
   partitions.reserve(leaders.size());
   for (size_t i = 0; i < leaders.size(); ++i) {
@@ -131,29 +134,35 @@ std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic,
 // Topics with their CountableLeaders.
 using TopicsWithLeaders = std::vector<std::pair<TopicRef, std::vector<NodeId>>>;
 
-std::deque<LeaderMove> MovesAcrossTopics(const TopicsWithLeaders& topics,
-                                         const LivePositions& positions,
-                                         const std::set<GroupId>& busy, int sweeps) {
+Async<std::deque<LeaderMove>> MovesAcrossTopics(Slicer& slicer, const TopicsWithLeaders& topics,
+                                                const LivePositions& positions,
+                                                const absl::btree_set<GroupId>& busy, int sweeps) {
   std::vector<int64_t> totals(positions.nodes().size());
-  for (const auto& [topic, leaders] : topics)
+  for (const auto& [topic, leaders] : topics) {
+    co_await slicer.Spend(1 + leaders.size() / 8);
     for (const NodeId leader : leaders)
       if (const uint32_t at = positions.Of(leader); at != kNoPosition) ++totals[at];
+  }
   std::deque<LeaderMove> moves;
-  if (DifferByOneAtMost(totals)) return moves;
+  if (DifferByOneAtMost(totals)) co_return moves;
   std::vector<std::vector<LedPartition>> balanced;
   balanced.reserve(topics.size());
-  for (const auto& [topic, leaders] : topics)
+  for (const auto& [topic, leaders] : topics) {
+    co_await slicer.Spend(leaders.size());
     balanced.push_back(LedPartitionsOf(*topic, leaders, busy));
-  SweepTopics(&balanced, positions, sweeps);
+  }
+  co_await SweepTopics(slicer, &balanced, positions, sweeps);
   for (size_t i = 0; i < topics.size(); ++i) {
-    auto partition = balanced[i].begin();
+    co_await slicer.Spend(1 + balanced[i].size() / 8);
+    const std::vector<LedPartition> topic = std::move(balanced[i]);  // freed within the slice
+    auto partition = topic.begin();
     for (const NodeId before : topics[i].second) {
       if (before == NodeId{}) continue;
       if (partition->leader != before) moves.push_back({partition->group, partition->leader});
       ++partition;
     }
   }
-  return moves;
+  co_return moves;
 }
 
 }  // namespace
@@ -165,30 +174,38 @@ std::vector<LeaderMove> BalanceTopic(const std::vector<LedPartition>& partitions
 
 void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
                          const std::set<NodeId>& live) {
-  SweepTopics(topics, LivePositions(live), kMostSweeps);
+  Slicer at_once;
+  SweepTopics(at_once, topics, LivePositions(live), kMostSweeps).Take();
 }
 
-void LeaderBalancer::SetTraffic(std::map<GroupId, double> rates, bool reliable) {
-  rates_ = std::move(rates);
-  rates_reliable_ = reliable;
+void LeaderBalancer::SetTraffic(TrafficRates rates, bool reliable) {
+  slicer_.Run([&] { return FindBusy(std::move(rates), reliable); });
+}
+
+Async<void> LeaderBalancer::FindBusy(TrafficRates rates, bool reliable) {
   double total = 0;
-  for (const auto& [group, rate] : rates_) total += rate;
+  for (const auto& [group, rate] : rates) total += rate;
   const auto partitions = static_cast<double>(std::max<uint64_t>(catalogue_.partition_count(), 1));
   const double least = std::max(kLeastBusyRate, kLeastBusyShare * total / partitions);
-  std::set<GroupId> busy;
-  for (const auto& [group, rate] : rates_)
+  absl::btree_set<GroupId> busy;
+  for (const auto& [group, rate] : rates) {
+    co_await slicer_.Spend(1);
     if (rate >= (busy_.contains(group) ? least / 4 : least)) busy.insert(busy.end(), group);
+  }
+  rates_ = std::move(rates);
+  rates_reliable_ = reliable;
   if (!busy.empty() || !busy_.empty()) balanced_ = false;
   if (busy != busy_) even_.clear();
   busy_ = std::move(busy);
 }
 
-std::vector<LeaderMove> LeaderBalancer::FindTrafficMoves() const {
-  if (!rates_reliable_ || busy_.empty()) return {};
+Async<std::vector<LeaderMove>> LeaderBalancer::FindTrafficMoves() {
+  if (!rates_reliable_ || busy_.empty()) co_return std::vector<LeaderMove>();
   std::map<NodeId, double> other_rates;
   for (const NodeId node : live_) other_rates[node] = 0;
   std::vector<BusyPartition> partitions;
   for (const auto& [group, rate] : rates_) {
+    co_await slicer_.Spend(1);
     const auto leader = view_.LeaderOf(group);
     if (!leader || !live_.contains(leader->node)) continue;
     const auto at = busy_.contains(group) ? catalogue_.FindPlacement(group) : std::nullopt;
@@ -198,7 +215,7 @@ std::vector<LeaderMove> LeaderBalancer::FindTrafficMoves() const {
       other_rates[leader->node] += rate;
     }
   }
-  return BalanceTraffic(std::move(partitions), other_rates);
+  co_return co_await BalanceTraffic(slicer_, partitions, other_rates);
 }
 
 // Each round asks another replica, because one may lag or refuse.
@@ -221,14 +238,18 @@ void LeaderBalancer::Evacuate(const TopicEntry& topic, std::deque<Request>* move
   }
 }
 
-std::deque<LeaderBalancer::Request> LeaderBalancer::FindMoves() {
+// A change during the search resets `balanced_`, and so causes another round.
+Async<void> LeaderBalancer::FindRound() {
+  balanced_ = true;
   const LivePositions live(live_);
   std::erase_if(even_, [](const auto& each) { return each.second.topic.expired(); });
   ++rounds_;
   TopicsWithLeaders user_topics;
   std::deque<Request> moves;
   std::deque<LeaderMove> by_count;
-  for (TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+  std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
+  for (TopicRef& topic : topics) {
+    co_await slicer_.Spend(2 + topic->partitions.size());
     std::vector<NodeId> leaders = CountableLeaders(*topic, view_);
     Evacuate(*topic, &moves);
     EvenTopic& even = even_[topic->id];
@@ -237,20 +258,45 @@ std::deque<LeaderBalancer::Request> LeaderBalancer::FindMoves() {
           SpreadLeaders(LedPartitionsOf(*topic, leaders, busy_), live);
       if (found.empty()) even = {topic, leaders};
       by_count.insert(by_count.end(), found.begin(), found.end());
+      co_await slicer_.Spend(leaders.size() + (1 + found.size()) * live_.size() / 16);
     }
     if (across_topics_ && !IsInternalTopic(topic->name))
       user_topics.emplace_back(std::move(topic), std::move(leaders));
   }
   // The totals follow once every topic is even. While new brokers still receive replicas, later
   // sweeps would shuffle leaderships among the old ones that have to give them up anyway.
+  const int sweeps = catalogue_.MovingGroups().empty() ? kMostSweeps : 1;
   if (by_count.empty())
-    by_count = MovesAcrossTopics(user_topics, live, busy_,
-                                 catalogue_.MovingGroups().empty() ? kMostSweeps : 1);
-  for (const LeaderMove& move : FindTrafficMoves())
+    by_count = co_await MovesAcrossTopics(slicer_, user_topics, live, busy_, sweeps);
+  const std::vector<LeaderMove> by_traffic = co_await FindTrafficMoves();
+  for (const LeaderMove& move : by_traffic)
     moves.push_back({move, "the leaders' traffic is uneven"});
   for (const LeaderMove& move : by_count)
     moves.push_back({move, "the brokers lead uneven numbers of partitions"});
-  return moves;
+  round_ = std::move(moves);
+  if (round_.empty()) {
+    announced_.clear();
+  } else {
+    balanced_ = false;
+  }
+  pace_ = std::max(kMovesAtOnce, std::min((round_.size() + kReviewsPerRound - 1) / kReviewsPerRound,
+                                          kMostMovesAtOncePerBroker * live_.size()));
+  PostponeNextRound();
+}
+
+void LeaderBalancer::PostponeNextRound() {
+  const MonoTime now = clock_.Now();
+  const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
+  next_round_ = now + std::max(kBetweenRounds, partitions * kBetweenRoundsPerPartition);
+  if (!round_.empty())
+    overdue_ =
+        now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
+}
+
+void LeaderBalancer::DropRound() {
+  slicer_.Cancel();
+  round_.clear();
+  balanced_ = false;
 }
 
 bool LeaderBalancer::IsRoundDue(MonoTime now) const {
@@ -308,8 +354,7 @@ void LeaderBalancer::NoticeChanges(MonoTime now) {
     }
   }
   if (std::exchange(live_, live) != live) {
-    balanced_ = false;
-    round_.clear();
+    DropRound();
     even_.clear();
     overdue_ = now + kLongestSettleWhileMoving;
   }
@@ -323,27 +368,17 @@ void LeaderBalancer::NoticeChanges(MonoTime now) {
     looked_at_ = revision;
     balanced_ = false;
   }
-  if (now - std::exchange(reviewed_, now) > kLongestBreak) round_.clear();
+  if (now - std::exchange(reviewed_, now) > kLongestBreak) DropRound();
 }
 
 void LeaderBalancer::Review(bool across_topics) {
   const MonoTime now = clock_.Now();
   if (std::exchange(across_topics_, across_topics) != across_topics) balanced_ = false;
   NoticeChanges(now);
-  if (round_.empty()) {
-    if (!IsRoundDue(now)) return;
-    round_ = FindMoves();
-    balanced_ = round_.empty();
-    if (balanced_) announced_.clear();
-    pace_ =
-        std::max(kMovesAtOnce, std::min((round_.size() + kReviewsPerRound - 1) / kReviewsPerRound,
-                                        kMostMovesAtOncePerBroker * live_.size()));
-  }
-  const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
-  next_round_ = now + std::max(kBetweenRounds, partitions * kBetweenRoundsPerPartition);
-  if (!round_.empty())
-    overdue_ =
-        now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
+  if (round_.empty() && !computing() && IsRoundDue(now))
+    slicer_.Run([this] { return FindRound(); });
+  if (round_.empty()) return;
+  PostponeNextRound();
   for (size_t left = pace_; left > 0 && !round_.empty(); --left) {
     Send(round_.front());
     round_.pop_front();

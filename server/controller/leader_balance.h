@@ -9,11 +9,14 @@
 #include <set>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "server/api/status_messages.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/controller/cluster_load.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
@@ -53,13 +56,22 @@ class LeaderBalancer {
   // Asks that `to` leads the group; nothing is made of the answer.
   using Transfer = std::function<void(GroupId group, NodeId to)>;
   LeaderBalancer(const Catalogue& catalogue, const ClusterView& view, const Clock& clock,
-                 Transfer transfer)
-      : catalogue_(catalogue), view_(view), clock_(clock), transfer_(std::move(transfer)) {}
+                 Executor& shard, Transfer transfer)
+      : catalogue_(catalogue),
+        view_(view),
+        clock_(clock),
+        transfer_(std::move(transfer)),
+        slicer_(shard, clock) {}
   // Called several times a second while this broker is the controller. Spreads the hand-overs of a
   // round over up to 40 calls. `across_topics`: also evens out the totals.
   void Review(bool across_topics = false);
   // Takes the bytes per second of each partition. Until they are `reliable`, busy partitions stay.
-  void SetTraffic(std::map<GroupId, double> rates, bool reliable);
+  // Must not be called while computing().
+  void SetTraffic(TrafficRates rates, bool reliable);
+  // Whether a round or the set of busy partitions is being computed, in slices.
+  [[nodiscard]] bool computing() const { return slicer_.running(); }
+  // Gives up the round that is being computed or carried out.
+  void DropRound();
   // Appends the note `broker_unstable` for each broker that waits to lead.
   void AddConditions(std::vector<Condition>* out) const;
 
@@ -79,10 +91,12 @@ class LeaderBalancer {
   void NoticeHolds(MonoTime now);
   void NoticeChanges(MonoTime now);
   [[nodiscard]] bool IsRoundDue(MonoTime now) const;
-  std::deque<Request> FindMoves();
+  Async<void> FindBusy(TrafficRates rates, bool reliable);
+  Async<void> FindRound();
+  void PostponeNextRound();
   // Appends the hand-overs of the brokers that are in maintenance or held.
   void Evacuate(const TopicEntry& topic, std::deque<Request>* moves);
-  [[nodiscard]] std::vector<LeaderMove> FindTrafficMoves() const;
+  Async<std::vector<LeaderMove>> FindTrafficMoves();
 
   const Catalogue& catalogue_;
   const ClusterView& view_;
@@ -102,12 +116,13 @@ class LeaderBalancer {
   std::map<NodeId, LeadershipHold> holds_;
   std::map<GroupId, Term> announced_;  // the term in which an event last told of a request
   size_t rounds_ = 0;
-  std::map<GroupId, double> rates_;
+  TrafficRates rates_;
   bool rates_reliable_ = false;
-  std::set<GroupId> busy_;
+  absl::btree_set<GroupId> busy_;
   std::map<TopicId, EvenTopic> even_;  // for these live brokers and busy partitions
   std::deque<Request> round_;          // not asked for yet
   size_t pace_ = 0;                    // hand-overs of this round in one call
+  Slicer slicer_;
 };
 
 }  // namespace varve::server

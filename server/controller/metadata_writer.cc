@@ -28,7 +28,7 @@ MetadataWriter::Done MetadataWriter::ReserveSpace(const std::vector<EntityChange
                                                   Done done) {
   parts_.load.Reserve(changes);
   return [this, alive = lifetime_.token(), done = std::move(done)](absl::Status status) mutable {
-    if (!alive.expired() && !status.ok()) parts_.load.AssignAll();
+    if (!alive.expired() && !status.ok()) parts_.load.DropReservations();
     done(std::move(status));
   };
 }

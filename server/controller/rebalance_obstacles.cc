@@ -53,13 +53,16 @@ std::vector<std::string> ObstaclesOfMoves(const Catalogue& catalogue, const Brok
   return ObstacleSentences(counts, "began to move");
 }
 
-std::vector<std::string> ObstaclesOfBalance(const Catalogue& catalogue, const Brokers& brokers,
-                                            const std::set<NodeId>& dead, LeaderLookup leader_of) {
+Async<std::vector<std::string>> ObstaclesOfBalance(
+    Slicer& slicer, const std::vector<TopicRef>& topics, const Catalogue& catalogue,
+    const Brokers& brokers, const std::set<NodeId>& dead, LeaderLookup leader_of) {
   ObstacleCounts counts;
-  const std::vector<TopicRef> topics = catalogue.List("", SIZE_MAX);
-  for (const PlannedMove& move : PlanUnhindered(topics, brokers, dead))
+  const RebalancePlan plan = co_await PlanUnhindered(slicer, topics, brokers, dead);
+  for (const PlannedMove& move : plan.moves) {
+    co_await slicer.Spend(2);
     if (const auto at = catalogue.FindPlacement(move.group))
       ++counts[WhyNotPlanned(move, at->placement(), brokers, leader_of)];
+  }
   std::vector<std::string> out = ObstacleSentences(counts, "should move");
   for (const auto& [node, record] : brokers.records) {
     if (catalogue.CountReplicas(node) == 0) continue;
@@ -73,7 +76,7 @@ std::vector<std::string> ObstaclesOfBalance(const Catalogue& catalogue, const Br
                  " is fuller than the others, but none of its replicas can go elsewhere"));
     }
   }
-  return out;
+  co_return out;
 }
 
 }  // namespace varve::server

@@ -14,9 +14,11 @@ namespace varve::server {
 std::vector<std::string> ObstaclesOfMoves(const Catalogue& catalogue, const Brokers& brokers,
                                           LeaderLookup leader_of);
 
-// Why the cluster is not balanced although its plan is empty. It costs as much as a plan.
-std::vector<std::string> ObstaclesOfBalance(const Catalogue& catalogue, const Brokers& brokers,
-                                            const std::set<NodeId>& dead, LeaderLookup leader_of);
+// Why the cluster is not balanced although the plan for `topics` is empty. It costs as much as a
+// plan.
+Async<std::vector<std::string>> ObstaclesOfBalance(
+    Slicer& slicer, const std::vector<TopicRef>& topics, const Catalogue& catalogue,
+    const Brokers& brokers, const std::set<NodeId>& dead, LeaderLookup leader_of);
 
 }  // namespace varve::server
 

@@ -5,9 +5,9 @@
 #include <map>
 #include <optional>
 #include <tuple>
-#include <unordered_map>
 #include <utility>
 
+#include "absl/container/btree_map.h"
 #include "server/cluster/racks.h"
 
 namespace varve::server {
@@ -18,10 +18,10 @@ namespace {
 // the vectors.
 class RebalancePlanner {
  public:
-  RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead);
+  RebalancePlanner(Slicer& slicer, const Brokers& brokers, const std::set<NodeId>& dead);
 
-  void AddTopic(const TopicEntry& topic, LeaderLookup leader_of, bool obeys_pins = true);
-  RebalancePlan Plan();
+  Async<RebalancePlan> Plan(const std::vector<TopicRef>& topics, LeaderLookup leader_of,
+                            bool obeys_pins);
 
  private:
   struct Host {
@@ -58,7 +58,13 @@ class RebalancePlanner {
     bool internal = false;
   };
   enum class Scope : uint8_t { kTopic, kCluster };
+  using ReplicasByHost = std::vector<std::vector<uint32_t>>;
 
+  // The work of looking at every broker once.
+  [[nodiscard]] size_t SearchWork() const { return 1 + hosts_.size() / 16; }
+  Async<void> AddTopic(const TopicEntry& topic, LeaderLookup leader_of, bool obeys_pins);
+  Async<void> RebuildTopic(const Topic& topic);
+  Async<void> SpreadTopic(const Topic& topic);
   uint32_t HostOf(NodeId node);
   void SetMobility(const Part& part, bool may_move);
   void CountTopic(const Topic& topic);
@@ -73,21 +79,24 @@ class RebalancePlanner {
   bool Fits(uint32_t replica, uint32_t host, double margin = 0);
   std::optional<uint32_t> BestHost(uint32_t replica, CopyPurpose purpose);
   void Rebuild(uint32_t replica);
-  bool SeparateOne(const Part& part);
+  [[nodiscard]] std::optional<uint32_t> MostCrowded(const Part& part) const;
+  bool Separate(uint32_t replica);
   [[nodiscard]] int64_t Load(uint32_t host, Scope scope) const;
   [[nodiscard]] bool IsUneven(Scope scope) const;
-  [[nodiscard]] std::vector<std::vector<uint32_t>> MovableByHost(Range replicas, Scope scope) const;
+  Async<ReplicasByHost> MovableByHost(Range replicas, Scope scope) const;
   [[nodiscard]] bool IsCheapToMove(uint32_t replica) const;
   bool TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope);
-  void EvenOut(Range replicas, Scope scope);
-  void RelieveDisks();
-  void Relieve(uint32_t from, std::vector<uint32_t> movable);
+  Async<void> EvenOut(Range replicas, Scope scope);
+  Async<void> RelieveDisks();
+  Async<void> Relieve(uint32_t from, std::vector<uint32_t>& movable);
   [[nodiscard]] std::optional<uint32_t> EmptiestHost(uint32_t replica) const;
+  // The reference is valid until the next call.
   int32_t& TopicCount(uint32_t topic, uint32_t host) {
     return topic_counts_[uint64_t{topic} << 32 | host];
   }
-  [[nodiscard]] std::vector<PlannedMove> Difference() const;
+  Async<std::vector<PlannedMove>> Difference() const;
 
+  Slicer& slicer_;
   const Brokers& brokers_;
   Disks disks_;
   Racks racks_;
@@ -96,15 +105,15 @@ class RebalancePlanner {
   std::vector<Topic> topics_;
   std::vector<Part> parts_;
   std::vector<Replica> replicas_;
-  std::unordered_map<uint64_t, int32_t>
-      topic_counts_;  // filled for Scope::kCluster; never iterated
+  absl::btree_map<uint64_t, int32_t> topic_counts_;  // filled for Scope::kCluster
   bool somebody_leaves_ = false;
   std::vector<GroupId> lacking_space_;
   bool limited_by_space_ = false;
 };
 
-RebalancePlanner::RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead)
-    : brokers_(brokers), disks_(brokers.disks) {
+RebalancePlanner::RebalancePlanner(Slicer& slicer, const Brokers& brokers,
+                                   const std::set<NodeId>& dead)
+    : slicer_(slicer), brokers_(brokers), disks_(brokers.disks) {
   for (const auto& [node, record] : brokers.records) {
     if (record.duty == BrokerDuty::kLeft) continue;
     somebody_leaves_ = somebody_leaves_ || record.duty == BrokerDuty::kLeaving;
@@ -123,11 +132,13 @@ uint32_t RebalancePlanner::HostOf(NodeId node) {
   return at->second;
 }
 
-void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of, bool obeys_pins) {
+Async<void> RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of,
+                                       bool obeys_pins) {
   const auto end = [this] { return static_cast<uint32_t>(replicas_.size()); };
   const uint32_t first = end();
   const bool internal = IsInternalTopic(topic.name);
   for (const PartitionPlacement& placement : topic.partitions) {
+    co_await slicer_.Spend(2);
     const uint32_t begin = end();
     const std::optional<NodeId> leader = leader_of(placement.group);
     for (const PlacedReplica& placed : placement.replicas) {
@@ -239,8 +250,8 @@ void RebalancePlanner::Rebuild(uint32_t replica) {
       return lacking_space_.push_back(parts_[replicas_[replica].part].placement->group);
 }
 
-// Moves one replica out of the rack that has the most, from the fullest broker there.
-bool RebalancePlanner::SeparateOne(const Part& part) {
+// The replica on the fullest broker of the rack that has the most. Null if none shares a rack.
+std::optional<uint32_t> RebalancePlanner::MostCrowded(const Part& part) const {
   uint32_t worst = 0;
   std::tuple<size_t, int64_t, int64_t> most;
   for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
@@ -251,10 +262,13 @@ bool RebalancePlanner::SeparateOne(const Part& part) {
     worst = i;
     most = cost;
   }
-  if (std::get<0>(most) == 0) return false;
-  const std::optional<uint32_t> to = BestHost(worst, CopyPurpose::kMove);
-  if (!to || Neighbours(worst, *to) >= std::get<0>(most)) return false;
-  Move(worst, *to, MoveReason::kRack);
+  return std::get<0>(most) == 0 ? std::nullopt : std::optional(worst);
+}
+
+bool RebalancePlanner::Separate(uint32_t replica) {
+  const std::optional<uint32_t> to = BestHost(replica, CopyPurpose::kMove);
+  if (!to || Neighbours(replica, *to) >= Neighbours(replica, replicas_[replica].host)) return false;
+  Move(replica, *to, MoveReason::kRack);
   return true;
 }
 
@@ -273,18 +287,19 @@ bool RebalancePlanner::IsUneven(Scope scope) const {
 }
 
 // Replicas that the plan moves already come first, because another destination costs nothing.
-std::vector<std::vector<uint32_t>> RebalancePlanner::MovableByHost(Range replicas,
-                                                                   Scope scope) const {
-  std::vector<std::vector<uint32_t>> movable(hosts_.size());
+Async<RebalancePlanner::ReplicasByHost> RebalancePlanner::MovableByHost(Range replicas,
+                                                                        Scope scope) const {
+  ReplicasByHost movable(hosts_.size());
   for (const Mobility mobility : {Mobility::kPlanned, Mobility::kSettled}) {
     for (uint32_t i = replicas.begin; i < replicas.end; ++i) {
+      if (i % 32 == 0) co_await slicer_.Spend(1);
       const Replica& replica = replicas_[i];
       if (replica.mobility == mobility &&
           (scope == Scope::kTopic || !topics_[parts_[replica.part].topic].internal))
         movable[replica.host].push_back(i);
     }
   }
-  return movable;
+  co_return movable;
 }
 
 // Moving a leader's replica costs a hand-over. A partition that moves two replicas has to wait
@@ -307,7 +322,8 @@ bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Sco
   }
   if (scope == Scope::kCluster) {
     const uint32_t topic = parts_[replicas_[replica].part].topic;
-    if (TopicCount(topic, from) <= TopicCount(topic, to)) return false;
+    const int32_t on_giver = TopicCount(topic, from);
+    if (on_giver <= TopicCount(topic, to)) return false;
     --TopicCount(topic, from);
     ++TopicCount(topic, to);
   }
@@ -318,22 +334,25 @@ bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Sco
 // The emptiest broker takes a replica from the fullest one that has a suitable replica. Each pair
 // of brokers tries each replica once if it is cheap to move and once in any case, which bounds the
 // time when racks forbid most moves.
-void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
+Async<void> RebalancePlanner::EvenOut(Range replicas, Scope scope) {
   using Rank = std::tuple<int64_t, int64_t, uint32_t>;
   const auto rank = [&](uint32_t host) {
     return Rank(Load(host, scope), hosts_[host].total, host);
   };
-  std::vector<std::vector<uint32_t>> movable = MovableByHost(replicas, scope);
+  ReplicasByHost movable = co_await MovableByHost(replicas, scope);
   std::vector<uint32_t> tried(2 * hosts_.size() * hosts_.size());
   std::set<Rank> givers;
   for (uint32_t host = 0; host < hosts_.size(); ++host)
     if (hosts_[host].usable) givers.insert(rank(host));
   std::set<Rank> takers = givers;
+  co_await slicer_.Spend(hosts_.size());
+  size_t tries = 0;
   const auto give = [&](uint32_t from, uint32_t to, bool only_cheap) {
     const Rank giver = rank(from), taker = rank(to);
     uint32_t& next = tried[2 * (from * hosts_.size() + to) + (only_cheap ? 1 : 0)];
     while (next < movable[from].size()) {
       const uint32_t replica = movable[from][next++];
+      ++tries;
       if ((only_cheap && !IsCheapToMove(replica)) || !TryMove(replica, from, to, scope)) continue;
       movable[to].push_back(replica);
       for (std::set<Rank>* ranks : {&givers, &takers}) {
@@ -351,6 +370,7 @@ void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
     while (!moved && std::get<0>(*from) - Load(to, scope) >= 2) {
       const uint32_t giver = std::get<2>(*from++);
       moved = give(giver, to, /*only_cheap=*/true) || give(giver, to, /*only_cheap=*/false);
+      co_await slicer_.Spend(1 + std::exchange(tries, 0) / 4);
     }
     if (!moved) takers.erase(takers.begin());
   }
@@ -377,64 +397,93 @@ std::optional<uint32_t> RebalancePlanner::EmptiestHost(uint32_t replica) const {
 
 // It moves the largest replicas that leave the disk at or above the mean. If those do not suffice,
 // it moves the smallest of the others.
-void RebalancePlanner::Relieve(uint32_t from, std::vector<uint32_t> movable) {
+Async<void> RebalancePlanner::Relieve(uint32_t from, std::vector<uint32_t>& movable) {
   const NodeId node = hosts_[from].node;
   const Disk& disk = *disks_.Find(node);
   const auto spare = static_cast<int64_t>(kDiskLeeway * static_cast<double>(disk.capacity));
   const auto give = [&](uint32_t replica) {
     if (const auto to = EmptiestHost(replica)) Move(replica, *to, MoveReason::kDisk);
   };
+  co_await slicer_.Spend(movable.size());
   // Moving a nearly empty replica frees nothing.
   constexpr int64_t kSmallestShare = 100'000;
   std::erase_if(movable, [&](uint32_t i) { return BytesOf(i) <= disk.capacity / kSmallestShare; });
   std::ranges::stable_sort(movable, {}, [this](uint32_t i) { return -BytesOf(i); });
   for (const uint32_t replica : movable) {
-    if (disks_.AboveMean(node) <= kDiskRelievedTo && disk.assigned + spare <= disk.limit) return;
+    if (disks_.AboveMean(node) <= kDiskRelievedTo && disk.assigned + spare <= disk.limit) co_return;
+    co_await slicer_.Spend(SearchWork());
     if (disks_.AboveMean(node, -BytesOf(replica)) >= 0) give(replica);
   }
-  for (auto at = movable.rbegin(); at != movable.rend() && disks_.NeedsRelief(node); ++at)
+  for (auto at = movable.rbegin(); at != movable.rend() && disks_.NeedsRelief(node); ++at) {
+    co_await slicer_.Spend(SearchWork());
     if (replicas_[*at].host == from) give(*at);
+  }
 }
 
-void RebalancePlanner::RelieveDisks() {
-  if (somebody_leaves_ || !disks_.AnyNeedsRelief()) return;
-  std::vector<std::vector<uint32_t>> movable =
-      MovableByHost({0, static_cast<uint32_t>(replicas_.size())}, Scope::kTopic);
+Async<void> RebalancePlanner::RelieveDisks() {
+  if (somebody_leaves_ || !disks_.AnyNeedsRelief()) co_return;
+  const Range all{0, static_cast<uint32_t>(replicas_.size())};
+  ReplicasByHost movable = co_await MovableByHost(all, Scope::kTopic);
   std::vector<uint32_t> givers;
   for (uint32_t host = 0; host < hosts_.size(); ++host)
     if (hosts_[host].usable && disks_.NeedsRelief(hosts_[host].node)) givers.push_back(host);
   std::ranges::stable_sort(givers, {},
                            [this](uint32_t host) { return -disks_.AboveMean(hosts_[host].node); });
-  for (const uint32_t host : givers) Relieve(host, std::move(movable[host]));
+  for (const uint32_t host : givers) co_await Relieve(host, movable[host]);
+}
+
+Async<void> RebalancePlanner::RebuildTopic(const Topic& topic) {
+  CountTopic(topic);
+  co_await slicer_.Spend(1 + (topic.replicas.end - topic.replicas.begin) / 32);
+  for (uint32_t i = topic.replicas.begin; i < topic.replicas.end; ++i) {
+    if (replicas_[i].mobility != Mobility::kLost) continue;
+    Rebuild(i);
+    co_await slicer_.Spend(SearchWork());
+  }
+}
+
+Async<void> RebalancePlanner::SpreadTopic(const Topic& topic) {
+  CountTopic(topic);
+  for (uint32_t i = topic.replicas.begin; i < topic.replicas.end;) {
+    const Part& part = parts_[replicas_[i].part];
+    const std::optional<uint32_t> crowded = MostCrowded(part);
+    if (!crowded || !Separate(*crowded)) i = part.replicas.end;
+    co_await slicer_.Spend(crowded ? SearchWork() : 1);
+  }
+  if (IsUneven(Scope::kTopic)) co_await EvenOut(topic.replicas, Scope::kTopic);
 }
 
 // Repairs come first, because they must not find the space taken.
-RebalancePlan RebalancePlanner::Plan() {
-  for (const Topic& topic : topics_) {
-    CountTopic(topic);
-    for (uint32_t i = topic.replicas.begin; i < topic.replicas.end; ++i)
-      if (replicas_[i].mobility == Mobility::kLost) Rebuild(i);
-  }
-  for (const Topic& topic : topics_) {
-    CountTopic(topic);
-    for (uint32_t i = topic.replicas.begin; i < topic.replicas.end;) {
-      const Part& part = parts_[replicas_[i].part];
-      if (!SeparateOne(part)) i = part.replicas.end;
-    }
-    if (IsUneven(Scope::kTopic)) EvenOut(topic.replicas, Scope::kTopic);
-  }
+Async<RebalancePlan> RebalancePlanner::Plan(const std::vector<TopicRef>& topics,
+                                            LeaderLookup leader_of, bool obeys_pins) {
+  for (const TopicRef& topic : topics) co_await AddTopic(*topic, leader_of, obeys_pins);
+  for (const Topic& topic : topics_) co_await RebuildTopic(topic);
+  for (const Topic& topic : topics_) co_await SpreadTopic(topic);
   if (IsUneven(Scope::kCluster)) {
-    for (const Replica& replica : replicas_) ++TopicCount(parts_[replica.part].topic, replica.host);
-    EvenOut({0, static_cast<uint32_t>(replicas_.size())}, Scope::kCluster);
+    for (const Part& part : parts_) {
+      for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i)
+        ++TopicCount(part.topic, replicas_[i].host);
+      co_await slicer_.Spend(1);
+    }
+    const Range all{0, static_cast<uint32_t>(replicas_.size())};
+    co_await EvenOut(all, Scope::kCluster);
   }
-  RelieveDisks();
-  return {Difference(), std::move(lacking_space_), limited_by_space_};
+  co_await RelieveDisks();
+  std::vector<PlannedMove> moves = co_await Difference();
+  co_return RebalancePlan{std::move(moves), std::move(lacking_space_), limited_by_space_};
 }
 
-std::vector<PlannedMove> RebalancePlanner::Difference() const {
-  std::vector<PlannedMove> moves;
+Async<std::vector<PlannedMove>> RebalancePlanner::Difference() const {
+  absl::btree_multimap<MoveReason, const Part*> by_urgency;
   for (const Part& part : parts_) {
-    if (part.reason == MoveReason::kOther) continue;
+    if (part.reason != MoveReason::kOther) by_urgency.emplace(part.reason, &part);
+    co_await slicer_.Spend(1);
+  }
+  std::vector<PlannedMove> moves;
+  moves.reserve(by_urgency.size());
+  for (const auto& each : by_urgency) {
+    co_await slicer_.Spend(1);
+    const Part& part = *each.second;
     PlannedMove move{part.placement->group, part.placement->nodes(), {}, part.reason};
     std::vector<NodeId> all, added;
     for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
@@ -448,31 +497,28 @@ std::vector<PlannedMove> RebalancePlanner::Difference() const {
       if (std::find(all.begin(), all.end(), node) == all.end()) node = *next++;
     moves.push_back(std::move(move));
   }
-  std::stable_sort(moves.begin(), moves.end(),
-                   [](const PlannedMove& a, const PlannedMove& b) { return a.reason < b.reason; });
-  return moves;
+  co_return moves;
 }
 
 }  // namespace
 
-RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                            const std::set<NodeId>& dead, LeaderLookup leader_of) {
-  RebalancePlanner planner(brokers, dead);
-  for (const TopicRef& topic : topics) planner.AddTopic(*topic, leader_of);
-  return planner.Plan();
+Async<RebalancePlan> PlanRebalance(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                   const Brokers& brokers, const std::set<NodeId>& dead,
+                                   LeaderLookup leader_of) {
+  RebalancePlanner planner(slicer, brokers, dead);
+  co_return co_await planner.Plan(topics, leader_of, /*obeys_pins=*/true);
 }
 
-std::vector<PlannedMove> PlanUnhindered(const std::vector<TopicRef>& topics, Brokers brokers,
-                                        const std::set<NodeId>& dead) {
+Async<RebalancePlan> PlanUnhindered(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                    Brokers brokers, const std::set<NodeId>& dead) {
   brokers.disks = {};
   for (auto& [node, record] : brokers.records) {
     if (record.maintenance || !dead.contains(node)) brokers.live.insert(node);
     record.maintenance = false;
   }
   const auto any_leader = [](GroupId) { return std::optional(NodeId{}); };
-  RebalancePlanner planner(brokers, dead);
-  for (const TopicRef& topic : topics) planner.AddTopic(*topic, any_leader, /*obeys_pins=*/false);
-  return planner.Plan().moves;
+  RebalancePlanner planner(slicer, brokers, dead);
+  co_return co_await planner.Plan(topics, any_leader, /*obeys_pins=*/false);
 }
 
 }  // namespace varve::server

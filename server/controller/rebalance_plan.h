@@ -11,6 +11,7 @@
 #include "server/api/rebalance_messages.h"
 #include "server/cluster/catalogue.h"
 #include "server/controller/placement.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
@@ -46,12 +47,14 @@ using LeaderLookup = absl::FunctionRef<std::optional<NodeId>(GroupId)>;
 // partition.
 //
 // Equal inputs give equal plans. The time is at most proportional to replicas times brokers.
-RebalancePlan PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                            const std::set<NodeId>& dead, LeaderLookup leader_of);
+// The arguments must outlive the coroutine. Each partition's leader and size are read once.
+Async<RebalancePlan> PlanRebalance(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                   const Brokers& brokers, const std::set<NodeId>& dead,
+                                   LeaderLookup leader_of);
 
-// The moves of the plan if no pin, disk, missing leader or absent broker were in the way.
-std::vector<PlannedMove> PlanUnhindered(const std::vector<TopicRef>& topics, Brokers brokers,
-                                        const std::set<NodeId>& dead);
+// The plan if no pin, disk, missing leader or absent broker were in the way.
+Async<RebalancePlan> PlanUnhindered(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                    Brokers brokers, const std::set<NodeId>& dead);
 
 }  // namespace varve::server
 

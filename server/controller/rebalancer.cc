@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
 #include "server/controller/move_events.h"
+#include "server/controller/rebalance_obstacles.h"
 #include "server/controller/replica_growth.h"
 
 namespace varve::server {
@@ -48,14 +49,15 @@ std::vector<NodeId> ReceiversOf(const PartitionPlacement& placement) {
 
 Rebalancer::Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
                        const ClusterView& view, const ClusterLoad& load, const Clock& clock,
-                       RebalanceMetrics& metrics)
+                       Executor& shard, RebalanceMetrics& metrics)
     : settings_(settings),
       mover_(mover),
       catalogue_(catalogue),
       view_(view),
       load_(load),
       clock_(clock),
-      metrics_(metrics) {}
+      metrics_(metrics),
+      slicer_(shard, clock) {}
 
 void Rebalancer::Begin() {
   End();
@@ -63,8 +65,10 @@ void Rebalancer::Begin() {
 }
 
 void Rebalancer::End() {
+  slicer_.Cancel();
   DropPlan();
-  requested_ = pins_recorded_ = false;
+  requested_ = false;
+  pins_after_ = "";
   standings_.clear();
   dead_.clear();
   started_.clear();
@@ -87,7 +91,9 @@ bool Rebalancer::steady() const {
                       [](const auto& each) { return each.second.first == Standing::kDown; });
 }
 
-// Drops the plan if a broker's standing has changed.
+// Drops the plan if a broker's standing has changed. A plan that is being computed goes on, or a
+// broker that keeps failing could prevent all repairs. Its moves that involve the broker never
+// start.
 Brokers Rebalancer::LookAtBrokers() {
   Brokers brokers = mover_.LookAtBrokers();
   const MonoTime now = clock_.Now();
@@ -106,10 +112,14 @@ Brokers Rebalancer::LookAtBrokers() {
     standings[node] = {standing, record.info.rack};
   }
   if (standings == standings_) return brokers;
+  decltype(standings_) differing;
+  std::ranges::set_symmetric_difference(standings, standings_,
+                                        std::inserter(differing, differing.end()));
+  for (const auto& [node, standing] : differing) changed_.insert(node);
   standings_ = std::move(standings);
   DropPlan();
   // A broker that comes and goes all the time must not hold up the others for ever.
-  if (now >= settled_) settled_ = now + kBrokersSettle;
+  if (now >= settled_ && !slicer_.running()) settled_ = now + kBrokersSettle;
   return brokers;
 }
 
@@ -130,15 +140,18 @@ bool Rebalancer::PlanIsOld(const Brokers& brokers) const {
            brokers.disks.AnyNeedsRelief()));
 }
 
-void Rebalancer::Replan(const Brokers& brokers) {
-  DropPlan();
+// The versions of the input are noted first, so whatever changes during the computation makes the
+// plan old. Conditions and metrics show the previous plan until this one is complete.
+Async<void> Rebalancer::Replan(Brokers brokers, bool explains) {
+  const MonoTime start = clock_.Now();
+  ++plans_started_;
+  changed_.clear();
+  obstacles_.reset();
   stale_ = false;
   revision_ = catalogue_.revision();
   view_changes_ = view_.changes();
   disks_ = brokers.disks;
   partitions_ = catalogue_.partition_count();
-  next_plan_ = clock_.Now() + std::max(kLeastBetweenPlans,
-                                       static_cast<Nanos>(partitions_) * kBetweenPlansPerPartition);
   lacked_leaders_ = false;
   const auto leader_of = [&](GroupId group) -> std::optional<NodeId> {
     const auto leader = view_.LeaderOf(group);
@@ -147,18 +160,34 @@ void Rebalancer::Replan(const Brokers& brokers) {
     return std::nullopt;
   };
   const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
-  RebalancePlan plan = PlanRebalance(topics, brokers, dead_, leader_of);
+  const std::set<NodeId> dead = dead_;
+  const bool at_rest = catalogue_.MovingGroups().empty();
+  RebalancePlan plan = co_await PlanRebalance(slicer_, topics, brokers, dead, leader_of);
+  const std::vector<GroupId> growing = co_await GrowthLackingSpace(slicer_, topics, brokers);
+  std::ranges::copy(growing, std::back_inserter(plan.lacking_space));
+  if (explains && at_rest && plan.moves.empty())
+    obstacles_ = co_await ObstaclesOfBalance(slicer_, topics, catalogue_, brokers, dead, leader_of);
+  co_await AdoptPlan(plan);
   planned_at_ = clock_.Now();
-  lacking_space_ = std::move(plan.lacking_space);
-  std::ranges::copy(GrowthLackingSpace(topics, brokers), std::back_inserter(lacking_space_));
-  limited_by_space_ = plan.limited_by_space || !lacking_space_.empty();
+  next_plan_ = planned_at_ + std::max(kLeastBetweenPlans,
+                                      static_cast<Nanos>(partitions_) * kBetweenPlansPerPartition);
+  // However often clients ask, half of the time remains for starting moves.
+  next_requested_plan_ = planned_at_ + (planned_at_ - start);
+}
+
+Async<void> Rebalancer::AdoptPlan(RebalancePlan& plan) {
+  decltype(waiting_) waiting;
   for (PlannedMove& move : plan.moves) {
+    co_await slicer_.Spend(1);
     // Lower node ids get free slots first. In the queue of a higher one, a move with two receivers
     // would block that queue until the lower one had received everything else.
     const std::vector<NodeId> added = AddedNodes(move.from, move.to);
-    waiting_[*std::min_element(added.begin(), added.end())].push_back(std::move(move));
-    ++planned_;
+    waiting[*std::min_element(added.begin(), added.end())].push_back(std::move(move));
   }
+  waiting_ = std::move(waiting);
+  planned_ = plan.moves.size();
+  lacking_space_ = std::move(plan.lacking_space);
+  limited_by_space_ = plan.limited_by_space || !lacking_space_.empty();
 }
 
 void Rebalancer::Review(const Busy& busy) {
@@ -168,11 +197,14 @@ void Rebalancer::Review(const Busy& busy) {
   NoteProgress(brokers, moving);
   if (!proposing_) UndoOverfillingMoves(brokers, busy);
   // Assignments that are proposed and not yet applied would be missing from the counts.
-  if (const MonoTime now = clock_.Now(); now >= settled_ && !proposing_ && load_.settled()) {
+  const MonoTime now = clock_.Now();
+  const bool ready = now >= settled_ && !proposing_ && load_.settled();
+  if (ready && !slicer_.running() && now >= next_plan_ && PlanIsOld(brokers))
+    slicer_.Run([&] { return Replan(brokers, /*explains=*/false); });
+  if (ready && !slicer_.running()) {
     std::map<NodeId, size_t> incoming = CountIncoming(moving);
-    if (now >= next_plan_ && PlanIsOld(brokers)) Replan(brokers);
     if (planned_ == 0 && started_.empty() && !PlanIsOld(brokers)) requested_ = false;
-    if (!pins_recorded_) RecordInferredPins(brokers, busy);
+    RecordInferredPins(brokers, busy);
     if (running()) StartMoves(brokers, std::move(incoming), busy);
   }
   metrics_.planned_moves = static_cast<int64_t>(planned_);
@@ -205,6 +237,9 @@ bool Rebalancer::IsStillValid(const PlannedMove& move, const PartitionPlacement&
   const auto fits = [&](NodeId node) {
     return now.MayBeOn(node) || brokers.disks.Admits(node, load_.SizeOf(move.group), purpose);
   };
+  const auto changed = [this](NodeId node) { return changed_.contains(node); };
+  if (std::ranges::any_of(move.from, changed) || std::ranges::any_of(move.to, changed))
+    return false;
   return now.nodes() == move.from && std::ranges::all_of(move.to, fits) &&
          !IsPinned(now, brokers) && HasLeader(move.group) &&
          (!now.moving() || move.reason == MoveReason::kDeadBroker);
@@ -214,12 +249,14 @@ void Rebalancer::StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, 
   const auto is_full = [&](NodeId node) { return incoming[node] >= settings_.moves_per_broker; };
   std::vector<EntityChange> changes;
   std::vector<Event> events;
+  size_t discarded = 0;
   for (auto& [receiver, moves] : waiting_) {
     for (; !moves.empty(); moves.pop_front(), --planned_) {
       const PlannedMove& move = moves.front();
       const auto at = catalogue_.FindPlacement(move.group);
       if (!at || !IsStillValid(move, at->placement(), brokers)) {
         stale_ = true;
+        if (++discarded > kWorkPerSlice) break;
         continue;
       }
       const std::vector<NodeId> added = AddedNodes(move.from, move.to);
@@ -345,21 +382,29 @@ void Rebalancer::NoteProgress(const Brokers& brokers, const std::set<GroupId>& m
   progress_.Note(clock_.Now(), std::move(moves));
 }
 
-// The inference depends on brokers that may leave later, so its result is written down.
+// The inference depends on brokers that may leave later, so its result is written down. Each call
+// reads a slice of the topics, from the first one that still has such a pin.
 void Rebalancer::RecordInferredPins(const Brokers& brokers, const Busy& busy) {
+  if (!pins_after_) return;
   std::vector<EntityChange> changes;
-  pins_recorded_ = true;
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+  const std::vector<TopicRef> topics = catalogue_.List(*pins_after_, kWorkPerSlice);
+  if (topics.empty()) pins_after_.reset();
+  bool recorded = true;
+  size_t work = 0;
+  for (const TopicRef& topic : topics) {
     for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
       if (topic->partitions[i].pinned.has_value() || !IsPinned(topic->partitions[i], brokers))
         continue;
-      pins_recorded_ = false;
+      recorded = false;
       if (busy(topic->id) || mover_.IsChanging(topic->id) || changes.size() == kMostPinsAtOnce)
         break;
       PartitionPlacement pinned = topic->partitions[i];
       pinned.pinned = true;
       changes.push_back(PartitionChange(topic->id, PartitionId(i), pinned));
     }
+    if (recorded) pins_after_ = topic->name;
+    work += topic->partitions.size();
+    if (work >= kWorkPerSlice) break;
   }
   if (!changes.empty()) mover_.ProposePartitions(std::move(changes), [](const absl::Status&) {});
 }

@@ -18,6 +18,7 @@
 #include "server/controller/rebalance_plan.h"
 #include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
@@ -33,7 +34,7 @@ class Rebalancer {
 
   // All must outlive the rebalancer.
   Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
-             const ClusterView& view, const ClusterLoad& load, const Clock& clock,
+             const ClusterView& view, const ClusterLoad& load, const Clock& clock, Executor& shard,
              RebalanceMetrics& metrics);
 
   // This broker has become the controller. A broker's silence counts from now at the earliest.
@@ -51,8 +52,11 @@ class Rebalancer {
   [[nodiscard]] bool MustWait(const RebalanceRequest& request, const Busy& busy) const;
   // Records a pause, its end, a cancellation or new limits, in one step.
   void Control(const RebalanceRequest& request, ReplicaMover::Done done);
-  // Brings the plan up to date first.
-  RebalanceReply Describe();
+  // Answers from a plan that is current, or was started after the request arrived. Returns null
+  // until there is one, and the caller asks again. `plans_before` is plans_started() at the
+  // arrival.
+  std::optional<RebalanceReply> Describe(uint64_t plans_before);
+  [[nodiscard]] uint64_t plans_started() const { return plans_started_; }
   // Appends `repair_waiting` if a replica cannot be replaced for lack of space or during a pause,
   // and the note `rebalance_paused`.
   void AddConditions(std::vector<Condition>* out) const;
@@ -75,7 +79,13 @@ class Rebalancer {
   Brokers LookAtBrokers();
   [[nodiscard]] bool HasLeader(GroupId group) const;
   [[nodiscard]] bool PlanIsOld(const Brokers& brokers) const;
-  void Replan(const Brokers& brokers);
+  // Replaces the plan. No move starts in the meantime. `explains`: also finds `obstacles_`.
+  Async<void> Replan(Brokers brokers, bool explains);
+  Async<void> AdoptPlan(RebalancePlan& plan);
+  [[nodiscard]] bool HasMoves() const;
+  // Whether the plan has shown that there was nothing to move, and why, with the current brokers.
+  [[nodiscard]] bool FoundNothingToMove() const;
+  [[nodiscard]] bool CanDescribe(const Brokers& brokers, uint64_t plans_before) const;
   void DropPlan();
   // The replicas that each broker is receiving. Forgets the moves that have ended.
   std::map<NodeId, size_t> CountIncoming(const std::set<GroupId>& moving);
@@ -93,7 +103,7 @@ class Rebalancer {
   void RecordInferredPins(const Brokers& brokers, const Busy& busy);
   void DescribeBrokers(RebalanceReply* reply) const;
   void DescribeMoves(RebalanceReply* reply) const;
-  std::vector<std::string> FindObstacles(const Brokers& brokers);
+  [[nodiscard]] std::vector<std::string> FindObstacles(const Brokers& brokers) const;
 
   const RebalanceSettings settings_;
   ReplicaMover& mover_;
@@ -105,8 +115,8 @@ class Rebalancer {
 
   MonoTime began_;
   bool requested_ = false;
-  bool pins_recorded_ = false;
-  bool proposing_ = false;  // moves are proposed and not yet applied
+  std::optional<std::string> pins_after_;  // the topics after this one may have inferred pins
+  bool proposing_ = false;                 // moves are proposed and not yet applied
   std::map<NodeId, std::pair<Standing, std::string>> standings_;  // with the rack
   std::set<NodeId> dead_;
 
@@ -115,9 +125,11 @@ class Rebalancer {
   size_t planned_ = 0;
   std::map<GroupId, MoveReason> started_;
   std::vector<GroupId> lacking_space_;
-  std::optional<std::vector<std::string>> obstacles_;  // of an empty plan, once somebody has asked
+  std::optional<std::vector<std::string>>
+      obstacles_;  // of an empty plan that a request has started
   MoveProgress progress_;
   // What the plan was computed from.
+  std::set<NodeId> changed_;  // the brokers whose standing has changed since
   Index revision_;
   Disks disks_;
   uint64_t view_changes_ = 0;
@@ -128,6 +140,9 @@ class Rebalancer {
   bool stale_ = true;
   MonoTime next_plan_;
   MonoTime settled_;  // no move starts earlier
+  MonoTime next_requested_plan_;
+  uint64_t plans_started_ = 0;
+  Slicer slicer_;
 };
 
 }  // namespace varve::server

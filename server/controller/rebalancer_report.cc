@@ -8,6 +8,12 @@
 #include "server/controller/rebalancer.h"
 
 namespace varve::server {
+namespace {
+
+// A request waits for at most so many new plans, however fast the cluster changes.
+constexpr uint64_t kMostPlansPerRequest = 3;
+
+}  // namespace
 
 void Rebalancer::AddConditions(std::vector<Condition>* out) const {
   std::set<GroupId> groups = mover_.lacking_space();
@@ -32,12 +38,29 @@ void Rebalancer::AddConditions(std::vector<Condition>* out) const {
                              NodeId{}, moves.front().group});
 }
 
-RebalanceReply Rebalancer::Describe() {
+bool Rebalancer::HasMoves() const {
+  return planned_ > 0 || proposing_ || !catalogue_.MovingGroups().empty();
+}
+
+bool Rebalancer::FoundNothingToMove() const { return obstacles_ && changed_.empty(); }
+
+bool Rebalancer::CanDescribe(const Brokers& brokers, uint64_t plans_before) const {
+  if (slicer_.running()) return false;
+  const uint64_t new_plans = plans_started_ - plans_before;
+  // No plan can be made during a proposal, but a client goes on asking while it sees moves.
+  if (proposing_) return planned_ > 0 || !started_.empty() || !catalogue_.MovingGroups().empty();
+  if (new_plans >= kMostPlansPerRequest) return true;
+  return (new_plans > 0 || !PlanIsOld(brokers)) && (HasMoves() || FoundNothingToMove());
+}
+
+std::optional<RebalanceReply> Rebalancer::Describe(uint64_t plans_before) {
+  if (slicer_.running()) return std::nullopt;
   const Brokers brokers = LookAtBrokers();
-  if (PlanIsOld(brokers) && !proposing_) Replan(brokers);
+  if (!CanDescribe(brokers, plans_before) && !proposing_ && clock_.Now() >= next_requested_plan_)
+    slicer_.Run([&] { return Replan(brokers, /*explains=*/true); });
+  if (!CanDescribe(brokers, plans_before)) return std::nullopt;
   // A run that is reported as complete has ended, and does not act on the operator's next change.
-  if (clock_.Now() >= settled_ && !proposing_ && load_.settled() && planned_ == 0 &&
-      catalogue_.MovingGroups().empty())
+  if (clock_.Now() >= settled_ && load_.settled() && !stale_ && !HasMoves() && FoundNothingToMove())
     requested_ = false;
   RebalanceReply reply;
   reply.automatic = settings_.automatic;
@@ -118,9 +141,11 @@ void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
   planned.reserve(planned_);
   for (const auto& [receiver, moves] : waiting_)
     for (const PlannedMove& move : moves) planned.push_back(&move);
-  std::sort(planned.begin(), planned.end(), [](const PlannedMove* a, const PlannedMove* b) {
-    return std::tie(a->reason, a->group) < std::tie(b->reason, b->group);
-  });
+  const auto listed = static_cast<ptrdiff_t>(std::min<size_t>(planned.size(), kMaxListedMoves));
+  std::ranges::partial_sort(planned, planned.begin() + listed,
+                            [](const PlannedMove* a, const PlannedMove* b) {
+                              return std::tie(a->reason, a->group) < std::tie(b->reason, b->group);
+                            });
   for (const PlannedMove* move : planned) {
     if (reply->moves.size() == kMaxListedMoves) return;
     if (const auto at = catalogue_.FindPlacement(move->group))
@@ -130,15 +155,14 @@ void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
   }
 }
 
-std::vector<std::string> Rebalancer::FindObstacles(const Brokers& brokers) {
+std::vector<std::string> Rebalancer::FindObstacles(const Brokers& brokers) const {
   const auto leader_of = [&](GroupId group) -> std::optional<NodeId> {
     const auto leader = view_.LeaderOf(group);
     if (leader && brokers.live.contains(leader->node)) return leader->node;
     return std::nullopt;
   };
-  if (planned_ > 0 || proposing_ || !catalogue_.MovingGroups().empty())
-    return ObstaclesOfMoves(catalogue_, brokers, leader_of);
-  if (!obstacles_) obstacles_ = ObstaclesOfBalance(catalogue_, brokers, dead_, leader_of);
+  if (HasMoves()) return ObstaclesOfMoves(catalogue_, brokers, leader_of);
+  if (!FoundNothingToMove()) return {"the cluster kept changing while the plan was computed"};
   return *obstacles_;
 }
 

@@ -18,14 +18,17 @@ Growth GrowReplicas(GroupId group, size_t replicas, std::vector<NodeId>* nodes, 
 }
 
 // A topic grows as a whole, so all its partitions wait if one does not fit.
-std::vector<GroupId> GrowthLackingSpace(const std::vector<TopicRef>& topics, Brokers brokers) {
+Async<std::vector<GroupId>> GrowthLackingSpace(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                               Brokers brokers) {
   const auto active = static_cast<size_t>(std::ranges::count_if(
       brokers.records, [&](const auto& each) { return brokers.IsActive(each.first); }));
   const Disks disks = brokers.disks;
   std::vector<GroupId> groups;
   for (const TopicRef& topic : topics) {
+    co_await slicer.Spend(1);
     const size_t due = std::min(DueReplicas(*topic, active), active);
     if (due <= topic->replication_factor) continue;
+    co_await slicer.Spend(topic->partitions.size() * active);
     brokers.disks = disks;
     brokers.CountTopic(*topic);
     const auto lacks_space = [&](const PartitionPlacement& placement) {
@@ -35,7 +38,7 @@ std::vector<GroupId> GrowthLackingSpace(const std::vector<TopicRef>& topics, Bro
     if (std::ranges::none_of(topic->partitions, lacks_space)) continue;
     for (const PartitionPlacement& placement : topic->partitions) groups.push_back(placement.group);
   }
-  return groups;
+  co_return groups;
 }
 
 }  // namespace varve::server

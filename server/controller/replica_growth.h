@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/controller/placement.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
@@ -15,7 +16,8 @@ enum class Growth { kComplete, kLacksSpace, kLacksBrokers };
 Growth GrowReplicas(GroupId group, size_t replicas, std::vector<NodeId>* nodes, Brokers* brokers);
 
 // The partitions of the topics that cannot get their due replicas, because no disk has space.
-std::vector<GroupId> GrowthLackingSpace(const std::vector<TopicRef>& topics, Brokers brokers);
+Async<std::vector<GroupId>> GrowthLackingSpace(Slicer& slicer, const std::vector<TopicRef>& topics,
+                                               Brokers brokers);
 
 }  // namespace varve::server
 

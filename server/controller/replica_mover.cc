@@ -22,7 +22,8 @@ constexpr size_t kMostAtOnce = 1000;
 
 ReplicaMover::ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue,
                            const ClusterView& view, const ClusterLoad& load,
-                           const BrokerSettings& settings, const Clock& clock, Propose propose)
+                           const BrokerSettings& settings, const Clock& clock, Executor& shard,
+                           Propose propose)
     : fold_(fold),
       catalogue_(catalogue),
       view_(view),
@@ -30,11 +31,13 @@ ReplicaMover::ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue,
       settings_(settings),
       clock_(clock),
       propose_(std::move(propose)),
-      self_(std::make_shared<ReplicaMover*>(this)) {}
+      self_(std::make_shared<ReplicaMover*>(this)),
+      slicer_(shard, clock) {}
 
 ReplicaMover::~ReplicaMover() { *self_ = nullptr; }
 
 void ReplicaMover::Begin() {
+  End();
   changing_.clear();
   reporting_ = false;
   suspects_.clear();
@@ -120,14 +123,29 @@ bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* br
   return clean;
 }
 
+// Notice covers what changes during the search: a changed broker causes another one afterwards.
+Async<void> ReplicaMover::FindTopicsToRenew() {
+  const Brokers brokers = LookAtBrokers();
+  const auto needs_renewal = [&](const PartitionPlacement& placement) {
+    return NeedsRenewal(placement, suspects_, brokers);
+  };
+  const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
+  for (const TopicRef& topic : topics) {
+    co_await slicer_.Spend(topic->partitions.size());
+    if (std::ranges::none_of(topic->partitions, needs_renewal)) continue;
+    unchecked_.insert(topic->name);
+    look_ = true;
+  }
+}
+
 void ReplicaMover::Review(const std::function<bool(TopicId)>& busy) {
   const MonoTime now = clock_.Now();
   if ((!look_ && now < next_look_) || !load_.settled()) return;
-  look_ = false;
+  if (!slicer_.running() && std::exchange(check_all_, false))
+    slicer_.Run([this] { return FindTopicsToRenew(); });
+  look_ = check_all_;
   lacking_space_.clear();
   next_look_ = now + kLookInterval;
-  if (std::exchange(check_all_, false))
-    for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) unchecked_.insert(topic->name);
   Brokers brokers = LookAtBrokers();
   const size_t slots = FreeSlots(brokers);
   std::vector<EntityChange> changes;

@@ -15,6 +15,7 @@
 #include "server/controller/cluster_load.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/placement.h"
+#include "server/controller/slicer.h"
 
 namespace varve::server {
 
@@ -32,11 +33,13 @@ class ReplicaMover {
 
   ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue, const ClusterView& view,
                const ClusterLoad& load, const BrokerSettings& settings, const Clock& clock,
-               Propose propose);
+               Executor& shard, Propose propose);
   ~ReplicaMover();
 
   // A new leadership: nothing is under way.
   void Begin();
+  // This broker is no longer the controller.
+  void End() { slicer_.Cancel(); }
   // The next Review looks at what the entry has changed; at all topics if that is a broker.
   void Notice(const MetadataChanges& changes);
   // Decides what is to be moved, a bounded number of partitions at a time; called now and then.
@@ -65,6 +68,8 @@ class ReplicaMover {
 
  private:
   [[nodiscard]] bool CanLose(GroupId group, ReplicaId replica) const;
+  // Adds each topic that has a partition to renew to `unchecked_`.
+  Async<void> FindTopicsToRenew();
   // How many more partitions may begin to move.
   [[nodiscard]] size_t FreeSlots(const Brokers& brokers) const;
   // Appends at most `slots` changes. Returns whether no partition of the topic needs one.
@@ -100,6 +105,7 @@ class ReplicaMover {
   std::set<GroupId> lacking_space_;
   std::set<NodeId> departing_;  // proposed to be gone
   std::shared_ptr<ReplicaMover*> self_;
+  Slicer slicer_;
 };
 
 }  // namespace varve::server

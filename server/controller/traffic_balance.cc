@@ -5,6 +5,9 @@
 #include <set>
 #include <utility>
 
+#include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
+
 namespace varve::server {
 namespace {
 
@@ -18,39 +21,51 @@ constexpr size_t kMostDisplacing = 8;
 
 class TrafficPlanner {
  public:
-  TrafficPlanner(std::vector<BusyPartition> partitions, std::map<NodeId, double> other_rates);
-  std::vector<LeaderMove> Plan();
+  TrafficPlanner(Slicer& slicer, std::map<NodeId, double> other_rates)
+      : slicer_(slicer), loads_(std::move(other_rates)) {}
+  Async<std::vector<LeaderMove>> Plan(const std::vector<BusyPartition>& partitions);
 
  private:
+  struct Planned {
+    const LedPartition* led;  // before the plan
+    NodeId leader;
+    double rate;
+  };
+
+  Async<void> Add(const std::vector<BusyPartition>& partitions);
   void Transfer(size_t partition, NodeId to);
   // The least loaded other replica for which `wanted` holds.
   template <class Wanted>
   [[nodiscard]] std::optional<NodeId> LeastLoaded(size_t partition, Wanted wanted) const;
-  void Pass(bool overshoots);
-  void Relieve(NodeId giver);
+  Async<void> Pass(bool overshoots);
+  Async<void> Relieve(NodeId giver);
   bool MakeRoom(size_t partition, NodeId taker, double most);
 
-  std::vector<BusyPartition> partitions_;  // the busiest first
+  Slicer& slicer_;
+  std::vector<Planned> partitions_;  // the busiest first
   std::map<NodeId, double> loads_;
-  std::map<NodeId, std::set<size_t>> led_;
+  std::map<NodeId, absl::btree_set<size_t>> led_;
   double share_ = 0;
   std::set<NodeId> overloaded_;
   std::set<NodeId> underused_;
 };
 
-TrafficPlanner::TrafficPlanner(std::vector<BusyPartition> partitions,
-                               std::map<NodeId, double> other_rates)
-    : partitions_(std::move(partitions)), loads_(std::move(other_rates)) {
-  std::erase_if(partitions_, [&](const auto& each) { return !loads_.contains(each.led.leader); });
-  std::ranges::stable_sort(partitions_, std::greater(), &BusyPartition::rate);
-  for (size_t i = 0; i < partitions_.size(); ++i) {
-    loads_[partitions_[i].led.leader] += partitions_[i].rate;
-    led_[partitions_[i].led.leader].insert(i);
+Async<void> TrafficPlanner::Add(const std::vector<BusyPartition>& partitions) {
+  absl::btree_multimap<double, const LedPartition*, std::greater<>> by_rate;
+  for (const BusyPartition& each : partitions) {
+    co_await slicer_.Spend(1);
+    if (loads_.contains(each.led.leader)) by_rate.emplace(each.rate, &each.led);
+  }
+  for (const auto& [rate, led] : by_rate) {
+    co_await slicer_.Spend(1);
+    loads_[led->leader] += rate;
+    led_[led->leader].insert(partitions_.size());
+    partitions_.push_back({led, led->leader, rate});
   }
   double total = 0;
   for (const auto& [node, load] : loads_) total += load;
   auto brokers = static_cast<double>(loads_.size());
-  for (const BusyPartition& partition : partitions_) {
+  for (const Planned& partition : partitions_) {
     if (brokers < 2 || partition.rate * brokers <= total) break;
     total -= partition.rate;
     --brokers;
@@ -59,7 +74,7 @@ TrafficPlanner::TrafficPlanner(std::vector<BusyPartition> partitions,
 }
 
 void TrafficPlanner::Transfer(size_t partition, NodeId to) {
-  const NodeId from = std::exchange(partitions_[partition].led.leader, to);
+  const NodeId from = std::exchange(partitions_[partition].leader, to);
   loads_[from] -= partitions_[partition].rate;
   loads_[to] += partitions_[partition].rate;
   led_[from].erase(partition);
@@ -69,25 +84,25 @@ void TrafficPlanner::Transfer(size_t partition, NodeId to) {
 template <class Wanted>
 std::optional<NodeId> TrafficPlanner::LeastLoaded(size_t partition, Wanted wanted) const {
   std::optional<NodeId> best;
-  for (const NodeId node : partitions_[partition].led.nodes)
-    if (node != partitions_[partition].led.leader && loads_.contains(node) && wanted(node) &&
+  for (const NodeId node : partitions_[partition].led->nodes)
+    if (node != partitions_[partition].leader && loads_.contains(node) && wanted(node) &&
         (!best || loads_.at(node) < loads_.at(*best)))
       best = node;
   return best;
 }
 
 // Without `overshoots`, a transfer takes neither broker past its share, so that none is wasted.
-void TrafficPlanner::Pass(bool overshoots) {
+Async<void> TrafficPlanner::Pass(bool overshoots) {
   for (const auto& [node, load] : loads_) {
     if (load > kOverloaded * share_) overloaded_.insert(node);
     if (load < kUnderused * share_) underused_.insert(node);
   }
   const double tolerance = kTrafficTolerance * share_;
   for (size_t i = 0; i < partitions_.size(); ++i) {
-    const double rate = partitions_[i].rate, giver = loads_[partitions_[i].led.leader];
+    co_await slicer_.Spend(1);
+    const double rate = partitions_[i].rate, giver = loads_[partitions_[i].leader];
     if (!overshoots && giver - rate < share_ - tolerance) continue;
-    const bool relieves =
-        overloaded_.contains(partitions_[i].led.leader) && giver > share_ + tolerance;
+    const bool relieves = overloaded_.contains(partitions_[i].leader) && giver > share_ + tolerance;
     // The giver's other partitions decide how much the busier of the two can gain.
     const double most = std::min(giver - std::max(tolerance, kTrafficTolerance * rate),
                                  overshoots ? giver : share_ + tolerance);
@@ -103,8 +118,8 @@ void TrafficPlanner::Pass(bool overshoots) {
 // Gives the partition to the taker, which passes on others until it has at most `most`. Changes
 // nothing if that fails.
 bool TrafficPlanner::MakeRoom(size_t partition, NodeId taker, double most) {
-  const NodeId giver = partitions_[partition].led.leader;
-  const std::set<size_t> others = led_[taker];
+  const NodeId giver = partitions_[partition].leader;
+  const absl::btree_set<size_t> others = led_[taker];
   std::vector<size_t> passed_on;
   Transfer(partition, taker);
   for (const size_t other : others) {
@@ -122,36 +137,38 @@ bool TrafficPlanner::MakeRoom(size_t partition, NodeId taker, double most) {
 }
 
 // The giver has only partitions that no other broker can take on top of its own.
-void TrafficPlanner::Relieve(NodeId giver) {
+Async<void> TrafficPlanner::Relieve(NodeId giver) {
   std::vector<size_t> busiest(led_[giver].begin(), led_[giver].end());
   busiest.resize(std::min(busiest.size(), kMostDisplacing));
   for (auto partition = busiest.rbegin(); partition != busiest.rend(); ++partition) {
     const double rate = partitions_[*partition].rate;
     const double most = std::max(kOverloaded * share_, rate);
     if (loads_[giver] - kTrafficTolerance * std::max(share_, rate) < most) continue;
-    for (const NodeId taker : partitions_[*partition].led.nodes)
-      if (taker != giver && loads_.contains(taker) && MakeRoom(*partition, taker, most)) break;
+    for (const NodeId taker : partitions_[*partition].led->nodes) {
+      if (taker == giver || !loads_.contains(taker)) continue;
+      co_await slicer_.Spend(led_[taker].size());
+      if (MakeRoom(*partition, taker, most)) break;
+    }
   }
 }
 
-std::vector<LeaderMove> TrafficPlanner::Plan() {
-  std::vector<NodeId> before;
-  before.reserve(partitions_.size());
-  for (const BusyPartition& partition : partitions_) before.push_back(partition.led.leader);
-  for (int pass = 0; pass < kTrafficPasses; ++pass) Pass(/*overshoots=*/pass > 0);
-  for (const NodeId node : overloaded_) Relieve(node);
+Async<std::vector<LeaderMove>> TrafficPlanner::Plan(const std::vector<BusyPartition>& partitions) {
+  co_await Add(partitions);
+  for (int pass = 0; pass < kTrafficPasses; ++pass) co_await Pass(/*overshoots=*/pass > 0);
+  for (const NodeId node : overloaded_) co_await Relieve(node);
   std::vector<LeaderMove> moves;
-  for (size_t i = 0; i < partitions_.size(); ++i)
-    if (partitions_[i].led.leader != before[i])
-      moves.push_back({partitions_[i].led.group, partitions_[i].led.leader});
-  return moves;
+  for (const Planned& each : partitions_)
+    if (each.leader != each.led->leader) moves.push_back({each.led->group, each.leader});
+  co_return moves;
 }
 
 }  // namespace
 
-std::vector<LeaderMove> BalanceTraffic(std::vector<BusyPartition> partitions,
-                                       const std::map<NodeId, double>& other_rates) {
-  return TrafficPlanner(std::move(partitions), other_rates).Plan();
+Async<std::vector<LeaderMove>> BalanceTraffic(Slicer& slicer,
+                                              const std::vector<BusyPartition>& partitions,
+                                              const std::map<NodeId, double>& other_rates) {
+  TrafficPlanner planner(slicer, other_rates);
+  co_return co_await planner.Plan(partitions);
 }
 
 }  // namespace varve::server

@@ -20,9 +20,11 @@ struct BusyPartition {
 // A broker's fair share is the mean, leaving out each partition that exceeds it alone, together
 // with one broker. Nothing moves while all brokers are between 70 % and 115 % of that. Each
 // transfer lowers the busier of its two brokers, and leaves the receiver at least 5 % of a share
-// below where the giver was, so noise in the rates undoes none.
-std::vector<LeaderMove> BalanceTraffic(std::vector<BusyPartition> partitions,
-                                       const std::map<NodeId, double>& other_rates);
+// below where the giver was, so noise in the rates undoes none. The arguments must outlive the
+// coroutine.
+Async<std::vector<LeaderMove>> BalanceTraffic(Slicer& slicer,
+                                              const std::vector<BusyPartition>& partitions,
+                                              const std::map<NodeId, double>& other_rates);
 
 }  // namespace varve::server
 

@@ -12,6 +12,9 @@ SCENARIOS = ("create", "restart", "add", "lose_rack")
 ALLOWANCE = 1.5
 # Each is judged by itself, because the rolling restart would hide the others in a sum.
 GROWING = (*(f"{scenario}: cpu_seconds" for scenario in SCENARIOS), "heap MB")
+# A rack's loss has the longest tasks. No scenario of the large cluster may exceed the small one's by more than this.
+TASK_ALLOWANCE = 3
+RACK_TASK = "lose_rack: longest_task_seconds"
 LOADED_SCENARIOS = ("fill", "restart", "add", "lose_rack", "steady")
 # The most traffic of one partition, in percent of a broker's mean; 0 is no limit.
 BUSIEST = (50, 0)
@@ -40,7 +43,7 @@ def simulate(bench: Bench, partitions: int) -> Figures:
 def controller_scale(bench: Bench) -> Figures:
     figures = simulate(bench, SMALL) | simulate(bench, LARGE)
     return figures | {f"{name}: large / small": figures[f"{LARGE}: {name}"] / figures[f"{SMALL}: {name}"]
-                      for name in GROWING}
+                      for name in (*GROWING, RACK_TASK)}
 
 
 def met(figures: Figures) -> bool:
@@ -48,7 +51,9 @@ def met(figures: Figures) -> bool:
                     <= 1.05 * figures[f"{size}: {scenario}: least_replica_moves"]
                     for size in (SMALL, LARGE) for scenario in SCENARIOS[1:])
     growth = max(figures[f"{name}: large / small"] for name in GROWING)
-    return few_moves and growth <= ALLOWANCE * LARGE / SMALL
+    longest = max(figures[f"{LARGE}: {scenario}: longest_task_seconds"] for scenario in SCENARIOS)
+    short_tasks = longest <= TASK_ALLOWANCE * figures[f"{SMALL}: {RACK_TASK}"]
+    return few_moves and short_tasks and growth <= ALLOWANCE * LARGE / SMALL
 
 
 def controller_balance(bench: Bench) -> Figures:
@@ -69,7 +74,8 @@ def balanced(figures: Figures) -> bool:
     return all(value <= limit for name, value in figures.items() for end, limit in most.items() if name.endswith(end))
 
 
-ROWS = [Row("controller-scale", "at most 5 % more moves than needed; time and memory grow like the partitions",
+ROWS = [Row("controller-scale",
+            "at most 5 % more moves than needed; time and memory grow like the partitions, the longest task 3 times",
             controller_scale, met),
         Row("controller-balance",
             "disks within 10 points, leaders within 1.2 times, 1.5 times the least bytes, then rest",

@@ -78,7 +78,9 @@ class LeaderBalancerTest : public testing::Test {
   Catalogue catalogue;
   ClusterView view;
   std::vector<LeaderMove> moves;
-  LeaderBalancer balancer{catalogue, view, scheduler.clock(), [this](GroupId group, NodeId to) {
+  std::unique_ptr<Executor> shard = scheduler.NewExecutor("shard");
+  LeaderBalancer balancer{catalogue, view, scheduler.clock(), *shard,
+                          [this](GroupId group, NodeId to) {
                             moves.push_back({group, to});
                             view.NoteLeader(group, to, Term{2});
                           }};
@@ -184,7 +186,7 @@ TEST_F(LeaderBalancerTest, ABrokerInMaintenanceGivesUpAllLeadersAndGetsThemBack)
 
 TEST_F(LeaderBalancerTest, BusyPartitionsFollowTheirTrafficOnceItIsReliable) {
   PutLargeTopic(4);
-  const std::map<GroupId, double> rates = {
+  const TrafficRates rates = {
       {GroupId{100}, 3e6}, {GroupId{101}, 1e6}, {GroupId{102}, 1e6}, {GroupId{103}, 1e6}};
   balancer.SetTraffic(rates, /*reliable=*/false);
   EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
@@ -200,7 +202,8 @@ std::vector<LeaderMove> TrafficMoves(
   std::vector<BusyPartition> partitions;
   for (const auto& [leader, rate] : leaders_and_rates)
     partitions.push_back({{GroupId{partitions.size()}, NodeId{leader}, nodes}, rate});
-  return BalanceTraffic(partitions, {{nodes[0], 0}, {nodes[1], 0}, {nodes[2], 0}});
+  Slicer at_once;
+  return BalanceTraffic(at_once, partitions, {{nodes[0], 0}, {nodes[1], 0}, {nodes[2], 0}}).Take();
 }
 
 TEST(BalanceTrafficTest, SmallDifferencesAndADominantPartitionMoveNothing) {
@@ -216,6 +219,33 @@ TEST(BalanceTrafficTest, ABrokerMakesRoomForALargePartition) {
 }
 
 // Another controller has spread the leaders meanwhile, in a way of its own.
+// The topic is so large that a round pauses after reading its leaders.
+class SlicedRoundTest : public LeaderBalancerTest {
+ protected:
+  static constexpr uint64_t kHalf = kWorkPerSlice / 3;
+
+  void SetUp() override { PutLargeTopic(2 * kHalf); }
+  void StartRound() {
+    for (int i = 0; i < 50 && !balancer.computing(); ++i) MovesWithin(100 * kMillisecond);
+    ASSERT_TRUE(balancer.computing());
+  }
+};
+
+TEST_F(SlicedRoundTest, ALeaderThatChangesBetweenSlicesCausesAnotherRound) {
+  for (uint64_t i = 0; i < kHalf; ++i) view.NoteLeader(GroupId{100 + i}, kNew, Term{2});
+  StartRound();
+  view.NoteLeader(GroupId{100}, kOld, Term{3});
+  balancer.Review();
+  EXPECT_GT(MovesWithin(4 * kSecond), 0u);
+}
+
+TEST_F(SlicedRoundTest, ABrokerThatFailsBetweenSlicesGetsNoLeader) {
+  StartRound();
+  view.SetLive(kNew, false);
+  balancer.Review();
+  EXPECT_EQ(MovesWithin(4 * kSecond), 0u);
+}
+
 TEST_F(LeaderBalancerTest, ARoundDoesNotGoOnAfterABreak) {
   PutLargeTopic(20);
   while (MovesWithin(100 * kMillisecond) == 0) ASSERT_LT(scheduler.Now(), MonoTime{10 * kSecond});

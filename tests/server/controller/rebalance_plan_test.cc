@@ -13,6 +13,7 @@
 
 #include "common/base/error.h"
 #include "common/env/random.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 namespace {
@@ -81,7 +82,8 @@ class RebalancePlanTest : public testing::Test {
   std::vector<PlannedMove> Plan() { return WholePlan().moves; }
   RebalancePlan WholePlan() {
     LookAtDisks();
-    return PlanRebalance({topics.begin(), topics.end()}, brokers, dead,
+    Slicer at_once;
+    return PlanRebalance(at_once, {topics.begin(), topics.end()}, brokers, dead,
                          [this](GroupId group) -> std::optional<NodeId> {
                            if (leaderless.contains(group)) return std::nullopt;
                            for (const auto& topic : topics)
@@ -89,7 +91,8 @@ class RebalancePlanTest : public testing::Test {
                                if (placement.group == group)
                                  return placement.replicas.front().replica.node;
                            return std::nullopt;
-                         });
+                         })
+        .Take();
   }
   // Returns the number of replicas that are copied.
   size_t Apply(const std::vector<PlannedMove>& moves) {
@@ -393,6 +396,34 @@ TEST_F(RebalancePlanTest, ChangesOfTheReplicationFactorKeepRacksApart) {
   EXPECT_EQ(KeptNodes(NodeIds({5, 3, 1}), 2, brokers.racks), NodeIds({5, 3}));
   brokers.replicas[NodeId(5)] = 100;
   EXPECT_EQ(brokers.LeastLoaded(NodeIds({1, 3})), NodeId(5));
+}
+
+TEST_F(RebalancePlanTest, SlicesReadABoundedNumberOfPartitionsAndGiveTheSamePlan) {
+  AddBrokers({"a", "b", "c", "a", "b", "d"});
+  AddTopic(std::vector(2 * kWorkPerSlice, std::vector<uint32_t>{1, 2, 3}));
+  Kill(3);
+  const std::vector<TopicRef> all(topics.begin(), topics.end());
+  size_t reads = 0;
+  const auto leader_of = [&reads](GroupId) {
+    ++reads;
+    return std::optional(NodeId(1));
+  };
+  SimScheduler scheduler(1);
+  const auto shard = scheduler.NewExecutor("shard");
+  Slicer slicer(*shard, scheduler.clock()), at_once;
+  const Async<RebalancePlan> plan = PlanRebalance(slicer, all, brokers, dead, leader_of);
+  size_t slices_after_reading = 0;
+  do {
+    if (reads == 0) ++slices_after_reading;
+    EXPECT_LE(std::exchange(reads, 0), kWorkPerSlice);
+  } while (scheduler.RunOne());
+  ASSERT_FALSE(plan.running());
+  EXPECT_GE(slices_after_reading, 8u) << "two for each of four passes over the partitions";
+  const std::vector<PlannedMove> moves = plan.Take().moves;
+  EXPECT_EQ(moves.size(), 2 * kWorkPerSlice);
+  EXPECT_TRUE(std::ranges::equal(moves,
+                                 PlanRebalance(at_once, all, brokers, dead, leader_of).Take().moves,
+                                 {}, &PlannedMove::to, &PlannedMove::to));
 }
 
 }  // namespace

@@ -6,4 +6,5 @@ target_link_libraries(varve-scale-sim PRIVATE varve_scale_sim)
 if(NOT VARVE_SANITIZE)
   target_link_libraries(varve-scale-sim PRIVATE PkgConfig::JEMALLOC)  # the allocator of varved
 endif()
-varve_test(scale_sim_test SOURCES repair_space_test.cc scale_sim_test.cc DEPS varve_scale_sim LABELS sim)
+varve_test(scale_sim_test SOURCES repair_space_test.cc scale_sim_test.cc sliced_plan_test.cc
+  DEPS varve_scale_sim LABELS sim)

@@ -29,7 +29,7 @@ void Print(const char* name, const ScenarioResult& result) {
       " \"%s\": {\"replica_moves\": %.0f, \"least_replica_moves\": %.0f, \"leader_moves\": %.0f, "
       "\"least_leader_moves\": %.0f, \"first_leader_seconds\": %.1f, "
       "\"first_move_seconds\": %.1f, \"simulated_seconds\": %.0f, \"cpu_seconds\": %.3f, "
-      "\"longest_task_seconds\": %.3f, \"replica_spread\": %.0f, \"leader_spread\": %.0f, "
+      "\"longest_task_seconds\": %.5f, \"replica_spread\": %.0f, \"leader_spread\": %.0f, "
       "\"shared_racks\": %.0f, \"lost_replicas\": %.0f, \"moved_bytes\": %.0f, "
       "\"least_moved_bytes\": %.0f, "
       "\"fullest_disk\": %.1f, \"busiest_leader\": %.3f},\n",
