@@ -24,8 +24,11 @@ class Release(NamedTuple):
 
 RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
             Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
-            Release("0.4.0", "408a9238", 10, True)]
+            Release("0.4.0", "408a9238", 10, True), Release("0.5.0", "46e3ff71", 11, True)]
 NEW_LEVEL = 11  # kMaxFeatureLevel of this tree
+# Only an upgrade that raises the level can be held.
+LAST_OF_LOWER_LEVEL = [release for release in RELEASES if release.feature_level < NEW_LEVEL][-1]
+EVENTS_LEVEL = 11  # Releases of lower levels do not list their events.
 PARTITIONS = 6
 # Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
@@ -143,7 +146,8 @@ class Upgrade:
         self.cluster.await_healthy(120)
         gaps = self.cluster.cli.json("cluster", "events", "--timeout", "30s")["gaps"]
         assert ([gap["node"] for gap in gaps if gap["code"] == "unsupported"]
-                == [broker.node for broker in self.cluster if broker.program == self.old])
+                == [broker.node for broker in self.cluster
+                    if broker.program == self.old and self.release.feature_level < EVENTS_LEVEL])
 
     def replace(self, node, varved):
         self.cluster[node].stop()
@@ -213,6 +217,23 @@ class Upgrade:
         assert self.cluster[node].await_exit() != 0
         self.resume(node, self.new)
 
+    def check_the_way_back_stays_open(self):
+        """At the same level, finalizing changes nothing, and the old version reads all that the new one wrote."""
+        def finalize():
+            assert self.cluster.cli.json("cluster", "finalize-upgrade") == {
+                "previous_feature_level": NEW_LEVEL, "feature_level": NEW_LEVEL}
+
+        finalize()
+        self.cluster.varve("queue", "send", "jobs", "kept")
+        for state in "on", "off":
+            self.cluster.varve("broker", "maintenance", 1, state)
+        self.kill_and_replace(2, self.old)
+        self.check_description(1, {1, 3})
+        finalize()
+        for node in 1, 3:
+            self.replace(node, self.old)
+        assert self.cluster.varve("queue", "receive", "jobs") == "kept\n"
+
     def check_clients(self):
         for load in self.protocol_loads:
             load.finish()
@@ -248,12 +269,12 @@ def test_rolling_upgrade(make_cluster, release):
         if release.feature_level < NEW_LEVEL:
             upgrade.check_the_way_back_is_closed(2)
         else:
-            upgrade.replace(2, upgrade.old)
+            upgrade.check_the_way_back_stays_open()
         upgrade.check_clients()
 
 
 def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
-    release, cluster = RELEASES[-1], make_cluster(3, start=False)
+    release, cluster = LAST_OF_LOWER_LEVEL, make_cluster(3, start=False)
     for broker in cluster:
         broker.environment["VARVE_UPGRADE_HOLD"] = "true"  # The old version meets it too.
     with contextlib.ExitStack() as cleanup:
@@ -280,9 +301,10 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         upgrade.check_clients()
 
 
-def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_cluster):
+@pytest.mark.parametrize("release", sorted({LAST_OF_LOWER_LEVEL, RELEASES[-1]}), ids=lambda release: release.version)
+def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_cluster, release):
     cluster = make_cluster(1, start=False)
-    old, new = str(build_of(RELEASES[-1]) / "server/varved"), program("VARVED")
+    old, new = str(build_of(release) / "server/varved"), program("VARVED")
     broker = cluster[1]
     broker.environment["VARVE_UPGRADE_HOLD"] = "true"
     broker.program = old
