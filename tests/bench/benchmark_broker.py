@@ -24,11 +24,12 @@ class BenchmarkError(Exception):
 
 
 class Bench:
-    """The programs of one build and a scratch directory. `tiny` makes every row too small to measure anything.
+    """The programs under test and a scratch directory. `tiny` makes every row too small to measure anything.
+    `built` returns the program that has the given path in a build directory.
     `disk_delay_ms` is added to each sync of a broker, and to each of its reads that needs the device."""
 
-    def __init__(self, build: Path, directory: Path, tiny: bool, disk_delay_ms: float = 0) -> None:
-        self.build, self.directory, self.tiny = build.resolve(), directory.resolve(), tiny
+    def __init__(self, built: Callable[[str], Path], directory: Path, tiny: bool, disk_delay_ms: float = 0) -> None:
+        self.built, self.directory, self.tiny = built, directory.resolve(), tiny
         self.disk_delay_ms = disk_delay_ms
         self.varved, self.program = self.built("server/varved"), self.built("client/cli/varve")
         self.cli = CommandLine(str(self.program), {})
@@ -45,13 +46,6 @@ class Bench:
     def release(self) -> None:
         self._kept.clear()
         self._cleanup.close()
-
-    def built(self, path: str) -> Path:
-        program = self.build / path
-        if not program.exists():
-            target = program.stem.removeprefix("lib")
-            raise BenchmarkError(f"{program} is missing; run: cmake --build {self.build} --target {target}")
-        return program
 
     def size(self, name: str, default: int, tiny: int) -> int:
         """The variable BENCHMARK_NAME overrides both the default and the tiny size."""
@@ -108,7 +102,7 @@ class Row:
     name: str
     budget: str
     run: Callable[[Bench], Figures | list[Figures]]
-    met: Callable[[Figures], bool]
+    met: Callable[[Figures], bool] | None  # None if the row has no budget
     every_round: bool = False
     warm_kafka: bool = False
 
@@ -120,7 +114,8 @@ def load_seconds(bench: Bench) -> int:
 
 def latency_seconds(bench: Bench, tiny: int = 1) -> int:
     """The length of a latency round. A shorter one meets a stall only by chance, so its p99 does not repeat."""
-    return bench.size("SECONDS", 60, tiny)
+    seconds = bench.size("SECONDS", 60, tiny)
+    return bench.size("LATENCY_SECONDS", seconds, seconds)
 
 
 def perf(cli: CommandLine, *arguments: object) -> Any:

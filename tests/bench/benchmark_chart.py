@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
-scripts/benchmark --runs 1 -o json steady-latency backlog-readers small-clients-kafka > result.json
+scripts/benchmark --runs 1 -o json backlog-readers small-clients-kafka light-load > result.json
 tests/bench/benchmark_chart.py result.json docs/images/versus-kafka.svg
 
 Several results may be named. The chart has a panel for each comparison that they contain.
@@ -14,17 +14,17 @@ from dataclasses import dataclass
 from pathlib import Path
 
 Figures = dict[str, float]
-COLOURS = ("#1f6fb2", "#9a9a9a")
+COLOURS = ("#1f6fb2", "#9a9a9a", "#d9b36c")
 
 
 @dataclass(frozen=True)
 class Panel:
-    """Two figures of one row: varve's, and the one to compare it with."""
+    """Figures of one row: varve's, and those to compare it with. The title may name a figure in braces."""
 
     row: str
     title: str
-    figures: tuple[str, str]
-    labels: tuple[str, str]
+    figures: tuple[str, ...]
+    labels: tuple[str, ...]
 
 
 def against_kafka(row: str, figure: str, title: str, case: str = "") -> Panel:
@@ -32,11 +32,17 @@ def against_kafka(row: str, figure: str, title: str, case: str = "") -> Panel:
                  ("varve\nwith fsync", "Kafka\nwithout fsync"))
 
 
+def latency(rank: str) -> Panel:
+    panel = against_kafka("light-load", f"{rank} ms", f"End-to-end {rank} at {{records/s:,.0f}} records/s, ms")
+    return Panel(panel.row, panel.title, (*panel.figures, f"varve: bare sync {rank} ms"),
+                 (*panel.labels, "a bare fsync\nbeside varve"))
+
+
 PANELS = (
+    latency("p50"),
+    latency("p99"),
     against_kafka("backlog-readers", "write MB/s", "Throughput, MB/s (higher is better)"),
     against_kafka("backlog-readers", "write CPU s/GB", "Broker CPU, seconds per GB"),
-    against_kafka("steady-latency", "p50 ms", "End-to-end p50 at 15 MB/s, ms"),
-    against_kafka("steady-latency", "p99 ms", "End-to-end p99 at 15 MB/s, ms"),
     against_kafka("backlog-readers", "first read MB/s", "First read of a backlog, MB/s (higher is better)"),
     against_kafka("backlog-readers", "peak resident MiB", "Peak memory per broker, MiB"),
     against_kafka("small-clients-kafka", "records/s", "32 small producers, TLS, records/s (higher is better)", "TLS, "),
@@ -60,14 +66,14 @@ def draw(panels: list[Panel], rows: dict[str, Figures], path: Path) -> None:
 
     lines = (len(panels) + 1) // 2
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "varve", "font.size": 9}):
-        chart = Figure(figsize=(9.6, 0.5 + 1.2 * lines), layout="constrained")
+        chart = Figure(figsize=(9.6, 0.5 + 1.4 * lines), layout="constrained")
         chart.suptitle("Three brokers on two shared cores, three replicas, acks=all. Unless noted, lower is better")
         for number, panel in enumerate(panels, 1):
             axes = chart.add_subplot(lines, 2, number)
             values = [rows[panel.row][figure] for figure in panel.figures]
             bars = axes.barh(panel.labels, values, color=COLOURS)
             axes.bar_label(bars, [f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in values], padding=3)
-            axes.set_title(panel.title, loc="left", fontsize=9)
+            axes.set_title(panel.title.format_map(rows[panel.row]), loc="left", fontsize=9)
             axes.set(xlim=(0, 1.2 * max(values) or 1), xticks=[])
             axes.invert_yaxis()
             axes.spines[["top", "right", "bottom"]].set_visible(False)

@@ -10,6 +10,7 @@ from typing import Any
 
 from benchmark_broker import RECORD_BYTES, SPREAD, Bench, Figures, Row, perf
 from benchmark_kafka import alternating, create_varve_topic, named, rounds, with_ratios
+from benchmark_machine import MachineProbe
 from varve_harness import HOST, Cluster
 
 ZONES_MS, REGIONS_MS = 2, 40
@@ -90,13 +91,17 @@ def distant_brokers(bench: Bench) -> Iterator[tuple[Cluster, DelayingProxy]]:
 
 def distance(bench: Bench) -> list[Figures]:
     """The client is near every broker. The baseline goes through the proxy too, without a delay."""
+    seconds = bench.size("SECONDS", 4, 1)
+
     def produce(topic: str, *arguments: object) -> Any:
         return perf(cluster.cli, "produce", "--topic", topic, "--size", RECORD_BYTES, *SPREAD, *arguments,
-                    "--warmup", "0s" if bench.tiny else "1s", "--duration", f"{bench.size('SECONDS', 4, 1)}s")
+                    "--warmup", "0s" if bench.tiny else "1s", "--duration", f"{seconds}s")
 
     def latency() -> Figures:
-        micros = produce("twelve", "--rate", 200)["latency_us"]
-        return {"p50 ms": micros["p50"] / 1e3, "p99 ms": micros["p99"] / 1e3}
+        with MachineProbe(bench.directory) as machine:
+            micros = produce("twelve", "--rate", 200)["latency_us"]
+            end = time.monotonic()
+        return {"p50 ms": micros["p50"] / 1e3, "p99 ms": micros["p99"] / 1e3, **machine.figures(end - seconds, end)}
 
     def throughput() -> Figures:
         return {f"{partitions}-partition MB/s": produce(topic)["bytes_per_second"] / 1e6

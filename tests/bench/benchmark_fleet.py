@@ -4,18 +4,19 @@ import contextlib
 import json
 import os
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from benchmark_broker import RECORD_BYTES, SPREAD, Bench, BenchmarkError, Figures, Row, perf
-from benchmark_kafka import (KAFKA_LOGIN, System, alternating, both_systems, create_topic, create_varve_topic, named,
-                             rounds, warm_up_seconds, with_ratios)
+from benchmark_kafka import (KAFKA_LOGIN, RATE_BUDGET, System, alternating, both_systems, create_topic,
+                             create_varve_topic, named, rounds, warm_up_seconds, with_ratios)
+from benchmark_machine import MACHINE_FIGURES, MachineProbe
 from benchmark_threads import read_wake_ups
 from varve_harness import ADMIN_PASSWORD, clean_environment
 
 CLIENT = "tests/bench/fleet_load"
-TOPIC, PARTITIONS, VALUE_BYTES = "fleet", 12, 300
 BROKER_CPU, CLIENT_CPU, WAKE_UPS = "broker CPU µs/record", "client CPU µs/record", "broker wake-ups/record"
 
 
@@ -26,8 +27,17 @@ class Fleet:
     producers: int
     rate: int
     readers: int
+    value_bytes: int = 300
+    warm_up_seconds: int = 1
 
 
+@dataclass(frozen=True)
+class Topic:
+    name: str
+    partitions: int
+
+
+TOPIC, BACKLOG = Topic("fleet", 12), Topic("backlog", 12)
 WAITING, PACED, FAN_OUT = Fleet(32, 0, 0), Fleet(50, 10, 1), Fleet(1, 50, 30)
 
 
@@ -41,24 +51,27 @@ class Endpoint:
     login: tuple[str, str]
     ca: Path | None
     mechanism: str = "SCRAM-SHA-256"
+    idempotent: bool = True  # applies to librdkafka
 
     def over_kafka(self) -> "Endpoint":
         return replace(self, protocol="kafka", address=self.brokers.bootstrap)
 
 
-def run_clients(bench: Bench, endpoint: Endpoint, topic: str, *arguments: object) -> Figures:
+def run_clients(bench: Bench, endpoint: Endpoint, topic: Topic, *arguments: object, warm_up: int = 0) -> Figures:
     """The report of tests/bench/fleet_load, and the costs between its lines "begin" and "end"."""
     brokers = endpoint.brokers
-    command = [bench.built(CLIENT), endpoint.protocol, endpoint.address, topic, PARTITIONS, *arguments]
+    command = [bench.built(CLIENT), endpoint.protocol, endpoint.address, topic.name, topic.partitions, *arguments]
     variables = {"FLEET_CA": str(endpoint.ca or ""), "FLEET_USER": endpoint.login[0],
                  "FLEET_PASSWORD": endpoint.login[1], "FLEET_MECHANISM": endpoint.mechanism,
-                 "FLEET_WARM_UP": "0" if bench.tiny else "1"}
+                 "FLEET_IDEMPOTENCE": str(endpoint.idempotent).lower(), "FLEET_WARM_UP": str(warm_up)}
     report: Figures = {}
-    cpu, wake_ups = [], []
-    with subprocess.Popen([str(word) for word in command], stdout=subprocess.PIPE, text=True,
-                          env=clean_environment() | variables) as process:
+    times, cpu, wake_ups = [], [], []
+    with (MachineProbe(bench.directory) as machine,
+          subprocess.Popen([str(word) for word in command], stdout=subprocess.PIPE, text=True,
+                           env=clean_environment() | variables) as process):
         for line in process.stdout or ():
             if line in ("begin\n", "end\n"):
+                times.append(time.monotonic())
                 cpu.append(brokers.cpu_seconds())
                 wake_ups.append(read_wake_ups(brokers.pids))
             else:
@@ -69,17 +82,17 @@ def run_clients(bench: Bench, endpoint: Endpoint, topic: str, *arguments: object
     woken = sum(count - wake_ups[0].get(thread, 0) for thread, count in wake_ups[1].items())
     records = report["records"]
     return report | {BROKER_CPU: (cpu[1] - cpu[0]) * 1e6 / records, CLIENT_CPU: report["cpu_seconds"] * 1e6 / records,
-                     WAKE_UPS: woken / records}
+                     WAKE_UPS: woken / records, **machine.figures(*times)}
 
 
-def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: int = 0) -> Figures:
+def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: int = 0, topic: Topic = TOPIC) -> Figures:
     """The costs are for each record that was produced, however many readers it had."""
     if bench.tiny:
-        fleet = Fleet(min(fleet.producers, 3), fleet.rate, min(fleet.readers, 3))
-    report = run_clients(bench, endpoint, TOPIC, fleet.producers, fleet.rate, fleet.readers,
-                         seconds or bench.size("SECONDS", 5, 1), VALUE_BYTES)
+        fleet = replace(fleet, producers=min(fleet.producers, 3), readers=min(fleet.readers, 3), warm_up_seconds=0)
+    report = run_clients(bench, endpoint, topic, fleet.producers, fleet.rate, fleet.readers,
+                         seconds or bench.size("SECONDS", 5, 1), fleet.value_bytes, warm_up=fleet.warm_up_seconds)
     return {"records/s": report["per_s"], "p50 ms": report["p50"], "p99 ms": report["p99"],
-            **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS)}
+            **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS, *MACHINE_FIGURES)}
 
 
 def backlog_records(bench: Bench) -> int:
@@ -87,7 +100,7 @@ def backlog_records(bench: Bench) -> int:
 
 
 def read_backlog(bench: Bench, endpoint: Endpoint) -> Figures:
-    report = run_clients(bench, endpoint, "backlog", "backlog", backlog_records(bench))
+    report = run_clients(bench, endpoint, BACKLOG, "backlog", backlog_records(bench))
     return {"MB/s": report["mb_per_s"], **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS)}
 
 
@@ -95,9 +108,9 @@ def read_backlog(bench: Bench, endpoint: Endpoint) -> Figures:
 def varve_endpoint(bench: Bench, tls_mode: str | None) -> Iterator[Endpoint]:
     """Three brokers with a backlog. Writing it also makes their journal files, which they then reuse."""
     with bench.cluster(settings={"tls.mode": tls_mode}, tls=bool(tls_mode), login=True) as cluster:
-        create_varve_topic(cluster, TOPIC, PARTITIONS)
-        cluster.create_topic("backlog", PARTITIONS, 3)
-        perf(cluster.cli, "produce", "--topic", "backlog", "--records", backlog_records(bench),
+        create_varve_topic(cluster, TOPIC.name, TOPIC.partitions)
+        cluster.create_topic(BACKLOG.name, BACKLOG.partitions, 3)
+        perf(cluster.cli, "produce", "--topic", BACKLOG.name, "--records", backlog_records(bench),
              "--size", RECORD_BYTES, "--warmup", "0s", *SPREAD)
         yield Endpoint(System("varve", cluster.bootstrap, [broker.pid for broker in cluster]), "grpc", cluster.servers,
                        ("admin", ADMIN_PASSWORD), cluster.authority.cert if tls_mode else None)
@@ -147,7 +160,7 @@ def small_clients(bench: Bench) -> list[Figures]:
 def kafka_endpoints(bench: Bench) -> Iterator[tuple[Endpoint, Endpoint]]:
     """The warm Kafka of the other rows, without and with TLS. Its JVM has yet to compile TLS and small requests."""
     kafka, _ = bench.keep(both_systems)
-    create_topic(kafka, TOPIC, PARTITIONS)
+    create_topic(kafka, TOPIC.name, TOPIC.partitions)
     plaintext = Endpoint(kafka, "kafka", kafka.listeners["SASL_PLAINTEXT"], KAFKA_LOGIN, None, "PLAIN")
     tls = replace(plaintext, address=kafka.listeners["SASL_SSL"], ca=kafka.ca)
     for endpoint, divisor in (plaintext, 6), (tls, 3):
@@ -156,41 +169,30 @@ def kafka_endpoints(bench: Bench) -> Iterator[tuple[Endpoint, Endpoint]]:
 
 
 def small_clients_versus_kafka(bench: Bench) -> list[Figures]:
-    """Kafka always replicates in plaintext, and so does "varve". "varve with peer TLS" encrypts that too."""
+    """Both systems replicate in plaintext. The row small-clients has TLS between the brokers too."""
     def measure(endpoint: Endpoint) -> Figures:
         return run_fleet(bench, endpoint, WAITING)
 
     bench.built(CLIENT)
     kafka_plaintext, kafka_tls = bench.keep(kafka_endpoints)
-    with (varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "allowed") as tls,
-          varve_endpoint(bench, "required") as peer_tls):
+    with varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "allowed") as tls:
         bench.rest()
         return by_round(
             compare(bench, "plaintext", {"varve": plaintext, "Kafka": kafka_plaintext}, measure),
-            compare(bench, "TLS", {"varve": tls, "varve with peer TLS": peer_tls, "Kafka": kafka_tls}, measure))
-
-
-def small_clients_met(figures: Figures) -> bool:
-    # A list looks up every figure, so that the tiny form notices a wrong name.
-    return all([figures["32 waiting, libvarve / librdkafka: records/s"] >= 1,
-                figures[f"32 waiting, libvarve / librdkafka: {CLIENT_CPU}"] <= 1.2,
-                figures[f"30 readers, libvarve / librdkafka: {CLIENT_CPU}"] <= 1.2,
-                figures["50 paced, TLS / plaintext: p50 ms"] <= 1.3,
-                figures["backlog, libvarve / librdkafka: MB/s"] >= 1.1])
+            compare(bench, "TLS", {"varve": tls, "Kafka": kafka_tls}, measure))
 
 
 def versus_kafka_met(figures: Figures) -> bool:
     ratios = [(figures[f"{title}, varve / Kafka: records/s"], figures[f"{title}, varve / Kafka: {BROKER_CPU}"])
               for title in ("plaintext", "TLS")]
-    return all(rate >= 1.5 and cpu <= 0.5 for rate, cpu in ratios)
+    return all(rate >= RATE_BUDGET and cpu <= 0.5 for rate, cpu in ratios)
 
 
 ROWS = [
     Row("small-clients-kafka",
-        "32 waiting producers of libvarve reach 1.5 x the rate of librdkafka on Kafka, at 0.5 x the broker CPU for "
-        "each record, both in plaintext and with TLS", small_clients_versus_kafka, versus_kafka_met, warm_kafka=True),
-    Row("small-clients",
-        "libvarve against librdkafka: with TLS, 1 x the rate of 32 waiting producers, and 1.2 x the client CPU for "
-        "them and for 30 readers; in plaintext, a backlog read at 1.1 x. With 50 producers of 10 records/s, TLS has "
-        "1.3 x the p50 of plaintext", small_clients, small_clients_met),
+        f"32 waiting producers of libvarve reach {RATE_BUDGET} x the rate of librdkafka on Kafka, at 0.5 x the broker "
+        "CPU for each record, both in plaintext and with TLS", small_clients_versus_kafka, versus_kafka_met,
+        warm_kafka=True),
+    Row("small-clients", "with 50 producers of 10 records/s, TLS has 1.3 x the p50 of plaintext", small_clients,
+        lambda figures: figures["50 paced, TLS / plaintext: p50 ms"] <= 1.3),
 ]

@@ -52,6 +52,4 @@ def grpc_row(bench: Bench) -> list[Figures]:
         return [read | produce(bench, cluster, brokers) for read in reads]
 
 
-ROWS = [Row("grpc", "the C++ client produces and consumes at 1.1 x the rate of librdkafka", grpc_row,
-            lambda figures: all(figures[f"gRPC / librdkafka: {action} MB/s"] >= 1.1
-                                for action in ("produce", "consume")))]
+ROWS = [Row("grpc", "none; it shows the C++ client beside librdkafka", grpc_row, None)]

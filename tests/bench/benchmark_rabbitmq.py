@@ -15,10 +15,13 @@ from pathlib import Path
 
 import registry_clients
 from benchmark_broker import Bench, BenchmarkError, Figures, Row, latency_seconds
+from benchmark_kafka import named, with_ratios
+from benchmark_machine import MachineProbe
 from varve_harness import reserved_ports
 
 PACKAGES = Path(__file__).resolve().parents[2] / "tests/differential/rabbitmq_packages.txt"
 START_SECONDS = 180
+REPORT = "perf-test.csv"
 # Three publishers and three consumers on one queue; perf-test spreads them over the nodes.
 HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos", "500", "--multi-ack-every", "100")
 # A publisher and a consumer for each of 100 queues.
@@ -118,7 +121,7 @@ def perf_test(system: System, queue: str, seconds: int, *arguments: str) -> str:
 def run_warm(bench: Bench, system: System, queue: str, seconds: int,
              load: tuple[str, ...]) -> tuple[str, list[dict[str, str]]]:
     """Returns what perf-test prints, and its row for each second after the first third, in which the JVM is cold."""
-    report = bench.directory / "perf-test.csv"
+    report = bench.directory / REPORT
     report.unlink(missing_ok=True)
     summary = perf_test(system, queue, seconds, *load, "--output-file", str(report))
     with report.open(encoding="utf-8", errors="replace") as file:
@@ -138,8 +141,10 @@ def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
     perf-test has percentiles only for each second and for the whole run. The warm ones are means over the seconds,
     so a stall in any second raises them.
     """
-    figures = {}
-    summary, warm = run_warm(bench, system, f"light-{number}", latency_seconds(bench, 4), LIGHT_LOAD)
+    with MachineProbe(bench.directory) as machine:
+        summary, warm = run_warm(bench, system, f"light-{number}", latency_seconds(bench, 4), LIGHT_LOAD)
+    end = time.monotonic() - (time.time() - (bench.directory / REPORT).stat().st_mtime)  # when it wrote its last row
+    figures = named("100/s ", machine.figures(end - len(warm), end))
     for kind, name in (("consumer", "delivery"), ("confirm", "confirm")):
         figures[f"100/s {name} p50 ms"] = mean_ms(warm, f"median {kind} latency")
         figures[f"100/s {name} p99 ms"] = mean_ms(warm, f"99th p. {kind} latency")
@@ -162,8 +167,8 @@ def versus_rabbitmq(bench: Bench) -> list[Figures]:
     perf_test_classpath()
     with rabbitmq_cluster(bench) as rabbitmq, bench.cluster() as cluster:
         varve = System("varve", [broker.amqp for broker in cluster])
-        return [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
-                for number in range(count)]
+        return [with_ratios(measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds),
+                            baseline="RabbitMQ") for number in range(count)]
 
 
 def versus_rabbitmq_met(figures: Figures) -> bool:

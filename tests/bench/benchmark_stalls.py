@@ -8,11 +8,10 @@ import urllib.request
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Self
 
-from bare_sync import BareSync
 from benchmark_broker import Stall
+from benchmark_machine import MachineProbe
 from benchmark_threads import Threads, between, read_threads
 
 SAMPLE_SECONDS = 1
@@ -71,24 +70,20 @@ def describe_work(before: Sequence[Reading], after: Sequence[Reading]) -> Stall:
 class Recorder:
     """Runs for the length of a `with` block. All times are seconds of the monotonic clock."""
 
-    def __init__(self, brokers: Sequence[Watched], directory: Path) -> None:
-        self._brokers, self._file = brokers, directory / "bare-sync"
+    def __init__(self, brokers: Sequence[Watched], machine: MachineProbe) -> None:
+        self._brokers, self._machine = brokers, machine
         self._times: list[float] = []
         self._readings: list[list[Reading]] = []
-        self._syncs: list[tuple[float, float]] = []
         self._stop = threading.Event()
 
     def __enter__(self) -> Self:
         self._sample()
-        self._bare = BareSync(self._file)
         self._pool = ThreadPoolExecutor(1)
         self._sampling = self._pool.submit(self._sample_until_stopped)
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         self._stop.set()
-        self._syncs = [(due / 1e9, done / 1e9) for due, done in self._bare.finish()]
-        self._file.unlink()
         self._pool.shutdown()
         if error is None:
             self._sampling.result()
@@ -104,18 +99,11 @@ class Recorder:
         while not self._stop.wait(SAMPLE_SECONDS):
             self._sample()
 
-    def _bare_ms(self, start: float, end: float) -> list[float]:
-        return sorted(1000 * (done - due) for due, done in self._syncs if due <= end and done >= start) or [0.0]
-
-    def bare_sync_p99_ms(self, start: float, end: float) -> float:
-        latencies = self._bare_ms(start, end)
-        return latencies[len(latencies) * 99 // 100]
-
     def describe(self, due: float, milliseconds: float) -> Stall:
         """Covers the samples around one record's way, from when it was due until it arrived."""
         end = due + milliseconds / 1000
         first = max(bisect.bisect_right(self._times, due) - 1, 0)
         last = min(bisect.bisect_left(self._times, end), len(self._times) - 1)
-        record: Stall = {"ms": round(milliseconds), "bare sync ms": round(self._bare_ms(due, end)[-1]),
+        record: Stall = {"ms": round(milliseconds), "bare sync ms": round(self._machine.sync_ms(due, end)[-1]),
                          "sampled s": round(self._times[last] - self._times[first], 1)}
         return record | describe_work(self._readings[first], self._readings[last])

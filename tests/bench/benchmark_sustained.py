@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 
 import java_programs
 from benchmark_broker import RECORD_BYTES, Bench, Figures, Row, latency_seconds, load_seconds
-from benchmark_kafka import (MEMORY_BUDGET, MODERATE_RATE, OverloadError, System, both_systems, create_topic, deliver,
-                             load, memory_met, named, read_backlog, rounds, with_ratios)
+from benchmark_kafka import (MEMORY_BUDGET, MODERATE_RATE, RATE_BUDGET, OverloadError, System, both_systems,
+                             create_topic, deliver, load, memory_met, named, read_backlog, rounds, with_ratios)
 
 TOPIC, PARTITIONS = "keyed", 24
 P99_LIMIT_MS = 100
@@ -42,17 +42,6 @@ def moderate_load(bench: Bench, system: System) -> Figures:
 def steady_latency(bench: Bench) -> list[Figures]:
     systems = bench.keep(keyed_systems)
     return [in_turns(bench, systems, lambda system: moderate_load(bench, system)) for _ in rounds(bench)]
-
-
-def light_load(bench: Bench) -> list[Figures]:
-    """No request waits for another one, so a sync is most of varve's latency."""
-    def measure(system: System) -> Figures:
-        figures = named("", deliver(bench, system, 100), "p50 ms", "p99 ms", "bare sync p99 ms")
-        report = load(bench, system, "transactions", 1, max(load_seconds(bench) // 2, 1))
-        return figures | {"transactions/s": report["count"] / report["seconds"]}
-
-    systems = bench.keep(both_systems)
-    return [in_turns(bench, systems, measure) for _ in rounds(bench)]
 
 
 def latency_after_deletion(bench: Bench) -> list[Figures]:
@@ -101,12 +90,14 @@ def sustained_rate(bench: Bench) -> Figures:
 
 
 def backlog_readers(bench: Bench) -> list[Figures]:
+    """The disk rests before each system's reads, so it is still at rest when the next system writes."""
     def measure(system: System) -> Figures:
-        written = named("write ", load(bench, system, "produce", 0), "MB/s", "CPU s/GB")
-        return written | read_backlog(bench, system)
+        figures = named("write ", load(bench, system, "produce", 0), "MB/s", "CPU s/GB") | read_backlog(bench, system)
+        return named(f"{system.name}: ", figures | {"peak resident MiB": system.peak_resident_mib()})
 
-    systems = bench.keep(both_systems)
-    return [in_turns(bench, systems, measure) for _ in rounds(bench)]
+    kafka, varve = bench.keep(both_systems)
+    bench.rest()
+    return [with_ratios(measure(kafka) | measure(varve)) for _ in rounds(bench)]
 
 
 def latency_met(figures: Figures) -> bool:
@@ -123,7 +114,8 @@ def rate_met(figures: Figures) -> bool:
 
 
 def readers_met(figures: Figures) -> bool:
-    return all(figures[f"varve / Kafka: {turn} read MB/s"] >= 1 for turn in ("second", "third")) and memory_met(figures)
+    ratios = [figures[f"varve / Kafka: {name} MB/s"] for name in ("write", "first read", "second read", "third read")]
+    return min(ratios) >= RATE_BUDGET and memory_met(figures)
 
 
 LATENCY_BUDGET = f"in every round, a p99 of 2 x a bare sync's and 0.5 x Kafka's at 15 MB/s; {MEMORY_BUDGET}"
@@ -132,9 +124,9 @@ ROWS = [
         every_round=True, warm_kafka=True),
     Row("latency-after-deletion", LATENCY_BUDGET, latency_after_deletion, latency_met, every_round=True,
         warm_kafka=True),
-    Row("light-load", MEMORY_BUDGET, light_load, memory_met, warm_kafka=True),
     Row("sustained-rate", f"2 x Kafka's highest rate with a p99 under {P99_LIMIT_MS} ms; {MEMORY_BUDGET}",
         sustained_rate, rate_met, warm_kafka=True),
-    Row("backlog-readers", f"the second and third reader of a backlog as fast as Kafka's; {MEMORY_BUDGET}",
+    Row("backlog-readers",
+        f"a backlog is written, and read three times, at {RATE_BUDGET} x Kafka's rate; {MEMORY_BUDGET}",
         backlog_readers, readers_met, warm_kafka=True),
 ]

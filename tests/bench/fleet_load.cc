@@ -12,9 +12,10 @@
 //   FLEET_CA                    a file of certificate authorities, which turns TLS on
 //   FLEET_USER, FLEET_PASSWORD  the login
 //   FLEET_MECHANISM             the SASL mechanism of librdkafka (SCRAM-SHA-256)
+//   FLEET_IDEMPOTENCE           enable.idempotence of librdkafka (true)
 //   FLEET_WARM_UP               seconds of unmeasured load once all clients are connected (4)
 //
-// Both libraries are idempotent, copy each record and partition with murmur2. Only libvarve
+// Both libraries use acks=all, copy each record and partition with murmur2. Only libvarve
 // verifies checksums, because librdkafka's default is not to.
 // The program prints "begin" and "end" around the measured time, and then one JSON object, whose
 // latencies are in ms. It exits with 1 if a record fails or is missing.
@@ -163,7 +164,7 @@ class KafkaSender : public Sender {
     rd_kafka_conf_set_opaque(conf, this);
     rd_kafka_conf_set_dr_msg_cb(conf, &KafkaSender::OnDelivery);
     client_ = KafkaClient(target, RD_KAFKA_PRODUCER, conf,
-                          {{"enable.idempotence", "true"},
+                          {{"enable.idempotence", Variable("FLEET_IDEMPOTENCE", "true")},
                            {"partitioner", "murmur2_random"},
                            {"message.timeout.ms", std::to_string(kTimeoutMs)},
                            {"linger.ms", std::to_string(linger_ms)}});

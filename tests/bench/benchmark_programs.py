@@ -1,0 +1,58 @@
+"""Finds the programs that scripts/benchmark runs, in a build directory or an unpacked tarball."""
+
+import os
+import shlex
+import subprocess
+from pathlib import Path
+
+from benchmark_broker import BenchmarkError
+
+SOURCES = Path(__file__).resolve().parent
+INSTALLED = {"server/varved": "bin/varved", "client/cli/varve": "bin/varve"}
+# The programs that need nothing of varve but the client library, with their linker options.
+LOADS = {"tests/bench/kafka_load": ("-lrdkafka",), "tests/bench/fleet_load": ("-lrdkafka", "-lvarve"),
+         "tests/bench/append_load": ("-lvarve",), "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
+
+
+class BuildPrograms:
+    def __init__(self, build: Path) -> None:
+        self._build = build.resolve()
+
+    def find(self, path: str) -> Path:
+        """`path` is the program's place in a build directory."""
+        program = self._build / path
+        if not program.exists():
+            target = program.stem.removeprefix("lib")
+            raise BenchmarkError(f"{program} is missing; build the target {target} as docs/benchmarks.md describes")
+        return program
+
+
+class TarballPrograms(BuildPrograms):
+    """Compiles a load program into `scratch` at its first use. Programs that link the broker come from `build`."""
+
+    def __init__(self, tarball: Path, build: Path, scratch: Path) -> None:
+        super().__init__(build)
+        self._tarball, self._scratch = tarball.resolve(), scratch.resolve()
+        for name in (*INSTALLED.values(), "lib/libvarve.so"):
+            if not (tarball / name).is_file():
+                raise BenchmarkError(f"{tarball} is not an unpacked tarball of varve: it has no {name}")
+
+    def find(self, path: str) -> Path:
+        if path in INSTALLED:
+            return self._tarball / INSTALLED[path]
+        if path not in LOADS:
+            return super().find(path)
+        program = self._scratch / Path(path).name
+        if not program.exists():
+            self._compile(program, LOADS[path])
+        return program
+
+    def _compile(self, program: Path, options: tuple[str, ...]) -> None:
+        source, libraries = SOURCES / f"{program.stem.removeprefix('libvarve_')}.cc", self._tarball / "lib"
+        command = [*shlex.split(os.environ.get("CXX", "c++")), "-std=c++20", "-O2", "-DNDEBUG", "-pthread", str(source),
+                   "-o", str(program), f"-I{self._tarball}/include", f"-L{libraries}", f"-Wl,-rpath,{libraries}",
+                   *options]
+        try:
+            subprocess.run(command, check=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            raise BenchmarkError(f"cannot compile {source.name} against {self._tarball}: {error}") from error
