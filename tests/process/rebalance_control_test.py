@@ -64,6 +64,20 @@ def test_the_plan_names_its_obstacle_and_doctor_notes_the_pause(grown):
     assert "rebalance_paused" in grown.cli.attempt("doctor").stdout
 
 
+def test_a_wait_does_not_end_while_moves_need_a_broker_that_is_down(grown):
+    grown[4].kill()
+    wait_for(lambda: plan(grown)["obstacles"] == ["3 partitions should move, but node 4 is down"], "the obstacle")
+    waited = grown.cli.attempt("cluster", "rebalance", "--resume", "--rate", "off", "--wait", "--for", "2s")
+    assert waited.returncode == 1 and "node 4 is down" in waited.stderr and "not complete" in waited.stderr
+    grown[4].start()
+    rebalance(grown, "--wait", "--for", "90s")
+    assert sum(4 in nodes for nodes in assignment(grown)) == 3
+
+    grown[4].kill()
+    wait_for(lambda: plan(grown)["brokers"][3]["state"] == "down" and not plan(grown)["obstacles"], "the failure")
+    assert rebalance(grown, "--wait", "--for", "30s")["planned_moves"] == 0
+
+
 def test_a_leaving_broker_is_listed_and_its_wait_shows_bytes(grown):
     grown.varve("broker", "decommission", 3)
     rebalance(grown, "--resume")

@@ -1,6 +1,7 @@
 // varve cluster rebalance, varve partition pin | release
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <memory>
 
@@ -31,6 +32,20 @@ bool RebalanceStalled(const RebalanceProgress& progress) {
   return progress.paused || (progress.waiting_repairs > 0 && progress.plan.active_moves == 0);
 }
 
+// The plan omits the moves that need a broker that is down. They follow when it returns or is dead.
+// Returns what the empty `plan` is waiting for, or nothing if the work is done.
+std::optional<std::string> PostponedMoves(PlacementAdmin& admin, const RebalanceStatus& plan) {
+  if (std::ranges::count(plan.brokers, "down", &BrokerShare::state) == 0) return std::nullopt;
+  const Result<std::vector<std::string>> obstacles = admin.ListRebalanceObstacles();
+  if (!obstacles.ok()) return std::string(obstacles.status().message());
+  if (!obstacles->empty()) return obstacles->front();
+  // The broker may have returned since `plan` was made.
+  const Result<RebalanceProgress> now = admin.DescribeRebalanceProgress();
+  if (!now.ok()) return std::string(now.status().message());
+  if (now->plan.active_moves + now->plan.planned_moves == 0) return std::nullopt;
+  return RebalanceProgressText(*now);
+}
+
 // Returns when all moves are complete or have stalled. It outlasts the election of another
 // controller, and repeats the request to that one.
 Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
@@ -43,9 +58,14 @@ Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
     if (progress.ok()) {
       const RebalanceStatus& plan = progress->plan;
       stalled = RebalanceStalled(*progress) ? stalled + 1 : 0;
-      if (stalled > kStalledPolls || (stalled == 0 && plan.active_moves + plan.planned_moves == 0))
-        break;
-      loop.Show(RebalanceProgressText(*progress));
+      if (stalled > kStalledPolls) break;
+      if (plan.active_moves + plan.planned_moves > 0) {
+        loop.Show(RebalanceProgressText(*progress));
+      } else if (stalled == 0) {
+        const std::optional<std::string> postponed = PostponedMoves(admin, plan);
+        if (!postponed) break;
+        loop.Show(*postponed);
+      }
       forgotten = !plan.running && !progress->paused && plan.planned_moves > 0;
     }
     if (!loop.Next()) {
