@@ -138,7 +138,7 @@ def test_first_calls_with_the_headers_of_tracing(proxy):
 @pytest.mark.parametrize("metadata", [fields(600), fields(3, 6000), fields(4, 6500)], ids=["fields", "18kB", "26kB"])
 def test_too_much_metadata(proxy, metadata):
     def offend():
-        for _ in range(4):  # HAProxy refuses these calls itself.
+        for _ in range(25):  # The proxies refuse most of these calls themselves.
             assert begin(proxy.offender, metadata).code().name != "OK"
 
     offend()
