@@ -36,12 +36,12 @@ def begin(channel, metadata, request=b"", method=WHO_AM_I):
 class Proxy:
     """A new proxy before one broker, with a channel for an offender and one for an innocent client."""
 
-    def __init__(self, kind, cluster, cleanup, port="grpc", more="http-reuse always"):
+    def __init__(self, kind, cluster, cleanup, port="grpc", more="http-reuse always", without=""):
         self.kind, self.cluster, self.broker, self.cleanup = kind, cluster, cluster[1], cleanup
         earlier = set(cluster.directory.glob("tmp*/log"))
         # nginx counts failures only if it has several servers. HAProxy is told to share even busy connections.
-        self.address = (start_nginx(cluster, [getattr(self.broker, port)] * 2, http=port == "http") if kind == "nginx"
-                        else start_haproxy(cluster, http=port == "http", more=more))
+        self.address = (start_nginx(cluster, [getattr(self.broker, port)] * 2, http=port == "http", without=without)
+                        if kind == "nginx" else start_haproxy(cluster, http=port == "http", more=more))
         (self.log,) = set(cluster.directory.glob("tmp*/log")) - earlier
         self.offender, self.innocent = (cleanup.enter_context(open_channel(self.address)) for _ in range(2))
 
@@ -145,6 +145,13 @@ def test_too_much_metadata(proxy, metadata):
     with proxy.innocent_stream():
         proxy.check_innocent()
         offend()
+
+
+def test_the_broker_refuses_large_metadata_before_a_login_if_nginx_passes_it(cluster, cleanup):
+    proxy = Proxy("nginx", cluster, cleanup, without="large_client_header_buffers")
+    for _ in range(4):
+        assert begin(proxy.offender, fields(4, 6500)).code().name == "RESOURCE_EXHAUSTED"
+    proxy.check_innocent()
 
 
 def test_invalid_base64_ends_no_other_clients_call_with_the_examples_settings(kind, cluster, cleanup):

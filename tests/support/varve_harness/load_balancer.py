@@ -18,12 +18,15 @@ from .waiting import wait_for
 TEMPORARY_PATHS = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
-def start_nginx(cluster: Cluster, upstreams: Sequence[str] = (), http: bool = False) -> str:
+def start_nginx(cluster: Cluster, upstreams: Sequence[str] = (), http: bool = False, without: str = "") -> str:
     """Returns the one address of the cluster. nginx ends with the cluster.
-    It connects to `upstreams`, or else to the brokers. With `http`, it speaks HTTP/1.1 instead of gRPC."""
+    It connects to `upstreams`, or else to the brokers. With `http`, it speaks HTTP/1.1 instead of gRPC.
+    `without` names a directive of the example that keeps nginx's default."""
     nginx = shutil.which("nginx") or shutil.which("/usr/sbin/nginx") or pytest.skip("needs the package nginx")
     address, directory = reserved_address(), pathlib.Path(tempfile.mkdtemp(dir=cluster.directory))
     site = (SOURCE / "client/examples/nginx.conf").read_text().replace("127.0.0.1:9600", address)
+    if without:
+        site = site.replace(without, "#")
     upstreams = upstreams or [broker.grpc for broker in cluster]
     servers = "".join(rf"    server {each}\1" for each in upstreams)
     site = re.sub(r"    server \S+(.*;\n)(?:    server \S+\1)*", servers, site)
