@@ -99,3 +99,20 @@ def test_dangling_record_fields(each_compiler):
     built = attempt(*each_compiler, "-isystem", SOURCE / "client/include", "-fsyntax-only", path)
     warned = {int(number) for number in re.findall(r"\.cc\.in:(\d+):\d+: warning", built.stderr)}
     assert (built.returncode, warned) == (0, expected), built.stderr
+
+
+def test_assignments_before_the_include_compile_and_link(each_compiler, tmp_path):
+    """Another library's header may have used the assignment of which varve warns."""
+    prefix = ("#include <optional>\n#include <string>\n"
+              "inline void Set(std::optional<std::string_view>& view, std::string&& s) { view = std::move(s); }\n"
+              "#include <varve/record.h>\n")
+    (tmp_path / "other.cc").write_text(prefix)
+    (tmp_path / "main.cc").write_text(prefix + """int main() {
+        std::string text = "x";
+        varve::ProducerRecord record;
+        Set(record.value, std::move(text));
+        return record.value != "x";
+    }""")
+    built = attempt(*each_compiler, *STRICT, tmp_path / "main.cc", tmp_path / "other.cc", "-o", tmp_path / "main")
+    assert (built.returncode, built.stderr) == (0, ""), built.stderr
+    run([tmp_path / "main"])

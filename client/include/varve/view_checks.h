@@ -14,9 +14,9 @@
 #endif
 
 // Programs depend on the exact type of these fields, std::optional<std::string_view>, so a wrapper
-// would break them. The assignments below behave like those that they specialise, and only add the
-// warning. The standard does not provide for such specialisations, so they are limited to known
-// releases of libstdc++. Define VARVE_VIEW_CHECKS as 0 to omit them.
+// would break them. The explicit instantiations below add an attribute to the library's own
+// assignments. The standard does not provide for that, so they are limited to known releases of
+// libstdc++. Define VARVE_VIEW_CHECKS as 0 to omit them.
 #ifndef VARVE_VIEW_CHECKS
 #if defined(_GLIBCXX_RELEASE) && _GLIBCXX_RELEASE >= 12 && _GLIBCXX_RELEASE <= 15
 #define VARVE_VIEW_CHECKS 1
@@ -26,23 +26,14 @@
 #endif
 
 #if VARVE_VIEW_CHECKS
-// clang-format off
-// NOLINTBEGIN(bugprone-macro-parentheses)
-#define VARVE_WARN_OF_TEMPORARY(Owner)                                                             \
-  template <>                                                                                      \
-  template <>                                                                                      \
-  [[deprecated("this is a view and takes no ownership, so a temporary leaves it dangling; "        \
-               "assign a variable, or use varve::OwnedRecord")]]                                   \
-  constexpr std::optional<std::string_view>&                                                       \
-  std::optional<std::string_view>::operator=(Owner&& owner)                                        \
-      noexcept(std::is_nothrow_assignable_v<std::optional<std::string_view>&, Owner&>) {           \
-    return *this = owner;                                                                          \
-  }
-// NOLINTEND(bugprone-macro-parentheses)
-// clang-format on
-VARVE_WARN_OF_TEMPORARY(std::string)
-VARVE_WARN_OF_TEMPORARY(const std::string)
-VARVE_WARN_OF_TEMPORARY(std::optional<std::string>)
+#define VARVE_WARN_OF_TEMPORARY(Argument)                                                \
+  template __attribute__((deprecated(                                                    \
+      "this is a view and takes no ownership, so a temporary leaves it dangling; "       \
+      "assign a variable, or use varve::OwnedRecord"))) std::optional<std::string_view>& \
+  std::optional<std::string_view>::operator=(Argument)
+VARVE_WARN_OF_TEMPORARY(std::string&&);
+VARVE_WARN_OF_TEMPORARY(const std::string&&);
+VARVE_WARN_OF_TEMPORARY(std::optional<std::string>&&);
 #undef VARVE_WARN_OF_TEMPORARY
 #endif
 
