@@ -24,7 +24,9 @@ Result<LogPosition> ParseLogPosition(const std::string& text) {
       position.offset < 0)
     return UsageError("--expected-offset \"" + text + "\" is not a position",
                       "Give an offset, or the next position that an earlier append has printed.");
-  if (has_history) position.topic_id = absl::HexStringToBytes(parts[2]);
+  // No overload of absl::HexStringToBytes exists in all supported releases without a warning.
+  for (size_t at = 0; has_history && at < kTopicIdDigits; at += 2)
+    position.topic_id += static_cast<char>(std::stoi(parts[2].substr(at, 2), nullptr, 16));
   return position;
 }
 
