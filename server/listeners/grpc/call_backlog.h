@@ -19,16 +19,14 @@ class CallBacklog {
   static constexpr size_t kMost = 3000;
 
   void OnCall() { ++alive_; }
-  // `open` calls are on the wire, and `freed` handlers have ended since the connection began.
-  void Update(MonoTime now, size_t open, size_t freed) {
+  // `open` calls are on the wire. `begun` and `freed` count the connection's handlers so far.
+  void Update(MonoTime now, size_t open, size_t begun, size_t freed) {
+    const size_t due = TakeExpiries(now, /*progress=*/begun != begun_ || freed != freed_);
+    begun_ = begun;
     alive_ -= std::min(alive_, freed - std::exchange(freed_, freed));
-    const size_t ended = alive_ - std::min(alive_, open);
-    // A call that gRPC refuses by itself has no handler, so one call expires each millisecond.
-    const auto due = static_cast<size_t>((now - expired_at_) / kMillisecond);
-    if (due > 0) expired_at_ = now;
-    const size_t expired = std::min({due, backlog_, ended});
-    alive_ -= expired;
-    backlog_ = ended - expired;
+    alive_ -= std::min({due, backlog_, alive_ - std::min(alive_, open)});
+    alive_ = std::max(alive_, begun - freed);
+    backlog_ = alive_ - std::min(alive_, open);
   }
 
   // The most that the next read may take.
@@ -41,8 +39,19 @@ class CallBacklog {
  private:
   static constexpr size_t kPauseAt = 1000;
   static constexpr size_t kShortRead = 16 << 10;
+  static constexpr Nanos kLibraryIdleAfter = 100 * kMillisecond;
+
+  // A call that gRPC refuses by itself has no handler, so one call expires each millisecond. While
+  // gRPC works through a full backlog, such calls may still be waiting for their handlers.
+  size_t TakeExpiries(MonoTime now, bool progress) {
+    const bool full = backlog_ >= kPauseAt;
+    if (full && progress) expired_at_ = now;
+    if (now - expired_at_ < (full ? kLibraryIdleAfter : kMillisecond)) return 0;
+    return static_cast<size_t>((now - std::exchange(expired_at_, now)) / kMillisecond);
+  }
 
   size_t alive_ = 0;
+  size_t begun_ = 0;
   size_t freed_ = 0;
   size_t backlog_ = 0;
   MonoTime expired_at_;

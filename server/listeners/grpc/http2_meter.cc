@@ -95,7 +95,11 @@ class Http2Meter final : public RelayMeter {
   }
 
  private:
-  void CountBacklog() { backlog_.Update(clock_.Now(), replied_.size(), counts_.handlers_ended); }
+  void CountBacklog() {
+    const size_t ended =
+        counts_.handlers_ended;  // It is read first, so it cannot be the larger one.
+    backlog_.Update(clock_.Now(), replied_.size(), counts_.handlers_begun, ended);
+  }
 
   RelayStep Cancel(const std::vector<uint32_t>& streams, std::string_view why) {
     constexpr uint32_t kNoError = 0, kCancel = 8;

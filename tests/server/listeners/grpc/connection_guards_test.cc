@@ -87,14 +87,34 @@ TEST(CallBacklogTest, AConnectionWaitsUntilItsCallsAreFreedOrHaveExpired) {
   CallBacklog backlog;
   const MonoTime now = MonoTime() + 100 * kSecond;
   for (int call = 0; call < 2000; ++call) backlog.OnCall();
-  backlog.Update(now, /*open=*/500, /*freed=*/0);
+  backlog.Update(now, /*open=*/500, /*begun=*/0, /*freed=*/0);
   EXPECT_EQ(backlog.Allowance(), 0u);
   EXPECT_FALSE(backlog.exceeded());
   CallBacklog without_handlers = backlog;
-  backlog.Update(now, 500, 1500);
+  backlog.Update(now, 500, 2000, 1500);
   EXPECT_EQ(backlog.Allowance(), SIZE_MAX);
-  without_handlers.Update(now + 2 * kSecond, 500, 0);
+  without_handlers.Update(now + 2 * kSecond, 500, 0, 0);
   EXPECT_EQ(without_handlers.Allowance(), SIZE_MAX);
+}
+
+TEST(CallBacklogTest, CallsDoNotPileUpBehindASlowLibrary) {
+  for (const bool handlers_begin_at_once : {false, true}) {
+    CallBacklog backlog;
+    MonoTime now;
+    size_t calls = 0;
+    for (size_t freed = 0; freed < 1000; ++freed) {
+      now = now + (handlers_begin_at_once ? 200 : 20) * kMillisecond;
+      const auto update = [&](MonoTime at) {
+        backlog.Update(at, 0, handlers_begin_at_once ? calls : freed, freed);
+      };
+      for (update(now); backlog.Allowance() > 0; update(now)) {
+        backlog.OnCall();
+        ++calls;
+      }
+      update(now + (handlers_begin_at_once ? 150 : 10) * kMillisecond);
+      ASSERT_LE(calls - freed, 1000u);
+    }
+  }
 }
 
 }  // namespace
