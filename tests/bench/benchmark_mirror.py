@@ -60,8 +60,11 @@ def record_count(bootstrap: str, topic: str) -> Iterator[Callable[[], int]]:
         """Is empty while a partition has no leader, or after its leader has moved."""
         with contextlib.suppress(KafkaException):
             asked = [TopicPartition(topic, each, OFFSET_END) for each in range(PARTITIONS)]
-            return list(consumer.offsets_for_times(asked, 60))
-        # A consumer without an assignment keeps asking the former leader until its metadata is read again.
+            found = list(consumer.offsets_for_times(asked, 60))
+            # librdkafka raises nothing for a partition without a leader, and leaves its offset at -1.
+            if all(each.error is None and each.offset >= 0 for each in found):
+                return found
+        # A consumer without an assignment keeps what it knows of the leaders until its metadata is read again.
         with contextlib.suppress(KafkaException):
             consumer.list_topics(timeout=10)
         return []
