@@ -33,14 +33,9 @@ def files_with(broker, pattern, text):
 
 
 def stop_with_only_copy(cluster, text):
-    """Pushes `text` out of the journal, stops the broker, and returns the segment that has it."""
-    def pushed_out():
-        cluster.varve("produce", "filler", stdin="".join(os.urandom(5_000).hex() + "\n" for _ in range(100)))
-        return not files_with(cluster[1], "journal/*", text)
-
-    assert files_with(cluster[1], "journal/*", text)
-    cluster.create_topic("filler")
-    wait_for(pushed_out, "the journal to be reused", pause=0.3)
+    """Has `text` erased from the journal, stops the broker, and returns the segment that has it."""
+    cluster[1].restart()  # A start erases what the journal held before.
+    wait_for(lambda: not files_with(cluster[1], "journal/*", text), "the journal's erasure", pause=0.3)
     cluster[1].stop()
     (segment,) = files_with(cluster[1], "groups/*/*.log", text)
     return segment
