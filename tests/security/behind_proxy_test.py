@@ -9,7 +9,20 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from http2_frames import DATA, END_HEADERS, END_STREAM, HEADERS, HEALTH, RST_STREAM, call_headers, frame, header, http2
+from http2_frames import (
+    ACK,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    HEALTH,
+    RST_STREAM,
+    SETTINGS,
+    call_headers,
+    frame,
+    header,
+    http2,
+)
 from tls_cluster import basic
 from varve_harness import ADMIN_PASSWORD, wait_for
 from varve_harness.load_balancer import start_haproxy, start_nginx
@@ -66,13 +79,20 @@ class Proxy:
         list_services()
         self.check_innocent(metadata)
 
-    def send_frames(self, frames, address=None):
-        """Sends them in the background on a new connection, which reads nothing."""
+    def send_frames(self, frames, address=None, acknowledge=False):
+        """Sends them in the background on a new connection, which reads nothing.
+
+        With `acknowledge`, it first acknowledges the server's settings, which raise a stream's window above 64 KiB.
+        """
         connection = self.cleanup.enter_context(socket.create_connection((address or self.address).split(":"), 60))
 
         def send():
             with contextlib.suppress(OSError):
-                connection.sendall(http2(*frames))
+                connection.sendall(http2())
+                if acknowledge:
+                    connection.recv(1, socket.MSG_PEEK)
+                    connection.sendall(frame(SETTINGS, flags=ACK))
+                connection.sendall(b"".join(frames))
 
         threading.Thread(target=send, daemon=True).start()
         return connection
@@ -227,7 +247,7 @@ def test_a_request_that_stalls_while_others_wait_for_memory(proxy):
         wait_for(lambda: proxy.used("input") > 0, "the request to be charged")
         ended = reader.submit(await_end_of_call, offender)
         for _ in range(12):
-            proxy.send_frames(stalled(4_000_000), proxy.broker.grpc)
+            proxy.send_frames(stalled(2_000_000), proxy.broker.grpc, acknowledge=True)
         ended.result()
 
 

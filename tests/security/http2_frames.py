@@ -4,7 +4,7 @@ import struct
 from varve_harness import HOST
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
-END_STREAM, END_HEADERS = 1, 4
+ACK, END_STREAM, END_HEADERS = 1, 1, 4
 HEALTH = "/grpc.health.v1.Health/"
 
 
