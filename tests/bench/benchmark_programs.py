@@ -27,11 +27,11 @@ class BuildPrograms:
         return program
 
 
-class TarballPrograms(BuildPrograms):
+class TarballPrograms:
     """Compiles a load program into `scratch` at its first use. Programs that link the broker come from `build`."""
 
-    def __init__(self, tarball: Path, build: Path, scratch: Path) -> None:
-        super().__init__(build)
+    def __init__(self, tarball: Path, build: Path | None, scratch: Path) -> None:
+        self._build = BuildPrograms(build) if build else None
         self._tarball, self._scratch = tarball.resolve(), scratch.resolve()
         for name in (*INSTALLED.values(), "lib/libvarve.so"):
             if not (tarball / name).is_file():
@@ -41,7 +41,9 @@ class TarballPrograms(BuildPrograms):
         if path in INSTALLED:
             return self._tarball / INSTALLED[path]
         if path not in LOADS:
-            return super().find(path)
+            if not self._build:
+                raise BenchmarkError(f"{self._tarball} has no {Path(path).name}; pass --baseline-build too")
+            return self._build.find(path)
         program = self._scratch / Path(path).name
         if not program.exists():
             self._compile(program, LOADS[path])
