@@ -6,7 +6,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_replace.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
@@ -14,6 +13,7 @@
 #include "server/api/connection_registry.h"
 #include "server/api/used_rights.h"
 #include "server/listeners/grpc/call_logins.h"
+#include "server/listeners/grpc/client_address.h"
 
 namespace varve::server {
 namespace {
@@ -28,12 +28,8 @@ std::string_view MetadataValue(const grpc::CallbackServerContext& call, const ch
   return {at->second.data(), at->second.size()};
 }
 
-// gRPC writes the peer of a TCP connection as "ipv4:10.0.0.1:4711" or "ipv6:%5B::1%5D:4711".
 ClientOrigin OriginOfPeer(const std::string& peer) {
-  const size_t begin = peer.find(':') + 1;
-  std::string host = peer.substr(begin, peer.rfind(':') - begin);
-  if (peer.starts_with("ipv6:"))
-    host = absl::StrReplaceAll(host, {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}});
+  std::string host = AddressOfPeer(peer).host;
   const bool loopback = IsLoopback(host);
   return {.address = std::move(host), .loopback = loopback};
 }
@@ -49,9 +45,8 @@ void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& pa
   if (parts.logins != nullptr) {
     address = parts.logins->AddressOf(call);
   } else {
-    address = call.peer();
-    address.erase(0, address.find(':') + 1);
-    if (address.starts_with('%')) absl::StrReplaceAll({{"%5B", "["}, {"%5D", "]"}}, &address);
+    const HostPort client = AddressOfPeer(call.peer());
+    address = FormatHostPort(client.host, client.port);
   }
   security->connections().Identify(parts.external != nullptr ? "external_grpc" : "grpc", address,
                                    context,

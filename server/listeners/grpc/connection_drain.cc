@@ -1,8 +1,10 @@
 #include "server/listeners/grpc/connection_drain.h"
 
 #include <chrono>
+#include <set>
 #include <thread>
 
+#include "server/listeners/grpc/client_address.h"
 #include "server/net/end_output.h"
 
 namespace varve::server {
@@ -17,12 +19,6 @@ constexpr Nanos kIdleBeforeReset = 6 * kSecond;
 // A stream that is still open after this time waits for a client that does not read.
 constexpr Nanos kLongestWaitForReaders = 2 * kStreamDrainTime;
 
-// gRPC and the system spell hosts differently. If two clients have the same port, one connection
-// merely stays open for longer.
-std::string ClientPortIn(const std::string& address) {
-  return address.substr(address.rfind(':') + 1);
-}
-
 }  // namespace
 
 void ConnectionDrain::Run(Nanos grace) {
@@ -36,30 +32,18 @@ void ConnectionDrain::Run(Nanos grace) {
 }
 
 bool ConnectionDrain::CloseIdle(MonoTime now, bool waits_for_readers) {
-  const std::set<std::string> busy = BusyClientPorts(waits_for_readers);
+  const std::set<std::string> busy = BusyClients(port_, calls_, waits_for_readers);
   bool waits = false;
   for (const AcceptedSocket& socket : budget_->Sockets()) {
     const auto traffic = socket.listener == listener_ ? socket.ReadTraffic() : std::nullopt;
     if (!traffic) continue;
     MonoTime& idle_since = idle_since_.try_emplace(socket.inode, now).first->second;
-    if (busy.contains(ClientPortIn(traffic->address)) ||
-        (waits_for_readers && traffic->unsent_bytes > 0))
+    if (busy.contains(traffic->address) || (waits_for_readers && traffic->unsent_bytes > 0))
       idle_since = now;
     if (now - idle_since >= kIdleBeforeClose) EndOutputOf(socket);
     waits = waits || now - idle_since < kIdleBeforeReset;
   }
   return waits;
-}
-
-std::set<std::string> ConnectionDrain::BusyClientPorts(bool with_streams) const {
-  std::set<std::string> ports;
-  calls_.ForEach([&](const OpenStreams::Call& call, bool unary) {
-    if (!unary && !with_streams) return;
-    const std::shared_ptr<GrpcConnection> relayed = port_.Find(call.peer());
-    ports.insert(relayed != nullptr ? std::to_string(relayed->client().address.port)
-                                    : ClientPortIn(call.peer()));
-  });
-  return ports;
 }
 
 }  // namespace varve::server

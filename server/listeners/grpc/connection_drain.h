@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -32,7 +31,6 @@ class ConnectionDrain {
  private:
   // Returns whether a connection is still worth waiting for.
   bool CloseIdle(MonoTime now, bool waits_for_readers);
-  [[nodiscard]] std::set<std::string> BusyClientPorts(bool with_streams) const;
 
   const GrpcPort& port_;
   OpenStreams& calls_;

@@ -14,6 +14,7 @@
 #include "server/api/token_login.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/call_memory.h"
+#include "server/listeners/grpc/client_address.h"
 #include "server/listeners/grpc/connection_drain.h"
 #include "server/listeners/grpc/grpc_port.h"
 #include "server/listeners/grpc/http2_meter.h"
@@ -97,7 +98,7 @@ class GrpcServerImpl final : public GrpcServer {
   UnregisteredMethods unregistered_{parts_, port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
-  std::shared_ptr<StalledConnections> stalled_;
+  std::unique_ptr<StalledConnections> stalled_;
   std::unique_ptr<ConnectionDrain> drain_;
   bool down_ = false;
 };
@@ -125,7 +126,8 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
   const auto budget = options.budget != nullptr
                           ? options.budget
                           : std::make_shared<ConnectionBudget>(kOwnGrpcConnections);
-  stalled_ = std::make_shared<StalledConnections>(budget, name, closed);
+  stalled_ = std::make_unique<StalledConnections>(
+      budget, name, [this] { return BusyClients(port_, streams_, /*with_streams=*/true); }, closed);
   stalled_->Watch(parts_.clock, parts_.timers);
   drain_ = std::make_unique<ConnectionDrain>(port_, streams_, budget, name);
   return port_.Open(
@@ -176,9 +178,12 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   // A vanished client is noticed within the 45 s of a group member's default session timeout.
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
-  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 20'000);
-  // Current gRPC applies these timeouts instead, even while requests arrive. They get the time of
-  // the longest lease, and StalledConnections does their job.
+  // StalledConnections decides when an answer is overdue, so gRPC must not give up earlier.
+  builder.AddChannelArgument(
+      GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
+      static_cast<int>(StalledConnections::kLongestIdleSilence / kMillisecond));
+  // Current gRPC applies these instead, even while requests arrive, so they get the time of the
+  // longest lease.
   for (const char* timeout : {"grpc.http2.ping_timeout_ms", "grpc.http2.settings_timeout"})
     builder.AddChannelArgument(timeout, 12 * 3'600'000);
   if (options.faults != nullptr) {
