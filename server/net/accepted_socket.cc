@@ -17,9 +17,7 @@ namespace {
 // The start of Linux's tcp_info. The C library's copy ends before these fields, and its header
 // conflicts with the kernel's.
 struct TcpByteCounts {
-  std::array<char, 24> first_fields;
-  uint32_t unacked;
-  std::array<char, 92> middle_fields;
+  std::array<char, 120> earlier_fields;
   uint64_t bytes_acked;
   uint64_t bytes_received;
   uint32_t segments_out, segments_in, unsent_bytes, min_rtt, data_segments_in, data_segments_out;
@@ -46,7 +44,7 @@ std::optional<AcceptedSocket::Traffic> AcceptedSocket::ReadTraffic() const {
                  counts.data_segments_in,
                  counts.data_segments_out,
                  counts.unsent_bytes,
-                 counts.unacked};
+                 counts.segments_in};
 }
 
 bool AcceptedSocket::Reset() const {

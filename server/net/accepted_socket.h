@@ -23,7 +23,7 @@ struct AcceptedSocket {
     uint64_t received_packets = 0;  // with payload
     uint64_t sent_packets = 0;
     uint64_t unsent_bytes = 0;
-    uint64_t unacknowledged_packets = 0;
+    uint64_t all_received_packets = 0;  // including bare acknowledgements
   };
   // Nothing if the connection has ended.
   [[nodiscard]] std::optional<Traffic> ReadTraffic() const;

@@ -37,6 +37,16 @@ bool IsConnectionError(int error) {
   return std::find(std::begin(kErrors), std::end(kErrors), error) != std::end(kErrors);
 }
 
+void EnableProbes(int socket, std::chrono::seconds after) {
+  const auto set = [socket](int level, int option, int value) {
+    ::setsockopt(socket, level, option, &value, sizeof(value));
+  };
+  set(IPPROTO_TCP, TCP_KEEPIDLE, static_cast<int>(after.count()));
+  set(IPPROTO_TCP, TCP_KEEPINTVL, 5);
+  set(IPPROTO_TCP, TCP_KEEPCNT, 12);
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+}
+
 class EpollAcceptor final : public Acceptor {
  public:
   EpollAcceptor(AcceptorOptions options, ListeningSockets listening)
@@ -182,6 +192,7 @@ void EpollAcceptor::Hold(UniqueFd socket) {
   const auto timeout = static_cast<unsigned>(options_.unacknowledged_timeout.count());
   if (timeout > 0)
     ::setsockopt(socket.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof(timeout));
+  if (options_.probe_after.count() > 0) EnableProbes(socket.get(), options_.probe_after);
   // Edge-triggered, because the bytes of an incomplete opening stay unread.
   if (!Watch(EPOLL_CTL_ADD, socket.get(), EPOLLIN | EPOLLRDHUP | EPOLLET, next_key_)) {
     options_.budget->EndSilence(socket.get());

@@ -28,6 +28,9 @@ struct AcceptorOptions {
   // A connection breaks when bytes sent on it stay unacknowledged for this long (TCP_USER_TIMEOUT).
   // Zero keeps the system's behaviour.
   std::chrono::milliseconds unacknowledged_timeout{0};
+  // After this much silence, TCP probes the client's host every 5 s (SO_KEEPALIVE), and gives up
+  // after a minute without an answer. Zero sends no probes.
+  std::chrono::seconds probe_after{0};
   // Holds one descriptor back, so that a health check is answered when the process has no other.
   bool keep_spare_descriptor = false;
   // For a port whose connections are short: when the budget is used up, a new one replaces one

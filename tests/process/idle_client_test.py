@@ -1,15 +1,18 @@
 """A blocking gRPC client handles one socket event every 5 s between its calls, so with several channels it answers
-pings late. The broker must keep its connections, and still drop a silent client that has a call open.
-All cases wait together."""
+pings late. The broker must keep its connections, and still drop a silent client that has a call open or
+whose host is dead. All cases wait together."""
 import contextlib
+import ctypes
 import socket
+import struct
 import subprocess
 import sys
 
 import pytest
-from http2_frames import DATA, END_HEADERS, HEADERS, HEALTH, call_headers, frame, http2
+from http2_frames import DATA, END_HEADERS, HEADERS, HEALTH, PING, call_headers, frame, http2
 from varve_harness import wait_for
 
+SO_ATTACH_FILTER = 26
 CHANNELS = 12
 IDLE_PROGRAM = f"""
 import sys, grpc
@@ -45,8 +48,20 @@ def is_open(connection):
     return False
 
 
+def await_ping(connection):
+    while (head := connection.recv(9, socket.MSG_WAITALL))[3] != PING:
+        if length := int.from_bytes(head[:3], "big"):
+            connection.recv(length, socket.MSG_WAITALL)
+
+
+def drop_all_packets(connection):
+    """The kernel then ignores what arrives for this socket, as if its host had lost power."""
+    return_zero = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 0))
+    connection.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(return_zero)))
+
+
 class Clients:
-    """The idle program, and two connections that never answer a ping. One of those has a call open."""
+    """The idle program, and three connections that never answer a ping."""
 
     def __init__(self, broker, host, cleanup):
         self.broker, self.host = broker, host
@@ -54,15 +69,23 @@ class Clients:
             [sys.executable, "-c", IDLE_PROGRAM, broker.grpc], text=True,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
         self.call_on_every_channel()
-        # The connection with the call comes last, so the others have been silent for at least as long.
+        # The connections that must stay come first, so they are silent for at least as long as the others.
         self.without_call = cleanup.enter_context(self._connect(http2()))
         self.with_call = cleanup.enter_context(self._connect(http2(WATCH)))
+        self.of_dying_host = cleanup.enter_context(self._connect(http2()))
 
     def _connect(self, opening):
         connection = socket.create_connection((self.host.strip("[]"), int(self.broker.grpc.rsplit(":", 1)[1])))
         connection.sendall(opening)
-        assert connection.recv(1)
+        assert connection.recv(1, socket.MSG_PEEK)
         return connection
+
+    def closures(self):
+        return [line for line in self.broker.log().splitlines() if "event=grpc_connection_closed" in line]
+
+    def await_closure(self, connection):
+        address = f"{self.host}:{connection.getsockname()[1]}"
+        wait_for(lambda: any(address in line for line in self.closures()), f"{address} to end", seconds=120, pause=1)
 
     def call_on_every_channel(self):
         print(file=self.program.stdin, flush=True)
@@ -81,18 +104,20 @@ def clients_by_case(make_shared_cluster):
             broker.grpc = broker.settings["grpc.address"] = f"{host}:{broker.grpc.rsplit(':', 1)[1]}"
             cluster.start()
             clients[case] = Clients(broker, host, cleanup)
+        for each in clients.values():  # The broker sends nothing after the ping, so only probes can find the death.
+            await_ping(each.of_dying_host)
+            drop_all_packets(each.of_dying_host)
         yield clients
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_silence_ends_only_a_connection_with_an_open_call(clients_by_case, case):
+def test_silence_ends_only_a_connection_with_an_open_call_or_a_dead_host(clients_by_case, case):
     if case not in clients_by_case:
         pytest.skip("this machine has no IPv6")
     clients = clients_by_case[case]
-    silent_address = f"{clients.host}:{clients.with_call.getsockname()[1]}"
-    wait_for(lambda: not is_open(clients.with_call), "the end of the silent call", seconds=120, pause=1)
+    clients.await_closure(clients.with_call)
+    wait_for(lambda: not is_open(clients.with_call), "the reset")
+    clients.await_closure(clients.of_dying_host)
     clients.call_on_every_channel()
     assert is_open(clients.without_call)
-    clients.broker.await_log("event=grpc_connection_closed")
-    [closure] = [line for line in clients.broker.log().splitlines() if "event=grpc_connection_closed" in line]
-    assert silent_address in closure
+    assert len(clients.closures()) == 2

@@ -60,20 +60,21 @@ void StalledConnections::Check() {
 // Without a backlog, sent bytes prove nothing, because the kernel of a frozen client takes them.
 void StalledConnections::Count(const Waiting& last, Waiting& now) {
   const bool had_backlog = last.traffic.unsent_bytes > 0;
-  const bool acknowledged = now.traffic.sent_bytes != last.traffic.sent_bytes;
   if (now.traffic.received_bytes != last.traffic.received_bytes) return;
-  if (had_backlog && acknowledged) return;
+  if (had_backlog && now.traffic.sent_bytes != last.traffic.sent_bytes) return;
   now.silent_checks = last.silent_checks + 1;
   if (had_backlog && now.traffic.unsent_bytes > 0) now.stalled_checks = last.stalled_checks + 1;
-  now.host_is_silent = last.traffic.unacknowledged_packets > 0 && !acknowledged;
+  if (now.traffic.all_received_packets == last.traffic.all_received_packets)
+    now.dead_checks = last.dead_checks + 1;
 }
 
 const char* StalledConnections::ReasonToReset(const Waiting& now,
                                               const std::function<bool()>& has_calls) {
   if (now.stalled_checks >= kMostStalledChecks)
     return "the client has neither read nor sent anything for 30 s";
-  if (now.silent_checks >= kMostSilentChecks && (now.host_is_silent || has_calls()))
+  if (now.silent_checks >= kMostSilentChecks && has_calls())
     return "the client has answered no ping for 20 s";
+  if (now.dead_checks >= kMostSilentChecks) return "the client's host has sent nothing for 40 s";
   if (now.silent_checks >= kMostIdleChecks)
     return "the client has made no call and answered no ping for 10 minutes";
   return nullptr;

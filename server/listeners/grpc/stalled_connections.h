@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_LISTENERS_GRPC_STALLED_CONNECTIONS_H_
 #define VARVE_SERVER_LISTENERS_GRPC_STALLED_CONNECTIONS_H_
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -27,8 +28,10 @@ namespace varve::server {
 //   channels together. With five channels, an answer takes longer than 20 s.
 class StalledConnections {
  public:
-  // How long a connection without calls may be silent, as long as its host acknowledges packets.
+  // How long a connection without calls may be silent, as long as its host answers.
   static constexpr Nanos kLongestIdleSilence = 600 * kSecond;
+  // The acceptor must send TCP probes, because gRPC sends nothing while its ping is unanswered.
+  static constexpr std::chrono::seconds kProbeAfter{20};
   // Returns the host:port of each client with an open call.
   using BusyClientSource = std::function<std::set<std::string>()>;
 
@@ -47,9 +50,9 @@ class StalledConnections {
  private:
   struct Waiting {
     AcceptedSocket::Traffic traffic;
-    int stalled_checks = 0;       // A backlog has not moved, and nothing has arrived.
-    int silent_checks = 0;        // The same, but also without a backlog.
-    bool host_is_silent = false;  // A packet has been unacknowledged since the previous check.
+    int stalled_checks = 0;  // A backlog has not moved, and nothing has arrived.
+    int silent_checks = 0;   // The same, but also without a backlog.
+    int dead_checks = 0;     // The host has not even acknowledged a packet.
   };
   // Lets a timer find out that this object is gone.
   struct Liveness {

@@ -131,7 +131,10 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
   stalled_->Watch(parts_.clock, parts_.timers);
   drain_ = std::make_unique<ConnectionDrain>(port_, streams_, budget, name);
   return port_.Open(
-      {.acceptor = {.name = name, .address = options.address, .budget = budget},
+      {.acceptor = {.name = name,
+                    .address = options.address,
+                    .budget = budget,
+                    .probe_after = StalledConnections::kProbeAfter},
        .tls = options.tls,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,

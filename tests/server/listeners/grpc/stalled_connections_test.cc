@@ -2,7 +2,7 @@
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
-#include <linux/filter.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <memory>
@@ -23,6 +23,7 @@ namespace {
 class StalledConnectionsTest : public testing::Test {
  protected:
   using Reasons = std::vector<std::string>;
+  enum class Host : uint8_t { kAnswers, kSilent };
 
   void SetUp() override {
     const UniqueFd listener(::socket(AF_INET, SOCK_STREAM, 0));
@@ -50,28 +51,28 @@ class StalledConnectionsTest : public testing::Test {
     ASSERT_EQ(::send(client_.get(), &byte, 1, MSG_NOSIGNAL), 1);
     ASSERT_EQ(::recv(server_.get(), &byte, 1, 0), 1);
   }
-  void Ping() { ASSERT_EQ(::send(server_.get(), "p", 1, MSG_NOSIGNAL), 1); }
-  void PingLiveHost() {
-    Ping();
-    while (ReadTraffic().unacknowledged_packets > 0) std::this_thread::yield();
+  // TCP's own probes follow the real clock, so a byte that the host acknowledges stands in for one.
+  void Probe() {
+    const uint64_t before = ReadTraffic().sent_bytes;
+    if (::send(server_.get(), "p", 1, MSG_NOSIGNAL) != 1) return;  // The connection was reset.
+    char byte = 0;
+    ASSERT_EQ(::recv(client_.get(), &byte, 1, 0), 1);
+    const int yes = 1;
+    ::setsockopt(client_.get(), IPPROTO_TCP, TCP_QUICKACK, &yes, sizeof(yes));
+    while (ReadTraffic().sent_bytes == before) std::this_thread::yield();
   }
-  // The client's kernel drops every packet, as if its host had lost power.
-  void KillHost() {
-    sock_filter drop{BPF_RET | BPF_K, 0, 0, 0};
-    const sock_fprog program{1, &drop};
-    ASSERT_EQ(::setsockopt(client_.get(), SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program)),
-              0);
-  }
-  // The reasons of all resets so far.
-  Reasons ResetsAfter(int seconds) {
-    scheduler_.RunFor(seconds * kSecond);
+  // Returns the reasons of all resets so far.
+  Reasons ResetsAfter(int seconds, Host host = Host::kAnswers) {
+    for (int second = 0; second < seconds; ++second) {
+      if (host == Host::kAnswers && second % 20 == 0) Probe();
+      scheduler_.RunFor(kSecond);
+    }
     Reasons reasons;
     for (const Event& event : events_.Named("grpc_connection_closed"))
       reasons.push_back(event.reason);
     return reasons;
   }
 
-  const Reasons no_ping_{"the client has answered no ping for 20 s"};
   UniqueFd client_{::socket(AF_INET, SOCK_STREAM, 0)};
   UniqueFd server_;
   std::set<std::string> busy_;
@@ -86,18 +87,15 @@ class StalledConnectionsTest : public testing::Test {
 
 TEST_F(StalledConnectionsTest, ASilentClientWithACallIsResetWithin45Seconds) {
   busy_ = {ReadTraffic().address};
-  PingLiveHost();
   EXPECT_EQ(ResetsAfter(41), Reasons{});
-  EXPECT_EQ(ResetsAfter(5), no_ping_);
+  EXPECT_EQ(ResetsAfter(5), Reasons{"the client has answered no ping for 20 s"});
   char byte = 0;
   EXPECT_EQ(::send(server_.get(), &byte, 1, MSG_NOSIGNAL), -1);
 }
 
 TEST_F(StalledConnectionsTest, AClientWithoutCallsHasTenMinutesForEachAnswer) {
-  PingLiveHost();
   EXPECT_EQ(ResetsAfter(601), Reasons{});
   ClientSpeaks();
-  PingLiveHost();
   EXPECT_EQ(ResetsAfter(600), Reasons{});
   EXPECT_EQ(ResetsAfter(5),
             Reasons{"the client has made no call and answered no ping for 10 minutes"});
@@ -110,19 +108,16 @@ TEST_F(StalledConnectionsTest, ACallFromTheSamePortOfAnotherHostDoesNotCount) {
 }
 
 TEST_F(StalledConnectionsTest, ADeadHostLosesAConnectionWithoutCallsWithin45Seconds) {
-  EXPECT_EQ(ResetsAfter(21), Reasons{});
-  KillHost();
-  Ping();
-  EXPECT_EQ(ResetsAfter(20), Reasons{});
-  EXPECT_EQ(ResetsAfter(5), no_ping_);
+  EXPECT_EQ(ResetsAfter(101), Reasons{});
+  EXPECT_EQ(ResetsAfter(40, Host::kSilent), Reasons{});
+  EXPECT_EQ(ResetsAfter(5, Host::kSilent), Reasons{"the client's host has sent nothing for 40 s"});
 }
 
-TEST_F(StalledConnectionsTest, APacketThatIsInFlightAtOneCheckEndsNothing) {
-  EXPECT_EQ(ResetsAfter(101), Reasons{});
-  KillHost();
-  Ping();
-  EXPECT_EQ(ResetsAfter(5), Reasons{});
-  EXPECT_EQ(ResetsAfter(5), no_ping_);
+TEST_F(StalledConnectionsTest, ShortOutagesOfTheNetworkDoNotAddUp) {
+  for (int outage = 0; outage < 5; ++outage) {
+    EXPECT_EQ(ResetsAfter(1), Reasons{});
+    EXPECT_EQ(ResetsAfter(35, Host::kSilent), Reasons{});
+  }
 }
 
 TEST_F(StalledConnectionsTest, TheChecksEndWithTheObject) {
