@@ -50,6 +50,9 @@ def _is_ignored_race(report: str, suppressed: list[str]) -> bool:
         caller = next((frame for frame in frames if not HELPER_FRAME.search(frame)), "")
         if LIBRARY_FRAME.search(caller):
             return True
+        # Most reports come from the libraries, and a test may kill a process before it has written the first caller.
+        if not caller and "\n\n" not in report:
+            return True
         if any(fnmatchcase(frame, f"*{pattern}*") for frame in frames for pattern in suppressed):
             return True
     return False

@@ -20,3 +20,12 @@ def test_only_races_of_libraries_and_suppressed_races_are_ignored(tmp_path, kind
         f"{'=' * 18}\nWARNING: ThreadSanitizer: {kind}\n  Write:\n    #0 {OURS}\n\n  Previous read:\n{stack}\n"
         f"{'=' * 18}\nThreadSanitizer: reported 1 warnings\n")
     assert len(read_reports(tmp_path)) == count
+
+
+@pytest.mark.parametrize(("kind", "frames", "count"), [
+    ("data race", [MEMCPY, TEMPLATE], 0), ("data race", [MEMCPY, TEMPLATE, OURS], 1),
+    ("heap-use-after-free", [MEMCPY, TEMPLATE], 1)])
+def test_a_race_whose_report_was_cut_off_counts_once_it_names_our_code(tmp_path, kind, frames, count):
+    stack = "".join(f"    #{number} {frame}\n" for number, frame in enumerate(frames))
+    (tmp_path / "report").write_text(f"{'=' * 18}\nWARNING: ThreadSanitizer: {kind}\n  Read:\n{stack}")
+    assert len(read_reports(tmp_path)) == count
