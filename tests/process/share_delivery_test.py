@@ -9,12 +9,15 @@ from wire_client import WireClient, error_codes
 NOT_LEADER_OR_FOLLOWER = 6
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 TIERED = {"remote.storage.enable": "true", "segment.bytes": 65536, "local.retention.bytes": 1}
+# A Member talks to one broker, and the controller moves the leaders of busy partitions that have other replicas.
+FIXED_LEADER = 1
 
 
 @pytest.fixture(scope="module")
 def cluster(make_shared_cluster, tmp_path_factory):
     return make_shared_cluster(3, {"object_store.url": f"file://{tmp_path_factory.mktemp('store')}",
-                                   "backup.interval": "0s", "storage.sync_interval": "100ms"})
+                                   "backup.interval": "0s", "storage.sync_interval": "100ms",
+                                   "rebalance.auto": False})
 
 
 def start_group(cluster, name, partitions=1):
@@ -57,8 +60,8 @@ def configure(cluster, group, settings):
     cluster.cli.json("group", "settings", group, *(f"--set={key}={value}" for key, value in settings.items()))
 
 
-def fill(cluster, name, settings=None):
-    cluster.create_topic(name, settings=settings or {})
+def fill(cluster, name, settings=None, replicas=FIXED_LEADER):
+    cluster.create_topic(name, replicas=replicas, settings=settings or {})
     for _ in range(20):
         cluster.api.produce(name, ["x" * 4096] * 5)
     return start_group(cluster, name)
@@ -107,7 +110,7 @@ def test_a_fetch_does_not_get_back_the_records_that_it_releases(cluster, name):
 
 
 def test_a_follower_names_the_leader(cluster, name):
-    topic_id = fill(cluster, name)
+    topic_id = fill(cluster, name, replicas=3)
 
     def redirected():
         leader = cluster.api.leader(name)
@@ -134,7 +137,7 @@ def test_a_quota_limits_and_delays_fetches(cluster, name):
 
 
 def test_a_poison_record_takes_no_record_of_another_partition_to_the_delivery_limit(cluster, name):
-    cluster.create_topic(name, partitions=4)
+    cluster.create_topic(name, partitions=4, replicas=FIXED_LEADER)
     for partition in range(4):
         cluster.api.produce(name, ["job"], partition=partition)
     topic_id = start_group(cluster, name, 4)
@@ -237,7 +240,7 @@ def test_the_log_names_every_record_that_reaches_the_delivery_limit(cluster, nam
 
 def test_a_large_dead_letter_reaches_another_broker(cluster, name):
     large = {"max.message.bytes": 8 << 20}
-    cluster.create_topic(name, settings=large)
+    cluster.create_topic(name, replicas=FIXED_LEADER, settings=large)
     cluster.create_topic(dead := f"dlq.{name}", settings=large | {"errors.deadletterqueue.group.enable": "true"})
     leader = cluster.api.leader(name)
     cluster.api.move_leader(dead, next(broker.node for broker in cluster if broker is not leader))
