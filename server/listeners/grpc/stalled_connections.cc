@@ -1,5 +1,6 @@
 #include "server/listeners/grpc/stalled_connections.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -39,17 +40,19 @@ void StalledConnections::Watch(const Clock& clock, Executor& timers) {
 
 void StalledConnections::Check() {
   const std::map<uint64_t, Waiting> before = std::exchange(waiting_, {});
-  std::optional<std::set<std::string>> busy;  // Most checks do not need it.
+  // The calls are listed before the counters are read. Otherwise a call that begins in between
+  // would be blamed for the silence before it. Most checks do not need the list.
+  const bool may_be_overdue = std::any_of(before.begin(), before.end(), [](const auto& entry) {
+    return entry.second.silent_checks + 1 >= kMostSilentChecks;
+  });
+  const std::set<std::string> busy = may_be_overdue ? busy_clients_() : std::set<std::string>{};
   for (const AcceptedSocket& socket : budget_->Sockets()) {
     const auto traffic = socket.listener == listener_ ? socket.ReadTraffic() : std::nullopt;
     // Some sandboxes and emulators report no byte counts at all.
     if (!traffic || traffic->received_bytes == 0) continue;
     Waiting now{*traffic};
     if (const auto last = before.find(socket.inode); last != before.end()) Count(last->second, now);
-    const char* const reason = ReasonToReset(now, [&] {
-      if (!busy) busy = busy_clients_();
-      return busy->contains(traffic->address);
-    });
+    const char* const reason = ReasonToReset(now, busy.contains(traffic->address));
     if (reason != nullptr && socket.Reset())
       closed_->Report(traffic->address, reason);
     else
@@ -68,11 +71,10 @@ void StalledConnections::Count(const Waiting& last, Waiting& now) {
     now.dead_checks = last.dead_checks + 1;
 }
 
-const char* StalledConnections::ReasonToReset(const Waiting& now,
-                                              const std::function<bool()>& has_calls) {
+const char* StalledConnections::ReasonToReset(const Waiting& now, bool has_calls) {
   if (now.stalled_checks >= kMostStalledChecks)
     return "the client has neither read nor sent anything for 30 s";
-  if (now.silent_checks >= kMostSilentChecks && has_calls())
+  if (now.silent_checks >= kMostSilentChecks && has_calls)
     return "the client has answered no ping for 20 s";
   if (now.dead_checks >= kMostSilentChecks) return "the client's host has sent nothing for 40 s";
   if (now.silent_checks >= kMostIdleChecks)

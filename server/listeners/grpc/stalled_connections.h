@@ -32,7 +32,7 @@ class StalledConnections {
   static constexpr Nanos kLongestIdleSilence = 600 * kSecond;
   // The acceptor must send TCP probes, because gRPC sends nothing while its ping is unanswered.
   static constexpr std::chrono::seconds kProbeAfter{20};
-  // Returns the host:port of each client with an open call.
+  // Returns the host:port of each client with an open call. It runs on the thread of the timers.
   using BusyClientSource = std::function<std::set<std::string>()>;
 
   // `listener` is the name under which `budget` knows the connections.
@@ -63,7 +63,7 @@ class StalledConnections {
   void Check();
   static void Count(const Waiting& last, Waiting& now);
   // Returns null if the connection stays.
-  static const char* ReasonToReset(const Waiting& now, const std::function<bool()>& has_calls);
+  static const char* ReasonToReset(const Waiting& now, bool has_calls);
 
   const std::shared_ptr<ConnectionBudget> budget_;
   const std::string listener_;

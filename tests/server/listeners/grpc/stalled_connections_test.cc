@@ -5,6 +5,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
+#include <functional>
 #include <memory>
 #include <set>
 #include <string>
@@ -76,12 +77,13 @@ class StalledConnectionsTest : public testing::Test {
   UniqueFd client_{::socket(AF_INET, SOCK_STREAM, 0)};
   UniqueFd server_;
   std::set<std::string> busy_;
+  std::function<std::set<std::string>()> busy_clients_ = [this] { return busy_; };
   RecordedEvents events_;
   SimScheduler scheduler_{1};
   const std::unique_ptr<Executor> timers_ = scheduler_.NewExecutor("timers");
   const std::shared_ptr<ConnectionBudget> budget_ = std::make_shared<ConnectionBudget>(1);
   std::unique_ptr<StalledConnections> watcher_ = std::make_unique<StalledConnections>(
-      budget_, "grpc", [this] { return busy_; },
+      budget_, "grpc", [this] { return busy_clients_(); },
       std::make_shared<ClosedConnections>(scheduler_.clock(), events_));
 };
 
@@ -99,6 +101,17 @@ TEST_F(StalledConnectionsTest, AClientWithoutCallsHasTenMinutesForEachAnswer) {
   EXPECT_EQ(ResetsAfter(600), Reasons{});
   EXPECT_EQ(ResetsAfter(5),
             Reasons{"the client has made no call and answered no ping for 10 minutes"});
+}
+
+TEST_F(StalledConnectionsTest, ACallThatBeginsDuringACheckEndsTheSilence) {
+  EXPECT_EQ(ResetsAfter(101), Reasons{});
+  busy_clients_ = [this] {
+    ClientSpeaks();
+    busy_ = {ReadTraffic().address};
+    return busy_;
+  };
+  EXPECT_EQ(ResetsAfter(5), Reasons{});
+  EXPECT_EQ(busy_.size(), 1U);
 }
 
 TEST_F(StalledConnectionsTest, ACallFromTheSamePortOfAnotherHostDoesNotCount) {
