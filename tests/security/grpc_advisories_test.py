@@ -94,11 +94,15 @@ def test_closed_connections_are_logged_at_a_limited_rate(broker):
 
 
 def test_calls_that_are_reset_at_once_do_not_pile_up(broker):
+    # By default, each of jemalloc's arenas keeps its freed pages for 10 s. The peak would then depend on how many
+    # threads served the connection, and not only on how many calls were alive.
+    broker.environment["MALLOC_CONF"] = "dirty_decay_ms:0,muzzy_decay_ms:0,thp:never"
+    broker.restart()
     before = broker.memory_mib("VmHWM")
     streams = range(1, 40_000, 2)  # Open at the same time, they would take 400 MiB.
     calls = b"".join(call(stream, method="Watch") + frame(RST_STREAM, stream, bytes(4)) for stream in streams)
     outcome(broker, calls + call(40_001), last_stream=40_001)
-    assert broker.memory_mib("VmHWM") - before < 150
+    assert broker.memory_mib("VmHWM") - before < 50  # The 1,000 calls that may wait take about 25 MiB.
 
 
 def test_malformed_headers_neither_fill_nor_forge_the_log(broker):
