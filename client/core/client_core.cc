@@ -118,11 +118,13 @@ void ClientCore::Log(LogLevel level, std::string_view text) {
   }
 }
 
-// A program without a log sink must still learn of its own exceptions.
-void ClientCore::LogException(std::string_view what) {
-  const std::string text(CaughtException(what).message());
+void ClientCore::ReportProblem(std::string_view text) {
   if (options_.log) return Log(LogLevel::kError, text);
-  std::fprintf(stderr, "varve: %s\n", text.c_str());
+  std::fprintf(stderr, "varve: %s\n", std::string(text).c_str());
+}
+
+void ClientCore::LogException(std::string_view what) {
+  ReportProblem(CaughtException(what).message());
 }
 
 Status ClientCore::CheckCaller() const {

@@ -87,6 +87,9 @@ class ClientCore {
   Nanos SeekPauseFor(uint32_t failures);
   void RunAfter(Nanos delay, Task task);
   void Log(LogLevel level, std::string_view text);
+  // For what a program must not miss: lost or skipped records, a standstill, and its own
+  // exceptions. The log sink gets the text as an error; without a sink, standard error does.
+  void ReportProblem(std::string_view text);
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
   // Whether this is a copy in a forked child, where nothing runs the executor.
