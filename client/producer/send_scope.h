@@ -1,0 +1,44 @@
+// SendScope: attributes the records that one call of a handler sends to that call.
+#ifndef VARVE_CLIENT_PRODUCER_SEND_SCOPE_H_
+#define VARVE_CLIENT_PRODUCER_SEND_SCOPE_H_
+
+#include <functional>
+#include <memory>
+
+#include "varve/status.h"
+
+namespace varve::client {
+
+class RecordSender;
+
+// Keep it on the stack of the thread that runs the handler. It follows the records that this thread
+// sends without a callback, through any Producer. A Flush inside the scope reports only their
+// failures, and no other Flush does. Records of a transaction are left to its Commit. The scope
+// allocates nothing until the handler sends or flushes.
+class SendScope {
+ public:
+  SendScope();
+  // Without a call of Finish, each Producer reports the failures as if another thread had sent.
+  ~SendScope();
+  SendScope(const SendScope&) = delete;
+  SendScope& operator=(const SendScope&) = delete;
+
+  // Ends the scope on this thread. Returns false, and never calls `done`, if nothing is pending and
+  // nothing has failed. Otherwise `done` runs once, when all records have been reported, with the
+  // first failure that no Flush of the scope has reported. It runs within this call or on a thread
+  // of the library, possibly after the scope is destroyed. It must not block, throw or close a
+  // Producer.
+  bool Finish(std::function<void(const Status&)> done);
+
+  // The sender of this thread's innermost scope, or null outside of any.
+  static RecordSender* CurrentSender();
+
+ private:
+  SendScope* const outer_;
+  std::shared_ptr<RecordSender> sender_;
+  bool finished_ = false;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_PRODUCER_SEND_SCOPE_H_
