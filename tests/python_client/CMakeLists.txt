@@ -6,6 +6,7 @@ foreach(file producer_test.py consumer_test.py transaction_test.py queue_test.py
   varve_pytest(clients.python_${name} ${file} REQUIREMENTS requirements.txt LABELS clients TIMEOUT 900)
 endforeach()
 varve_pytest(python_client.append_test append_test.py PROGRAMS varve_example_accounts LABELS process TIMEOUT 300)
+varve_pytest(python_client.flush_test flush_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.login_test login_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.package_test package_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.renewal_test renewal_test.py LABELS process TIMEOUT 300)

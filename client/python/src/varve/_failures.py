@@ -49,7 +49,8 @@ def delivery_error(count: int, cause: VarveError) -> DeliveryError:
 class Failures:
     """Counts the failed records since the last flush. It keeps one error of each kind, so it stays small."""
 
-    def __init__(self) -> None:
+    def __init__(self, of_handlers: bool = False) -> None:
+        self.of_handlers = of_handlers  # Calls of handlers have sent the records.
         self._unseen: collections.Counter[tuple[str, str, str]] = collections.Counter()
         self._examples: dict[tuple[str, str, str], VarveError] = {}
         self.senders: weakref.WeakSet[object] = weakref.WeakSet()  # the threads and tasks that sent the records
@@ -85,3 +86,37 @@ class Failures:
             if any(each.outcome != error.outcome for each in errors):
                 error.outcome = "UNKNOWN"
             raise error
+
+
+class FailedRecords:
+    """Failed records of one batch, by their index. It updates each count of them when the program sees one.
+
+    The connection's lock guards it.
+    """
+
+    def __init__(self, topic: str, errors: dict[int, VarveError], seen: set[int]) -> None:
+        self._topic = topic
+        self._errors = errors
+        self._seen = seen
+        self.counted_in: list[Failures] = []  # The producer's count is the first.
+
+    def has_unseen(self) -> bool:
+        return len(self._errors) > len(self._seen)
+
+    def count_in(self, failures: Failures) -> None:
+        self.counted_in.append(failures)
+        for index, error in self._errors.items():
+            failures.add(self._topic, error, 0 if index in self._seen else 1)
+
+    def set_seen(self, index: int, seen: bool) -> None:
+        if seen != (index in self._seen):
+            self._seen ^= {index}
+            for failures in self.counted_in:
+                failures.add(self._topic, self._errors[index], -1 if seen else 1)
+
+    def report_in(self, report: Failures) -> None:
+        """Adds the unseen errors to what their sender is about to get, which makes them seen."""
+        for index, error in self._errors.items():
+            if index not in self._seen:
+                report.add(self._topic, error)
+                self.set_seen(index, True)

@@ -1,6 +1,7 @@
 """The results of sent records. The records of a batch share one `Outcome`, which keeps a future cheap."""
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
 import functools
@@ -11,10 +12,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _arguments
 from ._connection import Connection
-from ._failures import Failures, record_error
+from ._failures import FailedRecords, record_error
 from ._logging import log
 from ._threads import background, calling_program, sending
-from ._waiting import Signal, block, blocking, refuse_coroutine, separate_caller
+from ._waiting import Signal, block, blocking, current_separate_caller, refuse_coroutine, separate_caller
 from .errors import DeliveryError, VarveError
 
 _BASE_ATTRIBUTES = frozenset(vars(concurrent.futures.Future()))
@@ -41,9 +42,8 @@ class Outcome:
         self.done = False
         self.stored: list[tuple[list[int], int, int]] = []  # indexes, their partition, and the offset of the first
         self.errors: dict[int, VarveError] = {}
-        self.seen: set[int] = set()
-        self.awaited: list[int] = []
-        self.counted_in: list[Failures] = []  # The producer's count is the first.
+        self._failed: dict[int, FailedRecords] = {}
+        self.awaited: collections.Counter[int] = collections.Counter()
         self.callbacks: dict[SendFuture, list[Callable[[SendFuture], object]]] = {}
         self.watched: list[SendFuture] = []  # The standard library is waiting for these futures.
 
@@ -84,16 +84,15 @@ class Outcome:
 
     def set_seen(self, index: int, seen: bool) -> None:
         with self.lock:
-            if index in self.errors and seen != (index in self.seen):
-                self.seen ^= {index}
-                for failures in self.counted_in:
-                    failures.add(self.topic, self.errors[index], -1 if seen else 1)
+            if index in self._failed:
+                self._failed[index].set_seen(index, seen)
 
-    def count_in(self, failures: Failures) -> None:
-        """Adds the errors until the program sees them. The caller holds the lock."""
-        self.counted_in.append(failures)
-        for index, error in self.errors.items():
-            failures.add(self.topic, error, 0 if index in self.seen else 1)
+    def group_failures(self, indexes: list[int]) -> FailedRecords:
+        """Each failed record must join one group. The caller holds the lock."""
+        group = FailedRecords(self.topic, {index: self.errors[index] for index in indexes},
+                              {index for index in indexes if self.awaited[index]})
+        self._failed.update(dict.fromkeys(indexes, group))
+        return group
 
     async def await_sending(self, signal: Signal, condition: Callable[[], bool], timeout: float | None) -> bool:
         """Waits for the topic's thread. Without a timeout, it raises if the program blocks that thread."""
@@ -110,12 +109,12 @@ class Outcome:
     async def wait_to_see(self, index: int, timeout: float | None) -> None:
         """An awaited error counts as seen at once, or a consumer might raise it before the waiter wakes up."""
         with self.lock:
-            self.awaited.append(index)
+            self.awaited[index] += 1
         try:
             await self.wait(timeout)
         except BaseException:
             with self.lock:
-                self.awaited.remove(index)
+                self.awaited[index] -= 1
                 self.set_seen(index, False)
             raise
 
@@ -143,7 +142,7 @@ class SendFuture(concurrent.futures.Future[Stored]):
     def __init__(self, outcome: Outcome, index: int) -> None:
         self._outcome = outcome
         self._index = index
-        self._sender = separate_caller.get()
+        self._sender = current_separate_caller()
 
     if not TYPE_CHECKING:
         def __getattr__(self, name):

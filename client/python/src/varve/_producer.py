@@ -39,7 +39,10 @@ class Producer(Closable, Generic[K, V]):
         return self._buffer.append(topic, value, key, headers, partition, timestamp_ms, caller())
 
     async def flush(self, timeout: float | None = None) -> None:
-        """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported."""
+        """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported.
+
+        In a handler of `run`, it leaves out the failures of records that other calls of a handler have sent.
+        """
         self._connection.check_process()
         if not await self._buffer.drain(timeout):
             raise TimeoutError(f"records are still pending after {timeout} s")
@@ -74,4 +77,4 @@ class Producer(Closable, Generic[K, V]):
             self._buffer.refuse("the producer is closed")
             self._buffer.abandon("CANCELLED", "the producer was closed before the record was acknowledged")
             self._on_close(self)
-        self._buffer.raise_unseen_failures()
+        self._buffer.raise_unseen_failures(closing=True)

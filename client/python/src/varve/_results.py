@@ -1,17 +1,18 @@
 """Keeps a client from committing or acknowledging input whose results it has not stored.
 
 The client cannot tell which input a record was made from, so every failure concerns all its consumers and jobs.
+The exception is a job of a worker's `run`, which the records of other handlers do not concern.
 """
 
 import threading
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 
-from ._failures import Failures
-from ._futures import Outcome
-from ._waiting import Deadline, caller
+from ._failures import FailedRecords, Failures
+from ._waiting import Deadline, HandlerCall, caller
 
 Drain = Callable[[Deadline], Awaitable[None]]
+ByHandler = Mapping[HandlerCall | None, FailedRecords]
 
 
 class ResultWatch:
@@ -22,12 +23,21 @@ class ResultWatch:
         self.failed = False
         self._lock = lock
         self._failures: dict[Failures, Failures] = {}  # This watch's share of what each producer has counted.
+        self._handler: object = None
 
-    def note(self, outcome: Outcome) -> None:
+    def ignore_other_handlers(self) -> None:
+        """The call of a handler that will settle this watch's message calls it, before it sends a record."""
+        with self._lock:
+            self._handler = caller()
+            self._failures = {whole: share for whole, share in self._failures.items() if not whole.of_handlers}
+
+    def note(self, failed: ByHandler) -> None:
         with self._lock:
             self._failures = {whole: share for whole, share in self._failures.items() if whole.untold_senders}
-            outcome.count_in(self._failures.setdefault(outcome.counted_in[0], Failures()))
-            self.failed = True
+            for handler, records in failed.items():
+                if not self._handler or handler in (None, self._handler):
+                    records.count_in(self._failures.setdefault(records.counted_in[0], Failures()))
+                    self.failed = True
 
     def has_unseen(self) -> bool:
         if not self.failed:
@@ -59,10 +69,10 @@ class Results:
             self._watches.add(watch)
         return watch
 
-    def note(self, outcome: Outcome) -> None:
+    def note(self, failed: ByHandler) -> None:
         with self._lock:
             for watch in self._watches:
-                watch.note(outcome)
+                watch.note(failed)
 
     def hold_back(self) -> None:
         """Precedes an error that the program is waiting for, and that may end it."""

@@ -12,7 +12,7 @@ from ._pool import Pool
 from ._rebalances import Rebalances
 from ._records import describe
 from ._schedule import Job, Schedule
-from ._waiting import Deadline, Turns, as_separate_caller, call_program
+from ._waiting import Deadline, Turns, as_handler_call, as_separate_caller, call_program
 
 _WINDOW_RECORDS = 10_000
 _CHECK_SECONDS = 0.25
@@ -67,7 +67,7 @@ class Runner:
 
     async def _work(self, job: Job) -> None:
         try:
-            with as_separate_caller():
+            with as_handler_call():
                 job.finished = await self._handling.handle(job)
         except BaseException as error:
             job.error, self._handling.ending = error, True

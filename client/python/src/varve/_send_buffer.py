@@ -3,12 +3,10 @@
 import collections
 import threading
 import time
-import weakref
 from typing import Any
 
 from . import _arguments
 from ._connection import Connection
-from ._failures import Failures
 from ._formats import Format
 from ._futures import Outcome, SendFuture
 from ._logging import is_log_thread, log
@@ -17,6 +15,7 @@ from ._records import Headers, encode_headers
 from ._results import Results
 from ._threads import calling_program, has_program_ended, holds, sending, start_background
 from ._topic_writer import Batch, Identity, TopicWriter
+from ._unreported import Unreported
 from ._waiting import Deadline, Signal, block, caller
 from ._wire import pb
 from .errors import VarveError
@@ -29,7 +28,6 @@ _BATCH_MEMORY = 2048
 _RECORD_MEMORY = 140
 _IDLE_SECONDS = 0.2
 _BLOCKED_SECONDS = 0.1
-_UNTOLD_FLUSHES = 16  # It bounds the memory for a sender that never flushes.
 
 
 class _TopicQueue:
@@ -60,9 +58,7 @@ class SendBuffer:
         self._lock = connection.lock  # It guards the fields below, the queues, and the batches that have not started.
         self._queues: dict[str, _TopicQueue] = {}
         self._pending: set[Batch] = set()
-        self._failures = Failures()
-        # For each thread or task, the failures of its records that only another one's flush has raised.
-        self._untold: weakref.WeakKeyDictionary[object, list[Failures]] = weakref.WeakKeyDictionary()
+        self._unreported = Unreported()
         self._transaction: Identity | None = None
         self._refusal = ""
         self.free = limit
@@ -178,22 +174,21 @@ class SendBuffer:
             if batch.transaction:
                 for error in errors.values():
                     batch.transaction.failures.add(outcome.topic, error)
-            outcome.errors, outcome.seen = errors, errors.keys() & outcome.awaited
-            outcome.count_in(self._failures)
-            senders = {batch.entries[index][3] for index in errors}
-            for sender in senders:
-                self._failures.add_sender(sender)
-            if outcome.seen and not batch.transaction:
+            outcome.errors = errors
+            senders = {index: batch.entries[index][3] for index in errors}
+            failed = self._unreported.add(outcome, senders)
+            if any(outcome.awaited[index] for index in errors) and not batch.transaction:
                 self._results.hold_back()
             outcome.done = True
         try:
-            if not batch.transaction and not all(map(is_log_thread, senders)):  # Its next message would fail too.
+            # The failure of a log message is not logged, because that message would fail too.
+            if not batch.transaction and not all(map(is_log_thread, senders.values())):
                 log.error("%d of the records for topic %r failed: %s", len(errors), outcome.topic, errors[min(errors)])
             outcome.announce()
         finally:
             with self._lock:
-                if len(errors) > len(outcome.seen) and not batch.transaction:
-                    self._results.note(outcome)
+                if any(each.has_unseen() for each in failed.values()) and not batch.transaction:
+                    self._results.note(failed)
                 self._pending.remove(batch)
                 self.free += batch.size + _BATCH_MEMORY
             self._finished.notify()
@@ -212,7 +207,7 @@ class SendBuffer:
     def is_settled(self) -> bool:
         """Returns whether closing would have nothing to wait for and nothing to raise."""
         with self._lock:
-            return not (self._pending or self._untold or self._failures.has_unseen())
+            return not self._pending and self._unreported.is_empty()
 
     def abandon(self, reason: str, message: str) -> None:
         """Fails all pending records."""
@@ -225,24 +220,8 @@ class SendBuffer:
 
     def forget_failures(self) -> None:
         with self._lock:
-            self._failures = Failures()
-            self._untold.clear()
+            self._unreported = Unreported()
 
-    def raise_unseen_failures(self) -> None:
-        """Raises each failure to the first caller, and to its record's sender, who would otherwise assume success."""
-        listener = caller()
+    def raise_unseen_failures(self, closing: bool = False) -> None:
         with self._lock:
-            newest, self._failures = self._failures, Failures()
-            own = self._untold.pop(listener, [])
-            for sender in newest.senders:
-                if sender is not listener:
-                    self._remember(sender, newest)
-            total = Failures()
-            for failures in (*own, newest):
-                failures.tell(listener)
-                total.include(failures)
-            total.raise_any()
-
-    def _remember(self, sender: object, failures: Failures) -> None:
-        unseen = [each for each in (*self._untold.get(sender, []), failures) if each.has_unseen()]
-        self._untold[sender] = unseen[-_UNTOLD_FLUSHES:]
+            self._unreported.raise_to(caller(), closing)

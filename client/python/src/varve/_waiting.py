@@ -75,26 +75,47 @@ async def await_program(what: str, work: Awaitable[object]) -> object:
 class SeparateCaller:
     """Stands for one piece of a thread's work, which cannot answer for the records that the other pieces have sent."""
 
+    ended = False
+
+
+class HandlerCall(SeparateCaller):
+    """A handler's work on one record or message. The failures of other such calls do not concern it."""
+
 
 separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.ContextVar("caller", default=None)
 
 
 @contextlib.contextmanager
-def as_separate_caller() -> Iterator[None]:
-    token = separate_caller.set(SeparateCaller())
+def _acting_as(piece: SeparateCaller) -> Iterator[None]:
+    token = separate_caller.set(piece)
     try:
         yield
     finally:
+        piece.ended = True
         separate_caller.reset(token)
 
 
+def as_separate_caller() -> contextlib.AbstractContextManager[None]:
+    return _acting_as(SeparateCaller())
+
+
+def as_handler_call() -> contextlib.AbstractContextManager[None]:
+    return _acting_as(HandlerCall())
+
+
+def current_separate_caller() -> SeparateCaller | None:
+    """A task inherits the context of the handler that has started it, but acts for itself after that handler's end."""
+    piece = separate_caller.get()
+    return None if piece is None or piece.ended else piece
+
+
 def blocking_caller() -> object:
-    return separate_caller.get() or threading.current_thread()
+    return current_separate_caller() or threading.current_thread()
 
 
 def caller() -> object:
     """Returns the thread, task or `SeparateCaller` that runs the current coroutine."""
-    return blocking_caller() if blocking else separate_caller.get() or asyncio.current_task()
+    return blocking_caller() if blocking else current_separate_caller() or asyncio.current_task()
 
 
 class Deadline:

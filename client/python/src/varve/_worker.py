@@ -15,7 +15,7 @@ from ._logging import log
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
 from ._threads import sending
-from ._waiting import Deadline, await_program, blocking
+from ._waiting import Deadline, as_handler_call, await_program, blocking
 from ._wire import pb
 from .errors import VarveError
 
@@ -152,8 +152,10 @@ class Worker(Closable, Generic[V]):
         _arguments.function("handler", handler, asynchronous=True)
         async for message in self:
             try:
-                async with message:
-                    await _finish_future(await await_program("the handler", handler(message)))
+                with as_handler_call():
+                    message._results.ignore_other_handlers()
+                    async with message:
+                        await _finish_future(await await_program("the handler", handler(message)))
             except Exception:
                 log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
 
