@@ -9,6 +9,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "client/cli/core/terminal.h"
+#include "client/settings/connection_choice.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
 
@@ -18,17 +19,9 @@ Result<Client> Connect(const GlobalOptions& options) {
   ClientOptions client;
   client.client_id = "varve";
   client.request_timeout = TimeoutOf(options);
-  client.bootstrap.clear();
-  for (const std::string_view address : SplitList(options.server)) {
-    // gRPC's own forms, such as dns:///host:port, are passed on.
-    if (const size_t scheme = address.find("://"); scheme != std::string_view::npos &&
-                                                   !address.starts_with("dns:") &&
-                                                   !address.starts_with("unix:")) {
-      return UsageError("the server address " + QuoteText(address) + " is a URL",
-                        "Write host:port, without " + std::string(address.substr(0, scheme + 3)));
-    }
-    client.bootstrap.emplace_back(address);
-  }
+  const Result<std::vector<std::string>> servers = varve::client::SplitServers(options.server);
+  if (!servers.ok()) return servers.status();
+  client.bootstrap = *servers;
   // gRPC would log each failed handshake beside the error that names its cause.
   if (options.security.UsesTls()) setenv("GRPC_VERBOSITY", "NONE", 0);
   const bool forwarding = options.forwarding && client.bootstrap.size() == 1;

@@ -14,9 +14,7 @@ namespace varve::cli {
 void AddSecurityOptions(CLI::App& command, GlobalOptions& options);
 
 // Completes `options.server` and `options.security`, and asks for a missing password on a terminal.
-// Flags come first. With --profile, that profile supplies the rest. Otherwise the environment does,
-// and then the profile that VARVE_PROFILE names. The default profile is used only if nothing names
-// a server, so that its password never goes to another cluster.
+// client::ChooseConnection has the order of the sources.
 Status ResolveConnection(GlobalOptions& options);
 
 }  // namespace varve::cli

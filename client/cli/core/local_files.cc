@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstdlib>
 #include <filesystem>
 
 #include "client/cli/core/cli_error.h"
@@ -13,13 +12,6 @@
 #include "client/cli/core/terminal.h"
 
 namespace varve::cli {
-
-std::string Environment(const char* name) {
-  const char* found = std::getenv(name);
-  std::string value = found != nullptr ? found : "";
-  while (value.ends_with('\r') || value.ends_with('\n')) value.pop_back();
-  return value;
-}
 
 std::string AbsolutePath(const std::string& path) {
   std::error_code error;

@@ -1,4 +1,4 @@
-// Small files and environment variables that hold settings and secrets.
+// Small files that hold settings and secrets.
 #ifndef VARVE_CLIENT_CLI_CORE_LOCAL_FILES_H_
 #define VARVE_CLIENT_CLI_CORE_LOCAL_FILES_H_
 
@@ -10,8 +10,6 @@
 
 namespace varve::cli {
 
-// Empty if it is not set. A line end, which a file with CRLF leaves behind, is removed.
-std::string Environment(const char* name);
 std::string AbsolutePath(const std::string& path);
 
 // "-" is standard input. Fails for more than `max_bytes`.

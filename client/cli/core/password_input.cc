@@ -7,6 +7,7 @@
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/terminal.h"
+#include "client/settings/setting_sources.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/credentials/password_file.h"
@@ -39,14 +40,12 @@ Result<std::string> PasswordIn(std::string_view text, const std::string& source)
 }
 
 Result<std::string> ReadPasswordFile(const std::string& path) {
-  if (path == "-" && IsTerminal(STDIN_FILENO)) return PromptForPassword("Password: ");
+  if (path != "-") return client::ReadPasswordFrom(path);
+  if (IsTerminal(STDIN_FILENO)) return PromptForPassword("Password: ");
   const Result<std::string> text = ReadSmallFile(path, kMaxPasswordFileBytes);
   if (!text.ok()) return text.status();
   // Further lines of standard input were meant for the command, and would be lost.
-  if (path == "-") return PasswordIn(*text, "standard input");
-  const absl::StatusOr<PasswordFile> file = ParsePasswordFile(*text);
-  if (!file.ok()) return BadPassword(path, MessageOf(file.status()));
-  return file->password;
+  return PasswordIn(*text, "standard input");
 }
 
 Result<std::string> PromptForPassword(const std::string& prompt) {

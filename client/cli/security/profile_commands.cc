@@ -9,6 +9,7 @@
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/security_commands.h"
+#include "client/settings/setting_sources.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
 
@@ -104,7 +105,7 @@ CommandEnd RunProfileUse(const GlobalOptions& global, const ProfileOptions& opti
   if (!status.ok()) return status;
   Note(global, options.none ? "there is no default profile now"
                             : "the default profile is " + QuoteText(options.name));
-  if (!options.none && !Environment("VARVE_SERVER").empty())
+  if (!options.none && !client::Environment("VARVE_SERVER").empty())
     Note(global, "warning: it is not used while VARVE_SERVER is set");
   return status;
 }

@@ -77,6 +77,16 @@ class VARVE_API Client {
                                                  const SecurityOptions& security,
                                                  const TokenOptions& tokens);
 
+  // Takes the servers, TLS and the login from where the command line takes them: from variables
+  // such as VARVE_SERVER, and then from the profile that VARVE_PROFILE names, or from the default
+  // profile if no variable names a server. `options.bootstrap` applies if none of them names one.
+  // It never asks for a password. INVALID_CONFIG names the variable, or the file and its line.
+  VARVE_ENTRY_POINT static Result<Client> FromEnvironment(ClientOptions options = {});
+  // The same with a saved profile in place of the variables, like the option --profile. An empty
+  // name stands for none.
+  VARVE_ENTRY_POINT static Result<Client> FromEnvironment(std::string_view profile,
+                                                          ClientOptions options = {});
+
   Client(const Client&);
   Client& operator=(const Client&);
   Client(Client&&) noexcept;
