@@ -280,7 +280,7 @@ void AskBrokers(ClientCore& core, const std::string& method, Request request, Ta
   if (Status status = client::CheckNames(request); !status.ok())
     return client::FailCall(core, status, std::move(done));
   const auto end = [conclude, tell = client::TellOnce(core, std::move(done))](Result<Known> known) {
-    tell(known.ok() ? R(conclude(*std::move(known))) : R(known.status()));
+    tell(known.ok() ? R(conclude(std::move(*known))) : R(known.status()));
   };
   std::make_shared<Survey<Request, Reply>>(core, method, std::move(request), take, end)->Start();
 }

@@ -9,6 +9,20 @@
 #include "client/core/status_mapping.h"
 
 namespace varve {
+namespace client {
+namespace {
+
+Status CheckLogPosition(const LogPosition& position) {
+  if (position.offset < 0)
+    return Error(Reason::INVALID_REQUEST, "the position has the negative offset ", position.offset);
+  if (position.topic_id.empty() || position.topic_id.size() == 16) return {};
+  return Error(Reason::INVALID_REQUEST, "the position's topic_id has ", position.topic_id.size(),
+               " bytes instead of 16");
+}
+
+}  // namespace
+}  // namespace client
+
 inline namespace v0 {
 
 using client::Error;
@@ -66,6 +80,17 @@ Status Reader::Assign(std::vector<Assignment> assignments) {
   return {};
 }
 
+Status Reader::AssignPositions(const std::vector<PartitionPosition>& positions) {
+  for (size_t i = 0; i < positions.size(); ++i) {
+    if (positions[i].partition.topic.empty())
+      return Error(Reason::INVALID_REQUEST, "assignment ", i, " names no topic");
+    if (Status status = client::CheckLogPosition(positions[i].position); !status.ok())
+      return client::WithPartition(status, positions[i].partition);
+  }
+  core_->AssignPositions(positions);
+  return {};
+}
+
 Status Reader::AssignTopic(std::string_view topic, StartPosition from,
                            std::chrono::milliseconds timeout) {
   const std::shared_ptr<client::ClientCore>& core = core_->client();
@@ -99,6 +124,11 @@ Status Reader::Seek(const TopicPartition& partition, StartPosition to) {
     return Error(Reason::INVALID_REQUEST, "seek to the negative offset ", to.value);
   }
   return core_->Seek(partition, to);
+}
+
+Status Reader::SeekToPosition(const TopicPartition& partition, const LogPosition& to) {
+  if (Status status = client::CheckLogPosition(to); !status.ok()) return status;
+  return core_->SeekToPosition(partition, to);
 }
 
 Status Reader::Pause(const std::vector<TopicPartition>& partitions) {

@@ -81,6 +81,23 @@ void ReaderCore::AssignLocked(std::vector<Assignment> assignments) {
   });
 }
 
+void ReaderCore::AssignPositions(const std::vector<PartitionPosition>& positions) {
+  std::vector<Assignment> assignments;
+  std::vector<std::string> topic_ids;
+  for (const auto& [partition, position] : positions) {
+    assignments.push_back(
+        {partition, StartPosition::Offset(position.offset, position.leader_epoch)});
+    topic_ids.push_back(position.topic_id);
+  }
+  const std::lock_guard change(change_mutex_);
+  followed_ = nullptr;
+  std::vector<ReadEpoch> epochs = inbox_->Assign(assignments, /*needs_answer=*/true);
+  Post([assignments = std::move(assignments), epochs = std::move(epochs),
+        topic_ids = std::move(topic_ids)](ReaderCore& self) {
+    self.Replace(assignments, epochs, topic_ids);
+  });
+}
+
 void ReaderCore::AssignTopic(const TopicInfo& topic, StartPosition from) {
   const std::lock_guard change(change_mutex_);
   followed_ = std::make_shared<FollowedTopic>(topic, from);
@@ -143,6 +160,15 @@ Status ReaderCore::Seek(const TopicPartition& partition, StartPosition to) {
   const std::optional<NextStay> stay = inbox_->Seek(partition, to);
   if (!stay) return NotAssigned(partition);
   Post([next = *stay](ReaderCore& self) { self.Restart(next); });
+  return {};
+}
+
+Status ReaderCore::SeekToPosition(const TopicPartition& partition, const LogPosition& to) {
+  const std::lock_guard change(change_mutex_);
+  const std::optional<NextStay> stay = inbox_->Seek(
+      partition, StartPosition::Offset(to.offset, to.leader_epoch), /*needs_answer=*/true);
+  if (!stay) return NotAssigned(partition);
+  Post([next = *stay, topic_id = to.topic_id](ReaderCore& self) { self.Restart(next, topic_id); });
   return {};
 }
 

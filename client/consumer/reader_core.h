@@ -34,6 +34,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   ReaderInbox& inbox() { return *inbox_; }
   const std::shared_ptr<ClientCore>& client() { return core_; }
   void Assign(std::vector<Assignment> assignments);
+  void AssignPositions(const std::vector<PartitionPosition>& positions);
   // Assigns all partitions of the topic, and those that it gets until Assign or StopFollowing.
   void AssignTopic(const TopicInfo& topic, StartPosition from);
   void StopFollowing();
@@ -42,6 +43,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void Add(const TopicPartition& partition, StartPosition from, std::string topic_id);
   void Remove(const TopicPartition& partition);
   Status Seek(const TopicPartition& partition, StartPosition to);
+  Status SeekToPosition(const TopicPartition& partition, const LogPosition& to);
   Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
   Result<Records> Poll(std::chrono::milliseconds timeout);
   Status SetMaxPollRecords(size_t records);
@@ -82,8 +84,11 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void WatchPartitions(std::weak_ptr<FollowedTopic> topic);
 
   void Begin(const Assignment& assignment, ReadEpoch epoch, std::string topic_id);
-  void Replace(const std::vector<Assignment>& assignments, const std::vector<ReadEpoch>& epochs);
-  void Restart(const NextStay& stay);
+  // `topic_ids` is empty, or has the id that the offset of each assignment refers to.
+  void Replace(const std::vector<Assignment>& assignments, const std::vector<ReadEpoch>& epochs,
+               const std::vector<std::string>& topic_ids = {});
+  // A `topic_id` that is not empty names the topic that the new offset refers to.
+  void Restart(const NextStay& stay, const std::string& topic_id = {});
   void OnPaused(const std::vector<ReadEpoch>& epochs, bool paused);
   void SuspendPaused();
   void Refetch(ReadEpoch epoch, const StartPosition& from);

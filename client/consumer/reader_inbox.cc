@@ -10,7 +10,8 @@
 
 namespace varve::client {
 
-std::vector<ReadEpoch> ReaderInbox::Assign(const std::vector<Assignment>& assignments) {
+std::vector<ReadEpoch> ReaderInbox::Assign(const std::vector<Assignment>& assignments,
+                                           bool needs_answer) {
   Lock lock(mutex_);
   for (auto at = places_.begin(); at != places_.end();) {
     Drop(lock, at->first);
@@ -21,6 +22,7 @@ std::vector<ReadEpoch> ReaderInbox::Assign(const std::vector<Assignment>& assign
     Place place;
     place.partition = std::make_shared<const TopicPartition>(assignment.partition);
     place.MoveTo(assignment.from);
+    place.needs_answer = needs_answer;
     epochs.push_back(next_epoch_);
     places_[next_epoch_++] = std::move(place);
   }
@@ -53,8 +55,8 @@ ReaderInbox::Places::iterator ReaderInbox::Find(const TopicPartition& partition)
                       [&](const auto& item) { return *item.second.partition == partition; });
 }
 
-std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition,
-                                          const StartPosition& to) {
+std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition, const StartPosition& to,
+                                          bool needs_answer) {
   Lock lock(mutex_);
   const auto at = Find(partition);
   if (at == places_.end()) return std::nullopt;
@@ -63,6 +65,7 @@ std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition,
   auto moved = places_.extract(at);
   moved.key() = stay.new_epoch;
   moved.mapped().MoveTo(to);
+  moved.mapped().needs_answer = needs_answer;
   moved.mapped().failed = false;
   moved.mapped().held.clear();  // an item that is being decoded no longer finds this place
   places_.insert(std::move(moved));
@@ -112,7 +115,7 @@ Result<LogPosition> ReaderInbox::PositionOf(const TopicPartition& partition,
   Lock lock(mutex_);
   WaitFor(changed_, lock, DeadlineAfter(timeout), [&] {
     const auto at = Find(partition);
-    return closed_ || at == places_.end() || at->second.opened;
+    return closed_ || at == places_.end() || at->second.opened || !at->second.refusal.ok();
   });
   const auto at = Find(partition);
   if (at == places_.end())
@@ -120,6 +123,7 @@ Result<LogPosition> ReaderInbox::PositionOf(const TopicPartition& partition,
                          partition);
   const Place& place = at->second;
   if (!place.opened && closed_) return Closed("reader");
+  if (!place.opened && !place.refusal.ok()) return WithPartition(place.refusal, partition);
   if (!place.opened)
     return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED,
                                "no broker has accepted the reader's position; Poll reports why"));
@@ -150,7 +154,8 @@ bool ReaderInbox::AtStopLocked() const {
     const Place& place = item.second;
     if (place.stop_at < 0 || place.next_offset < place.stop_at) return false;
     // An offset beyond the stop may be outside the log, which only the broker can tell.
-    return place.next_offset == place.stop_at || place.answered || place.paused;
+    return (place.next_offset == place.stop_at && !place.needs_answer) || place.answered ||
+           place.paused;
   });
 }
 
@@ -165,6 +170,7 @@ void ReaderInbox::Push(InboxItem item) {
   const auto at = places_.find(item.epoch);
   if (at != places_.end() && item.batches) at->second.held[item.address].Add(item.credit());
   if (at == places_.end() || at->second.failed) return ReturnCreditOf(item);
+  if (!item.error.ok() && !at->second.opened) at->second.refusal = item.error;
   // News replaces older news, so that a program that does not poll costs nothing.
   if (news_only && !items_.empty() && items_.back().epoch == item.epoch &&
       items_.back().news_only()) {

@@ -80,13 +80,16 @@ class ReaderInbox {
   ReaderInbox(size_t poll_bytes, ReturnCredit return_credit)
       : poll_bytes_(poll_bytes), return_credit_(std::move(return_credit)) {}
 
-  // Replaces the partitions; one epoch for each, in order.
-  std::vector<ReadEpoch> Assign(const std::vector<Assignment>& assignments);
+  // Replaces the partitions; one epoch for each, in order. With `needs_answer`, here and in Seek, a
+  // partition is not at its stop before the broker has accepted or refused its position.
+  std::vector<ReadEpoch> Assign(const std::vector<Assignment>& assignments,
+                                bool needs_answer = false);
   // One partition more, or less; the others go on. Nothing of a removed one is returned afterwards.
   ReadEpoch Add(const TopicPartition& partition, const StartPosition& from);
   std::optional<ReadEpoch> Remove(const TopicPartition& partition);
   // Goes on elsewhere. nullopt when the partition is not assigned.
-  std::optional<NextStay> Seek(const TopicPartition& partition, const StartPosition& to);
+  std::optional<NextStay> Seek(const TopicPartition& partition, const StartPosition& to,
+                               bool needs_answer = false);
   // A paused partition keeps its items and takes more, but returns none. nullopt when the partition
   // is not assigned.
   std::optional<ReadEpoch> Pause(const TopicPartition& partition, bool paused);
@@ -141,7 +144,9 @@ class ReaderInbox {
     bool passed_stop = false;           // items beyond stop_at were dropped
     std::optional<LogPosition> opened;  // from the broker's first answer in this stay
     bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
-    bool answered = false;                   // the broker has accepted or refused the position
+    bool answered = false;  // the broker has accepted or refused the position
+    bool needs_answer = false;
+    Status refusal;                          // why the partition failed before it was opened
     std::map<std::string, ReadCredit> held;  // by its items, for each broker
     InboxItem* last_parked = nullptr;        // its newest item in parked_
     // An offset that is asked for is the position, whether its broker has answered or not.
@@ -150,6 +155,7 @@ class ReaderInbox {
       answered = false;
       passed_stop = false;
       opened.reset();
+      refusal = {};
       next_offset = known ? from.value : -1;
       leader_epoch = known ? from.leader_epoch : 0;
     }

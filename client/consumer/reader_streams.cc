@@ -21,11 +21,13 @@ uint32_t MessageBytes(const ReaderOptions& options) {
 }  // namespace
 
 void ReaderCore::Replace(const std::vector<Assignment>& assignments,
-                         const std::vector<ReadEpoch>& epochs) {
+                         const std::vector<ReadEpoch>& epochs,
+                         const std::vector<std::string>& topic_ids) {
   if (closed_) return;
   DropLinks();
   subscriptions_.clear();
-  for (size_t i = 0; i < assignments.size(); ++i) Begin(assignments[i], epochs[i], "");
+  for (size_t i = 0; i < assignments.size(); ++i)
+    Begin(assignments[i], epochs[i], topic_ids.empty() ? "" : topic_ids[i]);
 }
 
 void ReaderCore::Begin(const Assignment& assignment, ReadEpoch epoch, std::string topic_id) {
@@ -39,7 +41,7 @@ void ReaderCore::Begin(const Assignment& assignment, ReadEpoch epoch, std::strin
   Attach(added);
 }
 
-void ReaderCore::Restart(const NextStay& stay) {
+void ReaderCore::Restart(const NextStay& stay, const std::string& topic_id) {
   const auto at = subscriptions_.find(stay.old_epoch);
   if (at == subscriptions_.end()) return;
   std::unique_ptr<Subscription> moved = std::move(at->second);
@@ -52,6 +54,11 @@ void ReaderCore::Restart(const NextStay& stay) {
   if (std::exchange(subscription.topic_deleted, false) ||
       subscription.from.kind != StartPosition::Kind::kOffset)
     subscription.topic_id.clear();
+  if (!topic_id.empty() && topic_id != subscription.topic_id) {
+    // A seek on the stream would stay in the topic that the broker has opened.
+    if (subscription.link != nullptr) subscription.link->Remove(subscription);
+    subscription.topic_id = topic_id;
+  }
   subscription.next_offset = -1;
   subscription.ended = false;
   subscription.waiting = false;  // what it waited for was for the old epoch

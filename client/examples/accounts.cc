@@ -15,7 +15,7 @@ static void Check(const varve::Status& status) {
 template <class T>
 static T Checked(varve::Result<T> result) {
   Check(result.status());
-  return *std::move(result);
+  return std::move(*result);
 }
 
 struct Accounts {
@@ -52,7 +52,8 @@ int main(int argc, char** argv) {
     return 2;
   }
   Accounts accounts{Checked(varve::Client::Create({.bootstrap = {argv[1]}})), {argv[2], 0}};
-  Check(accounts.reader.Assign({{accounts.partition, varve::StartPosition::Offset(0)}}));
+  const varve::LogPosition start;  // With a snapshot of the balances, use its position instead.
+  Check(accounts.reader.AssignPositions({{accounts.partition, start}}));
   for (int i = 4; i < argc; ++i)
     std::cout << (accounts.Change(argv[3], std::stoll(argv[i])) ? "accepted\n" : "refused\n");
   return 0;

@@ -11,8 +11,8 @@ import subprocess
 import pytest
 from varve_harness import SOURCE, program, run
 
-# The first release with a stable ABI, and the last release.
-RELEASES = {"0.2.0": "0e427675", "0.5.0": "46e3ff71"}
+# The first release with a stable ABI, the last one without checks of views, and the last release.
+RELEASES = {"0.2.0": "0e427675", "0.5.0": "46e3ff71", "0.6.0": "079299ee"}
 STRICT = ["-Wall", "-Wextra", "-Werror"]
 IGNORES_A_STATUS = "#include <varve/producer.h>\nvoid F(varve::Producer& p) { p.Flush({}); p.SendSync({}); }\n"
 
@@ -75,6 +75,11 @@ def test_old_binaries(old, cluster):
     assert run([old / "consume_group", cluster.servers, "g", "bookings", 3]).endswith("\n2 records\n")
 
 
+def test_old_sources(old):
+    for example in sorted((old / "client/examples").glob("*.cc")):
+        run([*compiler(SOURCE), "-I", SOURCE / "server/testing/include", *STRICT, "-fsyntax-only", example])
+
+
 @pytest.fixture(params=["g++", "clang++"])
 def each_compiler(request):
     if not shutil.which(request.param):
@@ -96,7 +101,8 @@ def test_dangling_record_fields(each_compiler):
     path = SOURCE / "tests/client/record_fields/dangling.cc.in"
     marks = ("// all", "// " + each_compiler[0].rstrip("+"))
     expected = {number for number, line in enumerate(path.read_text().splitlines(), 1) if line.endswith(marks)}
-    built = attempt(*each_compiler, "-isystem", SOURCE / "client/include", "-fsyntax-only", path)
+    built = attempt(*each_compiler, "-isystem", SOURCE / "client/include",
+                    "-DVARVE_VIEW_CHECKS=1", "-fsyntax-only", path)
     warned = {int(number) for number in re.findall(r"\.cc\.in:(\d+):\d+: warning", built.stderr)}
     assert (built.returncode, warned) == (0, expected), built.stderr
 
@@ -113,6 +119,36 @@ def test_assignments_before_the_include_compile_and_link(each_compiler, tmp_path
         Set(record.value, std::move(text));
         return record.value != "x";
     }""")
-    built = attempt(*each_compiler, *STRICT, tmp_path / "main.cc", tmp_path / "other.cc", "-o", tmp_path / "main")
+    built = attempt(*each_compiler, *STRICT, "-DVARVE_VIEW_CHECKS=1", tmp_path / "main.cc", tmp_path / "other.cc",
+                    "-o", tmp_path / "main")
     assert (built.returncode, built.stderr) == (0, ""), built.stderr
     run([tmp_path / "main"])
+
+
+def link_options():
+    library = pathlib.Path(program("CLIENT"))
+    return ["-xnone", library, f"-Wl,-rpath,{library.parent}"]
+
+
+@pytest.mark.parametrize("printer", ["PLAIN_PRINTER", "GENERIC_PRINTER"])
+def test_idioms_of_released_programs(each_compiler, printer, tmp_path):
+    built = attempt(*each_compiler, *STRICT, f"-D{printer}", SOURCE / "tests/client/headers/released_idioms.cc.in",
+                    *link_options(), "-o", tmp_path / "program")
+    assert (built.returncode, built.stderr) == (0, ""), built.stderr
+    run([tmp_path / "program"])
+
+
+def test_idioms_of_new_programs(each_compiler, tmp_path):
+    """The loops over temporaries read no freed memory, which glibc overwrites here."""
+    built = attempt(*each_compiler, *STRICT, SOURCE / "tests/client/headers/idioms.cc.in", *link_options(),
+                    "-o", tmp_path / "program")
+    assert (built.returncode, built.stderr) == (0, ""), built.stderr
+    run(["env", "GLIBC_TUNABLES=glibc.malloc.perturb=85:glibc.malloc.tcache_count=0", tmp_path / "program"])
+
+
+@pytest.mark.parametrize("macro", ["_GLIBCXX_DEBUG", "_GLIBCXX_USE_CXX11_ABI=0"])
+def test_other_layouts_of_the_standard_library_do_not_link(macro, tmp_path):
+    text = "#include <varve/client.h>\nint main() { return !varve::Client::Create().ok(); }\n"
+    built = attempt(*compiler(SOURCE), f"-D{macro}", "-xc++", "-", *link_options(), "-o", tmp_path / "program",
+                    text=text)
+    assert built.returncode != 0 and "needs_a_libvarve_that_is_built_with" + macro.replace("=", "_") in built.stderr

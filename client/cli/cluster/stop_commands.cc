@@ -39,17 +39,17 @@ Result<ClusterSnapshot> DescribeReplicas(Admin& admin) {
   if (!metadata.ok()) return metadata.status();
   Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
-  return ClusterSnapshot{*std::move(cluster), *std::move(metadata), *std::move(survey), {}};
+  return ClusterSnapshot{std::move(*cluster), std::move(*metadata), std::move(*survey), {}};
 }
 
 Status AddTopicsTo(ClusterSnapshot& snapshot, Admin& admin) {
   Result<std::vector<TopicDescription>> topics = admin.ListTopics(true);
   if (!topics.ok()) return topics.status();
-  snapshot.topics = *std::move(topics);
+  snapshot.topics = std::move(*topics);
   for (const char* name : kInternalTopicNames) {
     Result<TopicDescription> topic = admin.GetTopic(name);
     if (topic.ok()) {
-      snapshot.topics.push_back(*std::move(topic));
+      snapshot.topics.push_back(std::move(*topic));
     } else if (topic.status().reason() != "UNKNOWN_TOPIC") {
       return topic.status();
     }
@@ -112,7 +112,7 @@ CommandEnd CanStop(const GlobalOptions& global, const Client& client,
   if (!verdict.down && verdict.obstacles.empty()) {
     Result<std::vector<MaintenanceReservation>> reserved = PlacementAdmin(client).ListMaintenance();
     if (!reserved.ok()) return reserved.status();
-    snapshot->maintenance = *std::move(reserved);
+    snapshot->maintenance = std::move(*reserved);
     verdict = CheckStop(*snapshot, options.node);
   }
   const Status written = WriteOut(RenderStopVerdict(verdict, options, global.output));

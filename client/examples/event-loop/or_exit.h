@@ -17,7 +17,7 @@ inline void OrExit(const varve::Status& status) {
 template <class T>
 T OrExit(varve::Result<T> result) {
   OrExit(result.status());
-  return *std::move(result);
+  return std::move(*result);
 }
 
 #endif  // VARVE_CLIENT_EXAMPLES_EVENT_LOOP_OR_EXIT_H_

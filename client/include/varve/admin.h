@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/cluster_status.h"
 #include "varve/group.h"
@@ -218,7 +219,9 @@ class VARVE_API Admin {
 
   // The callback forms. They return at once, and may be called from anywhere, callbacks included.
   // `done` may be empty. It gets what the call above would return, once and within the same time,
-  // on the client's thread, and must not block. The Admin may be gone by then.
+  // on the client's thread, and must not block. The Admin may be gone by then. Pass a callback that
+  // can only be moved through ShareCallback. These calls have no overloads, because programs pass
+  // their addresses to templates that make futures of them.
   //
   // When the last copy of the Client and of all that was made from it goes before the answer comes,
   // `done` gets CANCELLED, with an unknown outcome(): on the thread that lets the last one go,

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/owned_record.h"
 #include "varve/reader.h"
@@ -57,6 +58,11 @@ class VARVE_API ConditionalWriter {
   // `done` runs once, on the client's thread, and must not block.
   void AppendAsync(const std::vector<ConditionalRecord>& records, const LogPosition& expected,
                    std::function<void(Result<LogPosition>)> done);
+  template <MoveOnlyCallback<Result<LogPosition>> F>
+  void AppendAsync(const std::vector<ConditionalRecord>& records, const LogPosition& expected,
+                   F&& done) {
+    AppendAsync(records, expected, ShareCallback(std::forward<F>(done)));
+  }
 
  private:
   explicit ConditionalWriter(std::shared_ptr<client::ConditionalWriterCore> core);

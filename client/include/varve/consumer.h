@@ -4,6 +4,7 @@
 #define VARVE_CONSUMER_H_
 
 #include <chrono>
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/reader.h"
 #include "varve/record.h"
@@ -145,6 +147,10 @@ class VARVE_API Consumer {
   // block. Records count as processed when it returns. An empty function ends it. If it throws, it
   // gets the same records again a second later.
   void SetCallback(std::function<void(Result<Records>)> callback);
+  template <MoveOnlyCallback<Result<Records>> F>
+  void SetCallback(F&& callback) {
+    SetCallback(ShareCallback(std::forward<F>(callback)));
+  }
   // The most records that one Poll or callback gets; at least 1, and 500 by default. The program
   // must process so many within the progress timeout, and within its transaction's timeout.
   Status SetMaxPollRecords(size_t records);
@@ -164,6 +170,10 @@ class VARVE_API Consumer {
   Status Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout);
   // `done` may be empty; it runs on the client's thread, in order of the calls.
   void CommitAsync(std::vector<PartitionOffset> offsets, std::function<void(const Status&)> done);
+  template <MoveOnlyCallback<const Status&> F>
+  void CommitAsync(std::vector<PartitionOffset> offsets, F&& done) {
+    CommitAsync(std::move(offsets), ShareCallback(std::forward<F>(done)));
+  }
 
   // For partitions of this member; INVALID_REQUEST for others. Nothing from before a seek is
   // returned after it, and the group's offset follows. Of a partition that is being revoked, an
@@ -172,6 +182,15 @@ class VARVE_API Consumer {
   // Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);
+  // The same for the result of assignment().
+  template <std::same_as<PartitionOffset> Entry>
+  Status Pause(const std::vector<Entry>& entries) {
+    return Pause(header_internals::PartitionsOf(entries));
+  }
+  template <std::same_as<PartitionOffset> Entry>
+  Status Resume(const std::vector<Entry>& entries) {
+    return Resume(header_internals::PartitionsOf(entries));
+  }
 
   // The partitions of this member, and the next record of each; -1: being looked up.
   [[nodiscard]] std::vector<PartitionOffset> assignment() const;

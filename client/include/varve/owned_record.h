@@ -71,6 +71,22 @@ struct OwnedRecord {
             .offset = record.offset};
   }
 
+  // For the tests of a handler: the record as a consumer would return it. The result is valid until
+  // this record changes. Without a partition or an offset, it has 0.
+  [[nodiscard]] ReadRecord AsRead() const VARVE_LIFETIME_BOUND {
+    return {topic,
+            partition.value_or(0),
+            offset < 0 ? 0 : offset,
+            timestamp_ms,
+            key,
+            value,
+            std::span(headers.begin(), headers.size())};
+  }
+  // For tests: these records as one Poll would return them. The result owns their bytes. A record
+  // without an offset follows the previous one of its partition.
+  [[nodiscard]] VARVE_ENTRY_POINT VARVE_API static Records AsPolled(
+      std::vector<OwnedRecord> records);
+
   // The result is valid until this record changes.
   // NOLINTNEXTLINE(google-explicit-constructor)
   operator ProducerRecord() const VARVE_LIFETIME_BOUND {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/record.h"
 #include "varve/status.h"
@@ -132,10 +133,18 @@ class VARVE_API Producer {
   // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN
   // (closed).
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
+  template <MoveOnlyCallback<const DeliveryReport&> F>
+  Status Send(const ProducerRecord& record, F&& callback) {
+    return Send(record, ShareCallback(std::forward<F>(callback)));
+  }
   // For event loops, with WhenFull::kFail. After Send has failed with OVERLOADED, `callback` runs
   // once on the client's thread, when half of the buffer is free and the refused record fits. It
   // must not block, and may send. An empty function ends it.
   void SetSpaceCallback(std::function<void()> callback);
+  template <MoveOnlyCallback F>
+  void SetSpaceCallback(F&& callback) {
+    SetSpaceCallback(ShareCallback(std::forward<F>(callback)));
+  }
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
   // Sends what lingers and waits until every accepted record has been reported. DEADLINE_EXCEEDED
@@ -147,6 +156,10 @@ class VARVE_API Producer {
   // shortly after the delivery timeout, on the client's thread, and must not block. CANCELLED as
   // with the callbacks of Admin.
   void FlushAsync(std::function<void(const Status&)> done);
+  template <MoveOnlyCallback<const Status&> F>
+  void FlushAsync(F&& done) {
+    FlushAsync(ShareCallback(std::forward<F>(done)));
+  }
   // Takes no more records, flushes, then fails what is left (DEADLINE_EXCEEDED). Returns shortly
   // after `timeout` at the latest, whatever the network does, but not before the last callback has
   // returned. The result is that of Flush. Further calls return at once.

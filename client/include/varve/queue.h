@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/queue_types.h"
 #include "varve/status.h"
@@ -98,6 +99,10 @@ class VARVE_API QueueClient {
   // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
   void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                  std::function<void(Result<std::vector<Status>>)> done);
+  template <MoveOnlyCallback<Result<std::vector<Status>>> F>
+  void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages, F&& done) {
+    SendAsync(target, std::move(messages), ShareCallback(std::forward<F>(done)));
+  }
   // Like Send, but the messages are stored as they are, and are neither routed, delayed nor
   // deduplicated. It needs the right Alter on the cluster.
   Result<std::vector<Status>> SendMoved(const std::string& queue,
@@ -167,6 +172,11 @@ class VARVE_API QueueConsumer {
   // Close with OUTCOME_UNKNOWN.
   void SettleAsync(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement,
                    std::function<void(const Status&)> done);
+  template <MoveOnlyCallback<const Status&> F>
+  void SettleAsync(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement,
+                   F&& done) {
+    SettleAsync(deliveries, settlement, ShareCallback(std::forward<F>(done)));
+  }
 
   // Unsettled deliveries return to the queue, and those that Poll has not returned use up no
   // attempt. Poll fails with CANCELLED afterwards.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/status.h"
 
@@ -47,6 +48,10 @@ struct RawReply {
 // thread. Thread-safe.
 VARVE_API void PerformQueryAsync(const Client& client, const RawQuery& query,
                                  std::function<void(Result<RawReply>)> done);
+template <MoveOnlyCallback<Result<RawReply>> F>
+void PerformQueryAsync(const Client& client, const RawQuery& query, F&& done) {
+  PerformQueryAsync(client, query, ShareCallback(std::forward<F>(done)));
+}
 
 }  // namespace v0
 }  // namespace varve

@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <compare>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/record.h"
 #include "varve/status.h"
@@ -60,14 +62,37 @@ struct ReaderPosition {
   uint32_t leader_epoch = 0;  // belongs to next_offset; 0: not known
 };
 
-// An offset in one history of a partition, for ConditionalWriter. With the offset alone, an append
-// can match by chance after a disaster recovery, or in a topic that was created again.
+// An offset in one history of a partition, at which a Reader can start and a ConditionalWriter can
+// append. The offset alone can match by chance after a disaster recovery, or in a topic that was
+// created again.
 struct LogPosition {
   int64_t offset = 0;
   uint32_t leader_epoch = 0;  // 0: not checked
   std::string topic_id = {};  // 16 bytes; empty: not checked
   bool operator==(const LogPosition&) const = default;
+
+  // OFFSET:LEADER_EPOCH:TOPIC_ID with the id in hexadecimal, as the command line prints it.
+  [[nodiscard]] VARVE_API std::string ToString() const;
+  // Accepts that text or an offset alone, also with white space around it. Else INVALID_REQUEST.
+  VARVE_API static Result<LogPosition> Parse(std::string_view text);
 };
+
+struct PartitionPosition {
+  TopicPartition partition;
+  LogPosition position;
+};
+
+namespace header_internals {
+
+template <class Entry>
+std::vector<TopicPartition> PartitionsOf(const std::vector<Entry>& entries) {
+  std::vector<TopicPartition> partitions;
+  partitions.reserve(entries.size());
+  for (const Entry& entry : entries) partitions.push_back(entry.partition);
+  return partitions;
+}
+
+}  // namespace header_internals
 
 // Whether records of open and aborted transactions are left out.
 enum class ReadIsolation { kCommitted, kUncommitted };
@@ -111,18 +136,32 @@ class VARVE_API Reader {
 
   // Replaces what is read.
   Status Assign(std::vector<Assignment> assignments);
+  // The same from positions that PositionOf or an append has returned. If a position belongs to
+  // another history of its partition, Poll returns UNKNOWN_TOPIC or LOG_DIVERGED and no record.
+  Status AssignPositions(const std::vector<PartitionPosition>& positions);
   // Assigns every partition of a topic. Partitions that are added later are read too, from their
   // start, until Assign or StopAtEnd is called.
   Status AssignTopic(std::string_view topic, StartPosition from, std::chrono::milliseconds timeout);
   // Moves one assigned partition; nothing from before the seek is returned after it. Also takes up
   // a partition again that has failed.
   Status Seek(const TopicPartition& partition, StartPosition to);
+  // The same with a position, which is checked as with AssignPositions.
+  Status SeekToPosition(const TopicPartition& partition, const LogPosition& to);
   // Paused partitions keep their positions, and nothing of them is returned, errors included, until
   // Resume: then reading goes on with the first record that Poll has not returned. A seek does not
   // end a pause, and Assign does. INVALID_REQUEST when one is not assigned; the others are paused,
   // or resumed, all the same. Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);
+  // The same for the result of positions().
+  template <std::same_as<ReaderPosition> Entry>
+  Status Pause(const std::vector<Entry>& entries) {
+    return Pause(header_internals::PartitionsOf(entries));
+  }
+  template <std::same_as<ReaderPosition> Entry>
+  Status Resume(const std::vector<Entry>& entries) {
+    return Resume(header_internals::PartitionsOf(entries));
+  }
 
   // Records as soon as there are some; none when the time is over or the end of StopAtEnd is
   // reached. A partition that cannot go on (OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, DATA_LOSS,
@@ -142,6 +181,10 @@ class VARVE_API Reader {
   // block. An empty function ends it. If it throws, it gets the same records again a second later.
   using RecordsCallback = std::function<void(Result<Records>)>;
   void SetCallback(RecordsCallback callback);
+  template <MoveOnlyCallback<Result<Records>> F>
+  void SetCallback(F&& callback) {
+    SetCallback(ShareCallback(std::forward<F>(callback)));
+  }
   // The most records that one Poll or callback gets; at least 1. By default only poll_bytes limits
   // them.
   Status SetMaxPollRecords(size_t records);
@@ -156,7 +199,8 @@ class VARVE_API Reader {
 
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
   // The position after everything that Poll has returned or passed, such as transaction markers.
-  // After Assign or Seek, it waits for the broker's first answer.
+  // After Assign or Seek, it waits for the broker's first answer, and returns a refusal as Poll
+  // does.
   Result<LogPosition> PositionOf(const TopicPartition& partition,
                                  std::chrono::milliseconds timeout);
   [[nodiscard]] ReaderStats stats() const;
@@ -171,5 +215,13 @@ class VARVE_API Reader {
 
 }  // namespace v0
 }  // namespace varve
+
+// The specialisation is partial, so a program can still have its own.
+template <std::same_as<varve::TopicPartition> Key>
+struct std::hash<Key> {
+  size_t operator()(const Key& key) const noexcept {
+    return std::hash<std::string>()(key.topic) * 31 + key.partition;
+  }
+};
 
 #endif  // VARVE_READER_H_

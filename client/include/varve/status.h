@@ -6,9 +6,12 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <iosfwd>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -59,8 +62,58 @@ class [[gnu::visibility("default"), VARVE_NODISCARD]] Status {
   [[nodiscard]] std::string ToString() const;
 
  private:
+  // The conversion to this type makes operator<< a worse match than one that the program defines.
+  struct Printed {
+    template <class S, std::enable_if_t<std::is_convertible_v<const S*, const Status*>, int> = 0>
+    Printed(const S& printed) : status(printed) {}  // NOLINT: converts
+    const Status& status;
+  };
+  // `stream << status` writes ToString().
+  template <class Traits>
+  friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& stream,
+                                                      Printed printed) {
+    return stream << std::string_view(printed.status.ToString());
+  }
+
   std::shared_ptr<const StatusParts> parts_;
 };
+
+class VARVE_API Records;
+
+namespace header_internals {
+
+// Only argument-dependent lookup finds the function, so this holds for the types of this library.
+template <class T>
+concept OfThisLibrary = requires(const T* value) {
+  RecognizeVarveType(value);
+};
+
+// Whether T is the library's data, which a loop may run over and which is safe to duplicate.
+template <class T>
+inline constexpr bool kIsData = std::is_same_v<T, Records>;
+template <OfThisLibrary T>
+requires std::is_aggregate_v<T>
+inline constexpr bool kIsData<T> = std::is_copy_constructible_v<T> &&
+                                   std::is_move_assignable_v<T> && !std::is_trivially_copyable_v<T>;
+template <class T>
+inline constexpr bool kIsData<std::vector<T>> =
+    kIsData<T> || std::is_trivially_copy_constructible_v<T> || std::is_same_v<T, Status> ||
+    std::is_same_v<T, std::string>;
+template <class T>
+inline constexpr bool kIsData<std::optional<T>> = kIsData<T>;
+template <class T>
+concept Data = kIsData<T>;
+
+// The duplicate shares the bytes.
+VARVE_API Records Duplicate(const Records& records);
+template <class T>
+T Duplicate(const T& value) {
+  return value;
+}
+
+}  // namespace header_internals
+
+void RecognizeVarveType(const volatile void*);  // never called
 
 // A value, or why there is none.
 template <class T>
@@ -76,12 +129,32 @@ class [[VARVE_NODISCARD]] Result {
   // Precondition: ok(). Prints the error and aborts otherwise.
   T& value() & { return *Checked(); }
   const T& value() const& { return *const_cast<Result*>(this)->Checked(); }
-  T&& value() && { return std::move(*Checked()); }
+  T&& value() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
-  T&& operator*() && { return std::move(*this).value(); }
+  T&& operator*() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
+
+  // A temporary Result returns Records, vectors and the library's structs by value, so that a loop
+  // over `consumer.Poll(1s).value()` or `*admin.ListTopics()` keeps them alive; `->` cannot do so.
+  // The Result keeps a copy, in case the program uses it again. `std::move(*result)` makes no copy.
+  template <header_internals::Data U = T>
+  U value() && {
+    return std::exchange(value(), header_internals::Duplicate(value()));
+  }
+  template <header_internals::Data U = T>
+  U value() const&& {
+    return header_internals::Duplicate(value());
+  }
+  template <header_internals::Data U = T>
+  U operator*() && {
+    return std::move(*this).value();
+  }
+  template <header_internals::Data U = T>
+  U operator*() const&& {
+    return std::move(*this).value();
+  }
 
  private:
   [[noreturn]] static void Die(const char* what) {

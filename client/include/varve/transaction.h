@@ -9,6 +9,7 @@
 #include <string>
 
 #include "varve/api.h"
+#include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/consumer.h"
 #include "varve/producer.h"
@@ -86,8 +87,16 @@ class VARVE_API TransactionalProducer {
   // As Producer::Send, within a transaction. A record that is not accepted is no part of it, and
   // does it no harm. One whose report is a success is durable, and visible after Commit.
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
+  template <MoveOnlyCallback<const DeliveryReport&> F>
+  Status Send(const ProducerRecord& record, F&& callback) {
+    return Send(record, ShareCallback(std::forward<F>(callback)));
+  }
   // As Producer::SetSpaceCallback.
   void SetSpaceCallback(std::function<void()> callback);
+  template <MoveOnlyCallback F>
+  void SetSpaceCallback(F&& callback) {
+    SetSpaceCallback(ShareCallback(std::forward<F>(callback)));
+  }
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
 
