@@ -28,8 +28,12 @@ target_link_libraries(varve_rotating_client PRIVATE varve::client)
 varve_pytest(client.security.local_commands_test security/local_commands_test.py)
 varve_pytest(client.security.secured_cluster_test security/secured_cluster_test.py
   PROGRAMS varve_rotating_client varve_example_secure)
+add_executable(varve_environment_client security/environment_client.cc)
+target_compile_options(varve_environment_client PRIVATE ${VARVE_COLD_OPTIONS})
+target_link_libraries(varve_environment_client PRIVATE varve::client)
+varve_pytest(client.security.from_environment_test security/from_environment_test.py PROGRAMS varve_environment_client)
 
 # Commands against a real broker, in pipes, shells and terminals.
-foreach(name positions_test terminal_test value_format_test)
+foreach(name positions_test terminal_test value_format_test whole_positions_test)
   varve_pytest(client.commands.${name} commands/${name}.py)
 endforeach()

@@ -24,6 +24,12 @@ bool AllDigits(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
 }
 
+std::optional<LogPosition> WholePositionIn(std::string_view text) {
+  const Result<LogPosition> position = LogPosition::Parse(text);
+  if (!position.ok() || text.find(':') == std::string_view::npos) return std::nullopt;
+  return *position;
+}
+
 Result<FromPosition> Absolute(StartPosition position) {
   return FromPosition{.kind = FromPosition::Kind::kAbsolute, .position = position};
 }
@@ -121,9 +127,19 @@ Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms) {
     return FromPosition{
         .kind = FromPosition::Kind::kBeforeEnd, .position = {}, .records_before_end = value};
   }
+  if (const std::optional<LogPosition> whole = WholePositionIn(text)) {
+    return UsageError("this option cannot check the leader epoch and the topic id of a position",
+                      "Give its offset alone: " + std::to_string(whole->offset));
+  }
   const Result<int64_t> time = ParseTime(text);
   if (!time.ok() || *time < 0) return NoPosition(text);
   return Absolute(StartPosition::Time(*time));
+}
+
+Result<FromPosition> ParseWholePosition(std::string_view text, int64_t now_ms) {
+  const std::optional<LogPosition> whole = WholePositionIn(text);
+  if (!whole) return ParsePosition(text, now_ms);
+  return FromPosition{.position = StartPosition::Offset(whole->offset), .whole = whole};
 }
 
 Result<std::vector<Assignment>> ResolvePositions(const Client& client, std::string_view topic,

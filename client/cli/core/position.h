@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -19,12 +20,16 @@ struct FromPosition {
   Kind kind = Kind::kAbsolute;
   StartPosition position;
   int64_t records_before_end = 0;  // kBeforeEnd
+  // Set if the text had a leader epoch or a topic id. `position` has its offset.
+  std::optional<LogPosition> whole = {};
 };
 
 // "start" or "earliest", "end" or "latest", "1234" (an offset), "-100" (the last 100 of each
 // partition), "@2h" (appended since two hours before `now_ms`), "@1714564800000" (milliseconds) or
 // an RFC 3339 time.
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms);
+// The same, or OFFSET:LEADER_EPOCH:TOPIC_ID. The caller must check `whole` against the log.
+Result<FromPosition> ParseWholePosition(std::string_view text, int64_t now_ms);
 
 // This machine's time in milliseconds since the epoch.
 int64_t UnixTimeMs();

@@ -2,17 +2,12 @@
 #ifndef VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 #define VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 
-#include <string>
 #include <vector>
 
 #include "varve/conditional_writer.h"
 #include "varve/producer.h"
 
 namespace varve::cli {
-
-// The text is OFFSET, or OFFSET:LEADER_EPOCH:TOPIC_ID with the id in hexadecimal.
-Result<LogPosition> ParseLogPosition(const std::string& text);
-std::string LogPositionText(const LogPosition& position);
 
 class ConditionalInput {
  public:

@@ -36,6 +36,7 @@ struct ConsumeOptions {
   bool format_given = false;
   std::string decode;
   bool pretty = false;
+  bool print_position = false;
 
   // Whether the command ends at a position.
   [[nodiscard]] bool bounded() const { return exit_at_end || !to.empty(); }

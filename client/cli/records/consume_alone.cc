@@ -183,6 +183,39 @@ Result<std::optional<uint32_t>> ParseOnlyPartition(const std::string& text) {
   return std::optional(static_cast<uint32_t>(*number));
 }
 
+// The partition that is read; absent for all. A whole position belongs to a single partition.
+Result<std::optional<uint32_t>> ChooseOnlyPartition(const Client& client,
+                                                    const ConsumeOptions& options,
+                                                    const FromPosition& from) {
+  Result<std::optional<uint32_t>> only = ParseOnlyPartition(options.partition);
+  if (!only.ok() || (!from.whole && !options.print_position)) return only;
+  const Status several =
+      UsageError(std::string(from.whole ? "the position of --from" : "--print-position") +
+                     " requires a single partition",
+                 "Name one topic, and add --partition.");
+  if (options.regex || options.topics.size() > 1) return several;
+  if (only->has_value()) return only;
+  const Result<TopicDescription> topic = Admin(client).GetTopic(options.topics.front());
+  if (!topic.ok()) return topic.status();
+  if (topic->partition_count != 1) return several;
+  return std::optional<uint32_t>(0);
+}
+
+// The position of the reader's only partition.
+Result<LogPosition> WholePositionOf(Reader& reader, std::chrono::milliseconds timeout) {
+  Result<LogPosition> position = reader.PositionOf(reader.positions().front().partition, timeout);
+  if (position.status().reason() != "DEADLINE_EXCEEDED") return position;
+  const Status cause = reader.Poll(std::chrono::milliseconds(0)).status();
+  return cause.ok() ? position.status() : cause;
+}
+
+// Waits until the broker has accepted the position, so that no command ends without that check.
+Status AssignWholePosition(const PartitionPosition& start, std::chrono::milliseconds timeout,
+                           Reader& reader) {
+  if (Status status = reader.AssignPositions({start}); !status.ok()) return status;
+  return WholePositionOf(reader, timeout).status();
+}
+
 }  // namespace
 
 Status CheckTopicPatterns(const ConsumeOptions& options) {
@@ -217,7 +250,7 @@ Result<std::vector<TopicDescription>> SelectTopics(Admin& admin, const ConsumeOp
 
 CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& options,
                         const Client& client, const FromPosition& from, ConsumePrinter& printer) {
-  const Result<std::optional<uint32_t>> only = ParseOnlyPartition(options.partition);
+  const Result<std::optional<uint32_t>> only = ChooseOnlyPartition(client, options, from);
   if (!only.ok()) return only.status();
   const auto topics = TopicsToAssign(client, options, only->has_value());
   if (!topics.ok()) return topics.status();
@@ -226,12 +259,15 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
   if (!reader.ok()) return reader.status();
   TopicFollower follower(client, options, *only, *reader);
   const bool whole_topic = !options.regex && topics->size() == 1 && !only->has_value();
-  Status status = whole_topic ? AssignWholeTopic(client, options, from, TimeoutOf(global), *reader)
-                              : follower.Start(*topics, from, TimeoutOf(global));
+  const std::chrono::milliseconds timeout = TimeoutOf(global);
+  Status status = from.whole ? AssignWholePosition({{options.topics.front(), **only}, *from.whole},
+                                                   timeout, *reader)
+                  : whole_topic ? AssignWholeTopic(client, options, from, timeout, *reader)
+                                : follower.Start(*topics, from, timeout);
   if (!status.ok()) return status;
   CatchInterrupts();
   if (options.exit_at_end && options.to.empty())
-    status = Interruptibly([&] { return reader->StopAtEnd(TimeoutOf(global)); });
+    status = Interruptibly([&] { return reader->StopAtEnd(timeout); });
   if (!status.ok() && !Interrupted()) return status;
   const bool follows =
       !options.bounded() && (options.regex || (!whole_topic && !only->has_value()));
@@ -251,6 +287,10 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
                                 .pause = pause,
                                 .printed = nullptr,
                                 .recover = park});
+  if (options.print_position && end.error.ok() && !OutputClosed()) {
+    const Result<LogPosition> position = WholePositionOf(*reader, timeout);
+    end = position.ok() ? printer.PrintPosition(*position) : position.status();
+  }
   reader->Close();
   return end;
 }

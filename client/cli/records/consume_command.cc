@@ -21,6 +21,9 @@ Status CheckConsumeOptions(const ConsumeOptions& options, bool json) {
                       "Only a group has committed offsets to return to.");
   if (options.group.empty() && !options.member.empty())
     return UsageError("--member needs --group", "Name the group that the member belongs to.");
+  if (options.print_position && !options.group.empty())
+    return UsageError("--print-position and --group cannot be combined",
+                      "A group keeps its own offsets.");
   return CheckTopicPatterns(options);
 }
 
@@ -42,7 +45,7 @@ CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
   const Result<RecordFormat> format = RecordFormat::Parse(options.format);
   if (!format.ok()) return format.status();
   const int64_t now_ms = UnixTimeMs();
-  const Result<FromPosition> from = ParsePosition(options.from, now_ms);
+  const Result<FromPosition> from = ParseWholePosition(options.from, now_ms);
   if (!from.ok()) return from.status();
   const Result<std::optional<StartPosition>> to = ParseStop(options.to, now_ms);
   if (!to.ok()) return to.status();
@@ -66,7 +69,8 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
       ->capture_default_str();
   AddValue(command, "--from", "POSITION", options.from,
            "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
-           "records of each partition), @2h (two hours ago) or an RFC 3339 time")
+           "records of each partition), @2h (two hours ago), an RFC 3339 time, or a next position "
+           "that a command has printed")
       ->capture_default_str();
   AddValue(command, "--to", "POSITION", options.to,
            "Stop before this offset or time in each partition, or at end");
@@ -105,6 +109,9 @@ void AddPrintOptions(CLI::App& command, const std::shared_ptr<ConsumeOptions>& o
       ->check(CLI::IsMember({"auto", "json", "msgpack", "hex"}));
   command.add_flag("--pretty", options->pretty,
                    "With --decode: indent values, as is the default on a terminal");
+  command.add_flag("--print-position", options->print_position,
+                   "End the output with a line that has the next position of the one partition, "
+                   "for --from or for produce --expected-offset");
 }
 
 }  // namespace

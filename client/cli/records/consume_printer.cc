@@ -42,6 +42,7 @@ CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
     if (!records->empty()) silent_since_ = {};
     if (Status status = LookUpStops(*records, source); !status.ok()) {
       if (!Interrupted()) failure_ = std::move(status);
+      if (!records->empty()) lowest_unprinted_ = std::min(lowest_unprinted_, (*records)[0].offset);
       break;
     }
     reached_end_ = records->empty() && AtEnd(source);
@@ -60,6 +61,13 @@ std::string ConsumePrinter::Summary() const {
     text.append(&topic == &options_.topics.front() ? "" : ", ") += topic;
   if (malformed_ > 0) text += StrCat("; ", malformed_, " did not parse");
   return text;
+}
+
+Status ConsumePrinter::PrintPosition(LogPosition polled) const {
+  polled.offset = std::min(polled.offset, lowest_unprinted_);
+  if (!json_) return WriteOut(StrCat(line_open_ ? "\n" : "", polled.ToString(), "\n"));
+  return WriteOut(StrCat(R"({"next_offset":)", polled.offset, R"(,"next_position":")",
+                         polled.ToString(), "\"}\n"));
 }
 
 // Records on the terminal show the progress themselves, and so does the next program of a pipe that
@@ -142,11 +150,15 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
   std::vector<const ReadRecord*> taken;
   std::set<TopicPartition> stopped;
   for (const ReadRecord& record : records) {
-    if (CountReached()) break;
+    if (CountReached()) {
+      lowest_unprinted_ = std::min(lowest_unprinted_, record.offset);
+      break;
+    }
     if (stops_) {
       TopicPartition partition{std::string(record.topic), record.partition};
       if (record.offset >= stops_->StopOf(partition)) {
         stopped.insert(std::move(partition));
+        lowest_unprinted_ = std::min(lowest_unprinted_, record.offset);
         continue;
       }
     }
@@ -156,6 +168,7 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
     bytes_ += record.key.value_or("").size() + record.value.value_or("").size();
   }
   for (const TopicPartition& partition : stopped) source.pause(partition);
+  if (!out_.empty()) line_open_ = !out_.ends_with('\n');
   if (Status status = json_ && terminal_ ? WriteOut(EscapeJson(out_)) : WriteOut(out_);
       !status.ok())
     return status;

@@ -48,6 +48,8 @@ class ConsumePrinter {
     return !stops_ || offset <= stops_->StopOf(partition);
   }
   [[nodiscard]] std::string Summary() const;
+  // Prints where reading must go on. `polled` is the position of the only partition after Run.
+  Status PrintPosition(LogPosition polled) const;
 
  private:
   [[nodiscard]] bool CountReached() const {
@@ -75,6 +77,8 @@ class ConsumePrinter {
   uint64_t printed_ = 0;
   uint64_t bytes_ = 0;
   uint64_t malformed_ = 0;
+  int64_t lowest_unprinted_ = INT64_MAX;  // of the offsets that were polled
+  bool line_open_ = false;
   std::set<TopicPartition> failed_partitions_;
   bool reached_end_ = false;
   Status failure_;

@@ -255,8 +255,8 @@ Status SendConditionally(const Client& client, const ProduceOptions& options,
     return LocalError("interrupted: nothing was sent", 0, "Send the whole input again.");
   const Result<LogPosition> next = records.Append(
       client, {options.topic, static_cast<uint32_t>(options.partition)},
-      {options.patience(), options.compression}, *ParseLogPosition(*options.expected_offset));
-  if (next.ok()) ledger.SetNextPosition(next->offset, LogPositionText(*next));
+      {options.patience(), options.compression}, *LogPosition::Parse(*options.expected_offset));
+  if (next.ok()) ledger.SetNextPosition(next->offset, next->ToString());
   return next.status();
 }
 
@@ -278,7 +278,10 @@ Status CheckProduceOptions(const ProduceOptions& options) {
   if (!options.expected_offset) return Status();
   if (options.partition < 0)
     return UsageError("--expected-offset needs a partition", "Give --partition as well.");
-  return ParseLogPosition(*options.expected_offset).status();
+  const Result<LogPosition> expected = LogPosition::Parse(*options.expected_offset);
+  if (expected.ok()) return Status();
+  return UsageError("--expected-offset " + std::string(expected.status().message()),
+                    "Give an offset, or the next position that an append or a read has printed.");
 }
 
 // Fails if no broker answers within --timeout, before any input is consumed. A delivery timeout
