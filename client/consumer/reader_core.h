@@ -16,6 +16,7 @@
 #include "client/consumer/reader_inbox.h"
 #include "client/consumer/subscribe_link.h"
 #include "client/core/client_core.h"
+#include "client/core/standstill_watch.h"
 #include "varve/reader.h"
 
 namespace varve::client {
@@ -110,6 +111,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void Watch();
   void AskAbout(const std::shared_ptr<SubscribeLink>& link);
   void OnLeaders(SubscribeLink& link, const TopicInfo& topic);
+  void CheckStandstill();
   void Deliver();
   void RunRecordsCallback();
 
@@ -130,6 +132,8 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   Reader::RecordsCallback callback_;
   bool delivering_ = false;
   bool watching_ = false;
+  StandstillWatch standstill_{*core_,
+                              [this](Nanos delay) { After(delay, &ReaderCore::CheckStandstill); }};
 };
 
 }  // namespace varve::client

@@ -156,6 +156,8 @@ void ReaderCore::LookUpTopic(Subscription& subscription, const Status& refusal) 
         found->waiting = false;
         if (!found->NeedsLink()) return;
         self->inbox_->SetTrouble(status);
+        const Status cause = status.ok() ? CheckLeader(*info, found->partition.partition) : status;
+        if (!cause.ok()) self->standstill_.OnFailure(cause);
         if (!status.ok())
           return status.retryable() ? self->SeekLeader(*found) : self->Fail(*found, status);
         if (!found->topic_id.empty() && found->topic_id != info->id)
@@ -186,6 +188,7 @@ void ReaderCore::OnReceived(SubscribeLink& link, Subscription& subscription, Inb
   Route& route = routes_[link.address()];
   route.failures = 0;
   subscription.failures = 0;
+  standstill_.OnProgress();
   // The first message says where reading begins. A pause may come before a poller hears that.
   if (subscription.from.kind != StartPosition::Kind::kOffset)
     subscription.from = StartPosition::Offset(item.next_offset, item.leader_epoch);
@@ -232,7 +235,10 @@ void ReaderCore::OnEnded(Subscription& subscription, const Status& status) {
   const std::string leader(status.Detail("leader_address"));
   core_->metadata().NoteLeader(subscription.partition.topic, subscription.partition.partition,
                                leader);
-  if (!status.ok()) inbox_->SetTrouble(status);
+  if (!status.ok()) {
+    inbox_->SetTrouble(status);
+    standstill_.OnFailure(status);
+  }
   // A named leader is tried at once; two brokers that name each other are not tried in a loop.
   if (!leader.empty() && ++subscription.failures == 1) return Attach(subscription);
   subscription.failures = std::max(subscription.failures, 1u);
@@ -244,7 +250,10 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
   ++reconnects_;
   core_->Log(LogLevel::kWarning, StrCat("subscribe stream to ", std::string_view(link.address()),
                                         " ended: ", status.message()));
-  if (std::ranges::any_of(left, &Subscription::NeedsLink)) inbox_->SetTrouble(status);
+  if (std::ranges::any_of(left, &Subscription::NeedsLink)) {
+    inbox_->SetTrouble(status);
+    standstill_.OnFailure(status);
+  }
   Route& route = routes_[link.address()];
   if (route.link.get() == &link) {
     route.link = nullptr;

@@ -70,4 +70,13 @@ void ReaderCore::OnLeaders(SubscribeLink& link, const TopicInfo& topic) {
                     " is unresponsive and is no longer the leader"));
 }
 
+void ReaderCore::CheckStandstill() {
+  const auto stuck = std::ranges::find_if(subscriptions_, [](const auto& item) {
+    return item.second->NeedsLink() && item.second->failures > 0;
+  });
+  const bool waits = !closed_ && stuck != subscriptions_.end();
+  standstill_.Check(waits ? StrCat("a reader of topic \"", stuck->second->partition.topic, "\"")
+                          : "");
+}
+
 }  // namespace varve::client

@@ -90,6 +90,7 @@ Result<Client> Client::Create(ClientOptions options, const SecurityOptions& secu
   const auto take_down = [](client::ClientCore* core) {
     if (core->inherited()) return;  // its threads are in the parent process
     if (!core->executor().InExecutor()) return delete core;
+    core->log_queue().Close();
     const BlockedSignals blocked;
     std::thread([core] { delete core; }).detach();
   };

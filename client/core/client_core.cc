@@ -3,7 +3,6 @@
 #include <google/protobuf/message_lite.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <utility>
 
 #include "client/core/blocking.h"
@@ -76,8 +75,11 @@ struct ClientCore::CallState {
   Status refusal = {};      // the latest error that a broker has answered with
 };
 
-ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials)
+ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials,
+                       ProblemDelays problem_delays)
     : options_(std::move(options)),
+      problem_delays_(problem_delays),
+      log_(options_.log),
       credentials_(credentials ? std::move(credentials) : std::make_shared<Credentials>()),
       connector_(std::make_unique<ForwardingConnector>(*this, options_.bootstrap.front(),
                                                        NewTransport(options_, credentials_))),
@@ -106,21 +108,6 @@ Nanos ClientCore::SeekPauseFor(uint32_t failures) {
 
 void ClientCore::RunAfter(Nanos delay, Task task) {
   executor_->RunAt(Now() + std::max<Nanos>(delay, 0), std::move(task));
-}
-
-void ClientCore::Log(LogLevel level, std::string_view text) {
-  if (!options_.log) return;
-  std::lock_guard lock(log_mutex_);
-  try {
-    options_.log(level, text);
-  } catch (...) {
-    std::fprintf(stderr, "varve: %s\n", CaughtException("the log sink").ToString().c_str());
-  }
-}
-
-void ClientCore::ReportProblem(std::string_view text) {
-  if (options_.log) return Log(LogLevel::kError, text);
-  std::fprintf(stderr, "varve: %s\n", std::string(text).c_str());
 }
 
 void ClientCore::LogException(std::string_view what) {

@@ -17,6 +17,7 @@
 #include "client/core/fork_guard.h"
 #include "client/core/forwarding_connector.h"
 #include "client/core/latency_table.h"
+#include "client/core/log_queue.h"
 #include "client/core/rpc.h"
 #include "client/core/waiting.h"
 #include "common/env/clock.h"
@@ -66,13 +67,21 @@ inline constexpr uint32_t kFailuresPerBroker = 4;
 // Whether a request may be repeated when its fate is unknown.
 enum class CallKind { kRead, kWrite };
 
+// How long the library waits before it reports a problem.
+struct ProblemDelays {
+  Nanos unflushed_failure = 5 * kSecond;  // for a Flush to return a record's failure
+  Nanos between_failures = 60 * kSecond;  // between two reports of one producer's failures
+  Nanos standstill = 60 * kSecond;        // well above the time of a failover
+};
+
 // Thread-safe but for metadata() and the pauses, which belong to the executor. Tasks of the
 // executor may use it without owning it: it stops the executor first. May be dropped anywhere, the
 // executor included.
 class ClientCore {
  public:
   // Without `credentials` it uses plaintext and does not log in.
-  explicit ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials = nullptr);
+  explicit ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials = nullptr,
+                      ProblemDelays problem_delays = {});
   ~ClientCore();
 
   [[nodiscard]] const ClientOptions& options() const { return options_; }
@@ -86,10 +95,13 @@ class ClientCore {
   Nanos BackoffFor(uint32_t failures);
   Nanos SeekPauseFor(uint32_t failures);
   void RunAfter(Nanos delay, Task task);
-  void Log(LogLevel level, std::string_view text);
+  // The sink runs later, on its own thread, so the callers of these two may hold any lock.
+  void Log(LogLevel level, std::string_view text) { log_.Log(level, text); }
   // For what a program must not miss: lost or skipped records, a standstill, and its own
   // exceptions. The log sink gets the text as an error; without a sink, standard error does.
-  void ReportProblem(std::string_view text);
+  void ReportProblem(std::string_view text) { log_.ReportProblem(text); }
+  LogQueue& log_queue() { return log_; }
+  [[nodiscard]] const ProblemDelays& problem_delays() const { return problem_delays_; }
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
   // Whether this is a copy in a forked child, where nothing runs the executor.
@@ -149,11 +161,12 @@ class ClientCore {
   void LogException(std::string_view what);
 
   const ClientOptions options_;
+  const ProblemDelays problem_delays_;
+  LogQueue log_;  // It outlives the members below, which may log while they are destroyed.
   const std::shared_ptr<Credentials> credentials_;
   std::unique_ptr<ForwardingConnector> connector_;
   std::unique_ptr<Random> random_;  // executor only
   std::unique_ptr<Metadata> metadata_;
-  std::mutex log_mutex_;
   BrokerChoice brokers_;
   LatencyTable latencies_;
   const uint32_t fork_generation_ = ForkGeneration();
@@ -198,6 +211,9 @@ void ReleaseHandle(std::shared_ptr<Implementation>& implementation,
     static_cast<void>(new std::shared_ptr<Implementation>(std::move(implementation)));
     return;
   }
+  // The sink may use this handle, or objects that end with it. The wait is bounded because the sink
+  // may be waiting for the caller.
+  core->log_queue().AwaitDelivery(5 * kSecond);
   implementation.reset();
   core->AwaitRunningTask();
 }

@@ -27,6 +27,12 @@ Status TopicReplaced(const std::string& topic) {
                "\" was deleted, and a new topic was created with the same name");
 }
 
+Status CheckLeader(const TopicInfo& topic, uint32_t partition) {
+  if (partition < topic.leaders.size() && !topic.leaders[partition].empty()) return {};
+  return Error(Reason::LEADER_UNKNOWN, "partition ", partition, " of topic \"", topic.name,
+               "\" has no leader");
+}
+
 void Metadata::Refresh(const std::string& topic, Done done) {
   if (Status status = CheckUtf8("the topic name", topic); !status.ok())
     return core_.executor().Post([status, done = std::move(done)] { done(status, nullptr); });

@@ -30,6 +30,8 @@ struct TopicInfo {
 
 // The error for a client that finds another topic under the name of the one it was using.
 Status TopicReplaced(const std::string& topic);
+// LEADER_UNKNOWN unless the partition has a leader.
+Status CheckLeader(const TopicInfo& topic, uint32_t partition);
 
 // Belongs to the executor of the ClientCore, which owns it.
 class Metadata {

@@ -1,19 +1,12 @@
 #include "client/producer/delivery_reports.h"
 
 #include <algorithm>
-#include <string>
 
 #include "client/producer/waiting_sender.h"
-#include "common/base/strings.h"
 
 namespace varve::client {
 
 bool DeliveryReports::Add(Group group) {
-  if (!group.report.status.ok()) {
-    const auto heard = std::ranges::count_if(
-        group.callbacks, [](const DeliveryCallback& callback) { return callback != nullptr; });
-    NoteUnheardFailure(group.report.status, group.records - static_cast<size_t>(heard));
-  }
   const bool needs_no_program =
       group.report.status.ok() && std::ranges::all_of(group.callbacks, [](const auto& callback) {
         return !callback || WaitingSender::IsIn(callback);
@@ -27,38 +20,29 @@ bool DeliveryReports::Add(Group group) {
 void DeliveryReports::Drain() {
   while (!groups_.empty()) {
     Group& group = groups_.front();
-    if (group.next == group.callbacks.size()) {
-      finished_(group);
-      groups_.pop_front();
+    if (group.next < group.callbacks.size()) {
+      RunNextCallback(group);
       continue;
     }
-    // The callback may drain the rest, so it gets nothing that the group owns.
-    DeliveryReport report = group.report;
-    if (report.offset >= 0) report.offset += static_cast<int64_t>(group.next);
-    if (const DeliveryCallback callback = std::exchange(group.callbacks[group.next++], nullptr))
-      core_.RunCallback("a delivery callback", [&] { callback(report); });
+    finished_(group);
+    groups_.pop_front();
   }
 }
 
-void DeliveryReports::NoteUnheardFailure(const Status& status, size_t records) {
-  const std::lock_guard lock(mutex_);
-  if (unheard_ == 0) first_unheard_ = status;
-  unheard_ += records;
-}
-
-Status DeliveryReports::TakeUnheardFailure() {
-  const std::lock_guard lock(mutex_);
-  const uint64_t records = std::exchange(unheard_, 0);
-  if (records == 0) return {};
-  // Not retryable, because another Flush would not send them again.
-  return Status(
-      {.reason = std::string(first_unheard_.reason()),
-       .message = StrCat(records,
-                         records == 1 ? " record failed: " : " records failed, the first because ",
-                         first_unheard_.message()),
-       .advice = std::string(first_unheard_.advice()),
-       .outcome = records == 1 ? first_unheard_.outcome() : RequestOutcome::kUnknown,
-       .details = {{"failed_records", std::to_string(records)}}});
+// The callback may drain the rest, so it gets nothing that the group owns.
+void DeliveryReports::RunNextCallback(Group& group) {
+  const size_t index = group.next++;
+  const DeliveryCallback callback = std::exchange(group.callbacks[index], nullptr);
+  if (!callback) return;
+  while (index >= group.run_begin + group.origins[group.run].records)
+    group.run_begin += group.origins[group.run++].records;
+  const RecordOrigin& origin = group.origins[group.run].origin;
+  DeliveryReport report = group.report;
+  if (report.offset >= 0) report.offset += static_cast<int64_t>(index);
+  const LogSinkScope scope(origin.from_log_sink);
+  running_ = Running{origin.ticket, !report.status.ok()};
+  core_.RunCallback("a delivery callback", [&] { callback(report); });
+  running_.reset();
 }
 
 }  // namespace varve::client

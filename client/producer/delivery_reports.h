@@ -6,50 +6,54 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "client/core/client_core.h"
+#include "client/producer/record_origin.h"
 #include "varve/producer.h"
 
 namespace varve::client {
 
 // Runs delivery callbacks in order and apart from the sender's logic, so that a callback may throw
-// or close its producer. Remembers failures that no callback hears of, for Flush and Close.
+// or close its producer. Belongs to the executor.
 class DeliveryReports {
  public:
   // Records with one result. report.offset is that of the first one.
   struct Group {
     DeliveryReport report;
     std::vector<DeliveryCallback> callbacks;  // of the first records; any may be empty
+    std::vector<OriginRun> origins;           // of all records
     size_t records = 0;
     size_t charged = 0;
-    size_t next = 0;  // the first callback that has not begun
+    size_t next = 0;       // the first callback that has not begun
+    size_t run = 0;        // the index of its origin
+    size_t run_begin = 0;  // the first record of that run
+  };
+  // The record whose callback is running.
+  struct Running {
+    FlushTicket ticket;
+    bool failed = false;
   };
   // `finished` runs after the last callback of a group has begun.
   DeliveryReports(ClientCore& core, std::function<void(const Group&)> finished)
       : core_(core), finished_(std::move(finished)) {}
 
-  // On the executor. True if the caller must see to a call of Drain. A success that no callback of
-  // the program awaits is finished at once, unless other groups wait before it.
+  // True if the caller must see to a call of Drain. A success that no callback of the program
+  // awaits is finished at once, unless other groups wait before it.
   bool Add(Group group);
-  // On the executor, also from within a callback. Nothing is left when it returns.
+  // May be called from within a callback. Nothing is left when it returns.
   void Drain();
-
-  // Thread-safe.
-  void NoteUnheardFailure(const Status& status, size_t records);
-  // The first such failure since the previous call, with their number; OK without any.
-  Status TakeUnheardFailure();
+  [[nodiscard]] const std::optional<Running>& running() const { return running_; }
 
  private:
+  void RunNextCallback(Group& group);
+
   ClientCore& core_;
   const std::function<void(const Group&)> finished_;
   std::deque<Group> groups_;
-
-  std::mutex mutex_;  // guards the rest
-  Status first_unheard_;
-  uint64_t unheard_ = 0;
+  std::optional<Running> running_;
 };
 
 }  // namespace varve::client

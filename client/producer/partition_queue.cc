@@ -21,6 +21,22 @@ Status MissingKey(std::string_view topic) {
                     "Give every record a key.");
 }
 
+void DivideOrigins(const std::vector<OriginRun>& origins,
+                   const std::vector<std::unique_ptr<ProducerBatch>>& parts) {
+  auto part = parts.begin();
+  uint32_t filled = 0;
+  for (const OriginRun& run : origins) {
+    for (uint32_t i = 0; i < run.records; ++i) {
+      if (filled == (*part)->records) {
+        ++part;
+        filled = 0;
+      }
+      AppendOrigin(run.origin, (*part)->origins);
+      ++filled;
+    }
+  }
+}
+
 }  // namespace
 
 size_t RecordBound(const ProducerRecord& record) {
@@ -68,11 +84,13 @@ std::vector<std::unique_ptr<ProducerBatch>> ProducerBatch::Split(size_t max_byte
     part->failures = failures;
     first += part->records;
   }
+  DivideOrigins(origins, parts);
   return parts;
 }
 
 PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, MonoTime now,
-                                                size_t charged, DeliveryCallback& callback) {
+                                                size_t charged, DeliveryCallback& callback,
+                                                const RecordOrigin& origin) {
   const size_t bound = RecordBound(record);
   const WallTime timestamp =
       record.timestamp_ms == kTimestampNow ? RealClock().Wall() : WallTime{record.timestamp_ms};
@@ -112,6 +130,7 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
     batch.callbacks.resize(batch.records);  // records before it that have none
     batch.callbacks.push_back(std::move(callback));
   }
+  AppendOrigin(origin, batch.origins);
   ++batch.records;
   batch.charged += charged;
   const bool wake = asleep_ || (lingering_ && FullLocked());

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/producer/record_origin.h"
 #include "common/env/clock.h"
 #include "common/record/record_batch_builder.h"
 #include "varve/producer.h"
@@ -29,8 +30,9 @@ struct ProducerBatch {
   Status Build();
 
   // Divides a built batch of two or more records into unbuilt batches of at most half its records
-  // and at most `max_bytes`, except where a single record is larger. They take over its callbacks
-  // and memory charge. Returns nothing, and changes nothing, if the batch cannot be divided.
+  // and at most `max_bytes`, except where a single record is larger. They take over its callbacks,
+  // origins and memory charge. Returns nothing, and changes nothing, if the batch cannot be
+  // divided.
   std::vector<std::unique_ptr<ProducerBatch>> Split(size_t max_bytes);
 
   const BatchOptions options;
@@ -38,6 +40,7 @@ struct ProducerBatch {
   std::shared_ptr<const std::string> bytes;  // once built
   // Empty when no record has one; otherwise one for each record up to the last that has.
   std::vector<DeliveryCallback> callbacks;
+  std::vector<OriginRun> origins;
   uint32_t records = 0;
   size_t charged = 0;  // taken from the memory budget
   MonoTime created;
@@ -77,7 +80,7 @@ class PartitionQueue {
   // Copies the record to the end of the newest batch, or of a new one. The callback is consumed on
   // success only. `charged` bytes go into ProducerBatch::charged.
   Appended Append(const ProducerRecord& record, MonoTime now, size_t charged,
-                  DeliveryCallback& callback);
+                  DeliveryCallback& callback, const RecordOrigin& origin = {});
   // Applies to records that are appended from now on.
   void SetLimits(const Limits& limits);
   [[nodiscard]] size_t batch_max_bytes();

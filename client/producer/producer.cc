@@ -85,10 +85,7 @@ Producer& Producer::operator=(Producer&& other) noexcept {
 }
 Producer::~Producer() {
   if (!core_) return;
-  const Status status = core_->Close(std::chrono::seconds(5));
-  if (!status.ok() && !core_->client()->inherited())
-    core_->client()->Log(LogLevel::kError,
-                         StrCat("the producer was destroyed: ", status.message()));
+  core_->CloseAndReport(std::chrono::seconds(5));
   client::ReleaseHandle(core_, core_->client());
 }
 

@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/core/admin_call.h"
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_durations.h"
 #include "client/producer/waiting_sender.h"
-#include "varve/stop_scope.h"
 
 namespace varve::client {
 namespace {
@@ -25,11 +23,6 @@ size_t UncompressedLimit(size_t batch_max_bytes, Compression compression) {
   return batch_max_bytes - std::min(batch_max_bytes / 64 + 1024, batch_max_bytes / 2);
 }
 
-Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
-  return Error(Reason::DEADLINE_EXCEEDED, records, " records are still pending after ",
-               timeout.count(), " ms");
-}
-
 }  // namespace
 
 ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
@@ -41,9 +34,10 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       delivery_timeout_(ToNanos(options_.delivery_timeout)),
       budget_(options_.buffer_bytes, [this] { Post(&ProducerCore::RunSpaceCallback); }),
       topics_(options_, hooks_.partitioner),
-      reports_(*core_, [this](const DeliveryReports::Group& group) {
-        Finished(group.records, group.charged, group.report.status.ok());
-      }) {}
+      reports_(*core_, [this](const DeliveryReports::Group& group) { Finished(group); }),
+      // A transaction reports its failed records in Commit.
+      unheard_(std::make_shared<UnheardFailures>(core_, /*reports_problems=*/!transactional())),
+      standstill_(*core_, [this](Nanos delay) { After(delay, &ProducerCore::CheckStandstill); }) {}
 
 bool ProducerCore::MayBlock() const {
   return options_.when_full == WhenFull::kBlock && !InExecutor();
@@ -75,10 +69,12 @@ void ProducerCore::RunSpaceCallback() {
 Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callback) {
   if (core_->inherited()) return InheritedThroughFork();
   if (closed_) return Closed("producer");
-  if (!hooks_.on_send && !hooks_.partitioner) return Accept(record, std::move(callback));
+  const bool has_callback = callback != nullptr;
+  if (!hooks_.on_send && !hooks_.partitioner)
+    return Accept(record, std::move(callback), has_callback);
   const CallbackGate::Pass pass(*callbacks_);
   if (!pass) return Closed("producer");
-  if (!hooks_.on_send) return Accept(record, std::move(callback));
+  if (!hooks_.on_send) return Accept(record, std::move(callback), has_callback);
   return SendThroughHook(record, std::move(callback));
 }
 
@@ -95,22 +91,23 @@ Status ProducerCore::SendThroughHook(const ProducerRecord& record, DeliveryCallb
   for (const auto& [key, value] : additions.headers) headers.push_back({key, value});
   ProducerRecord extended = record;
   extended.headers = headers;
-  if (!additions.on_delivery) return Accept(extended, std::move(callback));
+  const bool has_callback = callback != nullptr;
+  if (!additions.on_delivery) return Accept(extended, std::move(callback), has_callback);
   const auto hook = [this, run = std::make_shared<DeliveryCallback>(
                                std::move(additions.on_delivery))](const DeliveryReport& report) {
     core_->RunCallback("the on_delivery hook", [&] { (*run)(report); });
   };
-  Status status =
-      Accept(extended, [this, hook, callback = std::move(callback)](const DeliveryReport& report) {
-        if (!callback && !report.status.ok()) reports_.NoteUnheardFailure(report.status, 1);
-        hook(report);
-        if (callback) callback(report);
-      });
+  auto both = [hook, callback = std::move(callback)](const DeliveryReport& report) {
+    hook(report);
+    if (callback) callback(report);
+  };
+  Status status = Accept(extended, std::move(both), has_callback);
   if (!status.ok()) hook({record.topic, record.partition.value_or(0), -1, -1, status});
   return status;
 }
 
-Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callback) {
+Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callback,
+                            bool has_callback) {
   if (record.topic.empty() || record.topic.size() > limits::kMaxTopicNameBytes) {
     return Error(Reason::INVALID_REQUEST, "topic: must have 1 to ", limits::kMaxTopicNameBytes,
                  " bytes");
@@ -122,21 +119,22 @@ Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callb
                  " bytes, but the producer's buffer_bytes is ", options_.buffer_bytes);
   }
   if (Status status = Reserve(bytes); !status.ok()) return status;
-  ++outstanding_;  // before the sender may report it
-  Status status = Enqueue(record, bytes, callback);
+  const RecordOrigin origin = AddPending(has_callback);  // before the sender may report it
+  Status status = Enqueue(record, bytes, callback, origin);
   if (status.ok()) {
     ++accepted_;
   } else {
     budget_.Release(bytes);
-    Finished(1, 0, false);
+    const OriginRun refused(origin, 1);
+    RemovePending({&refused, 1});
   }
   return status;
 }
 
 // A record is refused on fresh metadata where Send may wait for it: the topic may have gained
 // partitions or changed its settings since the last refresh.
-Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
-                             DeliveryCallback& callback) {
+Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback,
+                             const RecordOrigin& origin) {
   // A transaction's Send holds a lock of its session.
   const bool sender_waits = !transactional() && WaitingSender::IsIn(callback);
   bool refreshed = false;
@@ -146,8 +144,8 @@ Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
     const bool doubtful = bytes > options_.batch_max_bytes && !topic->resolved();
     if (!doubtful || refreshed || !MayBlock()) {
       const MonoTime now = core_->Now();
-      ProducerTopic::Added added =
-          topic->Add(record, now, now + delivery_timeout_, bytes, callback, options_.batch_bytes);
+      ProducerTopic::Added added = topic->Add(record, now, now + delivery_timeout_, bytes, callback,
+                                              options_.batch_bytes, origin);
       if (added.resolve) Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
       if (added.wake != nullptr && !(sender_waits && DispatchHere(*added.wake)))
         Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
@@ -171,125 +169,6 @@ void ProducerCore::AwaitMetadata(ProducerTopic& topic) {
                                    [answered](const Status&, const auto&) { answered->Set(true); });
   });
   answered->Wait(std::min(kMetadataWait, delivery_timeout_));
-}
-
-void ProducerCore::Finished(size_t records, size_t bytes, bool delivered) {
-  if (bytes > 0) {
-    budget_.Release(bytes);
-    (delivered ? delivered_ : failed_) += records;
-  }
-  if (outstanding_.fetch_sub(records) == records) {
-    std::lock_guard lock(done_mutex_);
-    all_done_.notify_all();
-    TellFlushed();
-  }
-}
-
-Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
-  const Status status = AwaitReports(timeout);
-  return status.ok() ? reports_.TakeUnheardFailure() : OrInterrupted(status);
-}
-
-Status ProducerCore::AwaitReports(std::chrono::milliseconds timeout) {
-  if (core_->inherited()) return InheritedThroughFork();
-  if (InExecutor()) {
-    return Error(Reason::INVALID_REQUEST, "Flush blocks, so it cannot be called from a callback");
-  }
-  ++flushing_;
-  Post([](ProducerCore& self) { self.FlushLingering(); });
-  std::unique_lock lock(done_mutex_);
-  const bool done =
-      WaitFor(all_done_, lock, DeadlineAfter(timeout), [&] { return outstanding_ == 0; });
-  --flushing_;
-  if (done) return {};
-  return StillOnTheirWay(outstanding_, timeout);
-}
-
-void ProducerCore::FlushAsync(std::function<void(const Status&)> done) {
-  // It runs while this object exists, because Close finishes what is tracked.
-  done = callbacks_->Track([this, done = std::move(done)](const Status& status) {
-    if (!done) return;
-    const Status result = status.ok() ? reports_.TakeUnheardFailure() : status;
-    core_->RunCallback("the callback of FlushAsync", [&] { done(result); });
-  });
-  ++flushing_;
-  {
-    std::lock_guard lock(done_mutex_);
-    const uint64_t number = ++last_flush_;
-    const auto late = [weak = weak_from_this(), number, timeout = options_.delivery_timeout] {
-      const std::shared_ptr<ProducerCore> self = weak.lock();
-      if (self == nullptr) return Status();  // it reported all before it went
-      std::lock_guard self_lock(self->done_mutex_);
-      self->flushing_ -= static_cast<int>(self->flushes_.erase(number));
-      return StillOnTheirWay(self->outstanding_, timeout);
-    };
-    // The records have the delivery timeout themselves, and are reported first.
-    flushes_[number] = TellOnce<Status>(*core_, core_->Now() + delivery_timeout_ + kSecond, late,
-                                        std::function<void(Status)>(std::move(done)));
-    TellFlushed();
-  }
-  Post([](ProducerCore& self) { self.FlushLingering(); });
-}
-
-void ProducerCore::TellFlushed() {
-  if (outstanding_ != 0 || flushes_.empty()) return;
-  flushing_ -= static_cast<int>(flushes_.size());
-  // Not of this object, which may be gone by then.
-  core_->executor().Post([flushes = std::exchange(flushes_, {})] {
-    for (const auto& [number, tell] : flushes) tell(Status());
-  });
-}
-
-Status ProducerCore::Close(std::chrono::milliseconds timeout) {
-  if (core_->inherited()) return InheritedThroughFork();
-  const StopScope uninterrupted({});
-  const std::shared_ptr<ProducerCore> self = shared_from_this();  // a callback may drop the handle
-  const bool first = !closed_.exchange(true);
-  topics_.Seal();
-  budget_.Close();
-  callbacks_->Close();
-  Status status;
-  if (!first) {
-    const std::lock_guard lock(done_mutex_);
-    if (!shut_down_ && outstanding_ > 0) return {};  // another thread is closing it
-  } else if (InExecutor()) {
-    Shutdown();
-  } else {
-    status = AwaitReports(timeout);
-    AwaitShutdown();
-  }
-  callbacks_->Finish(Status());
-  if (!InExecutor()) callbacks_->Wait();
-  // A transaction reports its failed records in Commit.
-  if (!first || transactional()) return status;
-  Status failure = reports_.TakeUnheardFailure();
-  if (status.ok()) return failure;
-  return failure.ok()
-             ? status
-             : WithDetails(status,
-                           {{"failed_records", std::string(failure.Detail("failed_records"))}});
-}
-
-void ProducerCore::AwaitShutdown() {
-  core_->executor().Post([self = shared_from_this()] { self->Shutdown(); });
-  std::unique_lock lock(done_mutex_);
-  // The executor is late only while a callback blocks it. That matters only if reports are owed.
-  all_done_.wait_for(lock, std::chrono::milliseconds(200), [&] { return shut_down_; });
-  all_done_.wait(lock, [&] { return shut_down_ || outstanding_ == 0; });
-}
-
-void ProducerCore::Shutdown() {
-  for (ProducerTopic* topic : topics_.Current()) topic->Close();
-  FailEverything(Error(Reason::DEADLINE_EXCEEDED, "the producer was closed"));
-  for (auto& [address, route] : routes_) {
-    if (route.link) route.link->Abandon();
-  }
-  for (const auto& link : draining_) link->Abandon();
-  reports_.Drain();
-  callbacks_->Finish(Status());
-  std::lock_guard lock(done_mutex_);
-  shut_down_ = true;
-  all_done_.notify_all();
 }
 
 ProducerStats ProducerCore::stats() const {
@@ -328,8 +207,11 @@ void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const 
     return;
   }
   if (!status.ok() || partitions == 0) {
-    if (!status.ok()) core_->Log(LogLevel::kWarning, status.ToString());
     if (topic.GiveUpIfIdle()) return;  // all expired
+    if (!status.ok()) {
+      Warn(status.ToString());
+      standstill_.OnFailure(status);
+    }
     return After(core_->BackoffFor(failures + 1), [&topic, failures](ProducerCore& self) {
       self.ResolveTopic(topic, failures + 1);
     });
@@ -390,6 +272,7 @@ void ProducerCore::FailWaiting(ProducerTopic& topic, WaitingRecord& record, cons
   QueueReports({{topic.name(), record.partition.value_or(0), -1, -1,
                  WithOutcome(status, RequestOutcome::kNotApplied)},
                 {std::move(record.callback)},
+                {std::move(record.run)},
                 1,
                 record.charged});
 }

@@ -3,21 +3,25 @@
 #define VARVE_CLIENT_PRODUCER_PRODUCER_CORE_H_
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "client/core/client_core.h"
+#include "client/core/standstill_watch.h"
 #include "client/producer/delivery_reports.h"
 #include "client/producer/memory_budget.h"
+#include "client/producer/pending_records.h"
 #include "client/producer/produce_link.h"
 #include "client/producer/producer_topic.h"
 #include "client/producer/topic_table.h"
+#include "client/producer/unheard_failures.h"
 #include "varve/producer.h"
 
 namespace varve::client {
@@ -36,11 +40,13 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   Status Send(const ProducerRecord& record, DeliveryCallback callback);
   void SetSpaceCallback(std::function<void()> callback);
   Status Flush(std::chrono::milliseconds timeout);
-  // The same without the report of failed records.
+  // Waits until no record is pending, and does not report failed ones.
   Status AwaitReports(std::chrono::milliseconds timeout);
   // For little longer than the delivery timeout.
   void FlushAsync(std::function<void(const Status&)> done);
   Status Close(std::chrono::milliseconds timeout);
+  // Closes for a destructor, which cannot return an error, and reports losses as a problem.
+  void CloseAndReport(std::chrono::milliseconds timeout);
   [[nodiscard]] const std::shared_ptr<ClientCore>& client() const { return core_; }
   [[nodiscard]] bool InExecutor() const { return core_->executor().InExecutor(); }
   [[nodiscard]] ProducerStats stats() const;
@@ -79,12 +85,21 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   };
 
   Status SendThroughHook(const ProducerRecord& record, DeliveryCallback callback);
-  Status Accept(const ProducerRecord& record, DeliveryCallback callback);
+  // `has_callback` is false if `callback` only runs a hook.
+  Status Accept(const ProducerRecord& record, DeliveryCallback callback, bool has_callback);
+  // Counts a record as pending, until RemovePending.
+  RecordOrigin AddPending(bool has_callback);
+  void RemovePending(std::span<const OriginRun> runs);
+  // The calling scope or thread; may be null.
+  [[nodiscard]] RecordSender* Caller() const;
+  Status AwaitFlush(FlushNumber flush, std::chrono::milliseconds timeout);
+  Status CloseFor(RecordSender* caller, std::chrono::milliseconds timeout);
   Status Reserve(size_t bytes);
   void RunSpaceCallback();
   [[nodiscard]] bool MayBlock() const;
   // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
-  Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback);
+  Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback,
+                 const RecordOrigin& origin);
   // Runs Dispatch on the calling thread if the executor is idle, and says whether it has.
   bool DispatchHere(ProducerPartition& partition);
   // Refreshes the topic's metadata and waits for the reply, briefly. Not on the executor.
@@ -127,10 +142,12 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void QueueReports(DeliveryReports::Group group);
   void FailAll(ProducerPartition& partition, const Status& status);
   void FailEverything(const Status& status);
-  void Finished(size_t records, size_t bytes, bool delivered);
+  void Finished(const DeliveryReports::Group& group);
   void FlushLingering();
-  // Those who wait since FlushAsync, if nothing is outstanding. With done_mutex_ held.
-  void TellFlushed();
+  // Logs a failed attempt, unless all pending records come from a log sink.
+  void Warn(std::string_view text);
+  [[nodiscard]] bool OnlyLogSinkWaits() const;
+  void CheckStandstill();
   // Looks every now and then whether brokers that owe an answer still lead, while one does.
   void ArmWatch();
   void Watch();
@@ -152,24 +169,23 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   // The hooks within Send, the space callback, and the callbacks of FlushAsync.
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
-  mutable std::mutex done_mutex_;
-  std::condition_variable all_done_;
-  std::atomic<uint64_t> outstanding_{0};  // records accepted and not yet reported
+  PendingRecords pending_;  // accepted and not yet reported
+  std::atomic<uint64_t> pending_of_log_sink_{0};
+  const std::shared_ptr<UnheardFailures> unheard_;
   std::atomic<int> flushing_{0};
   std::atomic<bool> closed_{false};
-  // Under done_mutex_.
-  bool shut_down_ = false;
-  std::map<uint64_t, std::function<void(Status)>> flushes_;  // who waits since FlushAsync
-  uint64_t last_flush_ = 0;
+  std::atomic<bool> shut_down_{false};
 
   std::atomic<uint64_t> accepted_{0}, delivered_{0}, failed_{0}, batches_{0}, resent_{0};
   std::atomic<uint64_t> bytes_sent_{0}, duplicates_{0}, reconnects_{0};
   std::atomic<uint64_t> duplicates_avoided_{0}, producer_ids_{0}, throttles_{0};
 
   std::atomic<bool> transaction_failed_{false};
-  Status transaction_failure_;  // under done_mutex_
+  mutable std::mutex transaction_mutex_;
+  Status transaction_failure_;  // under transaction_mutex_
 
   // Executor only.
+  StandstillWatch standstill_;
   std::function<void()> space_callback_;
   std::map<std::string, Route> routes_;
   std::vector<std::shared_ptr<ProduceLink>> draining_;  // moved, not yet closed

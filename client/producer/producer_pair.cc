@@ -63,7 +63,8 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
     }
   }
   if (status.ok() || without_pair_.empty()) return;
-  core_->Log(LogLevel::kWarning, StrCat("no producer id yet: ", status.message()));
+  Warn(StrCat("no producer id yet: ", status.message()));
+  standstill_.OnFailure(status);
   asking_for_pair_ = true;  // soon; nobody else need ask meanwhile
   After(core_->BackoffFor(failures + 1), [failures](ProducerCore& self) {
     self.asking_for_pair_ = false;
@@ -76,11 +77,11 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
 void ProducerCore::AdoptPair(const ProducerPair& pair) {
   pair_ = pair;
   ++producer_ids_;
-  (void)reports_.TakeUnheardFailure();  // of the transaction that has ended
+  unheard_->Forget(pending_.BeginFlush());  // of the transaction that has ended
   for (const ProducerTopic* topic : topics_.Current()) {
     for (const auto& partition : topic->partitions()) partition->window.Retire();
   }
-  std::lock_guard lock(done_mutex_);
+  std::lock_guard lock(transaction_mutex_);
   transaction_failed_ = false;
   transaction_failure_ = {};
 }
@@ -91,13 +92,13 @@ void ProducerCore::GiveUp(const Status& why) {
 
 void ProducerCore::NoteFailure(const Status& status) {
   if (!transactional()) return;
-  std::lock_guard lock(done_mutex_);
+  std::lock_guard lock(transaction_mutex_);
   if (!transaction_failed_.exchange(true)) transaction_failure_ = status;
 }
 
 Status ProducerCore::transaction_failure() const {
   if (!transaction_failed_) return {};
-  std::lock_guard lock(done_mutex_);
+  std::lock_guard lock(transaction_mutex_);
   return transaction_failure_;
 }
 

@@ -114,8 +114,8 @@ void ProducerCore::SeekLeader(ProducerPartition& partition) {
   ++partition.failures;
   After(delay, [&partition](ProducerCore& self) {
     self.core_->metadata().Refresh(
-        partition.topic.name(), [weak = self.weak_from_this(), &partition](
-                                    const Status& status, std::shared_ptr<const TopicInfo>) {
+        partition.topic.name(),
+        [weak = self.weak_from_this(), &partition](const Status& status, const auto& info) {
           const std::shared_ptr<ProducerCore> alive = weak.lock();
           if (alive == nullptr) return;
           partition.waiting = false;
@@ -123,6 +123,8 @@ void ProducerCore::SeekLeader(ProducerPartition& partition) {
           if (!status.ok() && !status.retryable()) {
             return alive->FailAll(partition, WithOutcome(status, RequestOutcome::kNotApplied));
           }
+          const Status cause = status.ok() ? CheckLeader(*info, partition.number) : status;
+          if (!cause.ok()) alive->standstill_.OnFailure(cause);
           alive->Dispatch(partition);
         });
   });
@@ -186,6 +188,7 @@ void ProducerCore::OnAck(ProduceLink& link, ProducerPartition& partition, uint64
   if (ack.status.ok()) {
     RouteTo(link.address()).failures = 0;
     partition.failures = 0;
+    standstill_.OnProgress();
   } else if (!partition.trouble) {
     partition.trouble = ack.status;
   }
@@ -200,6 +203,7 @@ void ProducerCore::Recover(ProducerPartition& partition) {
   if (partition.window.under_way() > 0) return;  // their answers lead back here
   const Status why = *std::exchange(partition.trouble, std::nullopt);
   if (transactional() && partition.window.NeedsPair()) return FailAll(partition, why);
+  if (why.retryable() && why.reason() != "QUOTA_EXCEEDED") standstill_.OnFailure(why);
   if (why.reason() == "CONCURRENT_TRANSACTIONS")
     return Pause(partition, ShortPauseAfter(++partition.failures));
   if (why.reason() == "NOT_LEADER" || why.reason() == "LEADER_UNKNOWN" ||
@@ -223,6 +227,7 @@ void ProducerCore::Recover(ProducerPartition& partition) {
 void ProducerCore::OnThrottled(ProducerPartition& partition) {
   partition.throttled = core_->Now();
   ++throttles_;
+  standstill_.OnProgress();
 }
 
 void ProducerCore::OnRefused(ProducerPartition& partition, const Status& status) {
@@ -255,8 +260,9 @@ void ProducerCore::OnClosed(ProduceLink& link, const Status& status,
                             const std::vector<ProducerPartition*>& in_flight,
                             const std::vector<ProducerPartition*>& unsent) {
   ++reconnects_;
-  core_->Log(LogLevel::kWarning, StrCat("produce stream to ", std::string_view(link.address()),
-                                        " ended: ", status.message()));
+  if (!in_flight.empty() || !unsent.empty()) standstill_.OnFailure(status);
+  Warn(
+      StrCat("produce stream to ", std::string_view(link.address()), " ended: ", status.message()));
   Route& route = RouteTo(link.address());
   if (route.link.get() == &link) {
     route.link = nullptr;
@@ -325,6 +331,7 @@ void ProducerCore::Complete(ProducerPartition& partition, std::unique_ptr<Produc
   QueueReports({{partition.topic.name(), partition.number, std::max<int64_t>(ack.base_offset, -1),
                  ack.append_time_ms, ack.status},
                 std::move(batch->callbacks),
+                std::move(batch->origins),
                 batch->records,
                 batch->charged});
 }

@@ -59,7 +59,8 @@ void ProducerTopic::CountSticky(size_t bytes, size_t batch_bytes) {
 
 ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime now,
                                         MonoTime deadline, size_t charged,
-                                        DeliveryCallback& callback, size_t batch_bytes) {
+                                        DeliveryCallback& callback, size_t batch_bytes,
+                                        const RecordOrigin& origin) {
   if (!resolved_) {
     std::lock_guard lock(mutex_);
     if (closed_) return {Closed("producer")};
@@ -68,6 +69,7 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
       waiting.charged = charged;
       waiting.deadline = deadline;
       waiting.callback = std::move(callback);
+      waiting.run = OriginRun(origin, 1);
       waiting_.push_back(std::move(waiting));
       return {Status(), nullptr, !std::exchange(resolving_, true)};
     }
@@ -79,7 +81,7 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
   added.resolve = now - resolved_at_.load() >= interval;
   if (added.resolve) resolved_at_ = now;
   if (partition == nullptr) return added;
-  auto [status, wake] = partition->queue.Append(record, now, charged, callback);
+  auto [status, wake] = partition->queue.Append(record, now, charged, callback, origin);
   // The topic's settings may have changed since they refused the record.
   if (!status.ok() && now - resolved_at_.load() >= kRefusalInterval) {
     added.resolve = true;
@@ -116,7 +118,8 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
                               waiting.value, headers,           waiting.timestamp_ms};
     ProducerPartition* partition = Choose(view, &status);
     if (partition != nullptr) {
-      auto appended = partition->queue.Append(view, now, waiting.charged, waiting.callback);
+      auto appended =
+          partition->queue.Append(view, now, waiting.charged, waiting.callback, waiting.run.origin);
       if (appended.wake) wake.push_back(partition);
       status = std::move(appended.status);
       if (status.ok() && !view.partition && !view.key) {

@@ -56,6 +56,7 @@ struct WaitingRecord {
   size_t charged = 0;
   MonoTime deadline;
   DeliveryCallback callback;
+  OriginRun run{{}, 1};
 
   static WaitingRecord Copy(const ProducerRecord& record);
 };
@@ -88,7 +89,7 @@ class ProducerTopic {
   void Retire();
   [[nodiscard]] bool retired() const { return retired_; }
   Added Add(const ProducerRecord& record, MonoTime now, MonoTime deadline, size_t charged,
-            DeliveryCallback& callback, size_t batch_bytes);
+            DeliveryCallback& callback, size_t batch_bytes, const RecordOrigin& origin = {});
   // Executor: the partitions, once known. Resolve may add some; none goes or moves.
   [[nodiscard]] const std::vector<std::unique_ptr<ProducerPartition>>& partitions() const;
 

@@ -63,4 +63,21 @@ void ProducerCore::OnLeaders(ProduceLink& link, const TopicInfo& topic) {
                     " is unresponsive, and ", std::string_view(leader), " is now the leader"));
 }
 
+bool ProducerCore::OnlyLogSinkWaits() const {
+  return pending_of_log_sink_ > 0 && pending_of_log_sink_ >= pending_.count();
+}
+
+void ProducerCore::Warn(std::string_view text) {
+  const LogSinkScope scope(OnlyLogSinkWaits());
+  core_->Log(LogLevel::kWarning, text);
+}
+
+void ProducerCore::CheckStandstill() {
+  const LogSinkScope scope(OnlyLogSinkWaits());
+  const uint64_t records = pending_.count();
+  standstill_.Check(records == 0 ? ""
+                                 : StrCat("a producer with ", records,
+                                          records == 1 ? " pending record" : " pending records"));
+}
+
 }  // namespace varve::client

@@ -19,6 +19,8 @@ Result<Client> Connect(const GlobalOptions& options) {
   ClientOptions client;
   client.client_id = "varve";
   client.request_timeout = TimeoutOf(options);
+  // Commands report errors themselves, and without a sink the library would print them again.
+  client.log = [](LogLevel, std::string_view) {};
   const Result<std::vector<std::string>> servers = varve::client::SplitServers(options.server);
   if (!servers.ok()) return servers.status();
   client.bootstrap = *servers;

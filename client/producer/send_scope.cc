@@ -1,0 +1,37 @@
+#include "client/producer/send_scope.h"
+
+#include <utility>
+
+#include "client/producer/record_sender.h"
+
+namespace varve::client {
+namespace {
+
+thread_local SendScope* innermost_send_scope = nullptr;
+
+}  // namespace
+
+SendScope::SendScope() : outer_(std::exchange(innermost_send_scope, this)) {}
+
+SendScope::~SendScope() {
+  if (finished_) return;
+  innermost_send_scope = outer_;
+  if (sender_ != nullptr) sender_->Abandon();
+}
+
+bool SendScope::Finish(std::function<void(const Status&)> done) {
+  if (std::exchange(finished_, true)) return false;
+  innermost_send_scope = outer_;
+  const std::shared_ptr<RecordSender> sender = std::move(sender_);
+  return sender != nullptr && sender->WhenReported(std::move(done));
+}
+
+RecordSender* SendScope::CurrentSender() {
+  SendScope* const scope = innermost_send_scope;
+  if (scope == nullptr) return nullptr;
+  if (scope->sender_ == nullptr)
+    scope->sender_ = std::make_shared<RecordSender>(RecordSender::Kind::kScope);
+  return scope->sender_.get();
+}
+
+}  // namespace varve::client

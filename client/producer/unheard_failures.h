@@ -1,0 +1,51 @@
+// UnheardFailures: the failed records of one producer that have no callback.
+#ifndef VARVE_CLIENT_PRODUCER_UNHEARD_FAILURES_H_
+#define VARVE_CLIENT_PRODUCER_UNHEARD_FAILURES_H_
+
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "client/core/client_core.h"
+#include "client/producer/failure_tally.h"
+
+namespace varve::client {
+
+// A failure is returned to the first flush that has waited for its record, and also to the next
+// flush of the thread that sent the record. The failures of a SendScope are returned to that scope
+// alone. If no flush comes soon, the failure is reported as a problem. Thread-safe.
+class UnheardFailures : public WeaklyHeld<UnheardFailures> {
+ public:
+  UnheardFailures(std::shared_ptr<ClientCore> core, bool reports_problems)
+      : WeaklyHeld(std::move(core)), reports_problems_(reports_problems) {}
+
+  void Add(const OriginRun& run, const Status& error);
+  // Takes over the failures of a scope that nobody will ask about.
+  void Adopt(const FailureTally& failures);
+  // The result of a flush whose records are all reported. `caller` may be null.
+  Status TakeForFlush(RecordSender* caller, FlushNumber flush);
+  // The same for Close, which is the last chance to return the failures of other threads.
+  Status TakeForClose(RecordSender* caller);
+  // Nobody learns of the failures up to this flush.
+  void Forget(FlushNumber flush);
+
+ private:
+  // These two need the mutex.
+  FailureTally TakeShared(FlushNumber flush);
+  void ScheduleReport();
+  void Report();
+
+  const bool reports_problems_;
+  std::mutex mutex_;                 // guards the rest; taken before that of a RecordSender
+  FailureTally shared_;              // for the first flush
+  FailureTally unreported_;          // those of shared_ that have not been reported as a problem
+  bool only_from_log_sink_ = true;   // of unreported_
+  FlushNumber first_unflushed_ = 0;  // Earlier failures have left shared_.
+  FlushNumber first_remembered_ = 0;
+  bool report_scheduled_ = false;
+  MonoTime next_report_;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_PRODUCER_UNHEARD_FAILURES_H_
