@@ -27,6 +27,7 @@ from .errors import (
     FencedError,
     GapError,
     NotFoundError,
+    PermanentError,
     TransactionAbortedError,
     UnavailableError,
     UnknownOutcomeError,
@@ -40,7 +41,7 @@ __all__ = [
     "GapError", "Message", "NotFoundError", "PartitionLag", "PartitionOffsets", "Producer", "QueueInfo", "Reader",
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
-    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError",
+    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -10,7 +10,9 @@ from . import _arguments, _typing, aio
 from ._closing import Closable
 from ._formats import K, V
 from ._futures import SendFuture
+from ._logging import logging_failure
 from ._records import Headers, Record
+from ._runner import DEFAULT_WINDOW
 from ._security import Tls
 from ._transactions import Transaction
 from ._waiting import block, blocking_caller, call_program
@@ -67,8 +69,9 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
         super().__init__(inner)
 
     def run(self, handler: Callable[[Record[K, V]], object], *, concurrency: int = 1, retries: int = 5,
-            backoff: float = 0.5, dead_letter_topic: str | None = None) -> None:
-        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic))
+            backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
+            stop_timeout: float | None = None) -> None:
+        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout))
 
     run.__doc__ = aio.Consumer.run.__doc__
 
@@ -181,13 +184,15 @@ class Worker(_Wrapper[aio.Worker[V]]):
         message = block(self._inner.receive(timeout))
         return Message(message) if message else None
 
-    def run(self, handler: Callable[[Message[V]], object]) -> None:
-        """Handles each message and acknowledges it, until `stop`. An exception is logged, and its message retried."""
+    def run(self, handler: Callable[[Message[V]], object], *, concurrency: int = 1) -> None:
         async def handle(message: aio.Message[V]) -> object:
             return await call_program("the handler", handler, Message(message))
 
-        _arguments.function("handler", handler)
-        block(self._inner.run(handle))
+        with logging_failure(self._inner._leases.name):
+            _arguments.function("handler", handler)
+        block(self._inner.run(handle, concurrency=concurrency))
+
+    run.__doc__ = aio.Worker.run.__doc__
 
     stop = _direct(aio.Worker[Any].stop)
     close = _blocking(aio.Worker[Any].close)

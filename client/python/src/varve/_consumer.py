@@ -7,14 +7,15 @@ from typing import Any, Generic, Self
 from . import _arguments, _seeks
 from ._closing import Closable, when_unreferenced
 from ._formats import Format, K, V
-from ._handling import LONGEST_BACKOFF, DeadLetters, Handling
+from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
-from ._logging import log
+from ._logging import log, logging_failure
 from ._member import Member
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
-from ._runner import Runner
-from ._waiting import Deadline, Turns, as_separate_caller, blocking, call_program, caller, separate_caller
+from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
+from ._unreadable import Unreadables
+from ._waiting import Deadline, Turns, as_separate_caller, blocking, caller, separate_caller
 from .errors import UnreadableError
 
 
@@ -32,40 +33,66 @@ class Consumer(Closable, Generic[K, V]):
         self._decode = decoder(key_format, value_format)
         self._on_unreadable = on_unreadable
         self._unreadable: Chunk | None = None
-        self._running = False
+        self._unreadables = Unreadables(on_unreadable)
+        self._running: Runner | None = None
         self._turns = Turns()
         when_unreferenced(self, member.let_go)
 
     async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
-                  backoff: float = 0.5, dead_letter_topic: str | None = None) -> None:
+                  backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
+                  stop_timeout: float | None = None) -> None:
         """Calls the handler for each record until `stop`, for up to `concurrency` at once and in order for each key.
 
-        A failed record is retried after `backoff` seconds, which double each time. After the last retry it goes to
-        the dead-letter topic. Without one, `run` raises its exception, and the group gets the record again.
+        A failed record is retried after `backoff` seconds, which double each time, and holds no handler meanwhile.
+        After the last retry or a PermanentError it goes to the dead-letter topic. Without one, `run` raises its
+        exception, and the group gets the record again. A crash repeats at most `window` records. A stop or a
+        revocation first finishes the records below the highest started one, for `stop_timeout` seconds: by default
+        20, and at most `progress_timeout`.
+
+        No new record starts while max(1000, concurrency) wait for a retry. After ten records in a row have failed
+        their first attempt, that limit is `concurrency` until an attempt succeeds.
+
+        If another thread or task closes the consumer, the loop ends as after `stop`, and `close` waits for that for
+        half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends
+        the loop with TypeError. A read, a commit, or a seek outside `on_assigned` raises RuntimeError meanwhile.
         """
-        await self._run(handler, concurrency, retries, backoff, dead_letter_topic)
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout)
 
     async def _run(self, handler: Callable[[Record[K, V]], object], concurrency: int, retries: int, backoff: float,
-                   dead_letter_topic: str | None) -> None:
+                   dead_letter_topic: str | None, window: int, stop_timeout: float | None) -> None:
         member = self._member
-        _arguments.function("handler", handler, asynchronous=not blocking)
-        _arguments.integer("concurrency", concurrency, 1, 10_000)
-        member.check()
-        if not member.auto_commit:
-            raise ValueError("run commits by itself, so it needs a consumer with auto_commit=True")
-        handling = Handling(member, handler, self._decode, self._on_unreadable, _arguments.integer("retries", retries),
-                            _arguments.seconds("backoff", backoff, 0, LONGEST_BACKOFF),
-                            None if dead_letter_topic is None else await DeadLetters.open(member, dead_letter_topic))
+        with logging_failure(member.name):
+            _arguments.function("handler", handler, asynchronous=not blocking)
+            _arguments.integer("concurrency", concurrency, 1, 10_000)
+            _arguments.integer("window", window, concurrency)
+            if stop_timeout is None:
+                stop_timeout = min(DEFAULT_STOP_SECONDS, member.progress_timeout)
+            elif _arguments.seconds("stop_timeout", stop_timeout, 0) > member.progress_timeout:
+                raise ValueError(f"stop_timeout must not exceed the consumer's progress_timeout of "
+                                 f"{member.progress_timeout} s, but is {stop_timeout} s")
+            member.check()
+            self._forbid_during_run("run")
+            if not member.auto_commit:
+                raise ValueError("run commits by itself, so it needs a consumer with auto_commit=True")
+            handling = Handling(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic)
+            await check_dead_letter_topic(member, dead_letter_topic)
+            await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout))
+
+    async def _hand_over(self, runner: Runner) -> None:
+        member = self._member
         with member.lock:
             self._forbid_during_run("run")
             self._start_loop()
             self._take_locked(0)
-            self._running, member.looping = True, None
+            self._running, member.looping = runner, None
         try:
             with as_separate_caller():
-                await Runner(handling, self._rebalances, concurrency).run()
+                await runner.run()
+        except UnreadableError as error:
+            self._unreadables.note_raised(error)
+            raise
         finally:
-            self._running = False
+            self._running = None
             member.changed.notify()
 
     def _forbid_during_run(self, what: str) -> None:
@@ -152,9 +179,8 @@ class Consumer(Closable, Generic[K, V]):
             with member.lock:
                 return self._take_locked(limit)
         except UnreadableError as error:
-            if not self._on_unreadable:
+            if not await self._unreadables.may_pass(error):
                 raise
-            await call_program("on_unreadable", self._on_unreadable, error)
         if self._unreadable:
             self.skip()
         return await self._take(0)
@@ -173,6 +199,7 @@ class Consumer(Closable, Generic[K, V]):
                             count)
         inbox.finish()
         self._unreadable = None
+        self._unreadables.note_raised(None)
         try:
             records = [] if member.stopped or inbox.reassigned else inbox.take(limit, self._decode)
         except UnreadableError:
@@ -189,13 +216,13 @@ class Consumer(Closable, Generic[K, V]):
             member.catch_up()
 
     def skip(self) -> None:
-        """Passes the record or the gap for which the last read has raised an UnreadableError."""
+        """Passes the record or the gap for which the last read or `run` has raised an UnreadableError."""
         self._member.check()
         with self._member.lock:
             chunk, self._unreadable = self._unreadable, None
             if chunk is None:
-                raise RuntimeError("there is nothing to skip, because the last read has raised no UnreadableError")
-            if chunk in self._member.inbox.ready:
+                self._unreadables.skip_raised()
+            elif chunk in self._member.inbox.ready:
                 self._member.inbox.advance(chunk, 1 if chunk.records else 0)
 
     async def commit(self, timeout: float | None = None) -> bool:
@@ -253,6 +280,7 @@ class Consumer(Closable, Generic[K, V]):
                 member.paused.discard((topic, partition))
             member.inbox.apply_pauses()
             member.send_pauses()
+            member.changes += 1
         member.changed.notify()
 
     async def seek(self, topic: str, partition: int, position: int | Start, timeout: float | None = None) -> None:
@@ -280,6 +308,8 @@ class Consumer(Closable, Generic[K, V]):
         if member.connection.forked or member.closed:
             return
         deadline = Deadline(member.connection.timeout if timeout is None else timeout)
+        if runner := self._running:
+            runner.hurry(deadline.left() / 4)
         self.stop()
         try:
             if self._running and not separate_caller.get():  # Code inside `run` would wait for itself.

@@ -1,10 +1,12 @@
-"""What `run` does with one record: attempts, back-off and the dead-letter topic."""
+"""What `run` does with one record: an attempt, its back-off and the dead-letter topic."""
 
 import asyncio
 import concurrent.futures
+import contextlib
 import random
+import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from . import _arguments
@@ -12,50 +14,54 @@ from ._formats import BYTES
 from ._futures import SendFuture
 from ._logging import log
 from ._member import Member
-from ._records import AnyRecord, describe
+from ._records import AnyRecord, TopicPartition, describe
 from ._results import Results
-from ._schedule import Job
+from ._schedule import Attempt, Job
 from ._send_buffer import SendBuffer
+from ._unreadable import Unreadables
 from ._waiting import UnawaitedError, call_program, caller
-from .errors import DecodeError, DeliveryError, UnreadableError
+from .errors import DecodeError, DeliveryError, PermanentError
 
 LONGEST_BACKOFF = 60
 _ERROR_CHARACTERS = 1000
 
 
-def _refuse_future(result: object) -> None:
+def refuse_future(result: object) -> None:
     """A commit waits for sent records, but for no other work that the handler has passed on."""
     if isinstance(result, asyncio.Future | concurrent.futures.Future) and not isinstance(result, SendFuture):
         raise UnawaitedError("the handler has returned a future, whose work may be unfinished; "
                              "return its result, and use `concurrency` to handle several records at once")
 
 
-@dataclass
-class DeadLetters:
-    topic: str
-    buffer: SendBuffer
+def _matches(pattern: str, topic: str) -> bool:
+    """Leaves the syntax that only RE2 has to the check of the assignment."""
+    with contextlib.suppress(re.error):
+        return "[:" not in pattern and re.fullmatch(pattern, topic) is not None
+    return False
 
-    @staticmethod
-    async def open(member: Member, topic: str) -> "DeadLetters":
-        """Checks the topic at once, because the first failure may be months away."""
-        if _arguments.name("dead_letter_topic", topic) in member.options.subscription.topics:
-            raise ValueError(f"the consumer reads its own dead-letter topic {topic!r}")
-        connection = member.connection
-        await connection.call("GetTopic", name=topic)
-        # Each sender waits for its own record, so the buffer needs no limit, and no commit watches its results.
-        results = Results(member.results.drain, connection.lock)
-        return DeadLetters(topic, SendBuffer(connection, BYTES, BYTES, 0, connection.timeout, results))
 
-    async def store(self, record: AnyRecord, error: Exception) -> None:
-        """Returns when the record's original bytes are durable. Its timestamp is new, so that retention keeps it."""
-        if record.topic == self.topic:
-            raise ValueError(f"the consumer reads its own dead-letter topic {self.topic!r}") from error
-        origin = {"varve-topic": record.topic, "varve-partition": record.partition, "varve-offset": record.offset,
-                  "varve-timestamp-ms": record.timestamp_ms, "varve-error": repr(error)[:_ERROR_CHARACTERS]}
-        headers = [each for each in record.headers if each[0] not in origin]
-        headers += [(name, str(value).encode(errors="replace")) for name, value in origin.items()]
-        await self.buffer.append(self.topic, record.value, record.key, headers, None, None, caller())
-        log.error("%s has failed, and is now in topic %r", describe(record), self.topic, exc_info=error)
+def _own_dead_letters(topic: str) -> ValueError:
+    return ValueError(f"the consumer reads its own dead-letter topic {topic!r}")
+
+
+async def check_dead_letter_topic(member: Member, topic: str | None) -> None:
+    """Checks the topic at once, because the first failure may be months away."""
+    if topic is not None:
+        subscription = member.options.subscription
+        if _arguments.name("dead_letter_topic", topic) in subscription.topics or _matches(subscription.pattern, topic):
+            raise _own_dead_letters(topic)
+        await member.connection.call("GetTopic", name=topic)
+
+
+def dead_letter_headers(record: AnyRecord, error: Exception) -> list[tuple[str, bytes | None]]:
+    origin = {"varve-topic": record.topic, "varve-partition": record.partition, "varve-offset": record.offset,
+              "varve-timestamp-ms": record.timestamp_ms, "varve-error": repr(error)[:_ERROR_CHARACTERS]}
+    headers = [each for each in record.headers if each[0] not in origin]
+    return headers + [(name, str(value).encode(errors="replace")) for name, value in origin.items()]
+
+
+def log_dead_letter(record: AnyRecord, topic: str, error: Exception) -> None:
+    log.error("%s has failed, and is now in topic %r", describe(record), topic, exc_info=error)
 
 
 @dataclass
@@ -63,58 +69,78 @@ class Handling:
     """The threads or tasks of one `run` share it."""
 
     member: Member
-    handler: Callable[[AnyRecord], object]
+    handler: Callable[..., object]
     decode: Callable[[AnyRecord], AnyRecord] | None
-    on_unreadable: Callable[[UnreadableError], object] | None
+    unreadables: Unreadables
     retries: int
     backoff: float
-    dead_letters: DeadLetters | None
-    ending: bool = False
+    dead_letter_topic: str | None
+    ending: bool = False  # An error ends the loop.
 
-    def is_ending(self) -> bool:
-        return self.ending or self.member.stopped or self.member.is_over()
+    def __post_init__(self) -> None:
+        _arguments.integer("retries", self.retries)
+        _arguments.seconds("backoff", self.backoff, 0, LONGEST_BACKOFF)
+        # The loop bounds what it sends, so the buffer needs no limit, and no commit watches its results.
+        connection = self.member.connection
+        self.buffer = SendBuffer(connection, BYTES, BYTES, 0, connection.timeout,
+                                 Results(self.member.results.drain, connection.lock))
 
-    async def handle(self, job: Job) -> bool:
-        """Returns whether the record is finished. False leaves it to the partition's next owner."""
-        pause, retries = self.backoff, self.retries
-        while True:
-            try:  # Each attempt gets a new value, because the handler may have changed the last one.
-                record = self.decode(job.record) if self.decode else job.record
-            except DecodeError as error:
-                if not self.on_unreadable:
-                    return await self._give_up(job, error)
-                await call_program("on_unreadable", self.on_unreadable, error)
-                return True
-            try:
-                job.began = time.monotonic()
-                _refuse_future(await call_program("the handler", self.handler, record))
-                return True
-            except UnawaitedError:
-                raise
-            except Exception as error:
-                if not retries:
-                    return await self._give_up(job, error)
-                log.warning("%s has failed, and will be retried", describe(record), exc_info=True)
-            job.began = None
-            if await self.member.changed.until(lambda: self._is_withdrawn(job), pause * random.uniform(1, 1.2)):
-                return False
-            pause, retries = min(2 * pause, LONGEST_BACKOFF), retries - 1
+    def forbid_reading_dead_letters(self, assignment: Iterable[TopicPartition]) -> None:
+        for key in assignment:
+            if key.topic == self.dead_letter_topic:
+                raise _own_dead_letters(key.topic)
 
-    def _is_withdrawn(self, job: Job) -> bool:
-        self.member.asked = True  # A back-off does not count against progress_timeout.
-        return self.is_ending() or not self.member.reads(job.partition)
+    async def attempt(self, job: Job) -> Attempt:
+        try:  # Each attempt gets a new value, because the handler may have changed the last one.
+            record = self.decode(job.record) if self.decode else job.record
+        except DecodeError as error:
+            return await self._pass_unreadable(job, error)
+        try:
+            job.began = time.monotonic()
+            await self._call_handler(job, record)
+            return Attempt.HANDLED
+        except UnawaitedError:
+            raise
+        except Exception as error:
+            job.failures += 1
+            if job.failures > self.retries or isinstance(error, PermanentError):
+                return await self._give_up(job, error)
+            log.warning("%s has failed, and will be retried", describe(record), exc_info=True)
+        pause = min(self.backoff * 2 ** min(job.failures - 1, 64), LONGEST_BACKOFF)
+        job.due = time.monotonic() + pause * random.uniform(1, 1.2)
+        return Attempt.RETRY
 
-    async def _give_up(self, job: Job, error: Exception) -> bool:
-        if not self.dead_letters:
+    async def _call_handler(self, job: Job, record: AnyRecord) -> None:
+        refuse_future(await call_program("the handler", self.handler, record))
+
+    async def _pass_unreadable(self, job: Job, error: DecodeError) -> Attempt:
+        try:
+            if await self.unreadables.may_pass(error):
+                return Attempt.PASSED
+        except DecodeError as raised:
+            error = raised
+        return await self._give_up(job, error)
+
+    async def _give_up(self, job: Job, error: Exception) -> Attempt:
+        if self.dead_letter_topic is None:
             error.add_note(f"It concerns {describe(job.record)}, which the group will get again.")
             raise error
+        job.began = None  # An outage does not count against progress_timeout.
+        return await self._store_dead_letter(job, self.dead_letter_topic, error)
+
+    async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
+        """Waits until the record's original bytes are durable. Its timestamp is new, so that retention keeps it."""
+        member, record = self.member, job.record
         while True:
             try:
-                await self.dead_letters.store(job.record, error)
-                return True
+                await self.buffer.append(topic, record.value, record.key, dead_letter_headers(record, error), None,
+                                         None, caller())
+                log_dead_letter(record, topic, error)
+                return Attempt.PASSED
             except DeliveryError as failure:
                 if not failure.retryable:
-                    failure.add_note(f"It concerns the dead letter of {describe(job.record)}.")
+                    failure.add_note(f"It concerns the dead letter of {describe(record)}.")
                     raise
-            if self._is_withdrawn(job):
-                return False
+            member.asked = True
+            if self.ending or member.stopped or member.is_over() or not member.reads(job.backlog.partition):
+                return Attempt.ABANDONED

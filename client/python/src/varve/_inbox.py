@@ -19,6 +19,12 @@ from .errors import DecodeError, GapError, VarveError
 Position = tuple[int, Any]
 
 
+class CountedPosition(tuple[int, Any]):
+    """A position of `run`, which also counts records, because compaction and transactions leave holes in offsets."""
+
+    records_before: int
+
+
 @dataclass(eq=False)
 class Partition:
     """One ownership of a partition. A position moves from `returned` to `finished` to `committed`."""

@@ -2,6 +2,7 @@
 
 import collections
 import itertools
+import logging
 from collections.abc import Callable
 from typing import Any
 
@@ -9,6 +10,7 @@ from ._closing import Closable
 from ._connection import Connection
 from ._logging import log
 from ._stream import Stream, Subscription
+from ._waiting import Deadline
 from ._wire import pb, status_error
 
 
@@ -24,11 +26,13 @@ class Leases(Subscription):
         # A job that holds the GIL stops the heartbeats. It must still have the time of a longer lease.
         self.promises_heartbeats = options.lease_ms <= 30_000
         self.ready: collections.deque[Any] = collections.deque()
+        self.prefetch: int = options.prefetch
         self._options = options
         self._opened: Stream | None = None
         self._receipts: set[str] = set()
         self._taken: set[str] = set()  # the receipts of the unsettled messages that the program refers to
         self._seen: set[str] = set()  # those of all unsettled messages that it has got
+        self._standstill: Deadline | None = None  # It runs from the last message that the program has got.
         self._ids = itertools.count(1)
         self._answers: dict[int, list[Any]] = {}
 
@@ -46,7 +50,19 @@ class Leases(Subscription):
             self.forget(self.ready[0].receipt)
             return None
         self._seen.add(self.ready[0].receipt)
+        self._standstill = Deadline(self._options.lease_ms / 1000)
         return self.ready.popleft()
+
+    def report_standstill(self) -> None:
+        """Logs once if the program asks for messages while its unsettled ones have filled the prefetch for a lease."""
+        with self.lock:
+            if len(self._seen) < self.prefetch or not self._standstill or self._standstill.left():
+                return
+            self._standstill, dropped = None, len(self._seen - self._taken)
+        log.log(logging.ERROR if dropped else logging.WARNING,
+                "the %s gets no messages, because its prefetch of %d is full of unsettled ones, of which the program "
+                "has dropped %d. Settle every message, also after an exception, as `with message:` does", self.name,
+                self.prefetch, dropped)
 
     def forget(self, receipt: str) -> None:
         self._taken.discard(receipt)

@@ -6,9 +6,11 @@ to a thread that nothing else waits for.
 
 import atexit
 import collections
+import contextlib
 import logging
 import os
 import threading
+from collections.abc import Iterator
 
 from ._threads import background
 from ._waiting import Signal, block
@@ -85,6 +87,16 @@ def log_later(level: int, message: str, *arguments: object) -> None:
     """Serves the calls that a log handler may make itself, which would otherwise recurse."""
     with background.set_to(True):
         log.log(level, message, *arguments, stacklevel=2)
+
+
+@contextlib.contextmanager
+def logging_failure(name: str) -> Iterator[None]:
+    """Surrounds a loop, because nobody may ever ask the task or future that runs it for its exception."""
+    try:
+        yield
+    except Exception as error:
+        log.error("the loop of the %s has ended with %r", name, error, exc_info=error)
+        raise
 
 
 backlog = _Backlog()

@@ -46,8 +46,9 @@ class Member(Subscription):
                          on_close)
         self.auto_commit = auto_commit
         self.paused: set[tuple[str, int | None]] = set()
+        self.changes = 0  # It counts commits, pauses and resumptions.
         self.uncommitted_seeks: dict[TopicPartition, Seek] = {}
-        self.inbox = Inbox(self.send, self.is_paused, self.uncommitted_seeks)
+        self.inbox = self._new_inbox()
         self.waiting: object = None  # the thread or task that is waiting for records
         self.looping: threading.Thread | None = None  # the thread whose loop, unlike a `poll`, got the last records
         self.asked = False  # The program has asked for records since the last check of its progress.
@@ -59,9 +60,14 @@ class Member(Subscription):
         self._in_transaction = False
         self._commits_in_flight = 0
         self._paused_at_broker: set[tuple[str, int | None]] = set()
+        self._throttled: set[TopicPartition] = set()  # `run` has paused them.
         self._commit_now = Signal()
+        self._commit_requested = False
         # The coordinator refuses a commit that a later one has overtaken. These numbers are above the broker's own.
         self._numbers = itertools.count(1 << 48)
+
+    def _new_inbox(self) -> Inbox:
+        return Inbox(self.send, lambda key: key in self._throttled or self.is_paused(key), self.uncommitted_seeks)
 
     def start_threads(self) -> None:
         super().start_threads()
@@ -87,7 +93,7 @@ class Member(Subscription):
         self._lost_records |= any(each.has_uncommitted_records for each in self.inbox.partitions())
         if self.auto_commit and self.inbox.membership:
             self._former = self.inbox
-        self.inbox = Inbox(self.send, self.is_paused, self.uncommitted_seeks)
+        self.inbox = self._new_inbox()
         self._commit_now.notify()
 
     def reads(self, partition: Partition) -> bool:
@@ -97,9 +103,15 @@ class Member(Subscription):
     def is_paused(self, key: TopicPartition) -> bool:
         return key in self.paused or (key.topic, None) in self.paused
 
+    def throttle(self, keys: set[TopicPartition]) -> None:
+        with self.lock:
+            self._throttled = keys
+            self.inbox.apply_pauses()
+            self.send_pauses()
+
     def send_pauses(self) -> None:
         """A partition resumes at the broker only when its backlog is gone, or each pause would add to the memory."""
-        paused = self.paused | self.inbox.backlogged()
+        paused = self.paused | self._throttled | self.inbox.backlogged()
         if paused != self._paused_at_broker:
             self._paused_at_broker = paused
             topics: dict[str, list[int | None]] = {}
@@ -151,10 +163,16 @@ class Member(Subscription):
             if not self._in_transaction and (count := self.inbox.put_back()):
                 log.warning("the %s repeats what its last loop has left unfinished: %d record(s)", self.name, count)
 
+    def request_commit(self) -> None:
+        """Brings the next automatic commit forward."""
+        self._commit_requested = True
+        self._commit_now.notify()
+
     def _is_commit_urgent(self) -> bool:
         with self.lock:
             leaving = self.auto_commit and any(each.has_offset_to_commit() for each in self.inbox.leaving)
-            return (leaving and not self.is_held_back()) or self._former is not None or self.is_over()
+            wanted = (leaving and not self.is_held_back()) or self._commit_requested
+            return wanted or self._former is not None or self.is_over()
 
     def _maintain(self) -> None:
         progress = time.monotonic()
@@ -162,6 +180,7 @@ class Member(Subscription):
             block(self._commit_now.until(lambda: self.unreferenced or self._is_commit_urgent(), _COMMIT_SECONDS))
             if self.is_over():
                 return
+            self._commit_requested = False
             try:
                 block(self.close() if self.unreferenced else self.commit_finished())
             except VarveError as error:
@@ -178,8 +197,8 @@ class Member(Subscription):
 
     def give_up(self) -> None:
         with self.lock:
-            log.warning("the %s gives up its partitions, because the program has not finished its records within "
-                        "progress_timeout (%s s)", self.name, self.progress_timeout)
+            log.error("the %s gives up its partitions, because the program has not finished its records within "
+                      "progress_timeout (%s s)", self.name, self.progress_timeout)
             self.wanted = False
             self.end_call()
 
@@ -313,6 +332,8 @@ class Member(Subscription):
                 if partition.returned is position:
                     partition.has_uncommitted_records = partition.has_read_ahead = False
             self.catch_up()
+            self.changes += bool(commit.offsets)
+        self.changed.notify()
 
     def set_in_transaction(self, value: bool) -> None:
         self.connection.check_process()
@@ -331,7 +352,7 @@ class Member(Subscription):
         with self.lock:
             self.wanted, self.inbox.abandoned, self._former = False, True, None
             self.rewind()
-            self.inbox = Inbox(self.send, self.is_paused, self.uncommitted_seeks)
+            self.inbox, self._throttled = self._new_inbox(), set()
 
     def let_go(self) -> None:
         super().let_go()

@@ -1,60 +1,71 @@
-"""The loop of `run`, which moves records from the inbox to handlers, and their progress to the member's commits."""
+"""The loop of `run`, which gives the schedule's records to handlers, and their progress to the member's commits."""
 
 import collections
-import itertools
 import time
 
 from ._closing import cleanup_timeout
 from ._handling import Handling
-from ._inbox import Chunk, Partition
+from ._inbox import CountedPosition
+from ._intake import Intake
 from ._logging import log
 from ._pool import Pool
 from ._rebalances import Rebalances
 from ._records import describe
-from ._schedule import Job, Schedule
-from ._waiting import Deadline, Turns, as_handler_call, as_separate_caller, call_program
+from ._schedule import Backlog, Job, Schedule
+from ._waiting import Deadline, HandlerCall, Turns, as_handler_call, as_separate_caller
 
-_WINDOW_RECORDS = 10_000
+DEFAULT_WINDOW = 50_000
+DEFAULT_STOP_SECONDS = 20
 _CHECK_SECONDS = 0.25
 
 
 class Runner:
-    """Only the thread or task that has called `run` uses it, except that handlers add to `_ended`.
+    """Only the thread or task that has called `run` uses it, except for `hurry` and that handlers add to `_ended`."""
 
-    A partition is in the inbox's `in_progress` while it has a schedule, and so cannot move.
-    """
-
-    def __init__(self, handling: Handling, rebalances: Rebalances, concurrency: int) -> None:
+    def __init__(self, handling: Handling, rebalances: Rebalances, concurrency: int, window: int,
+                 stop_timeout: float) -> None:
         self._handling = handling
-        self._member = handling.member
+        self._member = member = handling.member
         self._rebalances = rebalances
-        self._concurrency = concurrency
-        self._schedules: dict[Partition, Schedule] = {}
-        self._running: set[Job] = set()
+        self._stop_timeout = stop_timeout
+        self._schedule = Schedule(concurrency, window, member.options.credit.bytes)
+        self._intake = Intake(member, rebalances, handling.unreadables, self._schedule)
+        self._pool = Pool(concurrency, self._work)
         self._ended: collections.deque[Job] = collections.deque()
-        self._numbers = itertools.count()
+        self._draining: dict[Backlog, Deadline] = {}  # the busy partitions that the member no longer reads
+        self._closing = Deadline(None)
+        self._seen_changes = member.changes
+        self._next_progress_check = 0.0
         self._errors: list[BaseException] = []
+        self._interrupted = False  # An exception has left the loop, maybe in the middle of a step.
         self._lost_results = False
 
     async def run(self) -> None:
-        pool = Pool(self._concurrency, self._work)
         try:
             try:
-                await self._dispatch(pool)
+                await self._dispatch()
             except Exception as error:
+                self._interrupted = True
                 self._fail(error)
-            await self._await_handlers(None)
-            self._collect()
+            while self._schedule.running and not self._interrupted:
+                await self._member.changed.until(lambda: self._ended)
+                self._collect()
+            await self._pool.join(None)
         except BaseException as interruption:
+            self._interrupted = True
             self._fail(interruption)
         finally:
-            pool.close()
+            self._pool.close()
         try:
             await self._leave(cleanup_timeout(self._errors[0] if self._errors else None))
         except Exception as error:
             self._fail(error)
         if self._errors:
             raise self._errors.pop(0)
+
+    def hurry(self, seconds: float) -> None:
+        """Starts no record after so many seconds, because `close` has its own timeout."""
+        self._closing = Deadline(seconds)
 
     def _fail(self, error: BaseException) -> None:
         """Keeps the first error for `run` to raise, unless an interruption replaces it."""
@@ -67,49 +78,81 @@ class Runner:
 
     async def _work(self, job: Job) -> None:
         try:
-            with as_handler_call():
-                job.finished = await self._handling.handle(job)
+            job.caller = job.caller or HandlerCall()
+            with as_handler_call(job.caller):
+                job.attempt = await self._handling.attempt(job)
         except BaseException as error:
             job.error, self._handling.ending = error, True
-        self._ended.append(job)
+        finally:
+            self._ended.append(job)
         self._member.changed.notify()
 
-    async def _dispatch(self, pool: Pool) -> None:
-        member, turns = self._member, Turns()
-        while not self._handling.is_ending():
+    async def _dispatch(self) -> None:
+        member, schedule, turns = self._member, self._schedule, Turns()
+        while True:
             self._collect()
+            if self._has_ended():
+                break
             self._watch_progress()
-            if member.inbox.reassigned:
-                await self._rebalances.report(busy=self._schedules)
-            if member.is_held_back():
+            await self._commit_if_due()
+            await self._follow_member()
+            if member.results.failed:
                 self._check_results()
-            await self._take_records()
-            while not self._ended and (schedule := self._next_schedule()):
-                self._running.add(job := schedule.start())
-                await pool.start(job, len(self._running))
+            if gap := await self._intake.take():
+                self._fail(gap)
+            while not self._has_news() and (job := self._next_job()):
+                schedule.start(job)
+                await self._pool.start(job, len(schedule.running))
             await turns.share()
-            await member.changed.until(self._has_work, _CHECK_SECONDS)
+            if not self._has_work():
+                await member.changed.until(self._has_work, self._idle_seconds())
         if not member.stopped:
             member.check()
+
+    def _has_ended(self) -> bool:
+        now = time.monotonic()
+        if self._member.stopped and self._schedule.stop_time is None:
+            self._schedule.stop(now + self._stop_timeout)
+        return (self._handling.ending or self._member.is_over() or self._schedule.has_stopped(now)
+                or not self._closing.left())
+
+    def _has_news(self) -> bool:
+        """Returns whether something has happened that the loop must look at before it starts another record."""
+        member = self._member
+        return bool(self._ended or self._handling.ending or member.is_over() or member.changes != self._seen_changes
+                    or (member.stopped and self._schedule.stop_time is None))
+
+    def _has_work(self) -> bool:
+        return bool(self._has_news() or self._member.inbox.reassigned or self._next_job() or self._intake.next_chunk())
+
+    def _next_job(self) -> Job | None:
+        # After a send has failed, the running handlers get their chance to see the error before `run` raises it.
+        return None if self._member.results.has_unseen() else self._schedule.next_job(time.monotonic())
+
+    def _idle_seconds(self) -> float:
+        retry, now = self._schedule.next_retry(), time.monotonic()
+        if retry and not self._member.results.has_unseen():
+            return min(max(retry.due - now, 0), _CHECK_SECONDS)
+        return _CHECK_SECONDS
 
     def _check_results(self) -> None:
         """Raises if a sent record has failed unnoticed. Any finished record may have been its input."""
         member = self._member
         with member.lock, member.connection.lock, as_separate_caller():  # A flush in a callback excuses nothing.
-            if not (self._running and member.results.has_unseen()):
+            if not (self._schedule.running and member.results.has_unseen()):
                 self._lost_results = True
                 member.accept_failures()
                 self._lost_results = False
-
-    def _has_work(self) -> bool:
-        return bool(self._ended or self._handling.is_ending() or self._member.inbox.reassigned or self._next_chunk()
-                    or self._next_schedule())
 
     def _watch_progress(self) -> None:
         """Stays out of the group while a handler is overdue, however well the others are doing."""
         member, now = self._member, time.monotonic()
         member.asked = True
-        overdue = next((job for job in self._running if now - (job.began or now) > member.progress_timeout), None)
+        if member.stopped or (member.wanted and now < self._next_progress_check):
+            return
+        self._next_progress_check = now + _CHECK_SECONDS
+        overdue = next((job for job in self._schedule.running if now - (job.began or now) > member.progress_timeout),
+                       None)
         if not overdue:
             member.want()
         elif member.wanted:
@@ -117,86 +160,70 @@ class Runner:
             member.give_up()
 
     def _collect(self) -> None:
-        """Moves each position to the first unfinished record, and frees the partitions without further work."""
-        member = self._member
         while self._ended:
             job = self._ended.popleft()
-            self._running.remove(job)
-            self._schedules[job.partition].end(job)
+            if self._schedule.end(job):
+                self._pass(job)
             if job.error is not None:
                 self._fail(job.error)
-        with member.lock:
-            for partition, schedule in list(self._schedules.items()):
-                partition.finished = schedule.first_unfinished() or partition.returned
-                if not schedule.running and not (schedule.unfinished and member.reads(partition)):
-                    del self._schedules[partition]
-                    member.inbox.in_progress.discard(partition)
-                    member.inbox.reassigned |= not member.reads(partition)
-            member.catch_up()
 
-    def _active(self) -> list[Schedule]:
-        return [schedule for partition, schedule in self._schedules.items()
-                if self._member.reads(partition) and not self._member.is_paused(partition.key)]
+    def _pass(self, job: Job) -> None:
+        """Follows the end of a partition's first unfinished record."""
+        self._intake.move_position(job.backlog)
 
-    def _next_schedule(self) -> Schedule | None:
-        # After a send has failed, the running handlers get their chance to see the error before `run` raises it.
-        if len(self._running) >= self._concurrency or self._handling.is_ending() or self._member.results.has_unseen():
-            return None
-        startable = [each for each in self._active() if each.startable]
-        return min(startable, key=lambda each: each.startable[0][0]) if startable else None
+    async def _commit_if_due(self) -> None:
+        if self._schedule.claim_early_commit():
+            self._member.request_commit()
 
-    def _usage(self) -> tuple[int, int]:
-        active = self._active()
-        return sum(len(each.unfinished) for each in active), sum(each.bytes for each in active)
-
-    def _has_space(self, count: int, size: int) -> bool:
-        return count < self._concurrency or (count < _WINDOW_RECORDS and size < self._member.options.credit.bytes)
-
-    def _next_chunk(self) -> Chunk | None:
+    async def _follow_member(self) -> None:
         member = self._member
+        if member.inbox.reassigned:
+            await self._rebalances.report(busy=self._intake.busy)
+            self._handling.forbid_reading_dead_letters(self._rebalances.known)
+            self._review()
+        elif member.changes != self._seen_changes:
+            self._review()
+        for backlog, deadline in list(self._draining.items()):
+            if not deadline.left():
+                backlog.limit = 0
+            if self._schedule.is_drained(backlog):
+                del self._draining[backlog]
+                self._schedule.discard(backlog)
+                self._intake.release(backlog.partition)
+
+    def _review(self) -> None:
+        """Tells the schedule of commits, pauses and rebalances. It is the only step that looks at every partition."""
+        member, schedule = self._member, self._schedule
         with member.lock:
-            if not member.inbox.ready or not self._has_space(*self._usage()):
-                return None
-            chunk = member.inbox.ready[0]
-            if member.reads(chunk.partition) and self._rebalances.known.get(chunk.partition.key) is not chunk.partition:
-                return None
-            return None if chunk.gap is not None and chunk.partition in self._schedules else chunk
-
-    async def _take_records(self) -> None:
-        member = self._member
-        while chunk := self._next_chunk():
-            if chunk.gap is not None:
-                if not self._handling.on_unreadable:
-                    raise chunk.gap_error()
-                await call_program("on_unreadable", self._handling.on_unreadable, chunk.gap_error())
-            with member.lock:
-                if chunk in member.inbox.ready:
-                    self._schedule(chunk)
-
-    def _schedule(self, chunk: Chunk) -> None:
-        schedule = self._schedules.setdefault(chunk.partition, Schedule())
-        (count, size), added = self._usage(), 0
-        while chunk.taken + added < len(chunk.records) and self._has_space(count + added, size):
-            record = chunk.records[chunk.taken + added]
-            size += schedule.add(Job(next(self._numbers), chunk.partition, record, (record.offset, chunk.end)))
-            added += 1
-        self._member.inbox.advance(chunk, added)
-
-    async def _await_handlers(self, timeout: float | None) -> None:
-        deadline = Deadline(timeout)
-        while self._running and await self._member.changed.until(lambda: self._ended, deadline.left()):
-            self._collect()
+            self._seen_changes, owned = member.changes, set(member.inbox.partitions())
+            for partition, backlog in list(schedule.backlogs.items()):
+                if isinstance(partition.committed, CountedPosition):
+                    schedule.confirm(backlog, partition.committed.records_before)
+                schedule.set_paused(backlog, member.is_paused(partition.key))
+                if partition not in self._intake.busy:
+                    if partition not in owned and backlog not in self._draining:
+                        schedule.remove(backlog)
+                    continue
+                if not backlog.revoked and not member.reads(partition):
+                    schedule.revoke(backlog)
+                    self._draining[backlog] = Deadline(self._stop_timeout)
+                if partition not in owned:  # Its next owner repeats whatever finishes now.
+                    backlog.limit = 0
 
     async def _leave(self, timeout: float | None) -> None:
         """Commits and leaves the group, so that any later read starts with the first unfinished records."""
-        member = self._member
         try:
-            await self._await_handlers(timeout and timeout / 2)
-            await self._rebalances.revoke_all()
-            if not member.is_over() and not self._lost_results:
-                deadline = Deadline(timeout / 2 if timeout else member.connection.timeout)
-                await member.results.drain(deadline)
-                self._check_results()
-                await member.commit_finished(deadline.left())
+            await self._pool.join(timeout and timeout / 2)
+            self._collect()
+            await self._commit_at_end(timeout and timeout / 2)
         finally:
-            member.leave()
+            self._member.leave()
+
+    async def _commit_at_end(self, timeout: float | None) -> None:
+        member = self._member
+        await self._rebalances.revoke_all()
+        if not member.is_over() and not self._lost_results:
+            deadline = Deadline(timeout or member.connection.timeout)
+            await member.results.drain(deadline)
+            self._check_results()
+            await member.commit_finished(deadline.left())

@@ -1,69 +1,285 @@
-"""The unfinished records of one partition in `run`, and the order in which they may start. It does no I/O."""
+"""Decides which record `run` starts next. It does no I/O, reads no clock, and never scans partitions for a record."""
 
+import bisect
 import collections
+import enum
 import heapq
-from dataclasses import dataclass
+import itertools
+import math
+from dataclasses import dataclass, field
 
 from ._inbox import Partition, Position
 from ._records import AnyRecord
+from ._waiting import HandlerCall
+
+_MOST_WAITING = 1000
+_FAILURES_OF_AN_OUTAGE = 10
+
+
+class Attempt(enum.Enum):
+    """How an attempt has ended."""
+
+    HANDLED = enum.auto()
+    PASSED = enum.auto()  # The record is finished without success: it is a dead letter, or was skipped.
+    RETRY = enum.auto()
+    ABANDONED = enum.auto()  # The record is left to the partition's next owner.
 
 
 @dataclass(eq=False, slots=True)
 class Job:
-    """A record, still as bytes. Its handler's thread or task writes the last three fields."""
+    """A record, still as bytes. While it runs, its handler's thread or task writes the fields that have defaults."""
 
     number: int  # in the order of arrival
-    partition: Partition
+    index: int  # counts the records of its backlog
+    backlog: "Backlog"
     record: AnyRecord
     position: Position  # what may be committed while this is the first unfinished record
+    key: bytes | None  # It waits for the earlier records of its backlog that have this key.
+    size: int
+    caller: HandlerCall | None = None  # the same for all attempts
     began: float | None = None  # when the running attempt began
-    finished: bool = False
-    error: BaseException | None = None
+    attempt: Attempt = Attempt.ABANDONED
+    failures: int = 0
+    due: float = 0  # when its retry may start
+    error: BaseException | None = None  # It ends the loop.
+
+
+@dataclass(eq=False)
+class Backlog:
+    """The unfinished records of one ownership of a partition. Each counter is the index after some record."""
+
+    partition: Partition
+    unfinished: collections.OrderedDict[Job, None] = field(default_factory=collections.OrderedDict)
+    successors: dict[bytes, collections.deque[Job]] = field(default_factory=dict)  # for each unfinished key
+    held: list[Job] = field(default_factory=list)  # They could start, but the partition is paused.
+    added: int = 0
+    started: int = 0  # after the highest record that has started
+    finished: int = 0  # after the highest record that has finished
+    committed: int = 0
+    limit: float = math.inf  # No record from here on starts.
+    running: int = 0
+    bytes: int = 0
+    paused: bool = False
+    revoked: bool = False
+
+    def first_unfinished(self) -> Job | None:
+        return next(iter(self.unfinished), None)
+
+    def committable(self) -> int:
+        first = self.first_unfinished()
+        return first.index if first else self.added
 
 
 def _size(record: AnyRecord) -> int:
-    headers = sum(len(name) + len(value or b"") for name, value in record.headers)
+    headers = sum(len(name) + len(value or b"") for name, value in record.headers) if record.headers else 0
     return len(record.key or b"") + len(record.value or b"") + headers
 
 
 class Schedule:
-    """It keeps nothing of a finished record, so other keys can pass a slow one without limit."""
+    """Holds the records of all partitions, and keeps nothing of a finished one.
 
-    def __init__(self) -> None:
-        self.unfinished: collections.OrderedDict[Job, int] = collections.OrderedDict()  # with their sizes
-        self.startable: list[tuple[int, Job]] = []  # a heap, so that the oldest record starts first
-        self.running = 0
-        self.bytes = 0
-        self._successors: dict[bytes, collections.deque[Job]] = {}  # for each key that is startable or running
+    The window counts the records from each partition's confirmed commit to its highest started record. A record below
+    that one therefore needs no space in the window, so a full window cannot keep the commit from advancing.
+    """
 
-    def add(self, job: Job) -> int:
-        """Returns the record's size."""
-        self.unfinished[job] = size = _size(job.record)
-        self.bytes += size
-        key = job.record.key
-        if key in self._successors:
-            self._successors[key].append(job)
+    def __init__(self, concurrency: int, window: int, buffer_bytes: int) -> None:
+        self.backlogs: dict[Partition, Backlog] = {}
+        self.running: set[Job] = set()
+        self.stop_time: float | None = None  # the end of a clean stop that has begun
+        self._concurrency = concurrency
+        self._window = window
+        self._buffer_bytes = buffer_bytes
+        self._numbers = itertools.count()
+        # Two heaps hold the records that wait only for a handler: below the highest started record, and above it.
+        self._behind: list[tuple[int, Job]] = []
+        self._ahead: list[tuple[int, Job]] = []
+        self._waiting: list[Job] = []  # for their retries, the earliest first
+        self._failures_in_a_row = 0
+        self._used = 0  # of the window
+        self._newly_committable = 0
+        self._unfinished = self._bytes = 0  # without paused partitions, which must not hold up the others
+
+    def backlog(self, partition: Partition) -> Backlog:
+        if partition not in self.backlogs:
+            self.backlogs[partition] = Backlog(partition)
+        return self.backlogs[partition]
+
+    def has_space(self) -> bool:
+        return self._unfinished < self._concurrency or (self._unfinished < self._window
+                                                        and self._bytes < self._buffer_bytes)
+
+    def has_share(self, backlog: Backlog, share: float) -> bool:
+        """Returns whether a partition's unfinished records take that share of the window or of the buffer."""
+        span = backlog.added - backlog.committable()
+        return span >= self._concurrency and (span >= share * self._window
+                                              or backlog.bytes >= share * self._buffer_bytes)
+
+    def wants_records(self) -> bool:
+        """Records are added only for an idle handler, so that a burst in one partition does not use up the space."""
+        return (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
+                and self.has_space() and not self._first_of(self._behind) and not self._first_of(self._ahead))
+
+    def add(self, backlog: Backlog, record: AnyRecord, position: Position) -> None:
+        key = b"" if self._concurrency == 1 else record.key
+        job = Job(next(self._numbers), backlog.added, backlog, record, position, key, _size(record))
+        backlog.unfinished[job] = None
+        backlog.added += 1
+        self._count(backlog, 1, job.size)
+        if key in backlog.successors:
+            backlog.successors[key].append(job)
         else:
-            heapq.heappush(self.startable, (job.number, job))
+            self._offer(job)
             if key is not None:
-                self._successors[key] = collections.deque()
-        return size
+                backlog.successors[key] = collections.deque()
 
-    def start(self) -> Job:
-        self.running += 1
-        return heapq.heappop(self.startable)[1]
+    def _count(self, backlog: Backlog, records: int, size: int) -> None:
+        backlog.bytes += size
+        if not backlog.paused:
+            self._unfinished += records
+            self._bytes += size
 
-    def end(self, job: Job) -> None:
-        """A job that has ended unfinished keeps holding back its key and the commit."""
-        self.running -= 1
-        if not job.finished:
-            return
-        self.bytes -= self.unfinished.pop(job)
-        if successors := self._successors.get(job.record.key):
-            successor = successors.popleft()
-            heapq.heappush(self.startable, (successor.number, successor))
+    def _offer(self, job: Job) -> None:
+        heapq.heappush(self._behind if job.index < job.backlog.started else self._ahead, (job.number, job))
+
+    def _first_of(self, heap: list[tuple[int, Job]]) -> Job | None:
+        while heap:
+            job = heap[0][1]
+            if job.index < job.backlog.limit:
+                if not job.backlog.paused:
+                    return job
+                job.backlog.held.append(job)
+            heapq.heappop(heap)
+        return None
+
+    def _admits_new_records(self) -> bool:
+        """In an outage of the handler's database, the topic must not drain into the dead letters."""
+        if self._failures_in_a_row >= _FAILURES_OF_AN_OUTAGE and len(self._waiting) >= self._concurrency:
+            return False
+        return len(self._waiting) + len(self.running) < max(_MOST_WAITING, self._concurrency)
+
+    def next_retry(self) -> Job | None:
+        """Returns the retry that an idle handler waits for. A stop waits only to save finished records."""
+        if not self._waiting or len(self.running) >= self._concurrency:
+            return None
+        if self.stop_time is None:
+            return self._waiting[0]
+        return next((job for job in self._waiting if job.index < min(job.backlog.limit, job.backlog.finished)), None)
+
+    def next_job(self, now: float) -> Job | None:
+        if (retry := self.next_retry()) and retry.due <= now:
+            return retry
+        if len(self.running) >= self._concurrency or not self._admits_new_records():
+            return None
+        if job := self._first_of(self._behind):
+            return job
+        job = self._first_of(self._ahead)
+        return job if job and self._used + job.index - job.backlog.started < self._window else None
+
+    def start(self, job: Job) -> None:
+        """Takes the result of `next_job`."""
+        backlog = job.backlog
+        if job.failures:
+            self._waiting.remove(job)
         else:
-            self._successors.pop(job.record.key, None)
+            heapq.heappop(self._behind if job.index < backlog.started else self._ahead)
+        if job.index >= backlog.started:
+            self._used += job.index + 1 - backlog.started
+            backlog.started = job.index + 1
+        job.attempt, job.began = Attempt.ABANDONED, None
+        backlog.running += 1
+        self.running.add(job)
 
-    def first_unfinished(self) -> Position | None:
-        return next(iter(self.unfinished)).position if self.unfinished else None
+    def end(self, job: Job) -> bool:
+        """Returns whether the partition's position has moved."""
+        backlog = job.backlog
+        self.running.remove(job)
+        backlog.running -= 1
+        if job.attempt is Attempt.HANDLED:
+            self._failures_in_a_row = 0
+        elif job.failures == 1:
+            self._failures_in_a_row += 1
+        if job.attempt in (Attempt.HANDLED, Attempt.PASSED):
+            return self._finish(job)
+        if job.attempt is Attempt.RETRY and self._may_wait(job):
+            bisect.insort(self._waiting, job, key=lambda each: each.due)
+        else:
+            backlog.limit = min(backlog.limit, job.index)
+        return False
+
+    def _finish(self, job: Job) -> bool:
+        backlog = job.backlog
+        was_first = backlog.first_unfinished() is job
+        del backlog.unfinished[job]
+        backlog.finished = max(backlog.finished, job.index + 1)
+        self._count(backlog, -1, -job.size)
+        if job.key is not None:
+            if successors := backlog.successors[job.key]:
+                self._offer(successors.popleft())
+            else:
+                del backlog.successors[job.key]
+        if was_first:
+            self._newly_committable += backlog.committable() - job.index
+        return was_first
+
+    def _may_wait(self, job: Job) -> bool:
+        return not job.backlog.revoked and (self.stop_time is None or job.due < self.stop_time)
+
+    def _abandon_retries(self) -> None:
+        for job in self._waiting:
+            if not self._may_wait(job):
+                job.backlog.limit = min(job.backlog.limit, job.index)
+        self._waiting = list(filter(self._may_wait, self._waiting))
+
+    def claim_early_commit(self) -> bool:
+        """Returns True once when a commit would at least double the free part of the window."""
+        if self._newly_committable < max(self._window - self._used, 1):
+            return False
+        self._newly_committable = 0
+        return True
+
+    def confirm(self, backlog: Backlog, committed: int) -> None:
+        if committed > backlog.committed:
+            self._used -= committed - backlog.committed
+            backlog.committed = committed
+
+    def set_paused(self, backlog: Backlog, paused: bool) -> None:
+        if paused != backlog.paused:
+            sign, backlog.paused = -1 if paused else 1, paused
+            self._unfinished += sign * len(backlog.unfinished)
+            self._bytes += sign * backlog.bytes
+            while backlog.held:
+                self._offer(backlog.held.pop())
+
+    def stop(self, stop_time: float) -> None:
+        """Lets only the records below the highest started one of each partition start from now on."""
+        self.stop_time = stop_time
+        for backlog in self.backlogs.values():
+            backlog.limit = min(backlog.limit, backlog.started)
+        self._abandon_retries()
+
+    def has_stopped(self, now: float) -> bool:
+        if self.stop_time is None:
+            return False
+        return now >= self.stop_time or not (self.running or self.next_retry() or self.next_job(now))
+
+    def revoke(self, backlog: Backlog) -> None:
+        """Does what `stop` does for one partition, but waits for no retry."""
+        backlog.revoked, backlog.limit = True, min(backlog.limit, backlog.started)
+        self._abandon_retries()
+
+    def is_drained(self, backlog: Backlog) -> bool:
+        """Returns whether a revoked partition has nothing left that could finish without waiting for a retry."""
+        return not backlog.running and (backlog.committable() >= backlog.limit or backlog.paused
+                                        or not self._admits_new_records())
+
+    def discard(self, backlog: Backlog) -> None:
+        """Drops the records of a drained partition. Its part of the window stays in use until `remove`."""
+        backlog.limit = 0
+        self._count(backlog, -len(backlog.unfinished), -backlog.bytes)
+        backlog.unfinished.clear()
+        backlog.successors.clear()
+        backlog.held.clear()
+
+    def remove(self, backlog: Backlog) -> None:
+        self.confirm(backlog, backlog.started)
+        del self.backlogs[backlog.partition]

@@ -89,6 +89,7 @@ separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.Con
 def _acting_as(piece: SeparateCaller) -> Iterator[None]:
     token = separate_caller.set(piece)
     try:
+        piece.ended = False
         yield
     finally:
         piece.ended = True
@@ -99,8 +100,9 @@ def as_separate_caller() -> contextlib.AbstractContextManager[None]:
     return _acting_as(SeparateCaller())
 
 
-def as_handler_call() -> contextlib.AbstractContextManager[None]:
-    return _acting_as(HandlerCall())
+def as_handler_call(call: HandlerCall | None = None) -> contextlib.AbstractContextManager[None]:
+    """A retry passes the `call` of its earlier attempts."""
+    return _acting_as(call or HandlerCall())
 
 
 def current_separate_caller() -> SeparateCaller | None:

@@ -11,13 +11,16 @@ from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._formats import Format, V
 from ._futures import SendFuture
 from ._leases import Leases
-from ._logging import log
+from ._logging import log, logging_failure
+from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
 from ._threads import sending
 from ._waiting import Deadline, as_handler_call, await_program, blocking
 from ._wire import pb
-from .errors import VarveError
+from .errors import PermanentError, VarveError
+
+_CHECK_SECONDS = 1
 
 
 async def _finish_future(result: object) -> None:
@@ -59,7 +62,8 @@ class MessageContent(Generic[V]):
 class Message(MessageContent[V]):
     """A delivery, which any thread or task may settle once. As a block, it is acknowledged or on an exception retried.
 
-    A settlement returns True when it is durable. False means that the message may be delivered again.
+    A PermanentError in the block rejects it. A settlement returns True when it is durable. False means
+    that the message may be delivered again.
     """
 
     def __init__(self, delivery: Any, value_format: Format[Any], leases: Leases, results: ResultWatch) -> None:
@@ -113,7 +117,8 @@ class Message(MessageContent[V]):
         if error is None:
             await self.ack()
         else:
-            await self._settle("RELEASE", timeout=cleanup_timeout(error))
+            action = "REJECT" if isinstance(error, PermanentError) else "RELEASE"
+            await self._settle(action, timeout=cleanup_timeout(error))
 
 
 class Worker(Closable, Generic[V]):
@@ -135,29 +140,50 @@ class Worker(Closable, Generic[V]):
 
     async def receive(self, timeout: float | None = None) -> Message[V] | None:
         """Returns None after the timeout or `stop`. No message comes while `prefetch` of them are unsettled."""
+        return await self._receive(timeout, lambda: False)
+
+    async def _receive(self, timeout: float | None, is_interrupted: Callable[[], object]) -> Message[V] | None:
         leases, deadline = self._leases, Deadline(timeout)
+
+        def has_news() -> object:
+            return leases.ready or leases.failure or leases.stopped or is_interrupted()
+
         leases.connection.check_process()
-        while not leases.stopped:
+        while not leases.stopped and not is_interrupted():
             leases.want()
             with leases.lock:
                 if delivery := leases.take():
                     return Message(delivery, self._format, leases, self._results.watch())
-            if not await leases.changed.until(lambda: leases.ready or leases.failure or leases.stopped,
-                                              deadline.left()):
+            leases.report_standstill()
+            if not await leases.changed.until(has_news, min(deadline.left(), _CHECK_SECONDS)) and not deadline.left():
                 break
         return None
 
-    async def run(self, handler: Callable[[Message[V]], Awaitable[object]]) -> None:
-        """Handles each message and acknowledges it, until `stop`. An exception is logged, and its message retried."""
-        _arguments.function("handler", handler, asynchronous=True)
-        async for message in self:
-            try:
-                with as_handler_call():
-                    message._results.ignore_other_handlers()
-                    async with message:
-                        await _finish_future(await await_program("the handler", handler(message)))
-            except Exception:
-                log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
+    async def run(self, handler: Callable[[Message[V]], Awaitable[object]], *, concurrency: int = 1) -> None:
+        """Handles each message and acknowledges it until `stop`, for up to `concurrency` at once.
+
+        An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
+        exceed the worker's `prefetch`. If the handler returns a future, the worker waits for it.
+        """
+        with logging_failure(self._leases.name):
+            _arguments.function("handler", handler, asynchronous=True)
+            if _arguments.integer("concurrency", concurrency, 1) > self._leases.prefetch:
+                raise ValueError(f"concurrency={concurrency} needs a worker with at least that prefetch, but it has "
+                                 f"prefetch={self._leases.prefetch}")
+            if concurrency > 1:
+                await _ParallelRun(self, handler, concurrency).run()
+            else:
+                async for message in self:
+                    await self._handle(handler, message)
+
+    async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], message: Message[V]) -> None:
+        try:
+            with as_handler_call():
+                message._results.ignore_other_handlers()
+                async with message:
+                    await _finish_future(await await_program("the handler", handler(message)))
+        except Exception:
+            log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
 
     def stop(self) -> None:
         """Ends the program's loop after the current message. A signal handler may call it."""
@@ -168,3 +194,60 @@ class Worker(Closable, Generic[V]):
         if not self._leases.connection.forked:
             self.stop()
             await self._leases.close(Deadline(timeout).left())
+
+
+class _ParallelRun(Generic[V]):
+    """One `run` with several handlers. It receives a message only for an idle one."""
+
+    def __init__(self, worker: Worker[V], handler: Callable[[Message[V]], Awaitable[object]], concurrency: int) -> None:
+        self._worker = worker
+        self._handler = handler
+        self._concurrency = concurrency
+        self._changed = worker._leases.changed
+        self._pool = Pool(concurrency, self._work)
+        self._running: set[Message[V]] = set()
+        self._not_begun: set[Message[V]] = set()
+        self._interruption: BaseException | None = None  # such as the SystemExit of a handler
+
+    async def run(self) -> None:
+        try:
+            await self._dispatch()
+            await self._changed.until(lambda: not self._running)
+            if self._interruption:
+                raise self._interruption
+        except BaseException as error:
+            await self._end_after(error)
+            raise
+        finally:
+            self._pool.close()
+
+    async def _dispatch(self) -> None:
+        while True:
+            await self._changed.until(lambda: len(self._running) < self._concurrency)
+            message = await self._worker._receive(None, lambda: self._interruption)
+            if not message:
+                return
+            self._not_begun.add(message)
+            self._running.add(message)
+            await self._pool.start(message, len(self._running))
+
+    async def _work(self, message: Message[V]) -> None:
+        try:
+            self._not_begun.discard(message)
+            await self._worker._handle(self._handler, message)
+        except BaseException as interruption:
+            self._interruption = interruption
+        finally:
+            self._running.discard(message)
+            self._changed.notify()
+
+    async def _end_after(self, error: BaseException) -> None:
+        deadline = Deadline(cleanup_timeout(error))
+        try:
+            if isinstance(error, Exception):
+                await self._pool.join(None)
+        finally:
+            self._pool.close()
+        await self._pool.join(deadline.left())
+        for message in list(self._not_begun):
+            await message._settle("RELEASE", 0, cleanup_timeout(error))

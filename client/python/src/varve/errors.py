@@ -24,6 +24,10 @@ class VarveError(Exception):
         return f"{self.reason}: {self.message}" + (f". {advice}" if advice else "")
 
 
+class PermanentError(Exception):
+    """A handler raises it for a record or message that no retry can help, which then becomes a dead letter at once."""
+
+
 class UnavailableError(VarveError):
     """No broker has served the request in time."""
 

@@ -1,0 +1,196 @@
+"""`run` bears failing records, uneven keys and gaps, and says why it ends."""
+import asyncio
+import contextlib
+import logging
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import varve
+from client_steps import committed, fill, held_back, numbers, take, values
+from varve._pool import Pool
+from varve_harness import wait_for
+
+
+@contextlib.contextmanager
+def running(consumer, handler, **options):
+    with ThreadPoolExecutor() as pool:
+        future = pool.submit(consumer.run, handler, **options)
+        try:
+            yield
+        finally:
+            consumer.stop()
+            future.result(60)
+
+
+def errors(caplog):
+    return "\n".join(each.getMessage() for each in caplog.records if each.levelno == logging.ERROR)
+
+
+@pytest.fixture
+def dead(client, name):
+    client.create_topic(f"{name}-dead")
+    return f"{name}-dead"
+
+
+def test_a_permanent_failure_gets_no_retry(client, topic, dead):
+    def handle(record):
+        seen.append(record.offset)
+        if record.offset == 0:
+            raise varve.PermanentError("unknown product")
+        consumer.stop()
+
+    fill(client, topic, numbers(2))
+    consumer, seen = client.consumer(topic, group=topic), []
+    consumer.run(handle, backoff=0, dead_letter_topic=dead)
+    assert seen == [0, 1] and values(client.reader(dead, stop_at_end=True)) == [b"0"]
+
+
+@pytest.mark.parametrize("options", [{"window": 20}, {"window": 50_000}], ids=["window", "buffer"])
+def test_a_partition_that_waits_for_a_retry_leaves_space_for_the_others(client, name, options, caplog):
+    def handle(record):
+        if record.partition == 0:
+            raise KeyError
+        done.append(record.offset)
+
+    client.create_topic(name, 2)
+    fill(client, name, [bytes(100)] * 500, partition=0)
+    consumer, done = client.consumer(name, group=name, buffer_bytes=10_000), []
+    with running(consumer, handle, backoff=60, retries=10, **options):
+        wait_for(lambda: "will be retried" in caplog.text, "the failure")
+        fill(client, name, [bytes(100)] * 500, partition=1)
+        wait_for(lambda: len(done) == 500, "the other partition", 50)
+    assert committed(client, name) == [0, 500] and done == list(range(500))
+
+
+def test_a_throttled_partition_goes_on_in_order(client, name):
+    client.create_topic(name, 2)
+    fill(client, name, numbers(300), key=b"hot", partition=0)
+    done = []
+    with running(client.consumer(name, group=name), done.append, concurrency=4, window=16):
+        wait_for(lambda: len(done) == 300, "the records")
+    assert values(done) == numbers(300)
+
+
+def test_no_record_starts_beyond_the_window_of_the_confirmed_commit(client, topic):
+    def handle(record):
+        position = consumer._inner._member.inbox.held[topic, 0].committed
+        ahead.append(record.offset - (position[0] if position else 0))
+
+    fill(client, topic, numbers(500))
+    consumer, ahead = client.consumer(topic, group=topic), []
+    with running(consumer, handle, concurrency=4, window=10):
+        with held_back("CommitOffsets"):
+            wait_for(lambda: len(ahead) >= 10, "the window to fill")
+        wait_for(lambda: len(ahead) == 500, "the rest")
+    assert max(ahead) < 10
+
+
+def test_a_stop_without_time_finishes_only_the_running_handlers(client, topic):
+    def handle(record):
+        if record.offset == 0:
+            assert passed.wait(60)
+            consumer.stop()
+        passed.set()
+
+    fill(client, topic, numbers(3), key=b"hot")
+    fill(client, topic, [b"other"])
+    consumer, passed = client.consumer(topic, group=topic), threading.Event()
+    consumer.run(handle, concurrency=2, stop_timeout=0)
+    assert committed(client, topic) == [1]
+
+
+def test_a_retry_delays_no_rebalance(client, name, caplog):
+    client.create_topic(name, 2)
+    for partition in 0, 1:
+        fill(client, name, numbers(3), partition=partition)
+    with running(client.consumer(name, group=name), lambda record: 1 / (record.offset - 1), backoff=60):
+        wait_for(lambda: caplog.text.count("will be retried") == 2, "both failures")
+        assert [each.offset for each in client.consumer(name, group=name).poll(40)] == [1, 2]
+
+
+@pytest.mark.parametrize("then", ["run", "poll"])
+def test_skip_passes_what_run_has_raised(shared_cluster, client, topic, then, caplog):
+    fill(client, topic, [b"0", b"{", b"2", b"3"])
+    consumer = client.consumer(topic, group=topic, value_format="json")
+    assert take(consumer, 1) and consumer.commit()
+    with pytest.raises(varve.DecodeError):
+        consumer.run(print)
+    shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 3}])
+    with pytest.raises(varve.GapError):
+        consumer.run(print)
+    consumer.skip()
+    with pytest.raises(RuntimeError, match="nothing to skip"):
+        consumer.skip()
+    if then == "poll":
+        assert values(take(consumer, 1)) == [3] and consumer.commit()
+    else:
+        consumer.run(lambda record: consumer.stop())
+        assert "passes a gap" in errors(caplog)
+    assert committed(client, topic) == [4]
+
+
+def test_skip_passes_a_malformed_record_that_run_has_raised(client, topic):
+    fill(client, topic, [b"{", b"1"])
+    consumer = client.consumer(topic, group=topic, value_format="json")
+    with pytest.raises(varve.DecodeError):
+        consumer.run(print)
+    consumer.skip()
+    consumer.run(lambda record: consumer.stop())
+    assert committed(client, topic) == [2]
+
+
+def test_a_decode_error_that_on_unreadable_raises_again_gives_a_dead_letter(client, topic, dead):
+    def pass_gaps(error):
+        if not isinstance(error, varve.GapError):
+            raise error
+
+    fill(client, topic, [b"{", b"1"])
+    consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=pass_gaps)
+    consumer.run(lambda record: consumer.stop(), dead_letter_topic=dead)
+    assert values(client.reader(dead, stop_at_end=True)) == [b"{"] and committed(client, topic) == [2]
+
+
+def test_run_goes_on_in_a_recreated_topic(client, topic):
+    fill(client, topic, numbers(5))
+    done = []
+    with running(client.consumer(topic, group=topic, on_unreadable=logging.error), done.append, window=3):
+        wait_for(lambda: len(done) == 5, "the old records")
+        client.delete_topic(topic)
+        client.create_topic(topic)
+        fill(client, topic, numbers(5, 15))
+        wait_for(lambda: len(done) == 15, "the new records")
+    assert values(done) == numbers(15)
+
+
+def test_options_that_cannot_work_are_refused_and_logged(client, topic, dead, caplog):
+    consumer = client.consumer(topic, group=topic, progress_timeout=10)
+    for wrong in {"window": 3, "concurrency": 4}, {"stop_timeout": -1}, {"stop_timeout": 11}, {"backoff": -1}:
+        with pytest.raises(ValueError, match=next(iter(wrong))):
+            consumer.run(print, **wrong)
+    for pattern in f"{topic}.*", f"{topic}[[:ascii:]]*", rf"{topic}-\pL+":
+        with pytest.raises(ValueError, match="own dead-letter topic"):
+            client.consumer(pattern=pattern, group=topic).run(print, dead_letter_topic=dead)
+    assert errors(caplog).count("has ended with ValueError") == 7
+
+
+def test_a_system_exit_between_two_steps_of_the_loop_ends_it(shared_cluster, client, topic, monkeypatch):
+    """A signal handler can raise it after a record has started and before its task has."""
+    async def start(pool, job, count):
+        await original(pool, job, count)
+        if job.record.offset == 2:
+            raise SystemExit
+
+    async def handle(record):
+        pass
+
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as own, asyncio.timeout(40):
+            with pytest.raises(SystemExit):
+                await own.consumer(topic, group=topic).run(handle, concurrency=4)
+
+    original = Pool.start
+    monkeypatch.setattr(Pool, "start", start)
+    fill(client, topic, numbers(4))
+    asyncio.run(main())
+    assert sum(committed(client, topic)) == 0
