@@ -346,6 +346,21 @@ TEST_F(ReaderTest, RecordsThatWereReadAndAreGoneAreReported) {
   EXPECT_EQ(reader.Poll(kPatience).status().reason(), "LOG_DIVERGED");
 }
 
+TEST_F(ReaderTest, APositionAtTheEndOfAnotherHistoryIsNotTheStop) {
+  Fill(0, 5, 10);
+  Reader reader = Make();
+  ASSERT_TRUE(reader.Assign({At(0, StartPosition::Start())}).ok());
+  ExpectNext(reader, 0, 0, 50);
+  const LogPosition kept = *reader.PositionOf({"t", 0}, kPatience);
+  broker_.BeginEpoch("t", 0, 30);
+  Fill(0, 2, 10);
+  ASSERT_TRUE(reader.AssignPositions({{{"t", 0}, kept}}).ok());
+  ASSERT_TRUE(reader.StopAtEnd(kPatience).ok());
+  EXPECT_FALSE(reader.AtStop());
+  EXPECT_EQ(reader.Poll(kPatience).status().reason(), "LOG_DIVERGED");
+  EXPECT_EQ(reader.PositionOf({"t", 0}, kPatience).status().reason(), "LOG_DIVERGED");
+}
+
 TEST_F(ReaderTest, ADamagedBatchIsNotHandedOut) {
   Fill(0, 3, 10);
   broker_.Damage("t", 0);
