@@ -18,6 +18,7 @@ from ._futures import SendFuture, Stored
 from ._offsets import LogPosition
 from ._records import Record, TopicPartition
 from ._security import Tls
+from ._transform_output import TransformOutput
 from .errors import (
     AccessError,
     AlreadyExistsError,
@@ -41,7 +42,7 @@ __all__ = [
     "GapError", "Message", "NotFoundError", "PartitionLag", "PartitionOffsets", "Producer", "QueueInfo", "Reader",
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
-    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError",
+    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -8,13 +8,14 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from . import _arguments, _typing, aio
 from ._closing import Closable
-from ._formats import K, V
+from ._formats import FormatChoice, K, V
 from ._futures import SendFuture
 from ._logging import logging_failure
 from ._records import Headers, Record
 from ._runner import DEFAULT_WINDOW
 from ._security import Tls
 from ._transactions import Transaction
+from ._transform_output import TransformOutput
 from ._waiting import block, blocking_caller, call_program
 from ._worker import MessageContent
 
@@ -74,6 +75,14 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
         block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout))
 
     run.__doc__ = aio.Consumer.run.__doc__
+
+    def transform(self, handler: Callable[[Record[K, V], TransformOutput], object], *, transactional_id: str,
+                  value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", retries: int = 5,
+                  backoff: float = 0.5, dead_letter_topic: str | None = None) -> None:
+        block(self._inner._transform(handler, transactional_id, value_format, key_format, retries, backoff,
+                                     dead_letter_topic))
+
+    transform.__doc__ = aio.Consumer.transform.__doc__
 
     def __iter__(self) -> Iterator[Record[K, V]]:
         self._inner._start_loop()

@@ -6,7 +6,7 @@ from typing import Any, Generic, Self
 
 from . import _arguments, _seeks
 from ._closing import Closable, when_unreferenced
-from ._formats import Format, K, V
+from ._formats import Format, FormatChoice, K, V, resolve
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
 from ._logging import log, logging_failure
@@ -14,6 +14,8 @@ from ._member import Member
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
+from ._transform import Transformer, TransformHandling
+from ._transform_output import TransformOutput
 from ._unreadable import Unreadables
 from ._waiting import Deadline, Turns, as_separate_caller, blocking, caller, separate_caller
 from .errors import UnreadableError
@@ -78,6 +80,38 @@ class Consumer(Closable, Generic[K, V]):
             await check_dead_letter_topic(member, dead_letter_topic)
             await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout))
 
+    async def transform(self, handler: Callable[[Record[K, V], TransformOutput], Awaitable[object]], *,
+                        transactional_id: str, value_format: FormatChoice = "bytes",
+                        key_format: FormatChoice = "bytes", retries: int = 5, backoff: float = 0.5,
+                        dead_letter_topic: str | None = None) -> None:
+        """Calls `handler(record, output)` for each record until `stop`, and stores what it sends exactly once.
+
+        The formats are those of the output. Failures and unreadable records are treated as in `run`, and a dead
+        letter belongs to the transaction. A record whose output the broker refuses as too large or invalid has failed
+        permanently. A missing topic or right ends the loop, and so does a newer instance with this id (FencedError).
+
+        A transaction stores the output of up to 500 records, 8 MiB or about a second. After an abort the handler gets
+        those records again, so its other effects can repeat. `auto_commit` has no effect meanwhile.
+        """
+        await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic)
+
+    async def _transform(self, handler: Callable[[Record[K, V], TransformOutput], object], transactional_id: str,
+                         value_format: FormatChoice, key_format: FormatChoice, retries: int, backoff: float,
+                         dead_letter_topic: str | None) -> None:
+        member = self._member
+        with logging_failure(member.name):
+            _arguments.function("handler", handler, asynchronous=not blocking)
+            _arguments.name("transactional_id", transactional_id)
+            member.check()
+            self._forbid_during_run("transform")
+            if member.in_transaction:
+                raise RuntimeError("transform cannot start while the consumer belongs to an open transaction")
+            handling = TransformHandling(member, handler, self._decode, self._unreadables, retries, backoff,
+                                         dead_letter_topic, key_format=resolve(key_format),
+                                         value_format=resolve(value_format))
+            await check_dead_letter_topic(member, dead_letter_topic)
+            await self._hand_over(Transformer(handling, self._rebalances, transactional_id))
+
     async def _hand_over(self, runner: Runner) -> None:
         member = self._member
         with member.lock:
@@ -97,7 +131,7 @@ class Consumer(Closable, Generic[K, V]):
 
     def _forbid_during_run(self, what: str) -> None:
         if self._running:
-            raise RuntimeError(f"the program cannot {what} while `run` controls this consumer's position")
+            raise RuntimeError(f"the program cannot {what} while `run` or `transform` controls this consumer")
 
     def __aiter__(self) -> AsyncIterator[Record[K, V]]:
         self._start_loop()
@@ -216,7 +250,7 @@ class Consumer(Closable, Generic[K, V]):
             member.catch_up()
 
     def skip(self) -> None:
-        """Passes the record or the gap for which the last read or `run` has raised an UnreadableError."""
+        """Passes the record or the gap for which the last read, `run` or `transform` has raised an UnreadableError."""
         self._member.check()
         with self._member.lock:
             chunk, self._unreadable = self._unreadable, None

@@ -1,9 +1,10 @@
 """A consumer's membership in its group: commits, pauses, and giving up partitions."""
 
+import contextlib
 import itertools
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -57,7 +58,7 @@ class Member(Subscription):
         self.results = results
         self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
-        self._in_transaction = False
+        self.in_transaction = False
         self._commits_in_flight = 0
         self._paused_at_broker: set[tuple[str, int | None]] = set()
         self._throttled: set[TopicPartition] = set()  # `run` has paused them.
@@ -132,7 +133,7 @@ class Member(Subscription):
             uncommitted = partition.has_offset_to_commit()
             if uncommitted and self.auto_commit:
                 self._commit_now.notify()
-            elif not (uncommitted and (self._in_transaction or self._commits_in_flight)):
+            elif not (uncommitted and (self.in_transaction or self._commits_in_flight)):
                 self._lost_records |= partition.has_uncommitted_records
                 self.inbox.release(partition)
                 if partition.key in self.uncommitted_seeks:
@@ -160,7 +161,7 @@ class Member(Subscription):
         """Repeats the records in progress. An open transaction has their results, and its abort repeats them anyway."""
         self.connection.check_process()
         with self.lock:
-            if not self._in_transaction and (count := self.inbox.put_back()):
+            if not self.in_transaction and (count := self.inbox.put_back()):
                 log.warning("the %s repeats what its last loop has left unfinished: %d record(s)", self.name, count)
 
     def request_commit(self) -> None:
@@ -208,9 +209,16 @@ class Member(Subscription):
             return
         with self.lock:
             inboxes, self._former = [self._former, self.inbox], None
-        for inbox in inboxes:
-            if inbox:
-                self.mark_committed(await self._send_commit(self._prepare(inbox), timeout, {}, automatic=True))
+        for inbox in filter(None, inboxes):
+            with self.lock:
+                if not self.auto_commit:  # `transform` has begun meanwhile.
+                    return
+                commit = self._prepare(inbox)
+            self.mark_committed(await self._send_commit(commit, timeout, {}, automatic=True))
+
+    def prepare_finished(self) -> Commit:
+        with self.lock:
+            return self._prepare(self.inbox)
 
     def _prepare(self, inbox: Inbox, offsets: Offsets | None = None) -> Commit:
         """Without `offsets`, it takes the finished ones."""
@@ -265,7 +273,7 @@ class Member(Subscription):
 
     async def _commit_on_request(self, prepare: Callable[[], tuple[Commit, bool]], timeout: float | None) -> bool:
         self.check()
-        if self._in_transaction:
+        if self.in_transaction:
             raise RuntimeError("the open transaction commits this consumer's offsets")
         with self.lock:
             commit, lost = prepare()
@@ -282,9 +290,14 @@ class Member(Subscription):
 
     async def commit_in_transaction(self, transaction: dict[str, Any]) -> Commit:
         commit, lost = self._prepare_returned()
-        if not lost and (await self._send_commit(commit, None, transaction)).accepted:
-            return commit
-        raise VarveError("PARTITION_NOT_HELD", f"the {self.name} has lost a partition whose records it had returned")
+        commit.accepted = not lost
+        await self.add_to_transaction(commit, transaction)
+        return commit
+
+    async def add_to_transaction(self, commit: Commit, transaction: dict[str, Any]) -> None:
+        if not commit.accepted or not (await self._send_commit(commit, None, transaction)).accepted:
+            raise VarveError("PARTITION_NOT_HELD",
+                             f"the {self.name} has lost a partition whose records it had returned")
 
     async def _send_commit(self, commit: Commit, timeout: float | None, transaction: dict[str, Any],
                            automatic: bool = False) -> Commit:
@@ -338,8 +351,20 @@ class Member(Subscription):
     def set_in_transaction(self, value: bool) -> None:
         self.connection.check_process()
         with self.lock:
-            self._in_transaction = value
+            self.in_transaction = value
             self.catch_up()
+
+    @contextlib.contextmanager
+    def committing_only_in_transactions(self) -> Iterator[None]:
+        """Leaves the group at its end, so that no later commit has a position from within."""
+        with self.lock:
+            auto_commit, self.auto_commit, self.in_transaction, self._former = self.auto_commit, False, True, None
+        try:
+            yield
+        finally:
+            with self.lock:
+                self.leave()
+                self.auto_commit, self.in_transaction = auto_commit, False
 
     def rewind(self) -> None:
         """Reads on from the committed offsets. A new call does that also if a transaction's outcome is unknown."""

@@ -1,16 +1,19 @@
 """Transactions: the state of a transactional id, and the block that commits or aborts."""
 
 import threading
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any
 
 from ._closing import cleanup_timeout
 from ._connection import Connection
-from ._consumer import Consumer
 from ._logging import log
 from ._send_buffer import SendBuffer
 from ._topic_writer import Identity
 from ._waiting import Deadline
 from .errors import AccessError, DeliveryError, FencedError, NotFoundError, TransactionAbortedError, VarveError
+
+if TYPE_CHECKING:
+    from ._consumer import Consumer
 
 _IDLE_SECONDS = 10
 _OUTSIDE = "a producer with a transactional_id sends only inside `with producer.transaction():`"
@@ -47,13 +50,17 @@ class TransactionSession:
             return error.reason == "UNKNOWN_TRANSACTION"
         return False
 
-    async def begin(self) -> None:
+    async def prepare(self) -> Identity:
+        """Registers, and ends a transaction whose end was not confirmed."""
         if (self._unfinished or not self._recently_used.left()) and await self._has_expired():
             self._identity, self._unfinished = None, False
         if self._unfinished:
             await self.resolve()
         self._recently_used = Deadline(_IDLE_SECONDS)
-        identity = await self.identity()
+        return await self.identity()
+
+    async def begin(self) -> None:
+        identity = await self.prepare()
         if self.closed:
             raise RuntimeError("the producer is closed")
         self._unfinished = True
@@ -77,15 +84,23 @@ class TransactionSession:
 class Transaction:
     """Every way out but a confirmed commit rewinds the consumer, because its next commit would pass the records."""
 
-    def __init__(self, session: TransactionSession, consumer: Consumer[Any, Any] | None) -> None:
+    def __init__(self, session: TransactionSession, consumer: "Consumer[Any, Any] | None",
+                 add_offsets: Callable[[dict[str, Any]], Awaitable[None]] | None = None) -> None:
         self._session = session
+        self._add_offsets = add_offsets  # for `transform`, which rewinds its consumer by itself
         self._consumer = consumer  # It stays in its group only while something refers to it.
         self._member = consumer._member if consumer else None
         self._commit_sent = False
 
     async def __aenter__(self) -> None:
         self._session.connection.check_open()
+        if self._consumer:
+            self._consumer._forbid_during_run("commit in a transaction of its own")
+        if self._member and self._member.in_transaction:  # This one would commit the other's offsets.
+            raise RuntimeError("the consumer already belongs to an open transaction")
         if not self._session.in_use.acquire(blocking=False):
+            if self._member:
+                self._member.rewind()
             raise RuntimeError("the producer already has an open transaction")
         try:
             if self._member:
@@ -120,6 +135,8 @@ class Transaction:
         await self._session.buffer.drain(None)
         identity.failures.raise_any()
         commit = await self._member.commit_in_transaction(identity.fields()) if self._member else None
+        if self._add_offsets:
+            await self._add_offsets(identity.fields())
         self._commit_sent = True
         await self._session.end(True)
         if self._member and commit:

@@ -1,0 +1,66 @@
+"""What a handler of `transform` sends its results to."""
+
+from typing import Any, NamedTuple
+
+from . import _arguments
+from ._formats import Format
+from ._records import Headers, encode_headers, headers_of
+from ._wire import pb
+from .errors import PermanentError
+
+_MAX_BYTES = 32 << 20
+# These cover the memory of Python's objects and the encoding, so that a producer accepts every record that fits here.
+_RECORD_OVERHEAD = 140
+_HEADER_OVERHEAD = 16
+
+
+class OutputRecord(NamedTuple):
+    """Its fields are the arguments of `SendBuffer.append`."""
+
+    topic: str
+    value: bytes | None
+    key: bytes | None
+    headers: tuple[tuple[str, bytes | None], ...]
+    partition: int | None
+    timestamp_ms: int | None
+
+    def size(self) -> int:
+        headers = sum(len(name.encode()) + len(value or b"") + _HEADER_OVERHEAD for name, value in self.headers)
+        return len(self.value or b"") + len(self.key or b"") + headers + _RECORD_OVERHEAD
+
+
+class TransformOutput:
+    """Collects the records of one call of a handler. They join the transaction only if that call succeeds."""
+
+    def __init__(self, key_format: Format[Any], value_format: Format[Any]) -> None:
+        self._key_format = key_format
+        self._value_format = value_format
+        self._records: list[OutputRecord] = []
+        self._bytes = 0
+        self._closed = False
+
+    def send(self, topic: str, value: Any, *, key: Any = None, headers: Headers | None = None,
+             partition: int | None = None, timestamp_ms: int | None = None) -> None:
+        """Adds a record, as `Producer.send` does. It never waits, so do not await it.
+
+        It raises PermanentError if the records of this call exceed 32 MiB, counting 140 bytes more for each.
+        """
+        if self._closed:
+            raise RuntimeError("the handler that got this output has already returned")
+        if partition is not None:
+            _arguments.integer("partition", partition)
+        if timestamp_ms is not None:
+            _arguments.integer("timestamp_ms", timestamp_ms, -1, _arguments.INT64_MAX)
+        record = OutputRecord(_arguments.name("topic", topic),
+                              None if value is None else self._value_format.encode(value),
+                              None if key is None else self._key_format.encode(key),
+                              headers_of(pb.PlainRecord(headers=encode_headers(headers))) if headers else (),
+                              partition, timestamp_ms)
+        if (total := self._bytes + record.size()) > _MAX_BYTES:
+            raise PermanentError(f"the output for one record can have at most 32 MiB, but would have {total} bytes")
+        self._bytes = total
+        self._records.append(record)
+
+    def _close(self) -> list[OutputRecord]:
+        self._closed = True
+        return self._records

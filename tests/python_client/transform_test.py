@@ -1,0 +1,214 @@
+"""`transform` stores the output of each record once, whatever becomes of its transactions."""
+import asyncio
+import contextlib
+import logging
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import varve
+from client_steps import committed, fill, intercepted, numbers, stored, take, values
+from varve_harness import wait_for
+
+
+@pytest.fixture
+def source(client, name):
+    client.create_topic(f"{name}-in")
+    fill(client, f"{name}-in", numbers(6))
+    return f"{name}-in"
+
+
+@pytest.fixture
+def dead(client, name):
+    client.create_topic(f"{name}-dead")
+    return f"{name}-dead"
+
+
+@pytest.fixture
+def consumer(client, name, source):
+    return client.consumer(source, group=name)
+
+
+def copy_to(topic):
+    return lambda record, output: output.send(topic, record.value)
+
+
+def await_commit(client, group, *expected):
+    def so_far():
+        with contextlib.suppress(varve.NotFoundError):
+            return committed(client, group)
+
+    wait_for(lambda: so_far() == list(expected), "the commit", seen=so_far)
+
+
+@contextlib.contextmanager
+def transforming(consumer, handler, transactional_id, **options):
+    with ThreadPoolExecutor() as pool:
+        future = pool.submit(consumer.transform, handler, transactional_id=transactional_id, **options)
+        try:
+            yield
+        finally:
+            consumer.stop()
+            future.result(60)
+
+
+def test_a_failed_attempt_leaves_no_output_and_a_dead_letter_is_stored_once(client, topic, consumer, dead):
+    def handle(record, output):
+        attempts.append(record.offset)
+        output.send(topic, record.value)
+        if record.offset == 1 and attempts.count(1) == 1:
+            raise KeyError
+        if record.offset == 3:
+            raise varve.PermanentError("no use")
+
+    attempts = []
+    with transforming(consumer, handle, topic, backoff=0, dead_letter_topic=dead):
+        await_commit(client, topic, 6)
+    assert attempts == [0, 1, 1, 2, 3, 4, 5] and stored(client, topic) == [b"0", b"1", b"2", b"4", b"5"]
+    assert stored(client, dead) == [b"3"]
+    assert dict(take(client.consumer(dead, group=dead), 1)[0].headers)["varve-error"] == b"PermanentError('no use')"
+
+
+def test_an_async_handler_sends_with_formats_and_only_while_it_runs(shared_cluster, client, topic, source):
+    async def main():
+        async def handle(record, output):
+            outputs.append(output)
+            output.send(topic, [record.value], key="k", headers={"h": "v"}, partition=0, timestamp_ms=7)
+            reading.stop()
+
+        async with varve.aio.Client(shared_cluster.servers) as own:
+            reading = own.consumer(source, group=topic, value_format="json", auto_commit=False)
+            await reading.transform(handle, transactional_id=topic, value_format="json", key_format="text")
+
+    outputs = []
+    asyncio.run(main())
+    assert take(client.consumer(topic, group="check"), 1)[0][3:] == (b"k", b"[0]", 7, (("h", b"v"),))
+    await_commit(client, topic, 1)
+    with pytest.raises(RuntimeError, match="returned"):
+        outputs[0].send(topic, 1)
+
+
+@pytest.mark.parametrize("size", [2 << 20, 33 << 20], ids=["for the topic", "for the client"])
+def test_the_input_of_an_output_that_is_too_large_fails_alone(client, topic, consumer, dead, size):
+    def handle(record, output):
+        output.send(topic, bytes(size) if record.offset == 2 else record.value)
+
+    with pytest.raises((varve.DeliveryError, varve.PermanentError)) as raised:
+        consumer.transform(handle, transactional_id=topic)
+    assert "offset 2" in raised.value.__notes__[0]
+    await_commit(client, topic, 2)
+    with transforming(consumer, handle, topic, dead_letter_topic=dead):
+        await_commit(client, topic, 6)
+    assert stored(client, topic) == [b"0", b"1", b"3", b"4", b"5"] and stored(client, dead) == [b"2"]
+
+
+def test_a_refused_dead_letter_ends_the_loop_after_the_records_before_it(client, topic, source, consumer):
+    client.create_topic(dead := f"{topic}-dead", settings={"cleanup.policy": "compact"})  # It needs keys.
+    with pytest.raises(varve.DeliveryError) as raised:
+        consumer.transform(lambda record, output: 1 / (record.offset - 2), transactional_id=topic, retries=0,
+                           dead_letter_topic=dead)
+    assert "dead letter of the record at offset 2" in raised.value.__notes__[0]
+    await_commit(client, topic, 2)
+
+
+def test_a_missing_topic_ends_the_loop_and_nothing_commits_its_input(client, topic, consumer, dead, caplog):
+    with pytest.raises(varve.DeliveryError, match="UNKNOWN_TOPIC"):
+        consumer.transform(copy_to("nowhere"), transactional_id=topic, dead_letter_topic=dead)
+    assert consumer.commit()
+    consumer.close()
+    assert sum(committed(client, topic)) == 0 and "has ended with" in caplog.text
+
+
+def test_a_fence_ends_the_loop(client, topic, consumer):
+    def handle(record, output):
+        output.send(topic, record.value)
+        client.producer(transactional_id=topic)
+
+    with pytest.raises(varve.FencedError):
+        consumer.transform(handle, transactional_id=topic)
+    consumer.close()
+    assert sum(committed(client, topic)) == 0 and stored(client, topic) == []
+
+
+@pytest.mark.parametrize("method", ["CommitOffsets", "EndTransaction"])
+def test_a_transaction_that_the_cluster_aborts_is_repeated(shared_cluster, client, topic, consumer, method):
+    def abort():
+        if not aborted:
+            aborted.append(shared_cluster.api.call("AbortTransaction", transactional_id=topic))
+
+    aborted = []
+    with intercepted(method, before=abort), transforming(consumer, copy_to(topic), topic):
+        await_commit(client, topic, 6)
+    assert aborted and stored(client, topic) == numbers(6)
+
+
+@pytest.mark.parametrize("moment", ["before", "after"])
+@pytest.mark.parametrize("method", ["InitProducer", "Produce", "CommitOffsets", "EndTransaction"])
+def test_an_outage_beyond_the_timeout_only_delays_it(shared_cluster, client, topic, source, caplog, method, moment):
+    def fail():
+        if caplog.text.count("the outage") < 3 or "the consumer of" not in caplog.text:
+            raise varve.UnavailableError("UNAVAILABLE", "the outage", outcome="UNKNOWN", retryable=True)
+
+    with varve.Client(shared_cluster.servers, timeout=1) as own, intercepted(method, **{moment: fail}):
+        with transforming(own.consumer(source, group=topic), copy_to(topic), topic):
+            wait_for(lambda: "the consumer of" in caplog.text, "the outage")
+            await_commit(client, topic, 6)
+    assert stored(client, topic) == numbers(6)
+
+
+def test_the_results_of_a_member_that_was_too_slow_are_dropped(client, topic, source, consumer):
+    def handle(record, output):
+        output.send(topic, record.value)
+        if record.offset == 2:
+            stuck.set()
+            assert released.wait(60)
+
+    stuck, released = threading.Event(), threading.Event()
+    with transforming(client.consumer(source, group=topic, progress_timeout=1), handle, "slow-" + topic):
+        assert stuck.wait(60)
+        with transforming(consumer, copy_to(topic), topic):
+            await_commit(client, topic, 6)
+        released.set()
+    assert stored(client, topic) == numbers(6)
+
+
+def test_members_that_come_and_go_copy_each_record_once(client, topic):
+    def handle(record, output):
+        output.send(topic, record.value)
+        if record.offset % 50 == 7 and record.value not in failed:
+            failed.add(record.value)
+            raise KeyError
+
+    client.create_topic(source := f"{topic}-in", 4)
+    failed = set()
+    with transforming(client.consumer(source, group=topic), handle, topic, backoff=0.05):
+        for first in range(0, 3000, 1000):
+            other = client.consumer(source, group=topic)
+            with transforming(other, handle, "other-" + topic, backoff=0.05):
+                for partition in range(4):
+                    fill(client, source, numbers(first + partition, first + 1000, 4), partition=partition)
+                wait_for(other.assignment, "the rebalance")
+        await_commit(client, topic, *[750] * 4)
+    copied = list(map(int, stored(client, topic)))
+    assert sorted(copied, key=lambda number: number % 4) == sorted(range(3000), key=lambda number: number % 4)
+
+
+def test_it_goes_on_after_a_gap(shared_cluster, client, topic, source, consumer):
+    assert take(consumer, 1) and consumer.commit()
+    consumer.close()
+    shared_cluster.api.call("DeleteRecords", items=[{"topic": source, "offset": 4}])
+    with transforming(client.consumer(source, group=topic, on_unreadable=logging.error), copy_to(topic), topic):
+        await_commit(client, topic, 6)
+    assert values(client.reader(topic, stop_at_end=True, read_uncommitted=True)) == [b"4", b"5"]
+
+
+def test_a_handler_cannot_commit_by_itself(client, topic, source):
+    def in_own_transaction(record):
+        with client.producer(transactional_id="own-" + topic).transaction(consumer):
+            pass
+
+    consumer = client.consumer(source, group=topic, auto_commit=False)
+    for call in in_own_transaction, consumer.commit_through, lambda record: consumer.commit():
+        with pytest.raises(RuntimeError):
+            consumer.transform(lambda record, output, call=call: call(record), transactional_id=topic, retries=0)
+    assert sum(committed(client, topic)) == 0
