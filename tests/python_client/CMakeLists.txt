@@ -13,6 +13,7 @@ varve_pytest(python_client.package_test package_test.py LABELS process TIMEOUT 3
 varve_pytest(python_client.renewal_test renewal_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.restored_cluster_test restored_cluster_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.schedule_test schedule_test.py LABELS process TIMEOUT 300)
+varve_pytest(python_client.slow_link_test slow_link_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.testing_test testing_test.py LABELS process TIMEOUT 300)
 varve_pytest(clients.python_recipes_test recipes_test.py REQUIREMENTS requirements.txt LABELS clients TIMEOUT 900)
 varve_pytest(clients.python_installed_test installed_test.py LABELS clients TIMEOUT 3600)

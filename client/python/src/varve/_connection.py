@@ -1,22 +1,25 @@
 """Chooses a broker, and repeats unary calls. Any broker serves any call, so the client needs only one at a time."""
 
 import contextlib
+import functools
 import logging
 import os
 import random
 import re
 import threading
+import time
 import weakref
-from collections.abc import Sequence
-from typing import Any, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Any
 
 import grpc
 
-from . import _arguments
+from . import _arguments, _liveness
+from ._broker import Broker, Traffic, traffic_of, upload_size
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
-from ._waiting import Deadline, Signal, unary
+from ._waiting import Deadline, Signal, started, unary
 from ._wire import METHODS, call_error, pb, result_errors
 from .errors import AccessError, UnavailableError, VarveError
 
@@ -24,6 +27,7 @@ _PROBE_SECONDS = 5.0
 _LONGEST_PROBE_SECONDS = 40.0
 _BROKER_LIST_SECONDS = 60.0
 _FIRST_ATTEMPT_SECONDS = 5.0
+_SLOWEST_BYTES_PER_SECOND = 40_000  # This is a third of 1 Mbit/s, because other traffic shares the link.
 _FORKED = ("this process was forked while a varve client was open, and gRPC does not survive that; create clients only "
            'after the fork, or use the start method "spawn" of multiprocessing')
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
@@ -43,7 +47,7 @@ if grpc.__version__.startswith("1.51."):
     os.environ.setdefault("GRPC_EXPERIMENTS", "-posix_event_engine_enable_polling")
 
 
-def _parse_addresses(addresses: str | Sequence[str]) -> list[str]:
+def parse_addresses(addresses: str | Sequence[str]) -> list[str]:
     if not isinstance(addresses, list | tuple) or not addresses:
         addresses = _arguments.name("address", addresses).split(",")
     parsed = []
@@ -55,9 +59,14 @@ def _parse_addresses(addresses: str | Sequence[str]) -> list[str]:
     return parsed
 
 
-class Broker(NamedTuple):
-    address: str
-    channel: Any
+@contextlib.contextmanager
+def translated_errors(broker: Broker) -> Iterator[None]:
+    try:
+        yield
+    except grpc.RpcError as error:
+        raise call_error(error, broker.address) from None
+    except ValueError as error:  # Another thread has closed the channel.
+        raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
 
 
 class Connection:
@@ -69,7 +78,7 @@ class Connection:
         self.timeout = _arguments.seconds("timeout", timeout)
         self.forked = False
         adapt_to_gevent()
-        self._given = _parse_addresses(addresses)
+        self._given = parse_addresses(addresses)
         if not all(map(security.allows, self._given)):
             raise ValueError("a password or token needs tls=varve.Tls(...), unless the address is a loopback address")
         self.security = security
@@ -84,6 +93,7 @@ class Connection:
         self._cluster_id: bytes | None = None
         self._probe_seconds = _PROBE_SECONDS
         self._broker_list_valid = Deadline(0)
+        self.liveness = _liveness.Liveness(self._probe_liveness, self.disconnect)
         _open.add(self)
 
     def check_process(self) -> None:
@@ -132,7 +142,8 @@ class Connection:
         with self.lock:
             self.check_open()
             if address not in self._brokers:
-                self._brokers[address] = Broker(address, self.security.open_channel(address, seconds))
+                open_channel = functools.partial(self.security.open_channel, address, seconds)
+                self._brokers[address] = Broker(address, open_channel, self.lock)
             broker = self._brokers[address]
         try:
             cluster = await self.call_once(broker, "GetCluster", pb.GetClusterRequest(), seconds)
@@ -180,15 +191,25 @@ class Connection:
             self.avoid(broker)
             if self._brokers.get(broker.address) is broker:
                 del self._brokers[broker.address]
-        broker.channel.close()
+        broker.close()
 
     async def call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
-        try:
-            return await unary(METHODS[method].bind(broker.channel), request, timeout=seconds, metadata=self.metadata())
-        except grpc.RpcError as error:
-            raise call_error(error, broker.address) from None
-        except ValueError as error:  # Another thread has closed the channel.
-            raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
+        with broker.channel_for(method, upload_size(method, request)) as channel, translated_errors(broker):
+            bound = METHODS[method].bind(channel)
+            if traffic_of(method) is Traffic.CONTROL or seconds <= _liveness.OVERDUE_SECONDS:
+                return await unary(bound, request, timeout=seconds, metadata=self.metadata())
+            with started(bound, request, timeout=seconds, metadata=self.metadata()) as (call, finished):
+                since, pause = time.monotonic(), _liveness.OVERDUE_SECONDS
+                while not await finished.until(call.done, pause):
+                    await self.liveness.check(broker, since, call.done)
+                    pause = _liveness.CHECK_SECONDS
+                return call.result()
+
+    async def _probe_liveness(self, broker: Broker, node: int | None) -> Any:
+        metadata = self.security.metadata() + ([] if node is None else [("varve-broker", str(node))])
+        with broker.channel_for("GetCluster") as channel, translated_errors(broker):
+            return await unary(METHODS["GetCluster"].bind(channel), pb.GetClusterRequest(),
+                               timeout=_liveness.PROBE_SECONDS, metadata=metadata)
 
     async def call(self, method: str, timeout: float | None = None, /, **fields: Any) -> Any:
         """Repeats a call until neither it nor one of its results has a retryable error."""
@@ -225,19 +246,25 @@ def backoff(failures: int) -> float:
 
 
 class Attempts:
-    """The attempts of one request. The first is short, so that a frozen broker does not use up the whole timeout."""
+    """The attempts of one request. The first is short, so that a frozen broker does not use up the whole timeout.
+
+    An upload also gets the time that a slow link needs for it and for the uploads ahead of it.
+    """
 
     def __init__(self, connection: Connection, deadline: Deadline) -> None:
         self._connection = connection
         self._deadline = deadline
-        self._seconds = _FIRST_ATTEMPT_SECONDS
+        self._patience = 1.0
         self._failures = 0
         self._maybe_applied = False
         self._broker: Broker | None = None
 
     async def call(self, method: str, request: Any) -> Any:
         self._broker = await self._connection.broker(self._deadline)
-        seconds = min(self._seconds, self._deadline.left())
+        seconds = _FIRST_ATTEMPT_SECONDS
+        if size := upload_size(method, request):
+            seconds += (self._broker.uploading + size) / _SLOWEST_BYTES_PER_SECOND
+        seconds = min(self._patience * seconds, self._deadline.left())
         return await self._connection.call_once(self._broker, method, request, seconds)
 
     async def should_repeat(self, errors: Sequence[VarveError]) -> bool:
@@ -255,7 +282,7 @@ class Attempts:
         if self._broker and (isinstance(cause, UnavailableError) or cause.reason == "NOT_LEADER"):
             self._connection.avoid(self._broker)
         if cause.reason in ("DEADLINE_EXCEEDED", "QUOTA_EXCEEDED"):
-            self._seconds *= 1.5
+            self._patience *= 1.5
         self._failures += 1
         pause = backoff(self._failures)
         if self._deadline.left() <= 2 * pause:  # An attempt without time would hide the cause behind a timeout.

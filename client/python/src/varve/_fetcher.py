@@ -18,8 +18,7 @@ from ._wire import pb, status_error
 from .errors import GapError, NotFoundError, UnavailableError, VarveError
 
 _WAIT_MS = 1000
-_CALL_SECONDS = 15
-_LONGEST_CALL_SECONDS = 600
+_CALL_SECONDS = 600  # A slow link or a quota can need this long. The connection notices a frozen broker earlier.
 _TOPIC_CHECK_SECONDS = 1
 _LARGEST_RECORD_BYTES = 33 << 20
 
@@ -71,7 +70,6 @@ class Fetcher(Closable):
         self._read_uncommitted = read_uncommitted
         self._on_close = on_close
         self._cursors: dict[int, _Cursor] = {}
-        self._call_seconds = _CALL_SECONDS
         self._topic_id = b""
         self._topic_valid = Deadline(0)
 
@@ -156,14 +154,10 @@ class Fetcher(Closable):
                                    leader_epoch=cursor.leader_epoch)
         broker = await self.connection.broker(Deadline(None))
         try:
-            reply = await self.connection.call_once(broker, "Fetch", request, self._call_seconds)
-        except VarveError as error:
-            if isinstance(error, UnavailableError):
-                self.connection.avoid(broker)
-            if error.reason in ("DEADLINE_EXCEEDED", "QUOTA_EXCEEDED"):
-                self._call_seconds = min(2 * self._call_seconds, _LONGEST_CALL_SECONDS)
+            reply = await self.connection.call_once(broker, "Fetch", request, _CALL_SECONDS)
+        except UnavailableError:
+            self.connection.avoid(broker)
             raise
-        self._call_seconds = _CALL_SECONDS
         if all(each.HasField("error") and status_error(each.error).retryable for each in reply.results):
             self.connection.avoid(broker)  # It may be cut off from the leaders.
         return reply.results

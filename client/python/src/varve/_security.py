@@ -6,7 +6,7 @@ import logging
 import os
 import re
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,9 +20,6 @@ from ._waiting import blocking
 from .errors import AccessError
 
 _CHANNEL_OPTIONS = {
-    "grpc.keepalive_time_ms": 20_000,
-    "grpc.keepalive_timeout_ms": 20_000,
-    "grpc.http2.ping_timeout_ms": 20_000,
     "grpc.http2.max_pings_without_data": 0,
     "grpc.max_receive_message_length": 80 << 20,
     "grpc.use_local_subchannel_pool": 1,  # A new channel must not inherit a dead connection or its back-off.
@@ -120,8 +117,8 @@ class Security:
         """A secret never leaves the machine in plaintext."""
         return bool(self._tls) or _is_loopback(address) or not (self._authorization or self._get_token)
 
-    def open_channel(self, address: str, connect_seconds: float) -> Any:
-        options = list(_CHANNEL_OPTIONS.items())
+    def open_channel(self, address: str, connect_seconds: float, keepalive: Mapping[str, int]) -> Any:
+        options = [*_CHANNEL_OPTIONS.items(), *keepalive.items()]
         # Despite its name, this option is the time for a connection attempt, which is 20 s by default.
         options.append(("grpc.min_reconnect_backoff_ms", round(1000 * max(connect_seconds + 1, 20))))
         if _is_loopback(address):

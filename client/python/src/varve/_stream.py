@@ -5,33 +5,40 @@ import contextlib
 import copy
 import queue
 import threading
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import grpc
 
+from . import _liveness
+from ._broker import Broker
 from ._closing import Closable
-from ._connection import Broker, Connection, backoff
+from ._connection import Connection, backoff, translated_errors
 from ._logging import log
 from ._threads import forbid_eventlet, holds, start_background
-from ._waiting import Deadline, Signal, block
-from ._wire import METHODS, call_error, pb
+from ._waiting import Deadline, Signal, block, unary
+from ._wire import METHODS, pb
 from .errors import UnavailableError, VarveError
 
-_SILENCE_SECONDS = 15  # The broker sends a reply at least every 10 s.
+_LONGEST_SILENCE_SECONDS = 300  # The largest reply needs this long at 1 Mbit/s.
 _RENEWAL_SECONDS = 3
+_RENEWAL_CALL_SECONDS = 5
 
 
 class Stream:
-    """One call. gRPC's sending thread also sends its heartbeats, and cancels it when the broker falls silent."""
+    """One call. gRPC's sending thread also sends its heartbeats."""
 
     def __init__(self, heartbeat: Callable[[], Any], interval: float) -> None:
         self.answered = False
         self._heartbeat = heartbeat
         self._interval = interval
         self._outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self._silent_intervals = 0  # Unlike a clock, this count does not blame the broker for a pause of this process.
+        self._last_reply = time.monotonic()
+        self._overdue_checks = 0  # Unlike a clock, this count does not blame the broker for a pause of this process.
+        self._failure: UnavailableError | None = None
         self._call: Any = None
+        self._channel: Any = None
         self._broker: Broker | None = None
         self._login: list[tuple[str, str]] = []
         self._cancelled = False
@@ -48,48 +55,57 @@ class Stream:
             self._call.cancel()
         self.half_close()
 
-    def _is_silent(self) -> bool:
-        return (self._silent_intervals - 1) * self._interval >= _SILENCE_SECONDS
-
     def _requests(self) -> Iterator[Any]:
-        while not self._is_silent():
+        while True:
             heartbeat = Deadline(self._interval)
             with contextlib.suppress(queue.Empty):
                 while heartbeat.left():
                     if (request := self._outbox.get(timeout=heartbeat.left())) is None:
                         return
                     yield request
-            self._silent_intervals += 1
             self.send(self._heartbeat())
-        self.cancel()
+
+    async def watch(self, connection: Connection) -> None:
+        """Ends a silent call, unless a slow link may still be carrying its next reply."""
+        since = self._last_reply
+        if not self._broker or time.monotonic() - since < _liveness.OVERDUE_SECONDS:
+            return
+        self._overdue_checks += 1
+        try:
+            if self._overdue_checks * _RENEWAL_SECONDS > _LONGEST_SILENCE_SECONDS:
+                raise UnavailableError("UNAVAILABLE", f"{self._broker.address} has sent no reply for "
+                                       f"{_LONGEST_SILENCE_SECONDS} s", retryable=True)
+            await connection.liveness.check(self._broker, since, lambda: self._last_reply != since)
+        except UnavailableError as error:
+            self._failure = error
+            self.cancel()
 
     async def renew(self, connection: Connection) -> None:
         """Any call with a newer token renews the streams of its connection."""
-        if self._broker:
+        if self._broker and not self._cancelled:
             await connection.refresh_brokers(self._broker)
             if (login := connection.metadata()) != self._login:
-                await connection.call_once(self._broker, "WhoAmI", pb.WhoAmIRequest(), _SILENCE_SECONDS)
+                with translated_errors(self._broker):
+                    await unary(METHODS["WhoAmI"].bind(self._channel), pb.WhoAmIRequest(),
+                                timeout=_RENEWAL_CALL_SECONDS, metadata=login)
                 self._login = login
 
     def replies(self, connection: Connection, broker: Broker, method: str, promise_heartbeats: bool) -> Iterator[Any]:
-        try:
-            self._login, self._broker = connection.metadata(), broker
+        with broker.channel_for(method) as self._channel, translated_errors(broker):
+            self._login, self._last_reply, self._broker = connection.metadata(), time.monotonic(), broker
             metadata = self._login + ([("varve-heartbeats", "true")] if promise_heartbeats else [])
-            self._call = METHODS[method].bind(broker.channel)(self._requests(), metadata=metadata)
+            self._call = METHODS[method].bind(self._channel)(self._requests(), metadata=metadata)
             if self._cancelled:
-                return
-            for reply in self._call:
-                self.answered, self._silent_intervals = True, 0
-                yield reply
-        except grpc.RpcError as error:
-            if self._is_silent():
-                connection.disconnect(broker)
-                raise UnavailableError("UNAVAILABLE", f"{broker.address} has sent nothing for {_SILENCE_SECONDS} s",
-                                       retryable=True) from None
-            if not self._cancelled:
-                raise call_error(error, broker.address) from None
-        except ValueError as error:  # Another thread has closed the channel.
-            raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
+                self._call.cancel()
+            try:
+                for reply in self._call:
+                    self.answered, self._last_reply, self._overdue_checks = True, time.monotonic(), 0
+                    yield reply
+            except grpc.RpcError:
+                if self._failure:
+                    raise self._failure from None
+                if not self._cancelled:
+                    raise
 
 
 class Subscription(Closable):
@@ -222,6 +238,7 @@ class Subscription(Closable):
         while not block(self._call_ended.until(self.is_over, _RENEWAL_SECONDS)):
             try:
                 if stream := self.stream:
+                    block(stream.watch(self.connection))
                     block(stream.renew(self.connection))
             except VarveError as error:
                 log.info("the %s could not renew its login, and keeps trying: %s", self.name, error)

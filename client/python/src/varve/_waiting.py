@@ -213,10 +213,17 @@ async def unary(method: Any, request: Any, **options: Any) -> Any:
     """Makes one gRPC call, which ends when the caller is interrupted or cancelled."""
     if blocking:
         return method(request, **options)
+    with started(method, request, **options) as (call, finished):
+        await finished.until(call.done)
+        return call.result()
+
+
+@contextlib.contextmanager
+def started(method: Any, request: Any, **options: Any) -> Iterator[tuple[Any, Signal]]:
+    """Starts a unary call, and cancels it at the end of the block. The signal tells when the call is done."""
     call, finished = method.future(request, **options), Signal()
     try:
         call.add_done_callback(lambda _: finished.notify())
-        await finished.until(call.done)
-        return call.result()
+        yield call, finished
     finally:
         call.cancel()
