@@ -154,4 +154,4 @@ def test_strict_mypy_accepts_the_classes_without_type_parameters(installed, tmp_
     names = "Record", "Format", "Producer", "Consumer", "Worker", "Message", "aio.Consumer", "aio.Message"
     (tmp_path / "bare.py").write_text("import varve\nvalue: " + " | ".join(f"varve.{name}" for name in names))
     assert "Success" in run([installed, "-m", "mypy", "--strict", "--python-version=3.11", f"--cache-dir={tmp_path}",
-                             tmp_path / "bare.py", SOURCE / "tests/python_client/typed_program.py"])
+                             tmp_path / "bare.py", *SOURCE.glob("tests/python_client/typed_program*.py")])

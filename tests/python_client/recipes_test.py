@@ -1,4 +1,5 @@
 """The recipes of the guide work as they are printed, with the libraries from PyPI."""
+import asyncio
 import http.client
 import socket
 import subprocess
@@ -38,6 +39,26 @@ def test_opentelemetry(client, topic):
         names["send_traced"](client.producer(), topic, b"tea")
     consumer.run(names["traced"](handle), concurrency=2)
     assert spans[0].context.trace_id == request.context.trace_id and spans[0].parent.is_remote
+
+
+def test_opentelemetry_with_an_async_handler(shared_cluster, client, topic):
+    async def handle(record):
+        await asyncio.sleep(0)
+        spans.append((trace.get_current_span(), trace.get_current_span().is_recording()))
+        consumers[0].stop()
+
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as other:
+            await names["send_traced"](other.producer(), topic, b"tea")
+            consumers.append(other.consumer(topic, group=topic))
+            await consumers[0].run(names["traced"](handle))
+
+    trace.set_tracer_provider(TracerProvider())
+    names, consumers, spans = load("OpenTelemetry"), [], []
+    with pytest.raises(TypeError, match="plain function"):
+        client.consumer(topic, group=topic).run(names["traced"](handle))
+    asyncio.run(main())
+    assert [(span.parent.is_remote, was_open) for span, was_open in spans] == [(True, True)]
 
 
 @pytest.mark.parametrize("heading, server", [

@@ -1,15 +1,19 @@
-"""Helps to test programs that use varve. `pytest_plugins = ["varve.testing"]` in conftest.py enables the fixtures."""
+"""Helps to test programs that use varve. `pytest_plugins = ["varve.testing"]` in conftest.py enables the fixtures.
+
+This word keeps pytest from warning when a test file has imported the module first: PYTEST_DONT_REWRITE
+"""
 
 import contextlib
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Self
 
-from . import Client
+from . import Client, _broker_guard
 from ._samples import AsyncSampleMessage, SampleMessage, make_async_message, make_message, make_record
 from ._waiting import Deadline
 
@@ -24,6 +28,7 @@ class Broker:
     """A real broker on a free port of loopback. It runs, and its temporary data exists, during a `with` block.
 
     The program is `program`, or else the one that the variable VARVED names, or else `varved` on the PATH.
+    If the test process is killed, another process ends the broker and removes the data.
     """
 
     address: str
@@ -41,6 +46,8 @@ class Broker:
 
     def __enter__(self) -> Self:
         self._directory = Path(tempfile.mkdtemp(prefix="varve-test-"))
+        self._guard = subprocess.Popen([sys.executable, "-IS", _broker_guard.__file__, self._directory],
+                                       stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, process_group=0)
         try:
             self.start()
         except BaseException:
@@ -51,6 +58,8 @@ class Broker:
     def __exit__(self, *exception: Any) -> None:
         self.kill()
         shutil.rmtree(self._directory)
+        with self._guard:
+            self._guard.kill()
 
     def start(self) -> None:
         """Starts the broker again after `kill`, with its data and at its address."""
@@ -64,7 +73,8 @@ class Broker:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("VARVE_")}
         with (self._directory / "log").open("ab") as log:
             self._process = subprocess.Popen([self._program, *flags, f"--ready-file={ready}"], env=environment,
-                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                             process_group=self._guard.pid)
         deadline = Deadline(_START_SECONDS)
         while not ready.exists():
             if self._process.poll() is not None or not deadline.left():
