@@ -156,6 +156,31 @@ def test_a_program_that_closes_nothing_still_sends(shared_cluster, client, topic
     assert stored(client, topic) == [b"last words"]
 
 
+@pytest.mark.parametrize("ending", [
+    "client.close(0)",
+    "with client: raise KeyboardInterrupt",
+    "signal.setitimer(signal.ITIMER_REAL, 0.1, 0.1)",
+], ids=["close", "Ctrl-C in the block", "Ctrl-C at the exit"])
+def test_records_that_are_dropped_at_the_end_are_reported_without_any_logging_setup(shared_cluster, topic,
+                                                                                    start_program, ending):
+    program = start_program(f"""
+        import os, signal, threading
+        os.dup2(1, 2)
+
+        def interrupt_the_exit(*_):
+            if not threading.main_thread().is_alive():
+                signal.setitimer(signal.ITIMER_REAL, 0)
+                raise KeyboardInterrupt
+
+        signal.signal(signal.SIGALRM, interrupt_the_exit)
+        client = varve.Client(sys.argv[1])
+        varve._topic_writer.TopicWriter.write = lambda _, batch: batch.outcome.wait(None)
+        client.producer().send(sys.argv[2], b"dropped")
+        {ending}
+        """, shared_cluster.servers, topic)
+    assert f"1 of the records for topic {topic!r} failed: CANCELLED" in program.communicate(timeout=60)[0]
+
+
 def test_a_producer_follows_a_topic_that_was_recreated_with_fewer_partitions(client, name):
     client.create_topic(name, 4)
     with client.producer() as producer:

@@ -11,6 +11,7 @@ from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
 from ._logging import log, logging_failure
 from ._member import Member
+from ._offsets import check_topic
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
@@ -322,6 +323,7 @@ class Consumer(Closable, Generic[K, V]):
         member, target = self._member, encode_position(position)
         key = _key(topic, partition)
         deadline = Deadline(member.connection.timeout if timeout is None else timeout)
+        await check_topic(member.connection, topic, position, deadline.left())
         member.want()
         if assigning := self._rebalances.assigning.get(key):
             # If the partition is gone again, its next on_assigned repeats the seek.

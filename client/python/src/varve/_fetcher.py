@@ -10,7 +10,7 @@ from ._arguments import INT64_MAX
 from ._closing import Closable
 from ._connection import Connection, backoff
 from ._logging import log
-from ._offsets import LogPosition, isolation, look_up_with_epochs
+from ._offsets import LogPosition, isolation, look_up_with_epochs, replaced_topic
 from ._records import AnyRecord, Start, TopicPartition, encode_position, gap_error, records_of
 from ._threads import forbid_eventlet, start_background
 from ._waiting import Deadline, Signal, block
@@ -40,13 +40,6 @@ class Fetched(NamedTuple):
     reached: dict[int, LogPosition]  # Where the partitions continue after the items, which may be beyond the last one.
 
 
-def _encode_start(start: int | Start) -> Any:
-    position = encode_position(start)
-    if isinstance(start, LogPosition):
-        position.leader_epoch = start.leader_epoch
-    return position
-
-
 class Fetcher(Closable):
     """The thread appends each reply's records and gaps to `replies`, and sets `finished` after the last."""
 
@@ -61,8 +54,8 @@ class Fetcher(Closable):
         self.finished = False
         self.stopped = False
         self._topic = topic
-        self._default_start = _encode_start(default_start)
-        self._starts = {number: _encode_start(start) for number, start in starts.items()}
+        self._default_start = encode_position(default_start)
+        self._starts = {number: encode_position(start) for number, start in starts.items()}
         self._start_topic_ids = {start.topic_id for start in (default_start, *starts.values())
                                  if isinstance(start, LogPosition) and start.topic_id}
         self._partitions = partitions
@@ -80,7 +73,7 @@ class Fetcher(Closable):
         forbid_eventlet()
         topic = (await self.connection.call("GetTopic", name=self._topic)).topic
         if self._start_topic_ids - {topic.id}:
-            raise self._replaced()
+            raise replaced_topic(self._topic)
         numbers = self._partitions or range(topic.partition_count)
         if (last := max([*numbers, *self._starts])) >= topic.partition_count:
             raise NotFoundError("UNKNOWN_PARTITION", f"topic {self._topic!r} has no partition {last}")
@@ -94,10 +87,6 @@ class Fetcher(Closable):
 
     async def _look_up(self, positions: Mapping[int, Any]) -> dict[int, LogPosition]:
         return await look_up_with_epochs(self.connection, self._topic, positions, self._read_uncommitted)
-
-    def _replaced(self) -> NotFoundError:
-        return NotFoundError("UNKNOWN_TOPIC", f"topic {self._topic!r} was deleted and created again",
-                             details={"advice": "Create a new reader for the new topic."})
 
     def _run(self) -> None:
         try:
@@ -170,7 +159,7 @@ class Fetcher(Closable):
             return
         topic = (await self.connection.call("GetTopic", name=self._topic)).topic
         if topic.id != self._topic_id:
-            raise self._replaced()
+            raise replaced_topic(self._topic)
         if foreign:
             raise UnavailableError("UNAVAILABLE", f"the brokers disagree on the id of topic {self._topic!r}",
                                    retryable=True)

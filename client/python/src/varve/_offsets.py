@@ -1,14 +1,23 @@
 """Looks up offsets."""
 
+import re
 from collections.abc import Mapping
 from typing import Any, Self
 
+from . import _arguments
 from ._connection import Connection
 from ._wire import result_errors
+from .errors import NotFoundError
+
+_POSITION_TEXT = re.compile(r"([0-9]{1,19})(?::([0-9]{1,10}):([0-9a-fA-F]{32}))?")
+_MAX_EPOCH = 2**32 - 1
 
 
 class LogPosition(int):
-    """An offset that also identifies the history of its partition. Arithmetic and JSON keep only the offset."""
+    """An offset that also identifies the history of its partition. Arithmetic and JSON keep only the offset.
+
+    To store a position, or to pass it to the command line or to libvarve, use `to_text` and `from_text`.
+    """
 
     leader_epoch: int
     topic_id: bytes
@@ -17,6 +26,34 @@ class LogPosition(int):
         position = super().__new__(cls, offset)
         position.leader_epoch, position.topic_id = leader_epoch, topic_id
         return position
+
+    @classmethod
+    def from_text(cls, text: str) -> Self:
+        """Takes "OFFSET:LEADER_EPOCH:TOPIC_ID", which `varve produce` prints as next_position, or a bare offset."""
+        match = _POSITION_TEXT.fullmatch(_arguments.name("a position", text).removeprefix("\ufeff").strip())
+        if not match or int(match[1]) > _arguments.INT64_MAX or int(match[2] or 0) > _MAX_EPOCH:
+            raise ValueError(f"a position must be an offset or OFFSET:LEADER_EPOCH:TOPIC_ID, not {text[:100]!r}")
+        return cls(int(match[1]), int(match[2] or 0), bytes.fromhex(match[3] or ""))
+
+    def to_text(self) -> str:
+        """Returns the text for `from_text` and the command line. `str` gives only the offset, as for any int."""
+        if self.topic_id:
+            return f"{int(self)}:{self.leader_epoch}:{self.topic_id.hex()}"
+        if self.leader_epoch:
+            raise ValueError("a position with a leader_epoch needs a topic_id to be written as text")
+        return str(int(self))
+
+
+def replaced_topic(topic: str) -> NotFoundError:
+    return NotFoundError("UNKNOWN_TOPIC", f"topic {topic!r} was deleted and created again",
+                         details={"advice": "Read the new topic from its start, without the old positions."})
+
+
+async def check_topic(connection: Connection, topic: str, position: object, timeout: float) -> None:
+    """Raises if `position` is a LogPosition of another topic."""
+    if isinstance(position, LogPosition) and position.topic_id:
+        if (await connection.call("GetTopic", timeout, name=topic)).topic.id != position.topic_id:
+            raise replaced_topic(topic)
 
 
 def isolation(read_uncommitted: bool) -> str:

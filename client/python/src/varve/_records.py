@@ -7,6 +7,7 @@ from typing import Any, Generic, Literal, NamedTuple, TypeAlias
 
 from . import _arguments
 from ._formats import BYTES, Format, K, V
+from ._offsets import LogPosition
 from ._wire import pb
 from .errors import DecodeError, GapError, VarveError
 
@@ -102,7 +103,8 @@ def encode_position(position: int | Start) -> Any:
     if isinstance(position, datetime):
         return pb.Position(append_time_ms=max(round(position.timestamp() * 1000), 0))
     if not isinstance(position, str):
-        return pb.Position(offset=_arguments.integer("an offset", position, 0, _arguments.INT64_MAX))
+        return pb.Position(offset=_arguments.integer("an offset", position, 0, _arguments.INT64_MAX),
+                           leader_epoch=position.leader_epoch if isinstance(position, LogPosition) else 0)
     if position not in ("start", "end"):
         raise ValueError(f'a named position must be "start" or "end", not {position!r}')
     return pb.Position(**{position: True})
