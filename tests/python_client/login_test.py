@@ -48,6 +48,16 @@ def test_a_token_needs_only_the_rights_to_its_topic_and_group(secure, provider):
             client.consumer("orders", group="office").poll(60)
 
 
+def test_the_certificate_must_have_the_server_name(secure):
+    with pytest.raises(varve.UnavailableError):
+        varve.Client(secure.servers, tls=varve.Tls(secure.authority.cert, server_name="other.invalid"),
+                     user="admin", password=ADMIN_PASSWORD)
+    by_name = secure.servers.replace("127.0.0.1", "localhost")
+    with varve.Client(by_name, tls=varve.Tls(secure.authority.cert, server_name="127.0.0.1"), user="admin",
+                      password=ADMIN_PASSWORD) as client:
+        assert client.list_topics()
+
+
 @pytest.mark.parametrize("tls", [None, varve.Tls()])
 def test_wrong_tls_settings_fail_without_retries(secure, tls):
     with pytest.raises(varve.VarveError, match="TLS"):

@@ -8,6 +8,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from . import _arguments, _typing, aio
 from ._closing import Closable
+from ._environment import connection_options
 from ._formats import FormatChoice, K, V
 from ._futures import SendFuture
 from ._logging import logging_failure
@@ -215,6 +216,18 @@ class Client(_Wrapper[aio.Client]):
                  client_id: str = "varve-python", virtual_host: str = "/") -> None:
         super().__init__(aio.Client(address, tls=tls, user=user, password=password, token=token, timeout=timeout,
                                     client_id=client_id, virtual_host=virtual_host))
+
+    @classmethod
+    def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
+                         tls: Tls | None = None, user: str | None = None, password: str | None = None,
+                         token: str | Callable[[], str] | None = None, timeout: float = 60,
+                         client_id: str = "varve-python", virtual_host: str = "/") -> Self:
+        """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
+
+        `profile` acts like the flag --profile, and the other options override both sources like their flags.
+        """
+        return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
+                   client_id=client_id, virtual_host=virtual_host)
 
     producer = _typing.blocking_producer(_factory(aio.Client.producer, Producer))
     consumer = _typing.blocking_consumer(_factory(aio.Client.consumer, Consumer))

@@ -13,6 +13,7 @@ from ._appends import Appender, encode_records
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
+from ._environment import connection_options
 from ._fetcher import Fetcher
 from ._formats import Format, FormatChoice, FormatName, V, resolve
 from ._leases import Leases
@@ -52,6 +53,18 @@ class Client(Admin, Closable):
         self._results = Results(self._drain_producers, self._connection.lock)
         self._appender = Appender(self._connection)
         atexit.register(self._close_at_exit)
+
+    @classmethod
+    def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
+                         tls: Tls | None = None, user: str | None = None, password: str | None = None,
+                         token: str | Callable[[], str] | None = None, timeout: float = 60,
+                         client_id: str = "varve-python", virtual_host: str = "/") -> Self:
+        """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
+
+        `profile` acts like the flag --profile, and the other options override both sources like their flags.
+        """
+        return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
+                   client_id=client_id, virtual_host=virtual_host)
 
     async def __aenter__(self) -> Self:
         try:

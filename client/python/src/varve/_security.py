@@ -28,11 +28,15 @@ _CHANNEL_OPTIONS = {
 
 @dataclass(frozen=True)
 class Tls:
-    """The paths of PEM files. Without `ca`, the system's CAs are trusted. `cert` and `key` identify the client."""
+    """The paths of PEM files. Without `ca`, the system's CAs are trusted. `cert` and `key` identify the client.
+
+    `server_name` is the host name to expect in every broker's certificate, instead of the one in its address.
+    """
 
     ca: str | os.PathLike[str] | None = None
     cert: str | os.PathLike[str] | None = None
     key: str | os.PathLike[str] | None = None
+    server_name: str | None = None
 
 
 def _read_pem(path: str | os.PathLike[str] | None) -> bytes | None:
@@ -55,6 +59,7 @@ class _TlsFiles:
         ca = ssl.get_default_verify_paths().cafile if tls.ca is None else tls.ca
         self._paths = [None if path is None else Path(path).absolute() for path in (ca, tls.key, tls.cert)]
         self._contents = list(map(_read_pem, self._paths))
+        self.server_name = None if tls.server_name is None else metadata_value("server_name", tls.server_name)
 
     def credentials(self) -> Any:
         try:
@@ -118,12 +123,14 @@ class Security:
         return bool(self._tls) or _is_loopback(address) or not (self._authorization or self._get_token)
 
     def open_channel(self, address: str, connect_seconds: float, keepalive: Mapping[str, int]) -> Any:
-        options = [*_CHANNEL_OPTIONS.items(), *keepalive.items()]
+        options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS.items(), *keepalive.items()]
         # Despite its name, this option is the time for a connection attempt, which is 20 s by default.
         options.append(("grpc.min_reconnect_backoff_ms", round(1000 * max(connect_seconds + 1, 20))))
         if _is_loopback(address):
             options.append(("grpc.enable_http_proxy", 0))
         if self._tls:
+            if self._tls.server_name:
+                options.append(("grpc.ssl_target_name_override", self._tls.server_name))
             return grpc.secure_channel(address, self._tls.credentials(), options)
         return grpc.insecure_channel(address, options)
 
