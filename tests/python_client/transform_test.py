@@ -1,5 +1,6 @@
 """`transform` stores the output of each record once, whatever becomes of its transactions."""
 import asyncio
+import collections
 import contextlib
 import logging
 import threading
@@ -8,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import varve
 from client_steps import committed, fill, intercepted, numbers, stored, take, values
+from varve._topic_writer import TopicWriter
 from varve_harness import wait_for
 
 
@@ -152,6 +154,23 @@ def test_an_outage_beyond_the_timeout_only_delays_it(shared_cluster, client, top
     with varve.Client(shared_cluster.servers, timeout=1) as own, intercepted(method, **{moment: fail}):
         with transforming(own.consumer(source, group=topic), copy_to(topic), topic):
             wait_for(lambda: "the consumer of" in caplog.text, "the outage")
+            await_commit(client, topic, 6)
+    assert stored(client, topic) == numbers(6)
+
+
+def test_transactions_that_are_too_large_for_their_time_get_smaller(client, topic, source, consumer, monkeypatch):
+    async def write_small_batches(writer, batch):
+        sizes[batch.transaction.producer_epoch] += len(batch.entries)
+        if sizes[batch.transaction.producer_epoch] <= 2:
+            return await write(writer, batch)
+        late = varve.UnavailableError("DEADLINE_EXCEEDED", "the link is slow", retryable=True)
+        batch.errors.update(dict.fromkeys(range(len(batch.entries)), late))
+
+    write, sizes = TopicWriter.write, collections.Counter()
+    with monkeypatch.context() as patch:
+        patch.setattr(TopicWriter, "write", write_small_batches)
+        patch.setattr("varve._transform._BATCH_RECORDS", 8)
+        with transforming(consumer, copy_to(topic), topic):
             await_commit(client, topic, 6)
     assert stored(client, topic) == numbers(6)
 

@@ -102,8 +102,10 @@ class _Batch:
         self.results.append(result)
         self.bytes += result.job.size + sum(record.size() for record in result.records)
 
-    def is_full(self) -> bool:
-        return len(self.results) >= _BATCH_RECORDS or self.bytes >= _BATCH_BYTES or not self.deadline.left()
+    def is_full(self, aborts: int) -> bool:
+        """Each abort in a row halves the limits, because a slow link may be unable to store a full batch in time."""
+        return (len(self.results) > (_BATCH_RECORDS - 1) >> aborts or self.bytes > _BATCH_BYTES >> aborts
+                or not self.deadline.left())
 
 
 class Transformer(Runner):
@@ -149,7 +151,8 @@ class Transformer(Runner):
 
     async def _commit_if_due(self) -> None:
         is_idle = not (self._schedule.running or self._next_job() or self._intake.next_chunk())
-        if (is_idle or self._batch.is_full() or self._member.inbox.reassigned) and not await self._commit():
+        is_due = is_idle or self._batch.is_full(self._aborts_in_a_row) or self._member.inbox.reassigned
+        if is_due and not await self._commit():
             await self._pause()
             await self._prepare_session()
 
