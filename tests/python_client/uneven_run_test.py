@@ -100,6 +100,27 @@ def test_a_stop_without_time_finishes_only_the_running_handlers(client, topic):
     assert committed(client, topic) == [1]
 
 
+def test_a_partition_moves_after_the_backlog_of_its_large_key_and_repeats_nothing(client, name):
+    def handle(record):
+        if record.offset == 0:
+            assert released.wait(60)
+        done.append(record[1:3])
+
+    client.create_topic(name, 2)
+    for partition in 0, 1:
+        fill(client, name, numbers(20), key=b"large", partition=partition)
+        fill(client, name, numbers(20), partition=partition)
+    first, second = client.consumer(name, group=name), client.consumer(name, group=name)
+    done, released = [], threading.Event()
+    with running(first, handle, concurrency=4):
+        wait_for(lambda: len(done) == 40, "the records without a key")
+        with running(second, handle):
+            wait_for(lambda: len(first.assignment()) == 1, "the revocation")
+            released.set()
+            wait_for(lambda: second.assignment() and committed(client, name) == [40, 40], "the rest")
+    assert len(done) == 80
+
+
 def test_a_retry_delays_no_rebalance(client, name, caplog):
     client.create_topic(name, 2)
     for partition in 0, 1:
