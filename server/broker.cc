@@ -395,9 +395,9 @@ void Broker::MakeRelay() {
 }
 
 void Broker::MakePeers() {
-  readiness_ = std::make_unique<BrokerReadiness>(
-      BrokerReadinessParts{gate_, *host_, view_, *transport_, *executors_.peers, clock_,
-                           [this] { return controller_->fold_position().applied; }});
+  readiness_ = std::make_unique<BrokerReadiness>(BrokerReadinessParts{
+      directory_->identity().node, gate_, *host_, view_, *transport_, *executors_.peers, clock_,
+      [this] { return controller_->fold_position().applied; }});
   peers_ = std::make_unique<BrokerPeers>(BrokerPeersParts{
       .directory = *directory_,
       .host = *host_,
@@ -507,6 +507,11 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
     first_admin_->Start(
         [this, then = std::move(ready)]() mutable { BeginServing(std::move(then)); });
   });
+}
+
+void Broker::AwaitBeingHeard(Task done) {
+  if (readiness_ == nullptr) return done();
+  readiness_->AwaitBeingHeard(std::move(done));
 }
 
 void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {

@@ -170,6 +170,9 @@ class Broker {
   [[nodiscard]] bool in_cluster() const;
   // Opens the metadata partition, catches up, opens every replica; `ready` runs on a shard.
   void Start(absl::AnyInvocable<void(absl::Status)> ready);
+  // Call after Start has succeeded. `done` runs when the other brokers count this one as live, so
+  // that a new topic gets replicas here, or after a few seconds. Stop drops it.
+  void AwaitBeingHeard(Task done);
   // First finishes the dead letters and due messages that it is forwarding, and takes no more.
   // Hands over what it leads, to brokers that are there, within a few seconds, and leads nothing
   // from then on. Requests are still taken, and told who leads now: before Stop, while the doors

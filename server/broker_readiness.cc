@@ -10,6 +10,8 @@ namespace {
 constexpr Nanos kRefusalLifetime = 3 * kSecond;
 // Restarting the machine of the only voter, as in a cluster of two, must not suspend the others.
 constexpr Nanos kSoleVoterRefusalLifetime = 300 * kSecond;
+// A link that works in one direction only must not keep a broker from starting.
+constexpr Nanos kBeingHeardTimeout = 5 * kSecond;
 
 constexpr EventKind kBrokerSuspended{"broker_suspended", EventLevel::kWarn,
                                      "the broker stopped serving clients"};
@@ -31,11 +33,42 @@ ReadinessReport BrokerReadiness::ReportFor(NodeId node) const {
   return {parts_.view.IsLive(node), has_controller ? replica_->applied : Index{}};
 }
 
+void BrokerReadiness::NoteReport(NodeId node, const ReadinessReport& report) {
+  reports_[node] = report;
+  FinishWaitIfHeard();
+}
+
+void BrokerReadiness::AwaitBeingHeard(Task done) {
+  parts_.home.Post([this, running = running_, done = std::move(done)]() mutable {
+    if (!running->load()) return;
+    when_heard_ = std::move(done);
+    heard_deadline_ = parts_.clock.Now() + kBeingHeardTimeout;
+    FinishWaitIfHeard();
+  });
+}
+
+bool BrokerReadiness::IsHeard() const {
+  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
+  return std::ranges::all_of(parts_.view.brokers(), [&](const BrokerInfo& broker) {
+    if (broker.node == parts_.self) return true;
+    const bool controls = controller && controller->node == broker.node;
+    if (!controls && !parts_.view.IsLive(broker.node)) return true;
+    const auto report = reports_.find(broker.node);
+    return report != reports_.end() && report->second.hears_receiver;
+  });
+}
+
+void BrokerReadiness::FinishWaitIfHeard() {
+  if (when_heard_ && (IsHeard() || parts_.clock.Now() >= heard_deadline_))
+    std::exchange(when_heard_, nullptr)();
+}
+
 void BrokerReadiness::Arm() {
   parts_.home.RunAt(parts_.clock.Now() + Readiness::kInterval, [this, running = running_] {
     if (!running->load()) return;
     if (replica_) Decide(*replica_);
     if (!std::exchange(reading_, true)) ReadReplica();
+    FinishWaitIfHeard();
     Arm();
   });
 }

@@ -20,6 +20,7 @@
 namespace varve::server {
 
 struct BrokerReadinessParts {
+  NodeId self;
   Gate& gate;
   PartitionHost& host;
   const ClusterView& view;
@@ -44,7 +45,11 @@ class BrokerReadiness {
 
   // What the next heartbeat to `node` says, and what one from it has said.
   [[nodiscard]] ReadinessReport ReportFor(NodeId node) const;
-  void NoteReport(NodeId node, const ReadinessReport& report) { reports_[node] = report; }
+  void NoteReport(NodeId node, const ReadinessReport& report);
+
+  // Thread-safe. Runs `done` once the controller and all other live brokers say that they receive
+  // this broker's heartbeats, or after a few seconds. Only one caller may wait.
+  void AwaitBeingHeard(Task done);
 
  private:
   struct MetadataReplica {
@@ -59,6 +64,8 @@ class BrokerReadiness {
   void ReadReplica();
   [[nodiscard]] PeerContact ContactWith(NodeId node, const Configuration& members) const;
   void Decide(const MetadataReplica& replica);
+  [[nodiscard]] bool IsHeard() const;
+  void FinishWaitIfHeard();
 
   const BrokerReadinessParts parts_;
   // Tasks hold it, and do nothing once it is false.
@@ -69,6 +76,8 @@ class BrokerReadiness {
   Readiness::State reported_ = Readiness::State::kCurrent;
   bool reading_ = false;
   bool avoids_leading_ = false;
+  Task when_heard_;
+  MonoTime heard_deadline_;
 };
 
 }  // namespace varve::server

@@ -433,10 +433,14 @@ void BrokerProcess::LogRecovery() const {
 }
 
 absl::Status BrokerProcess::StartBroker() {
-  broker_->Start([this](absl::Status status) {
+  const auto finish = [this](absl::Status status) {
     std::lock_guard lock(mutex_);
     if (!started_) started_ = std::move(status);
     changed_.notify_all();
+  };
+  broker_->Start([this, finish](absl::Status status) {
+    if (!status.ok()) return finish(std::move(status));
+    broker_->AwaitBeingHeard([finish] { finish(absl::OkStatus()); });
   });
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [&] { return started_.has_value(); });
