@@ -82,6 +82,10 @@ Consumer::~Consumer() {
 }
 
 Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+bool Consumer::CanContinue(const Status& error) {
+  return error.ok() || error.retryable() || !error.Detail("resume_offset").empty();
+}
+void Consumer::Stop() noexcept { core_->loop().RequestStop(); }
 Result<int> Consumer::ReadyDescriptor() { return core_->ReadyDescriptor(); }
 void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
   core_->SetCallback(std::move(callback));

@@ -7,6 +7,7 @@
 
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
+#include "common/base/text.h"
 
 namespace varve::client {
 namespace {
@@ -60,6 +61,7 @@ ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions opt
       member_name_(MemberName(options_, core_->options().client_id, session_)),
       reader_(std::make_shared<ReaderCore>(core_, options_.reader, std::move(hooks))),
       member_(ToNanos(options_.session_timeout)),
+      returned_records_(ToNanos(options_.progress_timeout)),
       subscription_(options_.topics, options_.pattern),
       redelivery_(options_.redelivery),
       returned_(core_->Now()) {}
@@ -123,6 +125,7 @@ Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
   if (turn_thread_.load() == std::this_thread::get_id())
     return Error(Reason::INVALID_REQUEST, "Poll cannot be called by a rebalance listener");
   if (Status status = core_->CheckCaller(); !status.ok()) return status;
+  if (Status status = CheckNoLoop("Poll"); !status.ok()) return status;
   const std::shared_ptr<ConsumerCore> self = shared_from_this();  // a listener may drop the handle
   if (core_->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
   Result<Records> records = TakeTurn(DeadlineAfter(timeout));
@@ -162,6 +165,7 @@ void ConsumerCore::BeginAsking() {
   const bool silent =
       !has_callback_ && core_->Now() - returned_ >= ToNanos(options_.progress_timeout);
   if (silent) member_.Distrust(core_->Now());
+  overdue_ |= silent;
   if (std::exchange(may_join_, true) && !silent) return;
   beat_wanted_ = true;
   Changed();
@@ -175,6 +179,7 @@ void ConsumerCore::EndAsking() {
 
 void ConsumerCore::BeginTurn() {
   BeginAsking();
+  if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kPoll);
   member_.Processed();
   if (const size_t rewound = member_.Rewind(); rewound > 0) {
     stats_.rewound += rewound;
@@ -182,7 +187,29 @@ void ConsumerCore::BeginTurn() {
   }
 }
 
-std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
+bool ConsumerCore::ReviewReturned(ReturnedRecords::Occasion occasion) {
+  ReturnedRecords::Verdict verdict = returned_records_.Review(occasion, core_->Now());
+  const auto is_current = [this](const MemberPosition& at) { return member_.IsCurrent(at); };
+  member_.SetUnfinished(verdict.unfinished);
+  const bool certain = !verdict.uncertain || std::ranges::none_of(verdict.singly_until, is_current);
+  if (occasion != ReturnedRecords::Occasion::kPoll) return certain;
+  for (const MemberPosition& record : verdict.skipped) {
+    if (!is_current(record)) continue;
+    core_->ReportProblem(StrCat("group ", QuoteText(options_.group), " skips offset ",
+                                record.offset, " of ", DescribePartition(record.partition),
+                                ", because the program polled again after an exception"));
+  }
+  bool changed = false;
+  for (const MemberPosition& position : verdict.again) changed |= member_.PutBack(position);
+  for (const MemberPosition& position : verdict.singly_until) member_.DeliverSinglyUntil(position);
+  if (changed)
+    core_->Log(LogLevel::kWarning,
+               "the program has left records of a Poll unfinished, so they are returned again");
+  if (member_.CommitDeferred() || changed) Changed();
+  return certain;
+}
+
+std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most) {
   while (true) {
     if (closing_ || reader_->callbacks().closed()) return Closed("consumer");
     if (const ConsumerMember::News news = TakeNews(); !news.empty()) {
@@ -191,15 +218,17 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
     }
     if (!fatal_.ok()) return fatal_;
     if (!subscription_refusal_.ok()) return std::exchange(subscription_refusal_, Status());
-    if (!member_.MayDeliver(core_->Now())) return std::nullopt;
+    if (most == 0 || !member_.MayDeliver(core_->Now())) return std::nullopt;
+    if (const std::optional<Status> error = TakeRangeError()) return *error;
     std::vector<ReaderPosition> reached;
-    Result<Records> records = reader_->inbox().Take(&reached);
+    Result<Records> records = reader_->inbox().Take(&reached, member_.DeliversSingly() ? 1 : most);
     for (const ReaderPosition& at : reached)
       member_.Delivered(at.partition, at.next_offset, at.leader_epoch);
     if (records.ok()) {
       if (records->empty()) return std::nullopt;
       stats_.records += records->size();
       PlanRedelivery(*records);
+      if (!loop_.running()) returned_records_.Add(&*records, member_, core_->Now());
       return records;
     }
     if (const std::optional<Status> error = OnReadError(records.status())) return *error;
@@ -207,7 +236,7 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
 }
 
 ConsumerMember::News ConsumerCore::TakeNews() {
-  ConsumerMember::News news = member_.TakeNews();
+  ConsumerMember::News news = member_.TakeNews(loop_.running());
   stats_.lost += news.lost.size();
   stats_.revoked += news.revoked.size();
   stats_.assigned += news.assigned.size();
@@ -246,7 +275,7 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
   lock.lock();
   BeginAsking();
   if (!assigned) unannounced_ = news.assigned;
-  if (options_.auto_commit && revoked && !news.revoked.empty()) member_.CommitProcessed();
+  if (commits_by_itself() && revoked && !news.revoked.empty()) member_.CommitProcessed();
   member_.Release(news.revoked);
   Changed();
   if (!thrown) return;
@@ -275,14 +304,48 @@ std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
     });
     return std::nullopt;
   }
-  if (reason == "OFFSET_OUT_OF_RANGE")
-    Post([partition](ConsumerCore& self) { self.FindLogStart(partition); });
+  if (reason == "OFFSET_OUT_OF_RANGE") {
+    const Search search{partition, at->second.stay, std::nullopt, member_.TopicId(partition)};
+    Post([search, status](ConsumerCore& self) { self.FindLogStart(search, status); });
+    return std::nullopt;
+  }
   // What the log holds from there on, nobody has processed.
-  if (const int64_t offset = DivergentOffset(status); offset >= 0) {
+  const int64_t offset = DivergentOffset(status);
+  if (offset >= 0) {
     member_.GoBack(partition, offset);
     Changed();
   }
-  return status;
+  return ReportPartitionError(status, offset);
+}
+
+// The position moves only now, so that no commit passes a gap of which the program has not heard.
+std::optional<Status> ConsumerCore::TakeRangeError() {
+  while (!range_errors_.empty()) {
+    const auto [search, error, log_start] = std::move(range_errors_.front());
+    range_errors_.pop_front();
+    const auto readings = member_.Readings();
+    const auto at = readings.find(search.partition);
+    if (at == readings.end() || !member_.Wants(search)) continue;
+    if (log_start.value <= at->second.from) return ReportPartitionError(error, -1);
+    member_.SkipTo(search.partition, log_start);
+    Changed();
+    return ReportPartitionError(error, log_start.value);
+  }
+  return std::nullopt;
+}
+
+Status ConsumerCore::ReportPartitionError(const Status& error, int64_t resume_offset) {
+  const std::string partition = DescribePartition(PartitionOf(error));
+  const std::string group = QuoteText(options_.group);
+  if (resume_offset < 0) {
+    core_->ReportProblem(
+        StrCat("group ", group, " has stopped reading ", partition, ": ", error.message()));
+    return error;
+  }
+  core_->ReportProblem(StrCat("group ", group, " has lost records of ", partition,
+                              ", and continues at offset ", resume_offset, ": ", error.message()));
+  return WithAdvice(WithDetails(error, {{"resume_offset", std::to_string(resume_offset)}}),
+                    "The next Poll continues after the gap.");
 }
 
 // What a test wants to see again.
@@ -319,6 +382,14 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
   }
   std::lock_guard lock(mutex_);
   const bool all = !named;
+  if (const Status refused = CheckNoLoop("Commit"); !refused.ok()) {
+    if (done) Post([done = std::move(done), refused](ConsumerCore&) { done(refused); });
+    return;
+  }
+  if (all) {
+    ReviewReturned(ReturnedRecords::Occasion::kCommit);
+    member_.DeferUnfinished();
+  }
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
   std::optional<TopicPartition> foreign = all ? member_.lost_uncommitted() : std::nullopt;
   std::erase_if(offsets, [&](const PartitionOffset& offset) {
@@ -356,17 +427,34 @@ Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> o
   return OrInterrupted(AwaitCommit(*answer, timeout));
 }
 
-Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
+uint64_t ConsumerCore::BeginTransaction() {
+  std::lock_guard lock(mutex_);
+  if (open_transaction_ != 0) {
+    member_.OnTransactionEnd(false);
+    // The program may send results of records that it still has, and would then get them again.
+    if (returned_records_.AnyAlive()) member_.NoteLostRecords();
+    Changed();
+  }
+  return open_transaction_ = ++transactions_;
+}
+
+Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction,
                                   std::chrono::milliseconds timeout) {
   auto answer = std::make_shared<Answer<Status>>();
   {
     std::lock_guard lock(mutex_);
     if (closing_) return Closed("consumer");
     if (!fatal_.ok()) return fatal_;
+    if (number != open_transaction_)
+      return Error(Reason::TRANSACTION_ABORTED,
+                   "another producer has begun a transaction with the same consumer");
     if (member_.HasLostRecords())
       return Error(
           Reason::PARTITION_NOT_HELD,
           "partitions whose records are in this transaction were assigned to another member");
+    if (!loop_.running() && !ReviewReturned(ReturnedRecords::Occasion::kTransaction))
+      return Error(Reason::TRANSACTION_ABORTED,
+                   "an exception has left it open which records of a Poll are in this transaction");
     member_.CommitWithin(std::move(transaction),
                          [answer](const Status& status) { answer->Set(status); });
     Changed();
@@ -374,8 +462,10 @@ Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
   return AwaitCommit(*answer, timeout);
 }
 
-void ConsumerCore::OnTransactionEnd(bool committed) {
+void ConsumerCore::OnTransactionEnd(uint64_t number, bool committed) {
   std::lock_guard lock(mutex_);
+  if (number != open_transaction_) return;
+  open_transaction_ = 0;
   member_.OnTransactionEnd(committed);
   Changed();
 }

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -18,8 +19,10 @@
 #include "client/consumer/group_subscription.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
+#include "client/consumer/returned_records.h"
 #include "client/core/client_core.h"
 #include "client/core/coordinator_link.h"
+#include "client/core/loop_control.h"
 #include "varve/consumer.h"
 
 namespace varve::client {
@@ -58,11 +61,14 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   // Of all that was delivered, without `offsets`.
   Status CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                        std::chrono::milliseconds timeout);
-  [[nodiscard]] bool commits_by_itself() const { return options_.auto_commit; }
-  // Of all that was delivered, if the transaction commits. Then, or when it is aborted, call the
-  // other one.
-  Status CommitWithin(OffsetTransaction transaction, std::chrono::milliseconds timeout);
-  void OnTransactionEnd(bool committed);
+  [[nodiscard]] bool commits_by_itself() const { return options_.auto_commit && !transforming_; }
+  // Returns the number of a new transaction. An earlier one that has not ended counts as aborted.
+  uint64_t BeginTransaction();
+  // Of all that was delivered, if the transaction commits.
+  Status CommitWithin(uint64_t number, OffsetTransaction transaction,
+                      std::chrono::milliseconds timeout);
+  // Call it also if the outcome will never be known.
+  void OnTransactionEnd(uint64_t number, bool committed);
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status Pause(const Partitions& partitions, bool paused);
   [[nodiscard]] std::vector<PartitionOffset> assignment() const;
@@ -70,6 +76,32 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   [[nodiscard]] ConsumerStats stats() const;
   // `processed`: so are the records that were returned.
   Status Close(std::chrono::milliseconds timeout, bool processed);
+
+  // --- For Run and Transform. Between BeginLoop and EndLoop, only the loop takes records and
+  // commits.
+  [[nodiscard]] const ConsumerOptions& options() const { return options_; }
+  [[nodiscard]] GroupSubscription::Topics subscription() const;
+  LoopControl& loop() { return loop_; }
+  Status BeginLoop(bool transforming);
+  struct LoopUpdate {
+    // The first unfinished record of each partition. Such a partition is not revoked.
+    std::vector<MemberPosition> unfinished = {};
+    std::vector<MemberPosition> put_back = {};
+    std::set<TopicPartition> throttled = {};
+    bool commit = false;  // now, instead of at the next interval
+  };
+  void UpdateLoop(const LoopUpdate& update);
+  struct LoopView {
+    std::vector<ConsumerMember::Holding> partitions;
+    MonoTime valid_until;  // Afterwards, other members may have the partitions.
+    bool has_uncommitted = false;
+  };
+  // As Poll without waiting, for at most `most` records. Unless `progressed`, the call does not
+  // count against the progress timeout. The view belongs to the moment of the result.
+  Result<Records> PollForLoop(size_t most, bool progressed, LoopView* view);
+  [[nodiscard]] LoopView ViewForLoop() const;
+  // Closes the consumer.
+  Status EndLoop();
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -79,17 +111,25 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
 
   // --- The application's turns; with mutex_ held.
   void BeginTurn();
+  // Tells the member what the program has left unfinished, and for a Poll puts that back. Returns
+  // false if an exception has left the program's work at an unknown record.
+  bool ReviewReturned(ReturnedRecords::Occasion occasion);
+  [[nodiscard]] LoopView MakeLoopView() const;
+  [[nodiscard]] Status CheckNoLoop(std::string_view call) const;
   // The application makes progress while it asks for records, and not while its listener runs: that
   // may hang.
   void BeginAsking();
   void EndAsking();
   // Records or an error, if there is anything to return.
-  std::optional<Result<Records>> Step(Lock& lock);
+  std::optional<Result<Records>> Step(Lock& lock, size_t most = SIZE_MAX);
   ConsumerMember::News TakeNews();
   // Calls the listener, and rethrows its first exception when the consumer's state is in order.
   void Tell(Lock& lock, const ConsumerMember::News& news);
   [[nodiscard]] std::set<std::string> HeldTopics() const;
   std::optional<Status> OnReadError(const Status& status);
+  std::optional<Status> TakeRangeError();
+  // Reports an error of one partition. `resume_offset` is -1 if the partition stands still.
+  Status ReportPartitionError(const Status& error, int64_t resume_offset);
   void PlanRedelivery(const Records& records);
   [[nodiscard]] Status Trouble() const;
   // Something of member_ is another: the reader, the coordinator and pollers hear of it.
@@ -118,6 +158,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void ArmAutoCommit();
   // Ends the membership, and with a definite refusal the consumer.
   void OnRefused(uint64_t membership, const Status& status);
+  void ReportRemoval();
+  void ReportCommitFailure(const Status& status);
   // Where partitions begin.
   void FindCommitted(const std::vector<Search>& searches);
   void OnFetched(const std::vector<Search>& searches, const Status& status,
@@ -135,10 +177,11 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   // Lets the application know why a partition does not begin.
   void ReportSearchFailure(const Search& search, const Status& why);
   void OnFound(const Search& search, const StartPosition& offset, bool committed);
-  // Records below the log start are gone: the partition goes on with the oldest that is left.
-  void FindLogStart(const TopicPartition& partition);
+  // Only the log start shows whether OFFSET_OUT_OF_RANGE is a gap that the partition can pass.
+  void FindLogStart(const Search& search, const Status& error);
   static Status NotHeld(const TopicPartition& partition);
   void NoteLastCommit(const Status& status);
+  Status CloseNow(std::chrono::milliseconds timeout, bool processed);
   void Leave();
   void SendLeave();
   void End();
@@ -148,6 +191,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   const std::string member_name_;
   const std::shared_ptr<ReaderCore> reader_;
   std::shared_ptr<CoordinatorLink> link_;
+  LoopControl loop_;
+  std::atomic<bool> transforming_{false};
 
   std::timed_mutex turn_mutex_;  // taken before mutex_
   std::atomic<std::thread::id> turn_thread_;
@@ -155,6 +200,16 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   ConsumerMember member_;
+  ReturnedRecords returned_records_;
+  struct RangeError {
+    Search search;
+    Status error;
+    StartPosition log_start;
+  };
+  std::deque<RangeError> range_errors_;  // for the next Polls
+  uint64_t transactions_ = 0;
+  uint64_t open_transaction_ = 0;  // 0: none
+  std::string commit_failure_;     // the reason that was reported last
   GroupSubscription subscription_;
   Status subscription_refusal_;  // for the next Poll
   Partitions unannounced_;       // the listener's `assigned` has thrown for them
@@ -168,6 +223,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   uint64_t progress_ = 1;
   MonoTime returned_;     // when the application last stopped asking
   bool may_join_ = true;  // it has asked since the last membership ended
+  bool overdue_ = false;  // It has exceeded the progress timeout in this membership.
   bool signalled_ = false;
   bool work_posted_ = false;
   bool polling_ = false;

@@ -1,8 +1,10 @@
-// ConsumerCore: how the application learns of records, through a descriptor or a callback.
+// ConsumerCore: how the application learns of records, through a descriptor, a callback or a loop
+// of the library.
 #include <utility>
 
 #include "client/consumer/consumer_core.h"
 #include "client/core/fork_guard.h"
+#include "client/core/status_mapping.h"
 
 namespace varve::client {
 
@@ -10,6 +12,7 @@ void ConsumerCore::WakePollers() {
   signalled_ = true;
   ready_.Set(true);
   changed_.notify_all();
+  loop_.Wake();
 }
 
 Result<int> ConsumerCore::ReadyDescriptor() {
@@ -41,7 +44,7 @@ void ConsumerCore::RunRecordsCallback() {
   std::optional<Result<Records>> out;
   bool returned = core_->RunCallback("a rebalance listener", [&] {
     const std::unique_lock turn(turn_mutex_, std::try_to_lock);
-    if (!pass || !callback || !turn.owns_lock()) return;
+    if (!pass || !callback || !turn.owns_lock() || loop_.running()) return;
     Lock lock(mutex_);
     BeginTurn();
     out = Step(lock);
@@ -60,6 +63,68 @@ void ConsumerCore::RunRecordsCallback() {
   if (returned) return;
   delivering_ = true;
   After(kPauseAfterException, [](ConsumerCore& self) { self.RunRecordsCallback(); });
+}
+
+// --- Run and Transform
+
+Status ConsumerCore::CheckNoLoop(std::string_view call) const {
+  if (!loop_.running()) return {};
+  return Error(Reason::INVALID_REQUEST, call, " cannot be called during Run or Transform");
+}
+
+Status ConsumerCore::BeginLoop(bool transforming) {
+  const std::unique_lock turn(turn_mutex_, std::try_to_lock);
+  const std::lock_guard lock(mutex_);
+  if (closing_) return Closed("consumer");
+  if (!turn.owns_lock() || has_callback_ || open_transaction_ != 0 || !loop_.Begin())
+    return Error(Reason::INVALID_REQUEST,
+                 "another loop, a Poll, a callback or a transaction is using the consumer");
+  transforming_ = transforming;
+  ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  return {};
+}
+
+void ConsumerCore::UpdateLoop(const LoopUpdate& update) {
+  const std::lock_guard lock(mutex_);
+  if (closing_) return;
+  bool changed = member_.Throttle(update.throttled);
+  for (const MemberPosition& position : update.put_back) changed |= member_.PutBack(position);
+  member_.SetUnfinished(update.unfinished);
+  member_.Processed();
+  if (update.commit) member_.CommitProcessed();
+  if (changed || (update.commit && !member_.commits().empty())) Changed();
+}
+
+Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView* view) {
+  std::unique_lock turn(turn_mutex_);
+  Lock lock(mutex_);
+  if (progressed) BeginTurn();
+  std::optional<Result<Records>> out = Step(lock, most);
+  if (polling_) EndAsking();
+  *view = MakeLoopView();
+  if (!out) {
+    const Status trouble = Trouble();
+    return trouble.ok() ? Result<Records>(Records()) : trouble;
+  }
+  lock.unlock();
+  reader_->BeforeReturn(*out);
+  return *std::move(out);
+}
+
+ConsumerCore::LoopView ConsumerCore::MakeLoopView() const {
+  return {member_.Holdings(), member_.valid_until(),
+          transforming_ && !member_.DeliveredOffsets().empty()};
+}
+
+ConsumerCore::LoopView ConsumerCore::ViewForLoop() const {
+  const std::lock_guard lock(mutex_);
+  return MakeLoopView();
+}
+
+Status ConsumerCore::EndLoop() {
+  const Status closed = CloseNow(kLoopCloseTimeout, false);
+  loop_.End();
+  return closed;
 }
 
 }  // namespace varve::client

@@ -6,6 +6,7 @@
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/group.pb.h"
+#include "common/base/text.h"
 #include "varve/stop_scope.h"
 
 namespace varve::client {
@@ -167,7 +168,9 @@ void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
   std::lock_guard lock(mutex_);
   const bool over = status.reason() != "UNKNOWN_MEMBER";
   const bool commits = !member_.commits().empty();
+  const bool was_member = member_.epoch() != 0;
   if (member_.OnLost(membership, status)) {
+    if (!over && was_member && !closing_) ReportRemoval();
     if (commits) NoteLastCommit(status);
     // Partitions of an application that stands still would stand still, too.
     may_join_ = polling_ || has_callback_;
@@ -177,10 +180,26 @@ void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
   Changed();
 }
 
+void ConsumerCore::ReportRemoval() {
+  const bool overdue = std::exchange(overdue_, false) ||
+                       (!polling_ && !has_callback_ &&
+                        core_->Now() - returned_ >= ToNanos(options_.progress_timeout));
+  const std::string cause =
+      overdue ? StrCat("the program made no progress for its progress_timeout of ",
+                       options_.progress_timeout.count(),
+                       " ms (raise that, or take fewer records with SetMaxPollRecords)")
+              : StrCat(
+                    "its heartbeats did not arrive in time (a callback that blocks stops them, "
+                    "and so do a pause of the process and a broken connection)");
+  core_->ReportProblem(StrCat("group ", QuoteText(options_.group),
+                              " has removed this member, because ", cause,
+                              "; the records since its last commit will be delivered again"));
+}
+
 void ConsumerCore::Fail(const Status& why) {
   if (!fatal_.ok()) return;
   fatal_ = why;
-  core_->Log(LogLevel::kError, StrCat("the consumer has stopped: ", why.message()));
+  core_->ReportProblem(StrCat("the consumer has stopped: ", why.message()));
 }
 
 void ConsumerCore::Resign(const Status& why) {
@@ -199,7 +218,7 @@ void ConsumerCore::ArmAutoCommit() {
   After(ToNanos(options_.auto_commit_interval), [](ConsumerCore& self) {
     {
       std::lock_guard lock(self.mutex_);
-      if (self.closing_) return;
+      if (self.closing_ || !self.commits_by_itself()) return;
       self.member_.CommitProcessed();
       if (!self.member_.commits().empty()) self.Changed();
     }
@@ -270,20 +289,42 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   if (status.reason() == "PERMISSION_DENIED" && !member_.IsSettled())
     subscription_refusal_ = status;
   for (const Status& result : results) NoteLastCommit(result);
+  const auto failed = std::ranges::find_if_not(results, &Status::ok);
+  ReportCommitFailure(failed == results.end() ? Status() : *failed);
   member_.OnCommitted(request.number, results);
   Changed();
+}
+
+// No call returns the failure of an automatic commit. One that a rebalance causes is ordinary.
+void ConsumerCore::ReportCommitFailure(const Status& status) {
+  const std::string_view reason = status.reason();
+  if (!commits_by_itself() || reason == "PARTITION_NOT_HELD" || reason == "UNKNOWN_TOPIC") return;
+  if (std::exchange(commit_failure_, reason) == reason || status.ok()) return;
+  core_->ReportProblem(
+      StrCat("group ", QuoteText(options_.group), " cannot commit offsets: ", status.ToString()));
 }
 
 // --- The end
 
 // Under the lock. Nobody but Close could tell of an automatic commit that will not be made again.
 void ConsumerCore::NoteLastCommit(const Status& status) {
-  if (closing_ && options_.auto_commit && last_commit_.ok()) last_commit_ = status;
+  if (closing_ && commits_by_itself() && last_commit_.ok()) last_commit_ = status;
 }
 
 Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   if (core_->inherited()) return InheritedThroughFork();
+  if (loop_.InLoop())
+    return Error(Reason::INVALID_REQUEST,
+                 "Close cannot be called within Run or Transform: call Stop");
   const StopScope uninterrupted({});
+  const MonoTime deadline = DeadlineAfter(timeout);
+  if (!core_->executor().InExecutor()) loop_.StopAndWait(deadline);
+  const Nanos left = std::max<Nanos>(deadline - core_->Now(), 0);
+  return CloseNow(std::chrono::milliseconds((left + kMillisecond - 1) / kMillisecond),
+                  processed && !loop_.running());
+}
+
+Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed) {
   const bool in_executor = core_->executor().InExecutor();
   CallbackGate& callbacks = reader_->callbacks();
   callbacks.Close();
@@ -291,9 +332,11 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   const MonoTime deadline = DeadlineAfter(timeout);
   Lock lock(mutex_);
   if (!std::exchange(closing_, true)) {
+    if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kClose);
     if (processed) member_.Processed();
+    member_.CommitDeferred();
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
-    if (options_.auto_commit) member_.CommitProcessed();
+    if (commits_by_itself()) member_.CommitProcessed();
     Changed();
     // Whoever waits here owns this object; behind a callback's back it owns itself.
     if (in_executor) keep_ = shared_from_this();

@@ -80,12 +80,13 @@ bool ConsumerMember::OnLost(uint64_t membership, const Status& why) {
 
 // --- The application
 
-ConsumerMember::News ConsumerMember::TakeNews() {
+ConsumerMember::News ConsumerMember::TakeNews(bool await_unfinished) {
   News news;
   lost_uncommitted_.reset();
   news.lost = std::exchange(lost_, {});
   for (auto& [partition, at] : partitions_) {
     if (at.stage == Stage::kTaken) {
+      if (await_unfinished && unfinished_.contains(partition)) continue;
       at.stage = Stage::kFinishing;
       news.revoked.push_back(partition);
     } else if (at.stage == Stage::kNew && at.position >= 0 && at.committed >= 0) {
@@ -105,10 +106,14 @@ void ConsumerMember::Release(const Partitions& revoked) {
   }
 }
 
+bool ConsumerMember::HasUncommitted(const Partition& at) {
+  return at.sought_uncommitted ||
+         (at.position >= 0 && at.position != at.begun && at.position != at.asked);
+}
+
 // The partition is to be another member's.
 void ConsumerMember::Leave(const Partition& at) {
-  const bool delivered = at.position >= 0 && at.position != at.begun;
-  if (at.stage != Stage::kReleased && delivered && at.position != at.asked) lost_records_ = true;
+  if (at.stage != Stage::kReleased && HasUncommitted(at)) lost_records_ = true;
 }
 
 void ConsumerMember::Distrust(MonoTime now) {
@@ -126,12 +131,59 @@ void ConsumerMember::Delivered(const TopicPartition& partition, int64_t next_off
   delivered_.push_back(partition);
 }
 
-void ConsumerMember::Processed() {
-  for (const TopicPartition& partition : std::exchange(delivered_, {})) {
-    const auto at = partitions_.find(partition);
-    if (at != partitions_.end() && at->second.position >= 0)
-      at->second.processed = at->second.position;
+uint64_t ConsumerMember::SeekNumber(const TopicPartition& partition) const {
+  const auto at = partitions_.find(partition);
+  return at == partitions_.end() ? 0 : at->second.seek_number;
+}
+
+void ConsumerMember::SetUnfinished(const std::vector<MemberPosition>& positions) {
+  unfinished_.clear();
+  for (const MemberPosition& position : positions) {
+    if (!IsCurrent(position)) continue;
+    int64_t& first = unfinished_.try_emplace(position.partition, position).first->second.offset;
+    first = std::min(first, position.offset);
   }
+}
+
+int64_t ConsumerMember::FinishedUpTo(const TopicPartition& partition, const Partition& at) const {
+  const auto first = unfinished_.find(partition);
+  if (first == unfinished_.end() || first->second.seek_number != at.seek_number) return at.position;
+  return std::min(at.position, std::max(first->second.offset, at.processed));
+}
+
+void ConsumerMember::Processed() {
+  std::ranges::sort(delivered_);
+  delivered_.erase(std::unique(delivered_.begin(), delivered_.end()), delivered_.end());
+  std::erase_if(delivered_, [this](const TopicPartition& partition) {
+    const auto at = partitions_.find(partition);
+    if (at == partitions_.end() || at->second.position < 0) return true;
+    at->second.processed = FinishedUpTo(partition, at->second);
+    return at->second.processed == at->second.position;
+  });
+}
+
+bool ConsumerMember::PutBack(const MemberPosition& position) {
+  if (!IsCurrent(position) || !MayCommit(position.partition)) return false;
+  Partition& at = partitions_.at(position.partition);
+  const int64_t offset = std::max(position.offset, at.processed);
+  if (offset >= at.position) return false;
+  at.stay = next_stay_++;
+  at.position = offset;
+  at.deferred = std::min(at.deferred, offset);
+  return true;
+}
+
+void ConsumerMember::DeliverSinglyUntil(const MemberPosition& position) {
+  Partition* at = FindOwned(position.partition);
+  if (at != nullptr && IsCurrent(position))
+    at->singly_until = std::max(at->singly_until, position.offset);
+}
+
+bool ConsumerMember::DeliversSingly() const {
+  return std::ranges::any_of(partitions_, [](const auto& item) {
+    const Partition& at = item.second;
+    return at.stage == Stage::kOwned && !at.paused && at.position < at.singly_until;
+  });
 }
 
 void ConsumerMember::Redeliver() {
@@ -168,10 +220,17 @@ size_t ConsumerMember::Rewind() {
 
 // --- Positions
 
+void ConsumerMember::BeginSeek(Partition* at) {
+  at->sought_uncommitted = HasUncommitted(*at);
+  at->stay = at->seek_number = next_stay_++;
+  at->search.reset();
+  at->rewind_to = at->known = at->deferred = at->singly_until = -1;
+}
+
 void ConsumerMember::Look(const TopicPartition& partition, Partition* at,
                           std::optional<StartPosition> to) {
-  at->stay = next_stay_++;
-  at->position = at->rewind_to = at->known = -1;
+  BeginSeek(at);
+  at->position = -1;
   at->search = Search{partition, at->stay, to, at->topic_id};
 }
 
@@ -210,27 +269,38 @@ bool ConsumerMember::Seek(const TopicPartition& partition, StartPosition to) {
     if (!MayCommit(partition) || to.kind != StartPosition::Kind::kOffset) return false;
     // It is being taken, which the application cannot foresee: the next member begins there.
     Partition& taken = partitions_.at(partition);
-    taken.stay = next_stay_++;
-    taken.position = taken.processed = to.value;
+    BeginSeek(&taken);
+    taken.position = taken.processed = taken.begun = to.value;
     taken.leader_epoch = to.leader_epoch;
-    taken.known = -1;
     return true;
   }
   if (to.kind != StartPosition::Kind::kOffset) {
     Look(partition, at, to);
     return true;
   }
-  at->stay = next_stay_++;
-  at->search.reset();
+  BeginSeek(at);
   at->position = at->processed = at->begun = to.value;
   at->leader_epoch = to.leader_epoch;
-  at->rewind_to = at->known = -1;
   return true;
 }
 
 void ConsumerMember::GoBack(const TopicPartition& partition, int64_t offset) {
   const Partition* at = FindOwned(partition);
-  if (at != nullptr && offset < at->position) Seek(partition, StartPosition::Offset(offset));
+  if (at == nullptr || offset >= at->position) return;
+  Seek(partition, StartPosition::Offset(offset));
+  // Otherwise a program that ends at this error would meet it at every start.
+  if (at->asked > offset) Commit({{partition, offset}}, nullptr);
+}
+
+void ConsumerMember::SkipTo(const TopicPartition& partition, const StartPosition& to) {
+  Partition* at = FindOwned(partition);
+  if (at == nullptr) return;
+  const bool committed = at->asked == at->position;
+  at->stay = next_stay_++;
+  Delivered(partition, to.value, to.leader_epoch);
+  Processed();
+  // As in GoBack. It passes no record that exists, so it needs no transaction.
+  if (committed) Commit({Mark(partition, *at, to.value)}, nullptr);
 }
 
 bool ConsumerMember::Pause(const TopicPartition& partition, bool paused) {
@@ -239,11 +309,20 @@ bool ConsumerMember::Pause(const TopicPartition& partition, bool paused) {
   return at != nullptr;
 }
 
+bool ConsumerMember::Throttle(const std::set<TopicPartition>& partitions) {
+  bool changed = false;
+  for (auto& [partition, at] : partitions_) {
+    const bool wanted = partitions.contains(partition);
+    changed |= std::exchange(at.throttled, wanted) != wanted;
+  }
+  return changed;
+}
+
 std::map<TopicPartition, ConsumerMember::Reading> ConsumerMember::Readings() const {
   std::map<TopicPartition, Reading> out;
   for (const auto& [partition, at] : partitions_)
     if (at.stage == Stage::kOwned && at.position >= 0)
-      out[partition] = {at.stay, at.position, at.leader_epoch, at.paused};
+      out[partition] = {at.stay, at.position, at.leader_epoch, at.paused || at.throttled};
   return out;
 }
 
@@ -251,6 +330,14 @@ std::vector<PartitionOffset> ConsumerMember::Owned() const {
   std::vector<PartitionOffset> out;
   for (const auto& [partition, at] : partitions_)
     if (at.stage == Stage::kOwned) out.push_back(Mark(partition, at, at.position));
+  return out;
+}
+
+std::vector<ConsumerMember::Holding> ConsumerMember::Holdings() const {
+  std::vector<Holding> out;
+  for (const auto& [partition, at] : partitions_)
+    if (IsKnown(at.stage))
+      out.push_back({partition, at.seek_number, at.committed, at.stage == Stage::kTaken});
   return out;
 }
 
@@ -299,11 +386,30 @@ void ConsumerMember::CommitProcessed() {
 
 std::vector<PartitionOffset> ConsumerMember::DeliveredOffsets() const {
   std::vector<PartitionOffset> offsets;
-  for (const auto& [partition, at] : partitions_)
-    if (MayCommit(partition) && at.position >= 0 &&
-        (at.position != at.committed || at.position != at.asked))
-      offsets.push_back(Mark(partition, at, at.position));
+  for (const auto& [partition, at] : partitions_) {
+    const int64_t finished = FinishedUpTo(partition, at);
+    if (MayCommit(partition) && finished >= 0 && (finished != at.committed || finished != at.asked))
+      offsets.push_back(Mark(partition, at, finished));
+  }
   return offsets;
+}
+
+void ConsumerMember::DeferUnfinished() {
+  for (auto& [partition, at] : partitions_)
+    at.deferred = FinishedUpTo(partition, at) < at.position ? at.position : -1;
+}
+
+bool ConsumerMember::CommitDeferred() {
+  std::vector<PartitionOffset> offsets;
+  for (auto& [partition, at] : partitions_) {
+    if (at.deferred < 0 || !MayCommit(partition)) continue;
+    const int64_t offset = std::min(at.deferred, FinishedUpTo(partition, at));
+    if (offset == at.deferred) at.deferred = -1;
+    if (offset > at.asked) offsets.push_back(Mark(partition, at, offset));
+  }
+  if (offsets.empty()) return false;
+  Commit(std::move(offsets), nullptr);
+  return true;
 }
 
 void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
@@ -315,6 +421,7 @@ void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::D
     offset.leader_epoch = std::max(offset.leader_epoch, known.leader_epoch);
     // Or the next automatic commit would take it back.
     at->second.asked = at->second.processed = offset.offset;
+    at->second.sought_uncommitted = false;
   }
   commits_.Add(std::move(offsets), std::move(done));
 }
@@ -331,12 +438,17 @@ void ConsumerMember::OnTransactionEnd(bool committed) {
     if (committed && at != partitions_.end() && IsReached(at->second, offset.offset))
       at->second.asked = at->second.committed = offset.offset;
   }
-  if (committed) return;
   for (auto& [partition, at] : partitions_) {
-    if (at.position < 0 || at.position == at.committed) continue;
-    // Only the group knows what became of a transaction whose end was not heard of.
-    if (at.stage == Stage::kOwned) Look(partition, &at, std::nullopt);
-    if (at.stage == Stage::kTaken || at.stage == Stage::kFinishing) at.position = at.begun;
+    if (!committed && at.position >= 0 && at.position != at.committed) {
+      // Only the group knows what became of a transaction whose end was not heard of.
+      if (at.stage == Stage::kOwned) Look(partition, &at, std::nullopt);
+      // Without a position, nothing more is committed for a partition that is being taken.
+      if (at.stage == Stage::kTaken || at.stage == Stage::kFinishing) {
+        BeginSeek(&at);
+        at.position = at.processed = -1;
+      }
+    }
+    at.sought_uncommitted = false;
   }
 }
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,14 @@ namespace varve::client {
 struct HeldPartition {
   TopicPartition partition;
   std::string topic_id;
+};
+
+// An offset of a partition that a member reads. It means nothing once the partition has been sought
+// or assigned again, which changes the number.
+struct MemberPosition {
+  TopicPartition partition;
+  uint64_t seek_number = 0;
+  int64_t offset = 0;
 };
 
 // Pure: no thread, no clock, no I/O. Not thread-safe.
@@ -58,17 +67,31 @@ class ConsumerMember {
     Partitions lost, revoked, assigned;  // to be told in this order
     [[nodiscard]] bool empty() const { return lost.empty() && revoked.empty() && assigned.empty(); }
   };
-  News TakeNews();
+  // With `await_unfinished`, a partition is not revoked while SetUnfinished names it.
+  News TakeNews(bool await_unfinished = false);
   // The application has been told, and asked for all commits that it wants.
   void Release(const Partitions& revoked);
   // Others may have its partitions once the coordinator has not heard it for the session timeout.
   [[nodiscard]] bool MayDeliver(MonoTime now) const { return now < valid_until_; }
+  [[nodiscard]] MonoTime valid_until() const { return valid_until_; }
   // It may have lost its partitions without a word: nothing is delivered until a heartbeat that was
   // sent from now on has been answered.
   void Distrust(MonoTime now);
   void Delivered(const TopicPartition& partition, int64_t next_offset, uint32_t leader_epoch = 0);
-  // All that was delivered is processed.
+  // Replaces the delivered records that are known to be unfinished. Only a commit of named offsets
+  // passes them.
+  void SetUnfinished(const std::vector<MemberPosition>& positions);
+  // All that was delivered is processed, up to the first unfinished record of each partition.
   void Processed();
+  // Delivers the partition again from there, unless that is processed. Unlike a seek, this says
+  // nothing about the records before it. False if nothing has changed.
+  bool PutBack(const MemberPosition& position);
+  void DeliverSinglyUntil(const MemberPosition& position);
+  [[nodiscard]] bool DeliversSingly() const;
+  [[nodiscard]] uint64_t SeekNumber(const TopicPartition& partition) const;
+  [[nodiscard]] bool IsCurrent(const MemberPosition& position) const {
+    return SeekNumber(position.partition) == position.seek_number;
+  }
   // What was delivered and is not processed is delivered again.
   void Redeliver();
   // After Delivered: as if the member died now and another one went on; Rewind does so.
@@ -94,7 +117,11 @@ class ConsumerMember {
   bool Seek(const TopicPartition& partition, StartPosition to);
   // The same if it is beyond that offset: the application may have sought further back meanwhile.
   void GoBack(const TopicPartition& partition, int64_t offset);
+  // Passes records that no longer exist. Those before them may still be unfinished.
+  void SkipTo(const TopicPartition& partition, const StartPosition& to);
   bool Pause(const TopicPartition& partition, bool paused);
+  // The library's own pause, which replaces the previous one. Returns whether anything has changed.
+  bool Throttle(const std::set<TopicPartition>& partitions);
   struct Reading {
     uint64_t stay = 0;  // another one after each seek
     int64_t from = 0;
@@ -105,6 +132,14 @@ class ConsumerMember {
   [[nodiscard]] std::map<TopicPartition, Reading> Readings() const;
   // What the application knows to be its own.
   [[nodiscard]] std::vector<PartitionOffset> Owned() const;
+  struct Holding {
+    TopicPartition partition;
+    uint64_t seek_number = 0;
+    int64_t committed = -1;
+    bool taken = false;
+  };
+  // The same partitions, and those that are being taken while the application does not know it.
+  [[nodiscard]] std::vector<Holding> Holdings() const;
   // Whether it is a member, and the application knows of all partitions that it was given.
   [[nodiscard]] bool IsSettled() const;
   // Where it could not be committed where a partition begins, that is looked up again. Whether
@@ -115,8 +150,12 @@ class ConsumerMember {
   [[nodiscard]] bool MayCommit(const TopicPartition& partition) const;
   // Of what was processed and never asked to be committed.
   void CommitProcessed();
-  // Of what was delivered.
+  // Of what was delivered, up to the first unfinished record of each partition.
   [[nodiscard]] std::vector<PartitionOffset> DeliveredOffsets() const;
+  // The application has asked to commit all that was delivered. CommitDeferred commits what is
+  // unfinished now, as far as it is finished by then, and returns whether there was any.
+  void DeferUnfinished();
+  bool CommitDeferred();
   // One that is missing among those, since the membership ended; until the application is told.
   [[nodiscard]] const std::optional<TopicPartition>& lost_uncommitted() const {
     return lost_uncommitted_;
@@ -127,6 +166,7 @@ class ConsumerMember {
   // Whether records went away with their partition before they were committed: others get them
   // too, so a transaction that is made of them must not commit.
   [[nodiscard]] bool HasLostRecords() const { return lost_records_; }
+  void NoteLostRecords() { lost_records_ = true; }
   // Unless it was committed, what was delivered since is delivered again.
   void OnTransactionEnd(bool committed);
   void OnCommitted(uint64_t number, const std::vector<Status>& results);
@@ -141,8 +181,13 @@ class ConsumerMember {
     std::string topic_id;
     Stage stage = Stage::kNew;
     uint64_t stay = 0;
+    uint64_t seek_number = 0;      // as `stay`, but PutBack and SkipTo keep it
     std::optional<Search> search;  // not begun yet
     bool paused = false;
+    bool throttled = false;
+    bool sought_uncommitted = false;  // A seek has followed deliveries that are not committed.
+    int64_t deferred = -1;            // what a commit has asked for beyond unfinished records
+    int64_t singly_until = -1;
     int64_t position = -1;      // of the next record to deliver; -1: looked up
     uint32_t leader_epoch = 0;  // belongs to it, and so to all offsets before it
     int64_t processed = -1;     // of the next record to process
@@ -155,6 +200,10 @@ class ConsumerMember {
 
   void Add(const HeldPartition& added);
   void Look(const TopicPartition& partition, Partition* at, std::optional<StartPosition> to);
+  void BeginSeek(Partition* at);
+  static bool HasUncommitted(const Partition& at);
+  // The offset after the delivered records that are not known to be unfinished.
+  [[nodiscard]] int64_t FinishedUpTo(const TopicPartition& partition, const Partition& at) const;
   Partition* FindOwned(const TopicPartition& partition);
   [[nodiscard]] bool IsGivenUp(const TopicPartition& partition, const Partition& at) const;
   static bool IsReached(const Partition& at, int64_t offset);
@@ -170,8 +219,9 @@ class ConsumerMember {
   MonoTime distrusted_;
   uint64_t next_stay_ = 1;
   std::map<TopicPartition, Partition> partitions_;
-  Partitions delivered_;  // since Processed
-  Partitions lost_;       // not told yet
+  std::map<TopicPartition, MemberPosition> unfinished_;  // the first one of each partition
+  Partitions delivered_;                                 // and not processed
+  Partitions lost_;                                      // not told yet
   std::optional<TopicPartition> lost_uncommitted_;
   CommitQueue commits_;
   std::vector<PartitionOffset> in_transaction_;

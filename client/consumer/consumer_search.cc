@@ -244,24 +244,12 @@ void ConsumerCore::OnFound(const Search& search, const StartPosition& offset, bo
   Changed();
 }
 
-void ConsumerCore::FindLogStart(const TopicPartition& partition) {
-  Search search{partition, 0, std::nullopt};
-  int64_t position = 0;
-  {
-    std::lock_guard lock(mutex_);
-    const auto readings = member_.Readings();
-    const auto at = readings.find(partition);
-    if (at == readings.end()) return;
-    search.id = at->second.stay;
-    search.topic_id = member_.TopicId(partition);
-    position = at->second.from;
-  }
+void ConsumerCore::FindLogStart(const Search& search, const Status& error) {
   Find(search, StartPosition::Start(),
-       [search, position](ConsumerCore& self, const StartPosition& start) {
+       [search, error](ConsumerCore& self, const StartPosition& start) {
          std::lock_guard lock(self.mutex_);
          self.search_trouble_.reset();
-         if (start.value <= position || !self.member_.Wants(search)) return;
-         self.member_.Seek(search.partition, start);
+         self.range_errors_.push_back({search, error, start});
          self.Changed();
        });
 }

@@ -32,6 +32,11 @@ Status ConsumerCore::Subscribe(std::vector<std::string> topics, std::string patt
   return {};
 }
 
+GroupSubscription::Topics ConsumerCore::subscription() const {
+  std::lock_guard lock(mutex_);
+  return subscription_.wanted();
+}
+
 std::set<std::string> ConsumerCore::HeldTopics() const {
   std::set<std::string> held;
   for (const PartitionOffset& owned : member_.Owned()) held.insert(owned.partition.topic);
@@ -74,9 +79,8 @@ void ConsumerCore::OnTopicChecked(const std::string& name, const Status& status)
   Lock lock(mutex_);
   if (closing_ || !subscription_.OnChecked(name, !missing)) return;
   lock.unlock();
-  core_->Log(LogLevel::kWarning,
-             StrCat("group ", QuoteText(options_.group), " subscribes to topic ", QuoteText(name),
-                    ", which does not exist"));
+  core_->ReportProblem(StrCat("group ", QuoteText(options_.group), " subscribes to topic ",
+                              QuoteText(name), ", which does not exist"));
 }
 
 Result<std::vector<PartitionLag>> ConsumerCore::Lag(std::chrono::milliseconds timeout) const {

@@ -7,6 +7,7 @@
 #include "client/consumer/record_decoder.h"
 #include "client/core/status_mapping.h"
 #include "client/core/waiting.h"
+#include "common/base/text.h"
 
 namespace varve::client {
 
@@ -233,6 +234,10 @@ Status WithPartition(const Status& status, const TopicPartition& partition) {
       status, {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
 }
 
+std::string DescribePartition(const TopicPartition& partition) {
+  return StrCat("partition ", partition.partition, " of topic ", QuoteText(partition.topic));
+}
+
 void ReaderInbox::PutBack(const InboxItem& item, size_t limit, size_t kept_from,
                           int64_t next_offset, Records* out) {
   std::vector<ReadRecord>& records = RecordsAccess::records(*out);
@@ -252,7 +257,7 @@ void ReaderInbox::TakeRest(InboxItem item, Place& place, int64_t until, Records*
   const Records& rest = *item.rest;
   RecordsAccess::keep(*out).push_back(item.rest);
   for (; item.rest_taken < rest.size() && rest[item.rest_taken].offset < until; ++item.rest_taken) {
-    if (out->size() >= max_records_) {
+    if (out->size() >= MaxRecords()) {
       place.next_offset = rest[item.rest_taken].offset;
       return items_.push_front(std::move(item));
     }
@@ -322,7 +327,7 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
     items_.push_front({.epoch = item.epoch, .error = status});  // after the records before it
   }
   // The limit may have been lowered meanwhile, below the records of earlier items.
-  const size_t limit = reached.paused ? before : std::max(max_records_, before);
+  const size_t limit = reached.paused ? before : std::max(MaxRecords(), before);
   if (out->size() > limit) {
     const int64_t end = std::exchange(reached.next_offset, (*out)[limit].offset);
     PutBack(item, limit, kept_before, end, out);
@@ -338,7 +343,7 @@ std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
       return WithPartition(std::exchange(deferred_, Status()),
                            *places_.at(deferred_epoch_).partition);
     size_t bytes = 0;
-    while (!items_.empty() && bytes < poll_bytes_ && out.size() < max_records_ && deferred_.ok() &&
+    while (!items_.empty() && bytes < poll_bytes_ && out.size() < MaxRecords() && deferred_.ok() &&
            !closed_) {
       if (ParkFirst()) continue;
       deferred_epoch_ = items_.front().epoch;
@@ -366,11 +371,13 @@ Result<Records> ReaderInbox::Poll(std::chrono::milliseconds timeout) {
   }
 }
 
-Result<Records> ReaderInbox::Take(std::vector<ReaderPosition>* reached) {
+Result<Records> ReaderInbox::Take(std::vector<ReaderPosition>* reached, size_t most) {
   std::unique_lock turn(poll_mutex_);
   Lock lock(mutex_);
   moved_.clear();
+  most_in_take_ = most;
   auto ready = TakeReady(lock);
+  most_in_take_ = std::numeric_limits<size_t>::max();
   for (const ReadEpoch epoch : moved_) {
     const auto at = places_.find(epoch);
     if (reached != nullptr && at != places_.end()) reached->push_back(at->second.Position());

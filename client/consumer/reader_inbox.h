@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CONSUMER_READER_INBOX_H_
 #define VARVE_CLIENT_CONSUMER_READER_INBOX_H_
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -71,6 +72,8 @@ struct InboxItem {
 
 // The error with the details "topic" and "partition".
 Status WithPartition(const Status& status, const TopicPartition& partition);
+// For a message: partition 3 of topic "orders".
+std::string DescribePartition(const TopicPartition& partition);
 
 // Thread-safe. The executor pushes, pollers take.
 class ReaderInbox {
@@ -124,7 +127,9 @@ class ReaderInbox {
   // What is there now, be it nothing. Says nothing of trouble.
   // `reached`, unless null, gets the partitions that moved on and where they are now: some have no
   // record for readers, as those of aborted transactions.
-  Result<Records> Take(std::vector<ReaderPosition>* reached = nullptr);
+  // `most` lowers the limit of SetMaxRecords for this call.
+  Result<Records> Take(std::vector<ReaderPosition>* reached = nullptr,
+                       size_t most = std::numeric_limits<size_t>::max());
   [[nodiscard]] Status trouble() const;
   [[nodiscard]] bool HasItems() const;
   // Called after a partition's data turned out to be bad; its stream must end.
@@ -167,6 +172,7 @@ class ReaderInbox {
   using Places = std::map<ReadEpoch, Place>;
 
   [[nodiscard]] bool AtStopLocked() const;
+  [[nodiscard]] size_t MaxRecords() const { return std::min(max_records_, most_in_take_); }
   Places::iterator Find(const TopicPartition& partition);
   void Wake();
   void ReturnCreditOf(const InboxItem& item);
@@ -201,6 +207,7 @@ class ReaderInbox {
   std::set<ReadEpoch> moved_;  // since Take began
   ReadEpoch next_epoch_ = 1;
   size_t max_records_ = std::numeric_limits<size_t>::max();
+  size_t most_in_take_ = std::numeric_limits<size_t>::max();
   Status trouble_;
   // An error that waits until the records before it have been returned, and whose it is.
   Status deferred_;

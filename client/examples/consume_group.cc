@@ -42,7 +42,7 @@ int main(int argc, char** argv) {
     auto records = consumer->Poll(idle);
     if (!records.ok()) {
       std::cerr << records.status().ToString() << "\n";
-      if (records.status().retryable()) continue;
+      if (varve::Consumer::CanContinue(records.status())) continue;
       return 1;
     }
     if (records->empty()) break;

@@ -35,8 +35,8 @@ int main(int argc, char** argv) {
   while (true) {
     auto records = consumer->Poll(std::chrono::seconds(3));
     if (!records.ok()) std::cerr << records.status().ToString() << "\n";
-    if (records.status().retryable()) continue;
-    if (!records.ok()) return 1;
+    if (!varve::Consumer::CanContinue(records.status())) return 1;
+    if (!records.ok()) continue;
     if (records->empty()) break;
     for (const varve::ReadRecord& record : *records) {
       int64_t& expected = next[record.partition];

@@ -48,6 +48,8 @@ Status TransactionSession::TakeTurn(std::string_view call) {
 
 Status TransactionSession::EndTurn(State next, const Status& status) {
   std::lock_guard lock(mutex_);
+  // After Close, nobody learns the outcome of what is still open.
+  if (closed_) EndInput(false);
   state_ = next;
   if (next == State::kOver) why_over_ = status;
   turn_taken_ = false;
@@ -158,6 +160,7 @@ Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
     if (!status.ok()) return EndTurn(State::kNone, status);
   }
   input_ = std::move(input);
+  if (input_ != nullptr) input_transaction_ = input_->BeginTransaction();
   return EndTurn(State::kOpen, Status());
 }
 
@@ -184,12 +187,13 @@ Status TransactionSession::Commit(std::chrono::milliseconds timeout) {
 Status TransactionSession::CommitInput(MonoTime deadline) {
   if (input_ == nullptr) return {};
   return input_->CommitWithin(
-      {options_.transactional_id, pair_.id, static_cast<uint32_t>(pair_.epoch)},
+      input_transaction_, {options_.transactional_id, pair_.id, static_cast<uint32_t>(pair_.epoch)},
       std::chrono::milliseconds(Left(deadline) / kMillisecond));
 }
 
 void TransactionSession::EndInput(bool committed) {
-  if (const auto input = std::exchange(input_, nullptr)) input->OnTransactionEnd(committed);
+  if (const auto input = std::exchange(input_, nullptr))
+    input->OnTransactionEnd(input_transaction_, committed);
 }
 
 Status TransactionSession::FinishOpen(MonoTime deadline) {
@@ -255,6 +259,7 @@ Status TransactionSession::Close(std::chrono::milliseconds timeout) {
     const bool free = may_wait && changed_.wait_for(lock, std::chrono::nanoseconds(Left(deadline)),
                                                     [&] { return !turn_taken_; });
     abort = free && state_ != State::kNone && state_ != State::kOver;
+    if (!abort && !turn_taken_) EndInput(false);
     turn_taken_ = true;
   }
   Status status;

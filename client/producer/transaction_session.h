@@ -76,6 +76,7 @@ class TransactionSession {
   // Of whoever has the turn.
   ProducerPair pair_;
   std::shared_ptr<ConsumerCore> input_;  // of the transaction that is open
+  uint64_t input_transaction_ = 0;       // the consumer's number for it
   std::shared_ptr<CoordinatorLink> link_;
   std::shared_ptr<Trouble> trouble_;
 };

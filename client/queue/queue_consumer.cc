@@ -42,6 +42,19 @@ Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
 }
 
 }  // namespace
+
+void CloseQueueConsumer(std::shared_ptr<QueueConsumerCore> core) {
+  const StopScope uninterrupted({});
+  core->inbox().End(Closed("consumer", Reason::CANCELLED));
+  const Status closed =
+      AwaitConsumer(core, kQueueCloseTimeout,
+                    [](QueueConsumerCore& self, const auto& done) { self.Close(done); });
+  // The second call cancels a stream that the broker has not ended.
+  if (!closed.ok()) core->client().executor().Post([core] { core->Close(nullptr); });
+  core->callbacks().Finish(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+  if (!core->client().executor().InExecutor()) core->callbacks().Wait();
+}
+
 }  // namespace client
 
 inline namespace v0 {
@@ -93,6 +106,8 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
   if (core_->client().executor().InExecutor())
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called from a callback");
   if (Status status = core_->client().CheckCaller(); !status.ok()) return status;
+  if (core_->loop().running())
+    return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called during Run");
   return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
 }
 
@@ -135,17 +150,15 @@ void QueueConsumer::SettleAsync(const std::vector<QueueDelivery>& deliveries,
 
 void QueueConsumer::Close() {
   if (!core_ || core_->client().inherited()) return;
-  const StopScope uninterrupted({});
-  core_->inbox().End(client::Closed("consumer", Reason::CANCELLED));
-  const Status closed = client::AwaitConsumer(
-      core_, client::kQueueCloseTimeout,
-      [](client::QueueConsumerCore& core, const auto& done) { core.Close(done); });
-  // The second call cancels a stream that the broker has not ended.
-  if (!closed.ok()) core_->client().executor().Post([core = core_] { core->Close(nullptr); });
   const std::shared_ptr<client::QueueConsumerCore> kept = core_;  // a callback may drop the handle
-  kept->callbacks().Finish(client::Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
-  if (!kept->client().executor().InExecutor()) kept->callbacks().Wait();
+  if (kept->loop().InLoop()) return Stop();
+  const StopScope uninterrupted({});
+  if (!kept->client().executor().InExecutor())
+    kept->loop().StopAndWait(client::DeadlineAfter(std::chrono::milliseconds::max()));
+  client::CloseQueueConsumer(kept);
 }
+
+void QueueConsumer::Stop() noexcept { core_->loop().RequestStop(); }
 
 }  // namespace v0
 }  // namespace varve

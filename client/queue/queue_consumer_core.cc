@@ -7,6 +7,7 @@
 #include "client/core/status_mapping.h"
 #include "client/queue/queue_wire.h"
 #include "client_wire/cluster.pb.h"
+#include "common/base/text.h"
 
 namespace varve::client {
 namespace {
@@ -17,6 +18,8 @@ constexpr Nanos kMaxRenewalInterval = 2 * kSecond;
 // deliveries before the queue's leader gives them to others.
 constexpr Nanos kConsumeSilenceLimit = 6 * kSecond;
 constexpr Nanos kFindBrokerTimeout = 3 * kSecond;
+// A full prefetch is reported after one lease, or after this time if the lease is longer.
+constexpr Nanos kLongestSilentStandstill = 300 * kSecond;
 
 }  // namespace
 
@@ -102,8 +105,26 @@ void QueueConsumerCore::Tick() {
     for (const std::string& receipt : held_)
       *renewals->add_settlements() = SettlementToWire(receipt, {QueueSettlement::Action::kRenew});
     Write(request);
+    ReportFullPrefetch();
   }
   RunAfter(std::min(ToNanos(options_.lease) / 3, kMaxRenewalInterval), &QueueConsumerCore::Tick);
+}
+
+// The program may have dropped its deliveries, or may still work on them on other threads. Each
+// report therefore needs twice as long a standstill as the one before.
+void QueueConsumerCore::ReportFullPrefetch() {
+  const Nanos standstill = client_->Now() - last_activity_;
+  const Nanos threshold = std::max(std::min(ToNanos(options_.lease), kLongestSilentStandstill),
+                                   2 * reported_standstill_);
+  if (held_.size() < options_.prefetch || standstill < threshold || loop_.running() ||
+      !inbox_.IsPolledInVainSince(last_activity_ + threshold / 2))
+    return;
+  reported_standstill_ = standstill;
+  client_->ReportProblem(
+      StrCat("the consumer of queue ", QuoteText(options_.queue),
+             " gets no messages, because the program ", "has settled none of its ", held_.size(),
+             " deliveries for ", standstill / kSecond,
+             " s; acknowledge, release or reject each one, also after an exception, or use Run"));
 }
 
 void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
@@ -117,6 +138,7 @@ void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
     std::vector<QueueDelivery> deliveries =
         DeliveriesFromWire(*reply.mutable_deliveries()->mutable_deliveries(), broker_);
     for (const QueueDelivery& delivery : deliveries) held_.insert(delivery.receipt);
+    last_activity_ = client_->Now();
     inbox_.Add(std::move(deliveries));
   } else if (reply.has_expired()) {
     const std::set<std::string> expired(reply.expired().receipts().begin(),
@@ -158,6 +180,7 @@ void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
                                const QueueSettlement& settlement, Done done) {
   wire::ConsumeQueueRequest request;
   wire::ConsumeQueueRequest::Settle* settle = request.mutable_settle();
+  last_activity_ = client_->Now();
   Status lost;
   for (const std::string& receipt : receipts) {
     if (closing_ || !held_.contains(receipt)) {

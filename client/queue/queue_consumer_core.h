@@ -11,13 +11,14 @@
 #include <vector>
 
 #include "client/core/client_core.h"
+#include "client/core/loop_control.h"
 #include "client/queue/queue_inbox.h"
 #include "client_wire/queue.pb.h"
 #include "varve/queue.h"
 
 namespace varve::client {
 
-// Except for the constructor, client(), inbox() and callbacks(), use it on the client's executor.
+// Except for the constructor and the accessors, use it on the client's executor.
 // Its tasks and its stream hold it weakly.
 class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore> {
  public:
@@ -28,6 +29,8 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
 
   ClientCore& client() { return *client_; }
   const std::shared_ptr<ClientCore>& shared_client() { return client_; }
+  [[nodiscard]] const QueueConsumerOptions& options() const { return options_; }
+  LoopControl& loop() { return loop_; }
   QueueInbox& inbox() { return inbox_; }
   CallbackGate& callbacks() { return *callbacks_; }
 
@@ -47,12 +50,14 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   void OnReply(wire::ConsumeQueueReply& reply);
   void OnStreamEnd(const Status& why);
   void Tick();
+  void ReportFullPrefetch();
   void Write(const wire::ConsumeQueueRequest& request);
   void RunAfter(Nanos delay, void (QueueConsumerCore::*step)());
 
   const std::shared_ptr<ClientCore> client_;
   const QueueConsumerOptions options_;
   QueueInbox inbox_;
+  LoopControl loop_;
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
   std::string broker_;  // of the current or last stream
@@ -63,12 +68,17 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   MonoTime give_up_at_;         // if no stream has opened by then
   bool registered_ = false;     // The current stream is open.
   std::set<std::string> held_;  // receipts of the current stream that are not settled
+  MonoTime last_activity_;      // the last delivery or settlement
+  Nanos reported_standstill_ = 0;
   uint64_t last_settle_ = 0;
   std::map<uint64_t, Done> settling_;
   Done opened_;  // empty once it has run
   Done closed_;
   bool closing_ = false;
 };
+
+// What QueueConsumer::Close does once no Run uses the consumer. Any thread may call it.
+void CloseQueueConsumer(std::shared_ptr<QueueConsumerCore> core);
 
 }  // namespace varve::client
 

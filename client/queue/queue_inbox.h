@@ -58,8 +58,11 @@ class QueueInbox {
 
   Result<std::vector<QueueDelivery>> Take(std::chrono::milliseconds timeout, size_t most) {
     std::unique_lock lock(mutex_);
+    ++takers_;
     const bool ready = WaitFor(changed_, lock, DeadlineAfter(timeout),
                                [&] { return ended_ || !waiting_.empty(); });
+    --takers_;
+    if (!ready) last_empty_take_ = RealClock().Now();
     if (!ready && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
     ready_.Set(ended_ || waiting_.size() > most);
     if (!trouble_.ok()) return trouble_;
@@ -69,8 +72,15 @@ class QueueInbox {
     waiting_.erase(waiting_.begin(), end);
     return taken;
   }
+  // Whether the program has asked for deliveries since then, and there are none. An event loop asks
+  // all the time.
+  bool IsPolledInVainSince(MonoTime since) {
+    const std::lock_guard lock(mutex_);
+    return waiting_.empty() && (takers_ > 0 || has_descriptor_ || last_empty_take_ >= since);
+  }
   Result<int> ReadyDescriptor() {
     const std::lock_guard lock(mutex_);
+    has_descriptor_ = true;
     return ready_.Descriptor();
   }
 
@@ -80,6 +90,9 @@ class QueueInbox {
   std::deque<QueueDelivery> waiting_;
   ReadyFlag ready_;
   Status trouble_;
+  int takers_ = 0;
+  MonoTime last_empty_take_;
+  bool has_descriptor_ = false;
   bool ended_ = false;
 };
 

@@ -102,7 +102,7 @@ class Transfers(threading.Thread):
 
 
 class Worker:
-    """An instance of the example, which ends when it finds nothing to do, and is started again."""
+    """An instance of the example, which is started again when it has ended."""
 
     def __init__(self, cluster, number):
         self.cluster = cluster

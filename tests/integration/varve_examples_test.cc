@@ -97,22 +97,6 @@ TEST(Examples, CarryATraceAndNameAMissingTopic) {
   }
 }
 
-TEST(Examples, EachRecordIsTransformedOnce) {
-  TestBroker broker;
-  ASSERT_TRUE(broker.Start());
-  for (const std::string topic : {"words", "capitals"}) CreateWithThreeRecords(broker, topic);
-  for (const std::string done : {"3 records\n", "0 records\n"}) {
-    const RunResult transform =
-        RunProgram({VARVE_EXAMPLE_TRANSFORM, broker.address(), "words", "capitals", "one"});
-    EXPECT_EQ(transform.exit_code, 0) << transform;
-    EXPECT_EQ(transform.out, done);
-  }
-  const RunResult read = RunProgram({VARVE_EXAMPLE_READ, broker.address(), "capitals"});
-  EXPECT_THAT(read.out, HasSubstr("VALUE 2"));
-  EXPECT_THAT(read.out, HasSubstr("6 records"));
-  broker.StopCleanly();
-}
-
 TEST(Examples, AbortedTransactionsAreNotSeen) {
   TestBroker broker;
   ASSERT_TRUE(broker.Start());

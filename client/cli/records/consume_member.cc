@@ -37,22 +37,6 @@ bool AtEnds(Admin& admin, const Consumer& consumer, ReadIsolation isolation,
          });
 }
 
-// Whether the consumer continues the partition by itself after this error: at the log start if
-// retention overtook the group, or where the log diverged.
-bool ConsumerRecovers(Admin& admin, const Consumer& consumer, const TopicPartition& partition,
-                      const Status& status) {
-  if (!status.Detail("divergent_offset").empty()) return true;
-  if (status.reason() != "OFFSET_OUT_OF_RANGE") return false;
-  for (const PartitionOffset& position : consumer.assignment()) {
-    if (position.partition != partition) continue;
-    const auto start = Interruptibly([&] {
-      return admin.ListOffsets({{partition, StartPosition::Start()}});
-    });
-    return start.ok() && start->front().status.ok() && position.offset <= start->front().offset;
-  }
-  return true;  // another member has it now
-}
-
 ConsumerOptions MemberOptions(const ConsumeOptions& options, const StartPosition& start) {
   using std::chrono::milliseconds;
   const auto session_timeout = std::chrono::duration_cast<milliseconds>(options.session_timeout);
@@ -139,7 +123,7 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
     return consumer->Poll(kConsumePollTime);
   };
   const auto recover = [&](const TopicPartition& partition, const Status& status) {
-    if (ConsumerRecovers(admin, *consumer, partition, status)) return true;
+    if (Consumer::CanContinue(status)) return true;
     ends[partition] = 0;  // --exit does not wait for it
     return false;
   };

@@ -17,7 +17,7 @@ class Copier {
 
   void Poll() {
     auto polled = from_.Poll(std::chrono::milliseconds(0));
-    if (polled.status().retryable()) return;
+    if (!polled.ok() && varve::Consumer::CanContinue(polled.status())) return;
     records_ = OrExit(std::move(polled));
     offsets_ = from_.assignment();
     sent_ = 0;

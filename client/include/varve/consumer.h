@@ -16,6 +16,7 @@
 #include "varve/client.h"
 #include "varve/reader.h"
 #include "varve/record.h"
+#include "varve/run.h"
 #include "varve/status.h"
 
 namespace varve {
@@ -58,9 +59,8 @@ struct RebalanceListener {
 
 // For tests of a program that has to bear that records are delivered again.
 struct RedeliveryOptions {
-  // Of each record: once it was returned, the next Poll goes on where the group was when Poll
-  // returned it, as if the member had died before it could commit and another had gone on. Every
-  // record has its turn once, so that the end is reached. 0: never; 1: all, once more.
+  // The chance that a record triggers a simulated crash. The next Poll then starts again at the
+  // committed offset. Each record triggers at most one, so the consumer still reaches the end.
   double probability = 0;
   // The same seed chooses the same records.
   uint64_t seed = 1;
@@ -116,8 +116,19 @@ struct PartitionLag {
 // Delivers every record of its partitions at least once, those of a partition in order. A record is
 // delivered again when it was not committed before its member failed.
 //
-// Thread-safe; concurrent calls of Poll take turns, and records count as processed when anybody
-// polls again: with several threads, commit explicitly.
+// Use Run or Transform, or else call Poll in a loop of your own. The records of a Poll count as
+// processed at the next Poll, Commit or Close, unless the library knows that they are unfinished:
+// - It follows a range-based for over them. If that loop ends early, the next Poll returns the
+//   records that it has not reached. The record at which it breaks counts as processed. The one at
+//   which it throws is not committed, until the next Poll skips it and logs that.
+// - If an exception destroys the Records at any other point, later Polls return them one by one.
+// - If several threads poll, each holds its records until it polls or commits again or destroys
+//   them, for at most progress_timeout. A commit stops below them, and the rest of it follows
+//   later.
+// The library cannot see work that the program passes to other threads, or a loop by index that
+// ends early. Turn auto_commit off then, and commit the offsets that are finished.
+//
+// Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {
  public:
   // Joins in the background.
@@ -129,17 +140,53 @@ class VARVE_API Consumer {
   // come between.
   ~Consumer();
 
+  // Calls `handler(const ReadRecord&)` for each record, and commits each partition up to its first
+  // unfinished record. It bears outages, rebalances and gaps, and returns OK after Stop. It returns
+  // an error that no retry can cure, or that of a record which has failed for good and has no
+  // dead-letter topic. Either way the consumer is closed then, unless the options were refused.
+  //
+  // A record is finished when its handler has succeeded, and the records that the handler has sent
+  // without a callback are stored. If one of those fails, and no Flush in that handler has reported
+  // it, Run returns its error. The listener runs on the calling thread, and `revoked` follows the
+  // last handler of its partitions. Poll and Commit are refused meanwhile, and a Pause holds back
+  // only the records that the loop has not taken yet. It requires auto_commit.
+  template <class Handler>
+  Status Run(Handler&& handler, const RunOptions& options = {}) {
+    return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },
+                   options);
+  }
+  // Like Run, but what `handler(const ReadRecord&, TransformOutput&)` sends is stored exactly once:
+  // outputs, dead letters and offsets are committed in transactions, whatever auto_commit says. The
+  // handler itself may run again for a record. It runs on the calling thread, in the order of each
+  // partition. An output that the brokers refuse as too large or invalid is a permanent failure of
+  // its input. The id is that of TransactionOptions; PRODUCER_FENCED says that a newer instance has
+  // it.
+  template <class Handler>
+  Status Transform(const std::string& transactional_id, Handler&& handler,
+                   const TransformOptions& options = {}) {
+    const auto call = [&](const ReadRecord& record, TransformOutput& output) {
+      return client::CallHandler(handler, record, output);
+    };
+    return TransformLoop(transactional_id, call, options);
+  }
+  // Asks Run or Transform to end, also if it has not begun yet, and returns at once. A signal
+  // handler may call it. A StopScope around the loop has the same effect.
+  void Stop() noexcept;
+
   // Records as soon as there are some; none when the time is over. Errors:
-  //   with "topic" and "partition" as details: the partition stands still until a Seek. But for
-  //     OFFSET_OUT_OF_RANGE below the log start: told once, then reading goes on there;
-  //     LOG_DIVERGED with a "divergent_offset": records that were processed are gone, after a loss
-  //     of most brokers, and others have their offsets: told once, then reading goes on with these;
+  //   with "topic" and "partition" as details: the partition stands still until a Seek, unless the
+  //     detail "resume_offset" says where reading goes on. That follows OFFSET_OUT_OF_RANGE if
+  //     retention has deleted unread records, and LOG_DIVERGED if processed records were lost with
+  //     most brokers and others have their offsets. The group's offset moves there too;
   //   MEMBER_FENCED: another instance has this member's name; this consumer is over;
   //   FOREIGN_CLUSTER: the cluster was replaced; this consumer is over, and leaves its group;
   //   PERMISSION_DENIED and its like: the start of a partition cannot be found; it is retried;
   //   INVALID_REQUEST: the group refuses the subscription;
   //   UNAVAILABLE and its like: nothing came because of the connection, which is being retried.
   Result<Records> Poll(std::chrono::milliseconds timeout);
+  // Whether a loop should poll again after this error of Poll: the error is retryable, or the
+  // consumer goes on after a gap.
+  [[nodiscard]] static bool CanContinue(const Status& error);
   // As Reader::ReadyDescriptor. It also becomes readable for rebalances and after each heartbeat,
   // so an idle loop that polls only then stays within the progress timeout.
   Result<int> ReadyDescriptor();
@@ -163,9 +210,9 @@ class VARVE_API Consumer {
   // each, and reads it as soon as it is created.
   [[nodiscard]] std::vector<std::string> missing_topics() const;
 
-  // Commits all that was returned so far, and waits for it. PARTITION_NOT_HELD: the partition of
-  // the details went to another member, which reads on from what was committed before; the others
-  // are committed.
+  // Commits what was returned and is finished, and waits for it. PARTITION_NOT_HELD: the partition
+  // of the details went to another member, which reads on from what was committed before; the
+  // others are committed.
   Status Commit(std::chrono::milliseconds timeout);
   Status Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout);
   // `done` may be empty; it runs on the client's thread, in order of the calls.
@@ -204,12 +251,18 @@ class VARVE_API Consumer {
   // The records that were returned count as processed; commits, leaves the group, and ends. For at
   // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards. An error
   // says that the commit was refused or is not through: its records may be delivered again.
-  // It also waits for a callback or listener that is running on another thread.
+  // It also waits for a callback or listener that is running on another thread, and stops a Run or
+  // Transform and waits for it. Their handlers must call Stop instead.
   Status Close(std::chrono::milliseconds timeout);
 
  private:
   friend class TransactionalProducer;
   explicit Consumer(std::shared_ptr<client::ConsumerCore> core);
+  Status RunLoop(const std::function<Status(const ReadRecord&)>& handler,
+                 const RunOptions& options);
+  Status TransformLoop(const std::string& transactional_id,
+                       const std::function<Status(const ReadRecord&, TransformOutput&)>& handler,
+                       const TransformOptions& options);
   std::shared_ptr<client::ConsumerCore> core_;
 };
 

@@ -16,6 +16,7 @@
 #include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/queue_types.h"
+#include "varve/run.h"
 #include "varve/status.h"
 
 namespace varve {
@@ -151,9 +152,25 @@ class VARVE_API QueueConsumer {
   QueueConsumer& operator=(QueueConsumer&&) noexcept;
   ~QueueConsumer();  // as Close
 
+  // Calls `handler(const QueueDelivery&)` for each message, and acknowledges the message when the
+  // handler has succeeded and the records that it has sent without a callback are stored. After a
+  // failure it releases the message, so the queue's back-off, delivery limit and dead letters
+  // apply. After a permanent failure it rejects the message. It returns OK after Stop, or an error
+  // that no retry can cure. Either way the consumer is closed then, unless the options were
+  // refused.
+  template <class Handler>
+  Status Run(Handler&& handler, const QueueRunOptions& options = {}) {
+    return RunLoop([&](const QueueDelivery& one) { return client::CallHandler(handler, one); },
+                   options);
+  }
+  // Asks Run to end after the running handlers, also if it has not begun yet, and returns at once.
+  // A signal handler may call it. A StopScope around the loop has the same effect.
+  void Stop() noexcept;
+
   // Up to `max_messages` deliveries as soon as there is one, or none when the time is over. A
   // retryable error says that nothing came while the consumer was reconnecting. Any other error is
-  // final, such as UNKNOWN_QUEUE after the queue was deleted.
+  // final, such as UNKNOWN_QUEUE after the queue was deleted. Settle every delivery, also after an
+  // exception: nothing more comes while `prefetch` are unsettled.
   Result<std::vector<QueueDelivery>> Poll(std::chrono::milliseconds timeout,
                                           size_t max_messages = 1);
   // For event loops, as Reader::ReadyDescriptor.
@@ -179,11 +196,14 @@ class VARVE_API QueueConsumer {
   }
 
   // Unsettled deliveries return to the queue, and those that Poll has not returned use up no
-  // attempt. Poll fails with CANCELLED afterwards.
+  // attempt. Poll fails with CANCELLED afterwards. It first stops a Run and waits for it; in that
+  // loop's own handler, it only stops it.
   void Close();
 
  private:
   explicit QueueConsumer(std::shared_ptr<client::QueueConsumerCore> core);
+  Status RunLoop(const std::function<Status(const QueueDelivery&)>& handler,
+                 const QueueRunOptions& options);
   std::shared_ptr<client::QueueConsumerCore> core_;
 };
 

@@ -9,9 +9,11 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/record_iterator.h"
 #include "varve/view_checks.h"
 
 namespace varve {
@@ -58,21 +60,43 @@ struct ReadRecord {
 // Movable; keep it, or copies of what matters, as long as the views are used. Not thread-safe
 // against being moved from.
 class VARVE_API Records {
+  using Iterator = client::RecordIterator<std::vector<ReadRecord>::const_iterator>;
+
  public:
   Records() = default;
-  Records(Records&&) noexcept = default;
-  Records& operator=(Records&&) noexcept = default;
+  Records(Records&& other) noexcept { *this = std::move(other); }
+  Records& operator=(Records&& other) noexcept {
+    records_ = std::move(other.records_);
+    keep_ = std::move(other.keep_);
+    if (client::LoopProgress* loop = progress()) loop->Forget();
+    return *this;
+  }
   Records(const Records&) = delete;
   Records& operator=(const Records&) = delete;
 
-  [[nodiscard]] auto begin() const { return records_.begin(); }
-  [[nodiscard]] auto end() const { return records_.end(); }
+  // The tags keep these apart from the functions that released programs contain.
+  [[nodiscard, gnu::abi_tag("loop")]] Iterator begin() const {
+    client::LoopProgress* loop = progress();
+    if (loop == nullptr) return records_.begin();
+    loop->Forget();
+    return {records_.begin(), records_.size(), {keep_.front(), loop}};
+  }
+  [[nodiscard, gnu::abi_tag("loop")]] Iterator end() const { return records_.end(); }
   [[nodiscard]] size_t size() const { return records_.size(); }
   [[nodiscard]] bool empty() const { return records_.empty(); }
-  [[nodiscard]] const ReadRecord& operator[](size_t i) const { return records_[i]; }
+  [[nodiscard, gnu::abi_tag("loop")]] const ReadRecord& operator[](size_t i) const {
+    if (client::LoopProgress* loop = progress()) loop->NoteIndex(i);
+    return records_[i];
+  }
 
  private:
   friend class RecordsAccess;
+  // Records of a Consumer begin their keep_ with their LoopProgress, followed by a null pointer.
+  [[nodiscard]] client::LoopProgress* progress() const {
+    if (keep_.size() < 2 || keep_[1] != nullptr) return nullptr;
+    return static_cast<client::LoopProgress*>(const_cast<void*>(keep_.front().get()));
+  }
+
   std::vector<ReadRecord> records_;
   std::vector<std::shared_ptr<const void>> keep_;  // what the views point into
 };

@@ -19,6 +19,7 @@
 #include "varve/raw_calls.h"           // IWYU pragma: export
 #include "varve/reader.h"              // IWYU pragma: export
 #include "varve/record.h"              // IWYU pragma: export
+#include "varve/run.h"                 // IWYU pragma: export
 #include "varve/security_admin.h"      // IWYU pragma: export
 #include "varve/security_options.h"    // IWYU pragma: export
 #include "varve/status.h"              // IWYU pragma: export

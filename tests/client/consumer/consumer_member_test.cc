@@ -386,5 +386,66 @@ TEST(CommitQueueTest, WhatNoRequestHoldsGoesInSeveralAndIsAnsweredOnce) {
   EXPECT_EQ(told, std::vector<std::string>{"PARTITION_NOT_HELD"});
 }
 
+TEST_F(ConsumerMemberTest, AnAbortWhileAPartitionIsTakenLeavesNothingToCommit) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 1'000);
+  member_.CommitWithin({"id"}, nullptr);
+  AnswerCommit();
+  member_.OnTransactionEnd(true);
+  member_.Delivered(kFirst, 1'001);
+  Answer(2, {});
+  member_.OnTransactionEnd(false);
+  EXPECT_TRUE(member_.DeliveredOffsets().empty());
+  member_.Release(member_.TakeNews().revoked);
+  EXPECT_FALSE(member_.HasLostRecords());
+}
+
+TEST_F(ConsumerMemberTest, ASeekDoesNotHideThatATransactionHasLostItsInput) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 10);
+  member_.Seek(kFirst, StartPosition::Offset(5));
+  member_.OnLost(member_.membership(), Status());
+  EXPECT_TRUE(member_.HasLostRecords());
+}
+
+TEST_F(ConsumerMemberTest, ACommitStopsAtAnUnfinishedRecordAndItsRestFollows) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 30);
+  member_.SetUnfinished({{kFirst, member_.SeekNumber(kFirst), 10}});
+  member_.DeferUnfinished();
+  member_.Commit(member_.DeliveredOffsets(), nullptr);
+  EXPECT_EQ(member_.commits().Next()->offsets.at(0).offset, 10);
+  member_.OnCommitted(1, {Status()});
+  EXPECT_FALSE(member_.CommitDeferred());
+  member_.Delivered(kFirst, 40);
+  member_.SetUnfinished({});
+  EXPECT_TRUE(member_.CommitDeferred());
+  EXPECT_EQ(member_.commits().Next()->offsets.at(0).offset, 30);
+}
+
+TEST_F(ConsumerMemberTest, PuttingRecordsBackKeepsEarlierOnesUnfinished) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 30);
+  const uint64_t number = member_.SeekNumber(kFirst);
+  member_.SetUnfinished({{kFirst, number, 10}});
+  EXPECT_TRUE(member_.PutBack({kFirst, number, 25}));
+  EXPECT_EQ(member_.Readings().at(kFirst).from, 25);
+  EXPECT_EQ(member_.DeliveredOffsets().at(0).offset, 10);
+  member_.Seek(kFirst, StartPosition::Offset(50));
+  EXPECT_FALSE(member_.PutBack({kFirst, number, 25}));
+  EXPECT_EQ(member_.DeliveredOffsets().at(0).offset, 50);
+}
+
+TEST_F(ConsumerMemberTest, AGapIsCommittedOnlyIfNoRecordBeforeItIsUncommitted) {
+  Own({kFirst, kSecondOne}, 5);
+  member_.Delivered(kSecondOne, 8);
+  member_.SkipTo(kFirst, StartPosition::Offset(20));
+  member_.SkipTo(kSecondOne, StartPosition::Offset(20));
+  const auto request = member_.commits().Next();
+  ASSERT_EQ(request->offsets.size(), 1u);
+  EXPECT_EQ(request->offsets[0].partition, kFirst);
+  EXPECT_EQ(request->offsets[0].offset, 20);
+}
+
 }  // namespace
 }  // namespace varve::client

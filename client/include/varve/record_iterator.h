@@ -1,0 +1,135 @@
+// The iterator of Records. It tells a Consumer how far the program's loop has come, so that a loop
+// that ends early commits no record that it has not reached. Programs use nothing of it by name.
+#ifndef VARVE_RECORD_ITERATOR_H_
+#define VARVE_RECORD_ITERATOR_H_
+
+#include <atomic>
+#include <concepts>
+#include <cstddef>
+#include <exception>
+#include <memory>
+#include <utility>
+
+namespace varve::client {
+
+// Shared by one Records object, its iterators and the consumer. Compiled programs contain this
+// layout, so it must not change.
+struct LoopProgress {
+  enum class State { kUnknown, kRunning, kLeft, kThrew };
+
+  // The program accesses the records in a way that the library cannot follow.
+  void Forget() noexcept {
+    if (state.load() != State::kRunning) state = State::kUnknown;
+  }
+  // The program may go on by index where its loop has ended.
+  void NoteIndex(std::size_t index) noexcept {
+    if (state.load(std::memory_order_relaxed) < State::kLeft || index < entered.load()) return;
+    entered = index + 1;
+    state = State::kLeft;
+  }
+
+  std::atomic<State> state{State::kUnknown};
+  std::atomic<std::size_t> entered{0};  // how many records the latest loop has begun with
+  std::atomic<bool> completed{false};   // Some loop has reached the last record.
+};
+
+// `Base` is the iterator of a vector, which this one replaces in every use. Only the object that
+// begin() has returned reports progress, and only while it is compared, read and incremented in
+// place, as in a range-based for. Most algorithms copy their iterators, so a search is no loop.
+template <class Base>
+class RecordIterator : public Base {
+ public:
+  using element_type = const typename Base::value_type;
+  using typename Base::difference_type;
+
+  RecordIterator() = default;
+  RecordIterator(Base at) : Base(at) {}  // NOLINT(google-explicit-constructor)
+  RecordIterator(Base first, std::size_t size, std::shared_ptr<LoopProgress> progress)
+      : Base(first), progress_(std::move(progress)), size_(size) {}
+  RecordIterator(const RecordIterator& other) : Base(other) { other.Detach(); }
+  RecordIterator& operator=(const RecordIterator& other) {
+    Detach();
+    other.Detach();
+    Base::operator=(other);
+    return *this;
+  }
+  ~RecordIterator() { Leave(); }
+
+  element_type& operator*() const { return *operator->(); }
+  element_type* operator->() const {
+    if (progress_ && compared_) Enter();
+    return Base::operator->();
+  }
+  element_type& operator[](difference_type n) const { return *(*this + n); }
+
+  RecordIterator& operator++() {
+    Base::operator++();
+    if (++index_ == size_) Leave();
+    return *this;
+  }
+  RecordIterator operator++(int) {
+    const Base before = *this;
+    if (progress_ && compared_) Enter();
+    ++*this;
+    return before;
+  }
+  RecordIterator& operator+=(difference_type n) {
+    Detach();
+    Base::operator+=(n);
+    return *this;
+  }
+  RecordIterator& operator-=(difference_type n) { return *this += -n; }
+  RecordIterator& operator--() { return *this += -1; }
+  RecordIterator operator--(int) { return (*this += -1) + 1; }
+  RecordIterator operator+(difference_type n) const {
+    Detach();
+    return Base::operator+(n);
+  }
+  RecordIterator operator-(difference_type n) const { return *this + -n; }
+  friend RecordIterator operator+(difference_type n, const RecordIterator& at) { return at + n; }
+
+  // These are templates, so that a comparison with a Base has only the operators of Base.
+  template <std::same_as<RecordIterator> Same>
+  friend bool operator==(const Same& a, const Same& b) {
+    return a.Equals(b);
+  }
+  template <std::same_as<RecordIterator> Same>
+  friend bool operator!=(const Same& a, const Same& b) {
+    return !a.Equals(b);
+  }
+
+ private:
+  bool Equals(const Base& other) const {
+    if (progress_) compared_ = true;
+    return static_cast<const Base&>(*this) == other;
+  }
+  void Enter() const {
+    progress_->entered.store(index_ + 1, std::memory_order_release);
+    if (std::exchange(running_, true)) return;
+    exceptions_ = std::uncaught_exceptions();
+    progress_->state = LoopProgress::State::kRunning;
+  }
+  void Leave() {
+    const std::shared_ptr<LoopProgress> progress = std::move(progress_);
+    if (!progress || !running_) return;
+    const bool threw = std::uncaught_exceptions() > exceptions_;
+    if (!threw && progress->entered.load() == size_) progress->completed = true;
+    progress->state = threw ? LoopProgress::State::kThrew : LoopProgress::State::kLeft;
+  }
+  void Detach() const {
+    if (!progress_) return;
+    if (running_) progress_->state = LoopProgress::State::kUnknown;
+    progress_ = nullptr;
+  }
+
+  mutable std::shared_ptr<LoopProgress> progress_;  // null: this iterator reports nothing
+  std::size_t size_ = 0;
+  std::size_t index_ = 0;
+  mutable int exceptions_ = 0;
+  mutable bool compared_ = false;
+  mutable bool running_ = false;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_RECORD_ITERATOR_H_

@@ -1,0 +1,116 @@
+// The options and the handlers of the loops that the library runs: Consumer::Run,
+// Consumer::Transform and QueueConsumer::Run.
+//
+// A handler returns a Status, a Result or nothing, and may throw. Every failure is retried,
+// whatever its retryable() says, except those of PermanentFailure and PermanentError.
+#ifndef VARVE_RUN_H_
+#define VARVE_RUN_H_
+
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <stdexcept>
+#include <string>
+#include <type_traits>
+
+#include "varve/api.h"
+#include "varve/record.h"
+#include "varve/status.h"
+
+namespace varve {
+namespace client {
+class CollectedOutput;
+}
+inline namespace v0 {
+
+// For a handler to return. The reason is HANDLER_FAILED, and the record is retried.
+VARVE_API Status HandlerFailure(std::string message);
+// For a handler to return if no retry can help. The reason is PERMANENT_FAILURE.
+VARVE_API Status PermanentFailure(std::string message);
+// For a handler to throw, with the same effect.
+class VARVE_API PermanentError : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+struct RunOptions {
+  // How many handlers run at once, from 1 to 10,000. Records of a partition that have the same key
+  // run one after another, in order. With 1, that holds for all records of a partition, and the
+  // handler runs on the thread that has called Run.
+  int concurrency = 1;
+  // How often a failed record is tried again. While it waits, it holds back its key but no handler.
+  int retries = 5;
+  // The pause before the first retry. It doubles each time, up to 60 s.
+  std::chrono::milliseconds backoff{500};
+  // An existing topic for records that have failed for good. They keep their key, value and
+  // headers, and get the headers varve-topic, varve-partition, varve-offset, varve-timestamp-ms and
+  // varve-error. Without this topic, such a record ends the loop.
+  std::string dead_letter_topic = {};
+  // The most records, finished or not, that are taken beyond the committed offsets, in all
+  // partitions together. A crash repeats no more. It must be at least `concurrency`.
+  std::size_t window = 50'000;
+  // Before a stop or a rebalance, the loop finishes the records below the highest one that has
+  // started, so that none is repeated. After this time it only waits for the running handlers.
+  // With a short progress_timeout, a rebalance gets at most half of that.
+  std::chrono::milliseconds stop_timeout{20'000};
+};
+
+// The fields mean the same as in RunOptions. A record that waits for its retry holds back its
+// partition.
+struct TransformOptions {
+  int retries = 5;
+  std::chrono::milliseconds backoff{500};
+  std::string dead_letter_topic = {};
+};
+
+// Collects the results of one call of a Transform handler. They are sent only if that call
+// succeeds. Not thread-safe, and valid until the handler returns.
+class VARVE_API TransformOutput {
+ public:
+  explicit TransformOutput(client::CollectedOutput& collected) : collected_(collected) {}
+  TransformOutput(const TransformOutput&) = delete;
+  TransformOutput& operator=(const TransformOutput&) = delete;
+
+  // Copies the record, and never waits. If one call of the handler sends more than 256 MiB, its
+  // input fails permanently, even if the handler ignores that result.
+  Status Send(const ProducerRecord& record);
+
+ private:
+  client::CollectedOutput& collected_;
+};
+
+struct QueueRunOptions {
+  // How many handlers run at once; at most the consumer's prefetch. One of them runs on the thread
+  // that has called Run.
+  int concurrency = 1;
+};
+
+}  // namespace v0
+
+namespace client {
+
+template <class T>
+Status StatusOfHandler(const Result<T>& result) {
+  return result.status();
+}
+inline Status StatusOfHandler(const Status& status) { return status; }
+
+// A future or a task would stand for work that has not run, and a bool could mean anything.
+template <class Handler, class... Arguments>
+Status CallHandler(Handler& handler, Arguments&... arguments) {
+  using Returned = std::invoke_result_t<Handler&, Arguments&...>;
+  if constexpr (std::is_void_v<Returned>) {
+    std::invoke(handler, arguments...);
+    return {};
+  } else {
+    static_assert(
+        requires(Returned returned) { client::StatusOfHandler(returned); },
+        "a handler must finish its work, and return varve::Status, varve::Result or void");
+    return client::StatusOfHandler(std::invoke(handler, arguments...));
+  }
+}
+
+}  // namespace client
+}  // namespace varve
+
+#endif  // VARVE_RUN_H_

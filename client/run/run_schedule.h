@@ -1,0 +1,153 @@
+// RunSchedule: the unfinished records of Consumer::Run, and which of them may start.
+#ifndef VARVE_CLIENT_RUN_RUN_SCHEDULE_H_
+#define VARVE_CLIENT_RUN_RUN_SCHEDULE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "client/consumer/consumer_core.h"
+#include "client/run/run_window.h"
+#include "varve/owned_record.h"
+
+namespace varve::client {
+
+// Pure: no thread, no clock, no I/O. Not thread-safe. No call for one record looks at all
+// partitions.
+//
+// It keeps nothing of a finished record. Only the offset of the first unfinished one is committed,
+// because a stored list of finished ranges would skip records after a reset or a restore. Before a
+// partition is given up it is therefore drained: the records below the highest one that has started
+// are finished first, so that the commit covers all the work that was done.
+class RunSchedule {
+  struct PartitionJobs;
+
+ public:
+  struct Limits {
+    size_t concurrency = 1;
+    size_t window = 0;
+    size_t bytes = 0;         // of the unfinished records, unless they are fewer than `concurrency`
+    Nanos drain_timeout = 0;  // of a partition that the group takes away
+  };
+
+  // It stays valid from Start until the schedule has heard its last result.
+  struct Job {
+    // A copy, so that a record that waits keeps no whole batch in memory. It never changes.
+    OwnedRecord record;
+    // These two belong to whoever has started the job.
+    int64_t failures = 0;
+    Status final_error;  // Once it is set, only the dead letter remains to be stored.
+
+    [[nodiscard]] ReadRecord View() const;
+
+   private:
+    friend class RunSchedule;
+    PartitionJobs* partition = nullptr;
+    uint64_t arrival = 0;  // among all partitions
+    uint64_t number = 0;   // within its partition's part of the window
+    size_t bytes = 0;
+    Job* successor = nullptr;  // the next record with this key
+    bool failed = false;
+    MonoTime due;  // of its retry
+  };
+
+  explicit RunSchedule(const Limits& limits) : limits_(limits), window_(limits.window) {}
+
+  // --- The consumer's side
+  // Drops the records of partitions that are gone or were sought, and drains those being taken.
+  void Reconcile(const std::vector<ConsumerMember::Holding>& holdings, MonoTime now);
+  // How many more records it wants now.
+  [[nodiscard]] size_t Wanted() const;
+  // The record's partition must be among the last holdings.
+  void Add(const ReadRecord& record);
+  [[nodiscard]] bool WantsCommit(MonoTime now) const;
+  ConsumerCore::LoopUpdate TakeUpdate(MonoTime now);
+  // Drains all partitions until `deadline`.
+  void Stop(MonoTime deadline);
+  [[nodiscard]] bool draining() const { return stop_deadline_ || taken_partitions_ > 0; }
+  // Whether it was stopped, and nothing is left to wait for.
+  [[nodiscard]] bool Stopped(MonoTime now) const;
+
+  // --- The handlers' side
+  // Null if no record may start now. Follow each job with Succeed, Retry, Detach or Abandon.
+  Job* Start(MonoTime now);
+  // False only if Start would return null.
+  [[nodiscard]] bool MayHaveWork(MonoTime now) const;
+  [[nodiscard]] std::optional<MonoTime> NextRetry() const;
+  void Succeed(Job* job);
+  void Retry(Job* job, MonoTime due);
+  // The record will not be finished, so nothing after it needs to be.
+  void Abandon(Job* job);
+  // The job needs no handler any more, but waits for records that it has sent. After a success its
+  // key goes on meanwhile. Follow it with Confirm, or with Reattach and then Retry or Abandon.
+  void Detach(Job* job);
+  void Confirm(Job* job);
+  void Reattach(Job* job);
+  // Whether so many records in a row have failed that the cause is probably not in the records.
+  [[nodiscard]] bool suspects_outage() const;
+
+ private:
+  struct PartitionJobs {
+    TopicPartition name;
+    uint64_t seek_number = 0;
+    std::map<int64_t, Job> unfinished;  // by offset
+    std::unordered_map<std::string, Job*> last_of_key;
+    std::set<int64_t> waiting;  // for a retry
+    std::vector<Job*> parked;   // until the handlers of an earlier assignment have returned
+    RunWindow::Part window;
+    size_t bytes = 0;
+    size_t running = 0;
+    size_t detached = 0;
+    int64_t end = 0;  // after the last record that was taken
+    int64_t highest_started = -1;
+    int64_t highest_finished = -1;
+    bool taken = false;
+    bool dropped = false;
+    std::optional<MonoTime> drain_deadline;
+    int64_t drain_below = INT64_MAX;
+  };
+
+  [[nodiscard]] bool in_order() const { return limits_.concurrency == 1; }
+  // The key by which the record is ordered, or null.
+  [[nodiscard]] const std::string* OrderKey(const Job& job) const;
+  [[nodiscard]] bool MayStartFirstAttempts() const;
+  [[nodiscard]] bool HasRunningPredecessor(const PartitionJobs& partition) const;
+  [[nodiscard]] bool TakesTooMuch(const PartitionJobs& partition) const;
+  [[nodiscard]] static bool IsDrained(const PartitionJobs& partition, MonoTime now);
+  static void Drain(PartitionJobs& partition, MonoTime deadline);
+  static void LimitDrain(PartitionJobs& partition, const Job& waiting);
+  void Drop(std::map<TopicPartition, PartitionJobs>::iterator at);
+  Job* TakeNext(MonoTime now);
+  void EndAttempt(Job* job);
+  void NoteFailure(Job* job);
+  void ReleaseKey(Job* job);
+  void Finish(Job* job);
+
+  const Limits limits_;
+  RunWindow window_;
+  using Partitions = std::map<TopicPartition, PartitionJobs>;
+  Partitions partitions_;
+  std::list<Partitions::node_type> dropped_;  // while handlers or sends of theirs are pending
+  PartitionJobs* last_added_ = nullptr;
+  std::map<uint64_t, Job*> ready_;  // by arrival
+  std::map<std::pair<MonoTime, uint64_t>, Job*> retries_;
+  uint64_t arrivals_ = 0;
+  size_t unfinished_ = 0;
+  size_t bytes_ = 0;
+  size_t failed_ = 0;  // unfinished records that have failed at least once
+  size_t failures_in_a_row_ = 0;
+  size_t taken_partitions_ = 0;
+  MonoTime next_commit_when_full_;
+  std::optional<MonoTime> stop_deadline_;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_RUN_RUN_SCHEDULE_H_

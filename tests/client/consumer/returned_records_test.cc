@@ -1,0 +1,170 @@
+// What a consumer learns from the program's loop over its records.
+#include "client/consumer/returned_records.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <ranges>
+#include <span>
+#include <stdexcept>
+#include <thread>
+#include <vector>
+
+#include "client/consumer/record_decoder.h"
+
+namespace varve::client::returned_records {
+namespace {
+
+using Occasion = ReturnedRecords::Occasion;
+using Offsets = std::vector<int64_t>;
+
+static_assert(std::ranges::contiguous_range<const Records>);
+static_assert(std::ranges::common_range<Records> && std::ranges::sized_range<Records>);
+
+Offsets OffsetsOf(const std::vector<MemberPosition>& positions) {
+  Offsets offsets;
+  offsets.reserve(positions.size());
+  for (const MemberPosition& position : positions) offsets.push_back(position.offset);
+  return offsets;
+}
+
+class ReturnedRecordsTest : public testing::Test {
+ protected:
+  // Offsets from 100 on belong to partition 1.
+  Records Poll(const Offsets& offsets = {10, 11, 12, 100, 101}) {
+    verdict_ = returned_.Review(Occasion::kPoll, now_);
+    Records records;
+    for (const int64_t offset : offsets)
+      RecordsAccess::records(records).push_back(
+          {.topic = "t", .partition = offset >= 100 ? 1u : 0u, .offset = offset});
+    if (!offsets.empty()) returned_.Add(&records, member_, now_);
+    return records;
+  }
+  Offsets Unfinished(Occasion occasion = Occasion::kCommit) {
+    return OffsetsOf(returned_.Review(occasion, now_).unfinished);
+  }
+  Offsets ReturnedAgain() {
+    Poll({});
+    return OffsetsOf(verdict_.again);
+  }
+  static void BreakAt(const Records& records, int64_t offset) {
+    for (const ReadRecord& record : records)
+      if (record.offset == offset) break;
+  }
+  static void ThrowAt(const Records& records, int64_t offset) {
+    for (const ReadRecord& record : records)
+      if (record.offset == offset) throw std::runtime_error("busy");
+  }
+
+  ConsumerMember member_{kSecond};
+  ReturnedRecords returned_{300 * kSecond};
+  ReturnedRecords::Verdict verdict_;
+  MonoTime now_ = MonoTime{} + kSecond;
+};
+
+TEST_F(ReturnedRecordsTest, ACompleteLoopFinishesEverything) {
+  const Records records = Poll();
+  BreakAt(records, -1);
+  EXPECT_TRUE(Unfinished().empty());
+  EXPECT_TRUE(ReturnedAgain().empty());
+}
+
+TEST_F(ReturnedRecordsTest, ABreakLeavesTheLaterRecordsOfEachPartition) {
+  BreakAt(Poll(), 10);
+  EXPECT_EQ(Unfinished(), (Offsets{11, 100}));
+  EXPECT_EQ(Unfinished(Occasion::kClose), (Offsets{11, 100}));
+  EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
+  EXPECT_TRUE(verdict_.skipped.empty());
+  EXPECT_TRUE(ReturnedAgain().empty());
+}
+
+TEST_F(ReturnedRecordsTest, OnlyTheNextPollPassesTheRecordThatThrew) {
+  const Records records = Poll();
+  EXPECT_THROW(ThrowAt(records, 12), std::runtime_error);
+  EXPECT_EQ(Unfinished(), (Offsets{12, 100}));
+  EXPECT_EQ(Unfinished(Occasion::kTransaction), Offsets{100});
+  EXPECT_EQ(ReturnedAgain(), Offsets{100});
+  EXPECT_EQ(OffsetsOf(verdict_.skipped), Offsets{12});
+}
+
+TEST_F(ReturnedRecordsTest, AnExceptionAtAnUnknownRecordReturnsAllOfThemSingly) {
+  const auto by_index = [this](const Offsets& offsets) {
+    const Records records = Poll(offsets);
+    if (records[0].offset == 10) throw std::runtime_error("busy");
+  };
+  EXPECT_THROW(by_index({10, 11, 100}), std::runtime_error);
+  EXPECT_TRUE(returned_.Review(Occasion::kTransaction, now_).uncertain);
+  EXPECT_EQ(Unfinished(), (Offsets{10, 100}));
+  EXPECT_THROW(by_index({10}), std::runtime_error);
+  EXPECT_EQ(OffsetsOf(verdict_.again), (Offsets{10, 100}));
+  EXPECT_EQ(OffsetsOf(verdict_.singly_until), (Offsets{12, 101}));
+  EXPECT_TRUE(ReturnedAgain().empty());
+  EXPECT_EQ(OffsetsOf(verdict_.skipped), Offsets{10});
+}
+
+TEST_F(ReturnedRecordsTest, ACommitWithinTheLoopEndsWithItsCurrentRecord) {
+  std::vector<Offsets> seen;
+  const Records records = Poll({10, 11, 12});
+  for (const ReadRecord& record : records) {
+    seen.push_back(Unfinished());
+    std::thread([&] { EXPECT_EQ(Unfinished(), Offsets{record.offset}); }).join();
+  }
+  EXPECT_EQ(seen, (std::vector<Offsets>{{11}, {12}, {}}));
+}
+
+TEST_F(ReturnedRecordsTest, SearchesAndPeeksAreNoLoops) {
+  const auto is_11 = [](const ReadRecord& record) { return record.offset == 11; };
+  const std::vector<std::function<bool(const Records&)>> uses{
+      [&](const Records& r) { return std::any_of(r.begin(), r.end(), is_11); },
+      [&](const Records& r) { return std::find_if(r.begin(), r.end(), is_11) != r.end(); },
+      [](const Records& r) { return r.begin()->offset == 10 && (*r.begin()).offset == 10; },
+      [](const Records& r) { return r.begin() != r.end() && r[0].offset == 10; },
+      [](const Records& r) { return std::span<const ReadRecord>(r).size() == 5; },
+      [](const Records& r) { return std::vector<ReadRecord>(r.begin(), r.end()).size() == 5; },
+      [](const Records& r) { return std::prev(r.end())->offset == 101; },
+      [](const Records& r) {
+        const std::vector<ReadRecord>::const_iterator plain = r.begin();
+        return plain != r.end() && r.begin() == plain && r.end() - plain == 5 && plain < r.end();
+      },
+      [](const Records& r) { return BreakAt(r, -1), BreakAt(r, 10), true; },
+      [](const Records& r) { return BreakAt(r, 10), BreakAt(r, -1), true; },
+      [](const Records& r) { return BreakAt(r, 10), r[4].offset == 101; },
+  };
+  for (size_t i = 0; i < uses.size(); ++i) {
+    EXPECT_TRUE(uses[i](Poll())) << i;
+    EXPECT_TRUE(ReturnedAgain().empty()) << i;
+  }
+}
+
+TEST_F(ReturnedRecordsTest, AnIteratorMayOutliveItsRecords) {
+  std::optional<Records> records = Poll();
+  auto at = records->begin();
+  ASSERT_TRUE(at != records->end() && at->offset == 10);
+  records.reset();
+  EXPECT_EQ(Unfinished(), (Offsets{11, 100}));
+}
+
+TEST_F(ReturnedRecordsTest, AnotherPollingThreadHoldsItsRecordsWhileItHasThem) {
+  std::optional<Records> theirs;
+  std::thread([&] { theirs = Poll({10, 11}); }).join();
+  EXPECT_TRUE(Unfinished().empty()) << "one thread polls, and another commits";
+  std::thread([&] { theirs = Poll({12, 13}); }).join();
+  const Records own = Poll({14, 15});
+  EXPECT_EQ(Unfinished(), Offsets{12});
+  theirs.reset();
+  EXPECT_TRUE(Unfinished().empty());
+}
+
+TEST_F(ReturnedRecordsTest, RecordsThatAFormerPollerKeepsForGoodHoldNoCommitForGood) {
+  Records kept;
+  std::thread([&] { kept = Poll({10, 11}); }).join();
+  Poll({12});
+  EXPECT_EQ(Unfinished(), Offsets{10});
+  now_ = now_ + 300 * kSecond;
+  EXPECT_TRUE(Unfinished().empty());
+}
+
+}  // namespace
+}  // namespace varve::client::returned_records

@@ -1,0 +1,293 @@
+// The order in which Run starts records, and what it lets the member commit.
+#include "client/run/run_schedule.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <random>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace varve::client::run_schedule {
+namespace {
+
+using Job = RunSchedule::Job;
+using Offsets = std::vector<int64_t>;
+
+class RunScheduleTest : public testing::Test {
+ protected:
+  void Begin(size_t concurrency, size_t window = 1'000, size_t bytes = 1 << 20) {
+    schedule_.emplace(RunSchedule::Limits{concurrency, window, bytes, 20 * kSecond});
+    Reconcile();
+  }
+  void Reconcile() { schedule_->Reconcile(holdings_, now_); }
+  // One record for each character, which is its key. A space stands for no key.
+  void Add(std::string_view keys, uint32_t partition = 0) {
+    for (const char& key : keys) {
+      ReadRecord record{.topic = "t", .partition = partition, .offset = next_[partition]++};
+      if (key != ' ') record.key = std::string_view(&key, 1);
+      schedule_->Add(record);
+    }
+  }
+  // Offsets of partition 1 are given as 1000 and above.
+  Offsets StartAll() {
+    Offsets started;
+    while (Job* job = schedule_->Start(now_)) {
+      started.push_back(job->record.offset + int64_t{1'000} * *job->record.partition);
+      running_[started.back()] = job;
+    }
+    return started;
+  }
+  Job* Take(int64_t offset) { return running_.extract(offset).mapped(); }
+  void Succeed(const Offsets& offsets) {
+    for (const int64_t offset : offsets) schedule_->Succeed(Take(offset));
+  }
+  void Fail(int64_t offset, Nanos pause = kSecond) { schedule_->Retry(Take(offset), now_ + pause); }
+  // The first unfinished offset of partition 0, or -1.
+  int64_t FirstUnfinished() {
+    const ConsumerCore::LoopUpdate update = schedule_->TakeUpdate(now_);
+    return update.unfinished.empty() ? -1 : update.unfinished.front().offset;
+  }
+
+  std::optional<RunSchedule> schedule_;
+  std::vector<ConsumerMember::Holding> holdings_{{{"t", 0}, 1, 0}, {{"t", 1}, 2, 0}};
+  std::map<uint32_t, int64_t> next_;
+  std::map<int64_t, Job*> running_;
+  MonoTime now_ = MonoTime{} + kSecond;
+};
+
+TEST_F(RunScheduleTest, RecordsOfOneKeyRunInOrderAndOthersPassThem) {
+  Begin(8);
+  Add("aba  ");
+  EXPECT_EQ(StartAll(), (Offsets{0, 1, 3, 4}));
+  Succeed({1, 3, 4});
+  EXPECT_EQ(FirstUnfinished(), 0);
+  Succeed({0});
+  EXPECT_EQ(FirstUnfinished(), 2);
+  EXPECT_EQ(StartAll(), Offsets{2});
+  Succeed({2});
+  EXPECT_EQ(FirstUnfinished(), -1);
+}
+
+TEST_F(RunScheduleTest, ARetryHoldsOnlyItsKey) {
+  Begin(2);
+  Add("aab");
+  ASSERT_EQ(StartAll(), (Offsets{0, 2}));
+  Fail(0);
+  Add("c");
+  EXPECT_EQ(StartAll(), Offsets{3});
+  now_ = now_ + kSecond;
+  EXPECT_EQ(StartAll(), Offsets{0});
+  Succeed({0});
+  EXPECT_EQ(StartAll(), Offsets{1});
+}
+
+TEST_F(RunScheduleTest, WithOneHandlerARetryHoldsItsPartitionAndNoOther) {
+  Begin(1);
+  Add("ab");
+  Add("a", 1);
+  ASSERT_EQ(StartAll(), (Offsets{0, 1'000}));
+  Fail(0);
+  Succeed({1'000});
+  Add("b", 1);
+  EXPECT_EQ(StartAll(), Offsets{1'001});
+  EXPECT_EQ(schedule_->TakeUpdate(now_).throttled, (std::set<TopicPartition>{{"t", 0}}));
+}
+
+TEST_F(RunScheduleTest, AnOutageStartsFewRecordsUntilOneSucceeds) {
+  Begin(4);
+  Add(std::string(500, ' '));
+  int started = 0;
+  for (; Job* job = schedule_->Start(now_); ++started) schedule_->Retry(job, now_ + kSecond);
+  EXPECT_EQ(started, 10);
+  now_ = now_ + kSecond;
+  schedule_->Succeed(schedule_->Start(now_));
+  EXPECT_EQ(StartAll().size(), 499u);
+}
+
+TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
+  Begin(4, 10'000);
+  Add(std::string(5'000, ' '));
+  int waiting = 0;
+  while (Job* job = schedule_->Start(now_)) {
+    if (job->record.offset % 2 == 0) {
+      schedule_->Succeed(job);
+    } else {
+      schedule_->Retry(job, now_ + kSecond);
+      ++waiting;
+    }
+  }
+  EXPECT_EQ(waiting, 1'000);
+}
+
+TEST_F(RunScheduleTest, OnlyAConfirmedCommitFreesTheWindow) {
+  Begin(2, 8);
+  EXPECT_EQ(schedule_->Wanted(), 8u);
+  Add("abcdefgh");
+  StartAll();
+  Succeed({1, 2, 3, 4, 5, 6, 7});
+  EXPECT_FALSE(schedule_->TakeUpdate(now_).commit);
+  Succeed({0});
+  EXPECT_TRUE(schedule_->TakeUpdate(now_).commit);
+  EXPECT_FALSE(schedule_->TakeUpdate(now_).commit);
+  Reconcile();
+  EXPECT_EQ(schedule_->Wanted(), 0u);
+  holdings_[0].committed = 8;
+  Reconcile();
+  EXPECT_EQ(schedule_->Wanted(), 8u);
+}
+
+TEST_F(RunScheduleTest, UnfinishedBytesAreBounded) {
+  Begin(2, 1'000, 5);
+  Add("aaaaa");
+  EXPECT_EQ(schedule_->Wanted(), 0u);
+  Succeed(StartAll());
+  EXPECT_GT(schedule_->Wanted(), 0u);
+}
+
+TEST_F(RunScheduleTest, AStuckPartitionLeavesPartOfTheWindowToOthers) {
+  Begin(2, 10);
+  Add("aaaaa");
+  EXPECT_TRUE(schedule_->TakeUpdate(now_).throttled.empty());
+  Add("a");
+  EXPECT_EQ(schedule_->TakeUpdate(now_).throttled, (std::set<TopicPartition>{{"t", 0}}));
+}
+
+TEST_F(RunScheduleTest, AStopFinishesWhatLiesBelowTheHighestStartedRecord) {
+  Begin(2);
+  Add("aaba");
+  ASSERT_EQ(StartAll(), (Offsets{0, 2}));
+  schedule_->Stop(now_ + 20 * kSecond);
+  Succeed({0, 2});
+  EXPECT_FALSE(schedule_->Stopped(now_));
+  ASSERT_EQ(StartAll(), Offsets{1});
+  Succeed({1});
+  EXPECT_TRUE(StartAll().empty());
+  EXPECT_TRUE(schedule_->Stopped(now_));
+  EXPECT_EQ(FirstUnfinished(), 3);
+}
+
+TEST_F(RunScheduleTest, AfterItsTimeAStopWaitsOnlyForRunningHandlers) {
+  Begin(2);
+  Add("aab");
+  StartAll();
+  schedule_->Stop(now_ + kSecond);
+  Succeed({2});
+  now_ = now_ + kSecond;
+  EXPECT_FALSE(schedule_->Stopped(now_));
+  Succeed({0});
+  EXPECT_TRUE(StartAll().empty());
+  EXPECT_TRUE(schedule_->Stopped(now_));
+  EXPECT_EQ(FirstUnfinished(), 1);
+}
+
+TEST_F(RunScheduleTest, AStopWaitsForARetryOnlyIfThatSavesFinishedWork) {
+  Begin(2);
+  Add("abc");
+  StartAll();
+  Fail(0);
+  Succeed({1});
+  Fail(2);
+  schedule_->Stop(now_ + 20 * kSecond);
+  EXPECT_FALSE(schedule_->Stopped(now_));
+  now_ = now_ + kSecond;
+  ASSERT_EQ(StartAll(), Offsets{0});
+  Succeed({0});
+  EXPECT_TRUE(schedule_->Stopped(now_));
+  EXPECT_EQ(FirstUnfinished(), 2);
+}
+
+TEST_F(RunScheduleTest, ARebalanceDrainsItsPartitionButWaitsForNoRetry) {
+  Begin(4);
+  Add("aabc");
+  StartAll();
+  Fail(2);
+  Succeed({3});
+  holdings_[0].taken = true;
+  Reconcile();
+  Add("a", 1);
+  Succeed({0});
+  EXPECT_EQ(FirstUnfinished(), 1);
+  ASSERT_EQ(StartAll(), (Offsets{1, 1'000}));
+  Succeed({1, 1'000});
+  const ConsumerCore::LoopUpdate update = schedule_->TakeUpdate(now_);
+  EXPECT_TRUE(update.unfinished.empty());
+  ASSERT_EQ(update.put_back.size(), 1u);
+  EXPECT_EQ(update.put_back[0].offset, 2);
+}
+
+TEST_F(RunScheduleTest, APartitionThatComesBackWaitsForItsEarlierHandlers) {
+  Begin(4);
+  Add("ab");
+  StartAll();
+  Job* earlier = Take(0);
+  Fail(1, 0);
+  holdings_[0].seek_number = 3;
+  Reconcile();
+  next_[0] = 0;
+  Add("ab");
+  EXPECT_TRUE(StartAll().empty());
+  schedule_->Succeed(earlier);
+  EXPECT_EQ(FirstUnfinished(), 0);
+  EXPECT_EQ(StartAll(), (Offsets{0, 1}));
+}
+
+TEST_F(RunScheduleTest, SentRecordsHoldTheCommitAndADeadLetterAlsoItsKey) {
+  Begin(4);
+  Add("abab");
+  StartAll();
+  Job* sender = Take(0);
+  Job* dead = Take(1);
+  dead->final_error = PermanentFailure("bad");
+  schedule_->Detach(sender);
+  schedule_->Detach(dead);
+  EXPECT_EQ(StartAll(), Offsets{2});
+  EXPECT_EQ(FirstUnfinished(), 0);
+  schedule_->Confirm(sender);
+  EXPECT_EQ(FirstUnfinished(), 1);
+  schedule_->Confirm(dead);
+  EXPECT_EQ(StartAll(), Offsets{3});
+}
+
+// Without a failure that outlasts it, a stop leaves no finished record above the commit.
+TEST_F(RunScheduleTest, RandomRunsKeepEachKeysOrderAndStopWithoutRepeats) {
+  for (uint32_t seed = 1; seed <= 200; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    next_.clear();
+    holdings_[0].committed = 0;
+    Begin(2 + random() % 6, 40);
+    std::map<std::string, int64_t> last_of_key;
+    std::set<int64_t> finished;
+    for (int step = 0; !schedule_->Stopped(now_); ++step) {
+      ASSERT_LT(step, 10'000);
+      now_ = now_ + kMillisecond;
+      if (step == 300) schedule_->Stop(now_ + 100 * kSecond);
+      if (schedule_->Wanted() > 0) Add(std::string(1, "aaabcdef"[random() % 8]));
+      StartAll();
+      const int64_t first = FirstUnfinished();
+      if (random() % 9 == 0) holdings_[0].committed = first < 0 ? next_[0] : first;
+      Reconcile();
+      ASSERT_LE(next_[0] - holdings_[0].committed, 40);
+      if (running_.empty()) continue;
+      const auto [offset, job] =
+          *std::next(running_.begin(), static_cast<ptrdiff_t>(random() % running_.size()));
+      if (step < 200 && random() % 10 == 0) {
+        Fail(offset, 5 * kMillisecond);
+        continue;
+      }
+      ASSERT_GE(offset, std::exchange(last_of_key[*job->record.key], offset));
+      ASSERT_TRUE(finished.insert(offset).second);
+      Succeed({offset});
+    }
+    const int64_t first = FirstUnfinished();
+    EXPECT_EQ(static_cast<int64_t>(finished.size()), first < 0 ? next_[0] : first);
+    EXPECT_EQ(*finished.rbegin() + 1, static_cast<int64_t>(finished.size()));
+  }
+}
+
+}  // namespace
+}  // namespace varve::client::run_schedule
