@@ -15,6 +15,8 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   if (configured == 0) total = std::min(total, kStandardMemoryLimit);
   plan.total = total;
   plan.meters_plain_grpc = configured != 0 || total < kStandardMemoryLimit;
+  // The shares leave the rest of the limit to the program (about 45 MiB), the connections' own
+  // buffers, copies of records in flight, overdrafts, and the runs that are read ahead.
   plan.input = plan.requests = plan.replies = plan.streams = total / 16;
   plan.connection_input = std::clamp(total / 16, kLargestTransferBytes, 128 * kMiB);
   plan.publishes = total / 128 * 3;
@@ -24,6 +26,7 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.http = total / 32;
   plan.object_store = total / 16;
   plan.indexes = total / 64;
+  // The key map holds 900,000 keys at the lowest limit, and twice as many with each doubling.
   plan.compaction = total / 8;
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);
   plan.dirty = total / 16;

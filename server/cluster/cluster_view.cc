@@ -52,6 +52,8 @@ std::optional<NodeId> ClusterView::LeavingFor(NodeId node) const {
   return at->second;
 }
 
+// Maintenance forgets a broker's failures, which is how an operator ends its wait to lead. Neither
+// an outage during maintenance nor an announced restart counts as a failure.
 void ClusterView::SetMaintenance(NodeId node, bool maintenance) {
   std::lock_guard lock(mutex_);
   if (maintenance) {

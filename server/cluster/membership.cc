@@ -68,6 +68,8 @@ Configuration Begin(const Configuration& now) {
   return next;
 }
 
+// Five brokers or more have five voters, unless only three can keep a majority out of any one rack,
+// as in racks of 3, 1 and 1 brokers. This does not depend on rebalance.auto.
 size_t WantedVoters(const MetadataMembers& wanted) {
   const size_t brokers = wanted.brokers.size() - wanted.leaving.size();
   if (brokers < 5) return brokers >= 3 ? 3 : 1;

@@ -16,10 +16,13 @@ int64_t DiskLimit(int64_t total_bytes, int64_t capacity, std::optional<uint32_t>
   const int64_t beside_queues = capacity - headroom - total_bytes / 50;
   if (beside_queues < limit) return beside_queues;
   // A large disk that mostly holds other files, such as a developer's, still takes small replicas.
+  // Its free space must stay at least 10 GiB, and at least as large as its replicas.
   constexpr int64_t kAmpleFreeBytes = int64_t{10} << 30;
   return std::max(limit, std::min(capacity - kAmpleFreeBytes, capacity / 2));
 }
 
+// A repair rebuilds a replica of a dead broker or a replaced disk, or adds one for a higher
+// replication factor. A new controller starts `spent` again at 0.
 int64_t RepairLimit(const Disk& disk, int64_t spent) {
   // Queues are the first to refuse writes.
   constexpr auto kKeptFree = static_cast<int64_t>(2 * kHeadroomBytes);

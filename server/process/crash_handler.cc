@@ -93,6 +93,8 @@ void InstallCrashSignalHandlers() {
   struct sigaction termination {};
   ::sigaction(SIGTERM, nullptr, &termination);
 
+  // Only this thread gets an alternate stack. If another one overflows its stack, no handler can
+  // run, and only the core remains.
   absl::FailureSignalHandlerOptions options;
   options.alarm_on_failure_secs = 0;
   absl::InstallFailureSignalHandler(options);

@@ -234,6 +234,8 @@ absl::Status SpaceReserve::Admit(SpaceClass wanted, uint64_t dirty_bytes) const 
                    " of ", stats_.reserve_target, " reserved bytes");
 }
 
+// A trim that ends inside a segment must copy the rest of that segment before it frees anything. On
+// a full disk, it borrows that space here.
 bool SpaceReserve::CanLend(uint64_t bytes, uint64_t dirty_bytes) const {
   const std::lock_guard lock(mutex_);
   const uint64_t taken = std::max(stats_.under_way, dirty_bytes);

@@ -1,4 +1,5 @@
-// The state store against the logs that it is derived from.
+// The state store against the logs that it is derived from. Every block must pass its checksum, and
+// no state machine may be ahead of its log.
 #include <utility>
 
 #include "common/base/error.h"

@@ -1,4 +1,6 @@
-// Walks over segments and indexes.
+// Walks over segments and indexes. A segment must begin with a segment start, be as long as the
+// journal has recorded, and have valid frames with continuous indices, offsets, terms and times.
+// Each row of an index must match the frame that it points to.
 #include <algorithm>
 
 #include "common/base/bytes.h"

@@ -180,6 +180,7 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   // A vanished client is noticed within the 45 s of a group member's default session timeout.
+  // TCP resends a lost ping after growing pauses, so a network outage of 15 s can end a connection.
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 20'000);
   // StalledConnections decides when an answer is overdue, so gRPC must not give up earlier.
   builder.AddChannelArgument(
