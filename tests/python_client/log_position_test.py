@@ -46,11 +46,10 @@ def test_a_saved_text_keeps_all_parts() -> None:
     assert (position, position.leader_epoch, position.topic_id.hex()) == (7, 3, TOPIC_ID)
     assert (position.to_text(), str(position)) == (f"7:3:{TOPIC_ID}", "7")
     assert LogPosition.from_text("7").to_text() == "7"
-    with pytest.raises(ValueError, match="topic_id"):
-        LogPosition(7, 3).to_text()
+    assert LogPosition(7, 3).to_text() == "7:3:" and LogPosition.from_text("7:3:").leader_epoch == 3
 
 
-@pytest.mark.parametrize("text", ["end", "-1", "7:3", "7:3:", "7:3:00", f"7:{2**32}:{TOPIC_ID}", f"{2**63}", "1_0"])
+@pytest.mark.parametrize("text", ["end", "-1", "7:3", "7::", "7:3:00", f"7:{2**32}:{TOPIC_ID}", f"{2**63}", "1_0"])
 def test_other_texts_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match="OFFSET:LEADER_EPOCH:TOPIC_ID"):
         LogPosition.from_text(text)

@@ -9,7 +9,7 @@ from ._connection import Connection
 from ._wire import result_errors
 from .errors import NotFoundError
 
-_POSITION_TEXT = re.compile(r"([0-9]{1,19})(?::([0-9]{1,10}):([0-9a-fA-F]{32}))?")
+_POSITION_TEXT = re.compile(r"([0-9]{1,19})(?::([0-9]{1,10}):([0-9a-fA-F]{32})?)?")
 _MAX_EPOCH = 2**32 - 1
 
 
@@ -37,10 +37,8 @@ class LogPosition(int):
 
     def to_text(self) -> str:
         """Returns the text for `from_text` and the command line. `str` gives only the offset, as for any int."""
-        if self.topic_id:
+        if self.leader_epoch or self.topic_id:
             return f"{int(self)}:{self.leader_epoch}:{self.topic_id.hex()}"
-        if self.leader_epoch:
-            raise ValueError("a position with a leader_epoch needs a topic_id to be written as text")
         return str(int(self))
 
 
