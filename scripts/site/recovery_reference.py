@@ -24,7 +24,8 @@ def generate(root: Path) -> dict[str, str]:
     """Returns the page by the path of its source."""
     text = (root / SOURCE).read_text()
     blocks = ["# The tables of recovery", f"This page is generated from `{SOURCE}`. "
-              "[Recovery](/docs/internals/recovery.md#verdicts) explains the verdicts and the observations."]
+              "[Recovery](/docs/internals/recovery.md#verdicts) explains the verdicts, and "
+              "[`recovery_table.h`](/storage/recovery_table.h) defines the observations."]
     count = 0
     for found in TABLE.finditer(text):
         rows = [_row(row, found["fields"].split(", ")) for row in ROW.finditer(found["rows"])]
