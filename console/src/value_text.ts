@@ -1,4 +1,5 @@
 // The text of a record's or message's bytes. The pages show it, and the filter searches it.
+// Only the broker decodes JSON and MessagePack.
 import { ApiError, Decoded, decodeValues } from './api';
 import { fromBase64, utf8Text } from './bytes';
 import { visible } from './format';
