@@ -1,4 +1,4 @@
-// The condition of an append (docs/internals/conditional-appends.md).
+// The condition of an append (docs/internals/idempotence.md#conditional-appends).
 #ifndef VARVE_SERVER_API_APPEND_CONDITION_H_
 #define VARVE_SERVER_API_APPEND_CONDITION_H_
 

@@ -21,6 +21,9 @@ struct SchedulingAttributes {
   uint64_t period = 0;
 };
 
+// The threads of the backup, the archive, the object store and RocksDB's flush requests ask for
+// this. Request threads keep the default. With shorter slices they would interrupt each other in
+// the middle of a batch, which raises the latency of a busy broker by about a third.
 constexpr uint64_t kLongSliceNanos = 10'000'000;
 
 // Applies to the calling thread and to those that it starts later. 0 means the kernel's default.

@@ -1,4 +1,4 @@
-// Appender: batches with an expected offset (docs/internals/conditional-appends.md).
+// Appender: batches with an expected offset (docs/internals/idempotence.md#conditional-appends).
 #include <utility>
 
 #include "common/base/error.h"

@@ -146,7 +146,7 @@ TEST_F(InspectTest, FilesThatNobodyNamesAreToldApartFromUnknownOnes) {
   EXPECT_EQ(RunCommand({path_}).exit_code, kInspectClean);
 }
 
-// What a start does with what nobody names, file by file; docs/internals/recovery.md, "name".
+// What a start does with what nobody names, file by file; storage/recovery_table.inc, "name".
 TEST_F(InspectTest, SaysOfEachFileWhatAStartDoes) {
   const MadeSegment stray = MakeSegment(identity_, FileNumber(6), {}, 1);
   WriteSegment(stray);
