@@ -1,5 +1,5 @@
 // Keys of the metadata partition: one record is the newest full value of one small entity.
-// docs/internals/metadata.md gives the bytes. Values are messages of varve.state.v1.
+// docs/internals/formats.md gives the bytes. Values are messages of varve.state.v1.
 #ifndef VARVE_SERVER_CONTROLLER_ENTITY_KEY_H_
 #define VARVE_SERVER_CONTROLLER_ENTITY_KEY_H_
 

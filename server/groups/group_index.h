@@ -1,5 +1,5 @@
 // The index from group names to ids, through which a coordinator finds the groups that it has
-// unloaded. docs/internals/groups.md has the format.
+// unloaded. docs/internals/formats.md has the format.
 #ifndef VARVE_SERVER_GROUPS_GROUP_INDEX_H_
 #define VARVE_SERVER_GROUPS_GROUP_INDEX_H_
 

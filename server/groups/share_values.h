@@ -1,4 +1,4 @@
-// The stored values of share groups and of group settings. docs/internals/groups.md has their keys.
+// The stored values of share groups and of group settings. docs/internals/formats.md has the keys.
 #ifndef VARVE_SERVER_GROUPS_SHARE_VALUES_H_
 #define VARVE_SERVER_GROUPS_SHARE_VALUES_H_
 
