@@ -1,5 +1,5 @@
 // ConditionalWriterCore: finds the leader, and repeats a conditional append until its outcome is
-// known (docs/internals/conditional-appends.md).
+// known (docs/internals/idempotence.md#conditional-appends).
 #ifndef VARVE_CLIENT_PRODUCER_CONDITIONAL_WRITER_CORE_H_
 #define VARVE_CLIENT_PRODUCER_CONDITIONAL_WRITER_CORE_H_
 
