@@ -106,7 +106,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   // The inbox calls it on any thread. Only larger amounts are worth waking the executor for.
   void CollectCredit(const std::string& address, ReadCredit credit);
   void DropLinks();
-  // Looks a few times whether brokers that have fallen silent still lead.
+  // Looks now and then whether brokers that have fallen silent still lead.
   void ArmWatch();
   void Watch();
   void AskAbout(const std::shared_ptr<SubscribeLink>& link);

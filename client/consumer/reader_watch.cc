@@ -11,10 +11,17 @@ namespace varve::client {
 namespace {
 
 constexpr Nanos kInterval = 500 * kMillisecond;
-// Silence is the rule where nobody writes: it is asked about after 1, 2, 4 and 8 s and then no more
-// until a message came. Dead connections are the keepalive's to find.
+// Silence is the rule where nobody writes, so the reader asks about it after 1, 2, 4 and 8 s, and
+// then rarely. The keepalive would take up to a minute to find a frozen leader.
 constexpr Nanos kSilence = kSecond;
-constexpr uint32_t kMostQuestions = 4;
+constexpr uint32_t kEarlyQuestions = 4;
+constexpr Nanos kLaterQuestionInterval = 15 * kSecond;
+
+// How long the silence must have lasted for the next question.
+Nanos NextQuestionAfter(uint32_t questions) {
+  if (questions < kEarlyQuestions) return kSilence << questions;
+  return (questions - kEarlyQuestions + 1) * kLaterQuestionInterval;
+}
 
 }  // namespace
 
@@ -33,16 +40,17 @@ void ReaderCore::Watch() {
     if (route.link != nullptr) links.push_back(route.link);
   }
   for (const std::shared_ptr<SubscribeLink>& link : links) {
-    if (link->questions >= kMostQuestions || link->subscriptions().empty()) continue;
+    if (link->subscriptions().empty()) continue;
     ArmWatch();
-    if (link->Silence() >= kSilence << link->questions) AskAbout(link);
+    if (link->Silence() >= NextQuestionAfter(link->questions)) AskAbout(link);
   }
 }
 
 void ReaderCore::AskAbout(const std::shared_ptr<SubscribeLink>& link) {
   if (std::exchange(link->question_under_way, true)) return;
   // Itself it may not answer, or not know better.
-  ++link->questions;
+  // Questions that fell due while the process was suspended are not asked one by one.
+  while (NextQuestionAfter(link->questions) <= link->Silence()) ++link->questions;
   core_->AskSomebodyElse(link->address());
   core_->metadata().Refresh(
       link->subscriptions().begin()->second->partition.topic,

@@ -31,9 +31,6 @@ namespace {
 using google::protobuf::MessageLite;
 using grpc::ByteBuffer;
 
-// The broker must answer a keepalive ping within the timeout, or the connection counts as broken.
-constexpr int kKeepaliveMs = 20'000;
-constexpr int kKeepaliveTimeoutMs = 10'000;
 // The time for a connection attempt doubles after each failure, so that a loaded broker can finish
 // its handshakes. It stays short if the host accepts no connection, because the name may soon have
 // another address.
@@ -326,9 +323,7 @@ class Connector : public RpcConnector {
       : client_id_(std::move(client_id)), credentials_(std::move(credentials)) {
     arguments_.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxGrpcReplyBytes));
     arguments_.SetMaxSendMessageSize(static_cast<int>(limits::kMaxGrpcRequestBytes));
-    arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
-    arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
-    arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+    for (const auto& [name, value] : kClientKeepalive.Arguments()) arguments_.SetInt(name, value);
     arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, BackoffMs(first_backoff));
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, BackoffMs(most_backoff));
     arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kMinResolutionIntervalMs);

@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CORE_RPC_H_
 #define VARVE_CLIENT_CORE_RPC_H_
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -9,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/base/grpc_keepalive.h"
 #include "common/env/clock.h"
 #include "varve/status.h"
 
@@ -19,6 +21,12 @@ class MessageLite;
 namespace varve::client {
 
 class Credentials;
+
+// A ping can wait behind a flow-control window of 4 MiB, which takes 34 s at 1 Mbit/s. Producers
+// and readers leave a frozen leader sooner than that, because they ask the other brokers about it.
+inline constexpr GrpcKeepalive kClientKeepalive{.interval = std::chrono::seconds(20),
+                                                .timeout = std::chrono::seconds(20),
+                                                .ping_timeout = std::chrono::seconds(40)};
 
 // How a call ended: a gRPC code, its text and its binary details (a serialised Status).
 struct RpcStatus {

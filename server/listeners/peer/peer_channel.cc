@@ -80,12 +80,9 @@ std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kLastBackoff / kMillisecond);
   // By default a channel resolves its name at most every 30 s.
   arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kFirstBackoff / kMillisecond);
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, static_cast<int>(keepalive.time / kMillisecond));
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
-                   static_cast<int>(keepalive.timeout / kMillisecond));
+  for (const auto& [name, value] : keepalive.ForGrpc().Arguments()) arguments.SetInt(name, value);
   // Otherwise an idle channel would stay ready through a cut, and lose the first call after it.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
-  arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   arguments.SetInt(GRPC_ARG_MAX_METADATA_SIZE, static_cast<int>(limits::kMaxMetadataBytes));
   // As much as the other side reads: an answer may be about every partition of a broker.
   arguments.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));

@@ -4,9 +4,11 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <chrono>
 #include <memory>
 #include <string>
 
+#include "common/base/grpc_keepalive.h"
 #include "common/env/clock.h"
 
 namespace varve::server {
@@ -24,6 +26,11 @@ inline constexpr Nanos kAttemptTimeout = 3 * kSecond;
 struct PeerKeepalive {
   Nanos time = 2 * kSecond;
   Nanos timeout = 5 * kSecond;
+
+  [[nodiscard]] GrpcKeepalive ForGrpc() const {
+    const std::chrono::milliseconds answer(timeout / kMillisecond);
+    return {std::chrono::milliseconds(time / kMillisecond), answer, answer};
+  }
 };
 
 // The certificates with which this broker connects to others; null if it does so in plaintext.

@@ -277,12 +277,8 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
                              static_cast<int>(options.keepalive.time / 2 / kMillisecond));
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
-  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS,
-                             static_cast<int>(options.keepalive.time / kMillisecond));
-  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS,
-                             static_cast<int>(options.keepalive.timeout / kMillisecond));
-  // The receiving side sends nothing else.
-  builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+  for (const auto& [name, value] : options.keepalive.ForGrpc().Arguments())
+    builder.AddChannelArgument(name, value);
   server_ = builder.BuildAndStart();
   if (!server_) return MakeError(Reason::INTERNAL, "gRPC cannot serve ", options.address);
   port_.Start();
