@@ -1,6 +1,7 @@
 #include "client/producer/partition_queue.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "client/core/status_mapping.h"
 #include "common/record/record_batch.h"
@@ -181,6 +182,12 @@ std::unique_ptr<ProducerBatch> PartitionQueue::TakeLocked() {
 std::unique_ptr<ProducerBatch> PartitionQueue::Take() {
   std::lock_guard lock(mutex_);
   return TakeLocked();
+}
+
+void PartitionQueue::PutBack(std::vector<std::unique_ptr<ProducerBatch>> batches) {
+  std::lock_guard lock(mutex_);
+  batches_.insert(batches_.begin(), std::move_iterator(batches.begin()),
+                  std::move_iterator(batches.end()));
 }
 
 std::unique_ptr<ProducerBatch> PartitionQueue::TakeExpired(MonoTime now) {

@@ -45,6 +45,7 @@ struct ProducerBatch {
   size_t charged = 0;  // taken from the memory budget
   MonoTime created;
   MonoTime deadline;
+  MonoTime sent;               // the latest attempt
   uint32_t failures = 0;       // attempts that failed
   bool maybe_applied = false;  // some attempt ended without an answer
   bool doubtful = false;       // the last one did
@@ -90,6 +91,8 @@ class PartitionQueue {
   bool Linger();
   // The oldest batch, or null.
   std::unique_ptr<ProducerBatch> Take();
+  // Puts unbuilt batches before all others, in their order.
+  void PutBack(std::vector<std::unique_ptr<ProducerBatch>> batches);
   // The oldest batch if its deadline has come.
   std::unique_ptr<ProducerBatch> TakeExpired(MonoTime now);
   // Refuses records from now on; SHUTTING_DOWN.

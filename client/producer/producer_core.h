@@ -15,6 +15,7 @@
 
 #include "client/core/client_core.h"
 #include "client/core/standstill_watch.h"
+#include "client/producer/batch_size_limit.h"
 #include "client/producer/delivery_reports.h"
 #include "client/producer/memory_budget.h"
 #include "client/producer/pending_records.h"
@@ -54,7 +55,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
     return options_.delivery_timeout;
   }
 
-  // Grows while a quota holds records back. A wait during which it grew is repeated.
+  // Grows while a quota or a slow link holds records back. A wait during which it grew is repeated.
   [[nodiscard]] uint64_t throttles() const { return throttles_; }
 
   // Fails, soon, all that was accepted and is not reported yet.
@@ -116,6 +117,8 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
 
   // Decides what happens next with a partition, unless it waits for something.
   void Dispatch(ProducerPartition& partition);
+  // Takes the next batch from the queue, numbered and built. Null if there is none to send.
+  std::unique_ptr<ProducerBatch> BuildNextBatch(ProducerPartition& partition);
   // An attempt failed, and none is under way any more.
   void Recover(ProducerPartition& partition);
   // Whether so little is under way that lingering would only add latency.
@@ -135,6 +138,8 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void OnPair(const Status& status, const ProducerPair& pair, uint32_t failures);
   void ArmDeadline(ProducerPartition& partition, MonoTime deadline);
   void Expire(ProducerPartition& partition);
+  // A broker has stored a batch that was created `age` ago.
+  void ExtendDeadlinesIfSlow(Nanos age);
   // What is under way has changed.
   void Recount(ProducerPartition& partition);
   void Report(ProducerPartition& partition, PartitionWindow::Endings endings, const Ack& ack);
@@ -191,6 +196,8 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   std::vector<std::shared_ptr<ProduceLink>> draining_;  // moved, not yet closed
   std::vector<ProducerPartition*> lingering_;
   bool watching_ = false;
+  MonoTime next_extension_;
+  BatchSizeLimit batch_limit_{options_.batch_bytes};
   ProducerPair pair_;  // the newest
   bool asking_for_pair_ = false;
   std::vector<ProducerPartition*> without_pair_;  // waiting for one

@@ -138,24 +138,35 @@ void ProducerCore::Pause(ProducerPartition& partition, Nanos delay) {
   });
 }
 
+std::unique_ptr<ProducerBatch> ProducerCore::BuildNextBatch(ProducerPartition& partition) {
+  while (std::unique_ptr<ProducerBatch> batch = partition.queue.Take()) {
+    partition.window.Number(*batch);
+    if (Status status = batch->Build(); !status.ok()) {
+      Complete(partition, std::move(batch), {status});
+      return nullptr;
+    }
+    if (!batch_limit_.MustSplit(batch->bytes->size())) return batch;
+    std::vector<std::unique_ptr<ProducerBatch>> parts = batch->Split(batch_limit_.part_bytes());
+    if (parts.empty()) return batch;  // It has a single record.
+    partition.queue.PutBack(std::move(parts));
+  }
+  return nullptr;  // The batch has expired meanwhile.
+}
+
 PartitionWindow::Attempt ProducerCore::BatchToSend(ProduceLink& link,
                                                    ProducerPartition& partition) {
   PartitionWindow& window = partition.window;
   if (partition.trouble || window.NeedsPair()) return {};  // since it was enqueued
   if (!window.HasRepeat()) {
-    std::unique_ptr<ProducerBatch> fresh = window.HasRoom() ? partition.queue.Take() : nullptr;
-    if (fresh == nullptr) return {};  // expired meanwhile
-    window.Number(*fresh);
-    if (Status status = fresh->Build(); !status.ok()) {
-      Complete(partition, std::move(fresh), {status});
-      return {};
-    }
+    std::unique_ptr<ProducerBatch> fresh = window.HasRoom() ? BuildNextBatch(partition) : nullptr;
+    if (fresh == nullptr) return {};
     window.Add(std::move(fresh));
   }
   const PartitionWindow::Attempt attempt = window.Send();
   partition.link = &link;
   Recount(partition);
   ProducerBatch& batch = *attempt.batch;
+  batch.sent = core_->Now();
   ++batches_;
   bytes_sent_ += batch.bytes->size();
   if (batch.failures > 0) ++resent_;
@@ -299,9 +310,22 @@ void ProducerCore::ArmDeadline(ProducerPartition& partition, MonoTime deadline) 
   });
 }
 
+// A late success shows that the backlog is long but moves. All partitions share the link, so each
+// gets more time, unless it has failed since its last success and has nothing in flight.
+void ProducerCore::ExtendDeadlinesIfSlow(Nanos age) {
+  const MonoTime now = core_->Now();
+  if (age - ToNanos(options_.linger) < delivery_timeout_ / 4 || now < next_extension_) return;
+  next_extension_ = now + delivery_timeout_ / 32;  // The loop below is too long for every batch.
+  ++throttles_;
+  for (const ProducerTopic* topic : topics_.Current()) {
+    for (const auto& partition : topic->partitions())
+      if (partition->failures == 0 || partition->link != nullptr) partition->throttled = now;
+  }
+}
+
 void ProducerCore::Expire(ProducerPartition& partition) {
   const MonoTime now = core_->Now();
-  // A quota slows records and fails none, so their timeout begins again whenever it holds them.
+  // A quota or a slow link fails no records, so their timeout begins again whenever it holds them.
   if (partition.throttled && now - *partition.throttled < delivery_timeout_)
     return ArmDeadline(partition, *partition.throttled + delivery_timeout_);
   PartitionWindow::Endings expired = partition.window.Expire(now);
@@ -326,8 +350,12 @@ void ProducerCore::Expire(ProducerPartition& partition) {
 void ProducerCore::Complete(ProducerPartition& partition, std::unique_ptr<ProducerBatch> batch,
                             const Ack& ack) {
   if (!ack.status.ok()) NoteFailure(ack.status);
-  if (ack.status.ok())
-    core_->latencies().Record(LatencyOf::kDelivery, core_->Now() - batch->created);
+  if (ack.status.ok()) {
+    const MonoTime now = core_->Now();
+    core_->latencies().Record(LatencyOf::kDelivery, now - batch->created);
+    batch_limit_.OnAcknowledged(batch->bytes->size(), now - batch->sent);
+    ExtendDeadlinesIfSlow(now - batch->created);
+  }
   QueueReports({{partition.topic.name(), partition.number, std::max<int64_t>(ack.base_offset, -1),
                  ack.append_time_ms, ack.status},
                 std::move(batch->callbacks),

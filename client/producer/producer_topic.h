@@ -37,7 +37,7 @@ struct ProducerPartition {
   ProduceLink* link = nullptr;    // that its attempts are under way on; null without any
   std::optional<Status> trouble;  // the first failure, until nothing is under way any more
   bool waiting = false;  // for a producer id, a link, a leader or the end of a pause: for one thing
-  std::optional<MonoTime> throttled;  // when a quota last held it back
+  std::optional<MonoTime> throttled;  // when a quota or a slow link last held it back
   bool deadline_armed = false;
   bool linger_armed = false;
   bool lingering = false;  // listed by the sender

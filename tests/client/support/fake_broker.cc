@@ -167,6 +167,11 @@ void FakeBroker::NextBatches(size_t count, ProduceFault fault) {
   fault_ = std::move(fault);
 }
 
+void FakeBroker::DelayAcks(std::chrono::milliseconds each) {
+  std::lock_guard lock(mutex_);
+  ack_delay_ = each;
+}
+
 void FakeBroker::HoldAcks(bool hold) {
   std::lock_guard lock(mutex_);
   hold_acks_ = hold;

@@ -65,6 +65,8 @@ class FakeBroker {
   void NextBatches(size_t count, ProduceFault fault);
   // Batches are appended, and answered once held no longer.
   void HoldAcks(bool hold);
+  // Each acknowledgement of a stream takes this long, one after the other, as over a slow link.
+  void DelayAcks(std::chrono::milliseconds each);
   // The credit of produce streams; given back with each ack.
   void SetProduceCredit(int64_t bytes, int64_t records);
   // The address that GetCluster tells.
@@ -168,6 +170,7 @@ class FakeBroker {
   size_t faults_left_ = 0;
   ProduceFault fault_;
   bool hold_acks_ = false;
+  std::chrono::milliseconds ack_delay_{0};
   bool leader_known_ = true;
   char cluster_id_byte_ = '\x21';
   bool stopping_ = false;

@@ -153,6 +153,8 @@ class FakeBroker::LogService::ProduceSession {
         credit_bytes_ += reply.bytes;
         credit_records_ += reply.records;
       }
+      if (reply.partition != nullptr && broker_.ack_delay_.count() > 0)
+        broker_.changed_.wait_for(lock, broker_.ack_delay_, [&] { return broker_.stopping_; });
       lock.unlock();
       stream_->Write(reply.message);
       if (reply.partition != nullptr) {
