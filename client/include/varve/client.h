@@ -23,7 +23,9 @@ struct ClientAccess;
 inline namespace v0 {
 
 enum class LogLevel { kInfo, kWarning, kError };
-// Called from any thread of the library, one call at a time; must not block.
+// Runs on a thread of its own, and gets one line at a time, in order. It may call the client, also
+// with blocking calls. Up to 1,000 lines wait for it, and it is told the number of dropped ones.
+// The destructor of the client's last handle waits until the sink has had all lines.
 using LogSink = std::function<void(LogLevel level, std::string_view message)>;
 
 struct VARVE_API ClientOptions {
@@ -38,7 +40,8 @@ struct VARVE_API ClientOptions {
   // leader makes three extra attempts in the first 30 ms.
   std::chrono::milliseconds retry_backoff{50};
   std::chrono::milliseconds retry_backoff_max{1'000};
-  // Receives messages about connection problems. By default they are dropped.
+  // Receives messages about connections, and as kError about losses and standstills. Without a
+  // sink, losses and standstills go to standard error, and the rest is dropped.
   LogSink log = {};
 
   // INVALID_CONFIG naming the field, or success.

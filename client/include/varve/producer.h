@@ -32,7 +32,8 @@ struct VARVE_API ProducerOptions {
   // A batch of this size is sent without lingering.
   size_t batch_bytes = 128 * 1024;
   // What a batch may grow to while the one before it is under way. Also bounded by the topic.
-  // A larger record travels in a batch of its own, up to the topic's max.batch.bytes.
+  // A larger record travels in a batch of its own, up to the topic's max.batch.bytes. Large batches
+  // are split until the link has proved to be fast.
   size_t batch_max_bytes = 1024 * 1024;
   // How long a batch waits for more records while the producer is busy. An idle one sends at once.
   std::chrono::microseconds linger{2'000};
@@ -41,7 +42,8 @@ struct VARVE_API ProducerOptions {
   size_t buffer_bytes = 32 * 1024 * 1024;
   WhenFull when_full = WhenFull::kBlock;
   // From Send to the report, waiting and retries included; also bounds how long Send blocks.
-  // It starts again while a broker says that a quota holds this producer back.
+  // It starts again while a broker says that a quota holds this producer back, and while a long
+  // backlog is being stored, as over a slow link.
   std::chrono::milliseconds delivery_timeout{120'000};
   // Numbers the records, so that a broker knows a batch that is sent again: each record is in the
   // log once and in order, whatever fails. Needs brokers with the feature "idempotence".
@@ -125,7 +127,8 @@ class VARVE_API Producer {
                                  ProducerHooks hooks);
   Producer(Producer&&) noexcept;
   Producer& operator=(Producer&&) noexcept;
-  // Close(5 s).
+  // Close(5 s). Records that it drops, and failures that no Flush has returned, are reported to the
+  // log sink or on standard error.
   ~Producer();
 
   // Accepts a record for sending; `callback` reports it later. On failure the record was not
@@ -147,10 +150,13 @@ class VARVE_API Producer {
   }
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
-  // Sends what lingers and waits until every accepted record has been reported. DEADLINE_EXCEEDED
-  // when that takes longer; the records stay on their way.
+  // Sends what lingers and waits until the records that were accepted before the call have been
+  // reported. DEADLINE_EXCEEDED when that takes longer; the records stay on their way.
+  // It also waits for records that their callbacks send. It follows such a chain further only
+  // through failed records, as in a loop of retries.
   // If records that were sent without a callback have failed, it returns the first one's error,
-  // with their number as the detail "failed_records". Flush and Close report each failure once.
+  // with their number as the detail "failed_records". Flush and Close return a failure to their
+  // first caller, and also to the thread that sent the record.
   Status Flush(std::chrono::milliseconds timeout);
   // The same without waiting, and so for callbacks too: `done` gets the result once, at the latest
   // shortly after the delivery timeout, on the client's thread, and must not block. CANCELLED as
